@@ -30,6 +30,11 @@ function bonesOf(thrown: unknown, causes: number): Error {
   }
 }
 
+/** A message as a part of a sentence that goes on, or has a full stop of its own. */
+export function clause(message: string): string {
+  return message.replace(/\.$/, '');
+}
+
 /** What was thrown; its bones where it can't even be looked at, such as a proxy whose traps throw. */
 export function readable(thrown: unknown): unknown {
   try {

@@ -4,7 +4,7 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
-import { type Logger, plainError } from '@troupe/actors';
+import { clause, type Logger, plainError } from '@troupe/actors';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { threadError } from './errors.ts';
@@ -260,6 +260,5 @@ function thrownReason(error: unknown): string {
   // Anything can be thrown, and not everything can be made text.
   const { name, message } = plainError(error);
   const text = error instanceof Error ? `${name}: ${message}` : message;
-  // It stands within a sentence.
-  return `it threw outside of an actor: ${text.replace(/\.$/, '')}`;
+  return `it threw outside of an actor: ${clause(text)}`;
 }

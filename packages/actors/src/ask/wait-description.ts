@@ -4,6 +4,7 @@ import type { Cell } from '../cell.ts';
 import { Flag, KIND_MASK } from '../cell.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import { clause } from '../plain-error.ts';
 import type { ActorRef } from '../ref.ts';
 
 interface WaitDescription {
@@ -59,7 +60,7 @@ export function describeCell(cell: Cell): WaitDescription {
   const running = handler === undefined ? 'a handler is running' : `a handler is running, '${handler}'`;
   const paused =
     (cell.flags & Flag.Failed) !== 0
-      ? `; it failed and was not restarted yet: ${cell.more?.failure?.replace(/\.$/, '') ?? 'its supervisor has stopped it'}`
+      ? `; it failed and was not restarted yet: ${clause(cell.more?.failure ?? 'its supervisor has stopped it')}`
       : (cell.flags & Flag.Blocked) !== 0
         ? '; it is paused by backpressure'
         : '';

@@ -3,7 +3,7 @@
 import type { Core, Ticks } from '@troupe/protocol';
 import type { Cell } from '../cell.ts';
 import type { CellMore } from '../cell-more.ts';
-import { Context } from '../context.ts';
+import type { Context } from '../context.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { CoreMember, type Surviving } from './core-member.ts';
@@ -93,8 +93,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     if (!isInMemory) return () => {};
     let goOn: (() => void) | undefined;
     if (refusal !== undefined || process !== undefined) {
-      cell.ctx ??= new Context(cell);
-      const member = this.join(cell.state as CoreActorState<S>, cell.ctx, own);
+      const member = this.join(cell.state as CoreActorState<S>, cell.kernel.lifecycle.contextOf(cell), own);
       member.refusal = refusal;
       goOn = process && member.goOnFrom(process);
     }

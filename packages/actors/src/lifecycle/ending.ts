@@ -6,7 +6,7 @@
 import { cancelTimers } from '../actor-timers.ts';
 import { Cell, Flag, KIND_MASK } from '../cell.ts';
 import type { Chain } from '../chain.ts';
-import { Context } from '../context.ts';
+import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import { Taken } from '../mailbox/message-queue.ts';
@@ -154,7 +154,7 @@ export class Ending {
     // As in OTP, what is killed does not get to clean up: its handler may still be at work on the state.
     if (hook === undefined || endOf(cell, reason) === KILLED) return done();
     const { kernel } = this;
-    const ctx = (cell.ctx ??= new Context(cell));
+    const ctx = kernel.lifecycle.contextOf(cell);
     ctx.cleanUp();
     const failed = (error: unknown): void =>
       kernel.host.log.error({ actor: cell.toString(), err: error }, 'the stopped hook failed');

@@ -90,7 +90,7 @@ export class Lifecycle {
     this.serial = Math.max(this.serial, serial);
   }
 
-  /** The incarnation of an actor whose code runs. `init` is the first of it that does. */
+  /** Its incarnation, made when it is first needed. */
   contextOf(cell: Cell): Context {
     return (cell.ctx ??= new Context(cell));
   }
@@ -170,7 +170,7 @@ export class Lifecycle {
       cell.more.ending.push(done);
       return;
     }
-    if (isKilled(cell)) (cell.ctx ??= new Context(cell)).killed = true;
+    if (isKilled(cell)) this.contextOf(cell).killed = true;
     this.ending.end(cell, reason, done);
   }
 

@@ -9,7 +9,6 @@ import { type ActorType, Signal } from '../actor-type.ts';
 import { cellClass } from '../causal/stamped-cell.ts';
 import { Cell, Flag } from '../cell.ts';
 import { Chain } from '../chain.ts';
-import { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
 import { findType } from '../find-type.ts';
 import { Interface } from '../interface.ts';
@@ -330,8 +329,7 @@ export class Restoring {
     coreGoesOn?.();
     cell.flags &= ~Flag.Blocked;
     if (beginsAgain(body)) return body.hasEndedForGood ? undefined : this.startAgain(cell);
-    if (watches.length > 0) cell.ctx ??= new Context(cell);
-    for (const { key, kind } of watches) cell.ctx?.watch(key, kind);
+    for (const { key, kind } of watches) kernel.lifecycle.contextOf(cell).watch(key, kind);
     cell.wake();
   }
 
