@@ -34,14 +34,13 @@ export function tell(ref: ActorRef, kind: number, payload: unknown): void {
 
 /** Needs no copy: immutable, and of a type that can be sent. */
 function isPrimitive(value: unknown): boolean {
-  const type = typeof value;
   return (
-    type === 'number' ||
-    type === 'string' ||
+    typeof value === 'number' ||
+    typeof value === 'string' ||
     value === undefined ||
     value === null ||
-    type === 'boolean' ||
-    type === 'bigint'
+    typeof value === 'boolean' ||
+    typeof value === 'bigint'
   );
 }
 

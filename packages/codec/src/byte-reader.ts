@@ -9,7 +9,7 @@ export class ByteReader {
   position = 0;
   end = 0;
   protected bytes: HostBytes = hostBytes(new Uint8Array(0));
-  private view: DataView = new DataView(this.bytes.buffer);
+  view: DataView = new DataView(this.bytes.buffer);
   private source: Uint8Array = this.bytes;
   private readonly strings = new ShortStrings();
 
@@ -35,15 +35,11 @@ export class ByteReader {
   }
 
   uint16(): number {
-    const at = this.take(2);
-    return ((this.bytes[at] as number) << 8) | (this.bytes[at + 1] as number);
+    return this.view.getUint16(this.take(2));
   }
 
   uint32(): number {
-    const { bytes } = this;
-    const at = this.take(4);
-    const high = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
-    return high * 0x1_0000 + (((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number));
+    return this.view.getUint32(this.take(4));
   }
 
   /** A scalar of fixed width, but for the commonest. */
@@ -74,14 +70,14 @@ export class ByteReader {
     }
   }
 
-  protected text(length: number): string {
+  text(length: number): string {
     const start = this.position;
     const end = start + length;
     if (end > this.end) throw new Malformed('an end within text');
     this.position = end;
     if (length <= SHORT_LENGTH_MAX) {
       if (length === 0) return '';
-      const known = this.strings.read(this.bytes, start, length);
+      const known = this.strings.read(this.bytes, this.view, start, length);
       if (known !== undefined) return known;
     }
     return this.utf8(start, end);

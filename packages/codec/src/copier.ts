@@ -57,9 +57,11 @@ export class Copier {
    * @throws TroupeError TROUPE_VALUE_REFUSED
    */
   copy<T>(value: T, root = 'value'): T {
-    const type = typeof value;
-    if (type === 'number' || type === 'string' || type === 'boolean' || value === undefined || value === null)
-      return value;
+    const isScalar = typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean';
+    return isScalar || value === undefined || value === null ? value : this.walk(value, root);
+  }
+
+  private walk<T>(value: T, root: string): T {
     if (isShared(value)) return value.value as T;
     if (this.busy) throw reentered();
     this.busy = true;
@@ -96,16 +98,14 @@ export class Copier {
 
   private object(value: object, site: Site): object {
     const { rules } = this;
-    const { last } = site;
-    if (last?.code !== undefined && !Array.isArray(value) && rules.isOf(last.code, value, last.keys)) {
-      return this.before(value) ?? this.shaped(value, last.code);
+    if (!rules.inspector.isProxy(value)) {
+      if (rules.isPlainArray(value)) return this.before(value) ?? this.array(value, site);
+      const code = site.last?.code;
+      if (code?.matches(value) === true) return this.before(value) ?? this.shaped(value, code);
     }
     const kind = rules.kindOf(value);
     if (kind === Kind.Reference) return value;
-    if (kind !== Kind.Plain && kind !== Kind.Array) return copyRare(this, kind, value);
-    const before = this.before(value);
-    if (before !== undefined) return before;
-    return kind === Kind.Plain ? this.plain(value, site) : this.array(value as unknown[], site);
+    return kind === Kind.Plain ? (this.before(value) ?? this.plain(value, site)) : copyRare(this, kind, value);
   }
 
   /** The copy made before of an object that occurs again; else its number is taken, and `made` must follow. */

@@ -4,11 +4,12 @@
  * code from strings, and beyond a bound, the slower loop goes on.
  */
 
+import type { ByteReader } from './byte-reader.ts';
 import { sparse } from './rules.ts';
-import { SHAPES_MAX } from './wire.ts';
+import { SHAPES_MAX, Token } from './wire.ts';
 
 /** What a shape's function reads field by field. */
-interface FieldSource {
+interface FieldSource extends Pick<ByteReader, 'view' | 'position' | 'end' | 'text'> {
   read(): unknown;
 }
 
@@ -133,9 +134,24 @@ function generate(keys: readonly string[]): Build | undefined {
 
 /** Keys are quoted by JSON.stringify, so that none can be more than a key, and computed, so that `__proto__` is one too. */
 function generateNew(keys: readonly string[]): Build | undefined {
-  const fields = keys.map((key) => `${key === '__proto__' ? '["__proto__"]' : JSON.stringify(key)}:source.read()`);
+  // Counts, indices and short texts are most fields, and each place soon knows which of them it has.
+  const reads = keys.map(
+    (_, index) => `let field${index};
+token = at < end ? view.getUint8(at) : ${Token.Nil};
+if (token < 0x40) { field${index} = token; at++; }
+else if (token === ${Token.Uint16} && at + 3 <= end) { field${index} = view.getUint16(at + 1); at += 3; }
+else if (token === ${Token.Uint32} && at + 5 <= end) { field${index} = view.getUint32(at + 1); at += 5; }
+else if ((token & 0xe0) === 0xa0) { source.position = at + 1; field${index} = source.text(token & 31); at = source.position; }
+else { source.position = at; field${index} = source.read(); at = source.position; }`,
+  );
+  const fields = keys.map((key, index) => `${key === '__proto__' ? '["__proto__"]' : JSON.stringify(key)}: field${index}`);
+  const body = `const { view, end } = source;
+let at = source.position, token;
+${reads.join('\n')}
+source.position = at;
+return { ${fields.join(', ')} };`;
   try {
-    return new Function('source', `return {${fields.join(',')}}`) as Build;
+    return new Function('source', body) as Build;
   } catch {
     return undefined;
   }

@@ -297,36 +297,34 @@ export class Encoder {
   /** Writes one value, of any type. */
   write(value: unknown, at: number, site: Site = this.site): number {
     const { out } = this;
-    switch (typeof value) {
-      case 'number':
-        return out.number(value, at);
-      case 'string':
-        return out.string(value, at);
-      case 'boolean':
-        return out.byte(value ? Token.True : Token.False, at);
-      case 'object':
-        return value === null ? out.byte(Token.Nil, at) : this.writeObject(value, at, site);
-      case 'undefined':
-        return out.undefined(at);
-      case 'bigint':
-        return out.bigint(value, at);
-      default:
-        return refusePrimitive(value);
-    }
+    // No `switch`: for that the engine would make the name of the type.
+    if (typeof value === 'object') return value === null ? out.byte(Token.Nil, at) : this.writeObject(value, at, site);
+    if (typeof value === 'number') return out.number(value, at);
+    if (typeof value === 'string') return out.string(value, at);
+    if (typeof value === 'boolean') return out.byte(value ? Token.True : Token.False, at);
+    if (value === undefined) return out.undefined(at);
+    return typeof value === 'bigint' ? out.bigint(value, at) : refusePrimitive(value);
   }
 
+  /** Most objects are lists, or of the shape that the last one in their place had. */
   private writeObject(value: object, at: number, site: Site): number {
     const { rules } = this;
-    const { last } = site;
-    if (last?.code !== undefined && last.id >= 0 && !Array.isArray(value) && rules.isOf(last.code, value, last.keys)) {
-      const before = this.seen.meetUnheld(value);
-      return before === -1 ? this.writeRecord(value, last, this.recordHeader(last.id, at)) : this.pointer(before, at);
+    if (rules.inspector.isProxy(value)) return this.writeByKind(value, at, site);
+    if (rules.isPlainArray(value)) {
+      const before = this.seen.meet(value);
+      return before === -1 ? this.writeArray(value, at, site) : this.pointer(before, at);
     }
-    const kind = rules.kindOf(value);
-    if (kind !== Kind.Plain && kind !== Kind.Array) return encodeRare(this, kind, value, at);
+    const { last } = site;
+    if (last?.code === undefined || last.id < 0 || !last.code.matches(value)) return this.writeByKind(value, at, site);
+    const before = this.seen.meetUnheld(value);
+    return before === -1 ? this.writeRecord(value, last, this.recordHeader(last.id, at)) : this.pointer(before, at);
+  }
+
+  private writeByKind(value: object, at: number, site: Site): number {
+    const kind = this.rules.kindOf(value);
+    if (kind !== Kind.Plain) return encodeRare(this, kind, value, at);
     const before = this.seen.meet(value);
-    if (before !== -1) return this.pointer(before, at);
-    return kind === Kind.Plain ? this.writePlain(value, at, site) : this.writeArray(value as unknown[], at, site);
+    return before === -1 ? this.writePlain(value, at, site) : this.pointer(before, at);
   }
 
   /** Has `buffer` moved with this frame; returns its place among the frame's transfers. */

@@ -69,13 +69,10 @@ export class ValueRules {
     return Kind.Reference;
   }
 
-  /** Whether an object is plain and of a known shape. @throws Refusal when it is, but for a property that no loop shows */
-  isOf(shape: { matches(value: object): boolean }, value: object, keys: readonly string[]): boolean {
-    if (this.inspector.isProxy(value) || !shape.matches(value)) return false;
-    if (getOwnPropertySymbols(value).length !== 0 || getOwnPropertyNames(value).length !== keys.length) {
-      refuseHidden(value, this.plainKeys(value));
-    }
-    return true;
+  /** For objects that are no proxies. */
+  isPlainArray(value: object): value is unknown[] {
+    // By `length` the optimizing compiler knows the hidden class, and with that the prototype.
+    return isArray(value) && value.length >= 0 && getPrototypeOf(value) === ArrayPrototype;
   }
 
   /** The keys of a plain object, in order. The walker checks that each is enumerable (`refuseHidden`). @throws Refusal */

@@ -9,12 +9,13 @@ import type { Copier } from './copier.ts';
 import type { Encoder } from './encoder.ts';
 import { ShapeSite } from './shape-trie.ts';
 import { TextSite } from './text-site.ts';
+import { Token } from './wire.ts';
 
 /** Objects of one shape that the loop handles before code is generated. */
 export const USES_BEFORE_CODE = 16;
 
 interface Matcher {
-  /** Whether a loop over the object shows these keys in this order, and it is plain. For objects that are no proxies. */
+  /** Whether the object is plain, and has these enumerable keys in this order, and no others. For objects that are no proxies. */
   readonly matches: (value: object) => boolean;
 }
 
@@ -32,21 +33,24 @@ export interface ShapeCopier extends Matcher {
 export function generateWriter(keys: readonly string[]): ShapeWriter | undefined {
   const fields = keys.map((key, index) => {
     const name = quoted(key);
-    // The commonest integers take one byte, and need no call.
+    // Counts and indices, the commonest numbers, need no call; their bytes are those that `out.number` writes.
     return `field = value[${name}];
 if (typeof field === 'number') {
-  if (field > 0 && field < 64 && (field | 0) === field && at < out.limit) out.bytes[at++] = field;
-  else at = out.number(field, at);
-} else if (typeof field === 'string') at = texts[${index}].write(out, field, at);
+  if ((field | 0) !== field || field <= 0 || at + 5 > limit) at = out.number(field, at);
+  else if (field < 0x40) view.setUint8(at++, field);
+  else if (field < 0x100) { view.setUint16(at, ${Token.Uint8 << 8} | field); at += 2; }
+  else if (field < 0x10000) { view.setInt32(at, ${Token.Uint16 << 24} | (field << 8)); at += 3; }
+  else { view.setUint8(at, ${Token.Uint32}); view.setInt32(at + 1, field); at += 5; }
+} else if (typeof field === 'string') at = text${index}.write(out, field, at);
 else {
   if (level === 0 && typeof field === 'object') encoder.hold(value);
   encoder.steps[level] = ${name};
-  at = encoder.write(field, at, sites[${index}]);
+  at = encoder.write(field, at, site${index});
 }`;
   });
   return compile<ShapeWriter>(
     keys,
-    `write: (encoder, out, value, at, level) => { let field;\n${fields.join('\n')}\nreturn at; },`,
+    `write: (encoder, out, value, at, level) => { const { view, limit } = out; let field;\n${fields.join('\n')}\nreturn at; },`,
   );
 }
 
@@ -56,7 +60,7 @@ export function generateCopier(keys: readonly string[]): ShapeCopier | undefined
     return `field = copy[${name}];
 if (typeof field !== 'number' && typeof field !== 'string' && typeof field !== 'boolean') {
   copier.steps[level] = ${name};
-  const part = copier.part(field, sites[${index}]);
+  const part = copier.part(field, site${index});
   if (part !== field) copy[${name}] = part;
 }`;
   });
@@ -73,30 +77,24 @@ function quoted(key: string): string {
 }
 
 function compile<Code extends Matcher>(keys: readonly string[], methods: string): Code | undefined {
-  // `in` tells the optimizing compiler the object's hidden class, and with that its prototype: what would be a call becomes a
-  // constant. A load would tell it too, but run a getter. Both come before the loop, which first lists all keys: of a buffer
-  // that stands where such an object did, a text for each byte.
-  const source = `return {
+  // To look for a key that nobody has tells the optimizing compiler the object's hidden class, and with that its prototype: what
+  // would be a call becomes a constant. The loop comes last, since it first lists all keys: of a buffer that stands where such an
+  // object did, a text for each byte.
+  const source = `'use strict';
+const { getPrototypeOf, getOwnPropertyNames, getOwnPropertySymbols, prototype } = Object;
+const absent = Symbol();
+${keys.map((_, index) => `const text${index} = new TextSite(), site${index} = new ShapeSite();`).join('\n')}
+return {
 matches: (value) => {
-  if (!(${quoted(keys[0] as string)} in value) || getPrototypeOf(value) !== ObjectPrototype) return false;
+  if (absent in value || getPrototypeOf(value) !== prototype || !(${quoted(keys[0] as string)} in value)) return false;
   let index = 0;
   for (const key in value) if (key !== keys[index++]) return false;
-  return index === ${keys.length};
+  return index === ${keys.length} && getOwnPropertyNames(value).length === index && getOwnPropertySymbols(value).length === 0;
 },
 ${methods}
 };`;
   try {
-    const make = new Function('keys', 'texts', 'sites', 'getPrototypeOf', 'ObjectPrototype', source) as (
-      ...given: unknown[]
-    ) => Code;
-    const sites = keys.map(() => new ShapeSite<Code>());
-    return make(
-      keys,
-      keys.map(() => new TextSite()),
-      sites,
-      Object.getPrototypeOf,
-      Object.prototype,
-    );
+    return new Function('keys', 'TextSite', 'ShapeSite', source)(keys, TextSite, ShapeSite) as Code;
   } catch {
     return undefined;
   }

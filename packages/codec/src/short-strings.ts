@@ -5,46 +5,61 @@
 
 import type { HostBytes } from './host-bytes.ts';
 
-/** Strings remembered; a new one takes the place of whichever had its hash. */
-const SLOTS = 2048;
-/** Longer strings rarely repeat, and the host decodes them faster than a loop compares. */
+/** Strings remembered, as a power of two; a new one takes the place of whichever had its hash. */
+const SLOT_BITS = 11;
+/** Longer strings rarely repeat. */
 export const SHORT_LENGTH_MAX = 24;
-/** Up to this length joining characters beats a call of the host's decoder. */
-const JOINED_LENGTH_MAX = 16;
+const WORDS = SHORT_LENGTH_MAX / 4;
+/** Up to this length joining characters beats a call of the host's decoder; of longer parts the engine would make a rope. */
+const JOINED_LENGTH_MAX = 12;
+const NOT_ASCII = 0x8080_8080 | 0;
+/** Knuth's multiplicative hash. */
+const SPREAD = 0x9e37_79b1 | 0;
 
 const { fromCharCode } = String;
+const { imul } = Math;
 
 export class ShortStrings {
-  private readonly slots: string[] = new Array<string>(SLOTS).fill('');
+  private readonly texts: string[] = new Array<string>(1 << SLOT_BITS).fill('');
+  /** The bytes of each: to compare four takes less time than to look at one character. */
+  private readonly words = new Int32Array(WORDS << SLOT_BITS);
 
-  /** The text at `start`, or undefined where it is not ASCII. `length` is from 1 to SHORT_LENGTH_MAX. */
-  read(bytes: HostBytes, start: number, length: number): string | undefined {
+  /** The text at `start`, or undefined where it is not ASCII. `length` is from 1 to SHORT_LENGTH_MAX; `view` is of `bytes`. */
+  read(bytes: HostBytes, view: DataView, start: number, length: number): string | undefined {
     const end = start + length;
-    // Names that belong together differ at their ends, and numbered ones in their last digits. In a very short text some of
-    // these stand before it: what is there makes no difference but to the hash.
-    const ends = length < 4 ? 0 : (bytes[end - 3] as number) * 961 + (bytes[end - 4] as number) * 29_791;
-    const mixed =
-      (length * 31 + (bytes[start] as number)) * 923_521 +
-      (bytes[start + (length >> 1)] as number) * 7 +
-      ends +
-      (bytes[end - 2] ?? 0) * 31 +
-      (bytes[end - 1] as number);
-    const hash = (mixed ^ (mixed >> 11)) & (SLOTS - 1);
-    const known = this.slots[hash] as string;
-    if (known.length === length) {
-      let index = 0;
-      while (index < length && known.charCodeAt(index) === bytes[start + index]) index++;
-      if (index === length) return known;
+    // From both ends inwards, so that none reaches beyond the text. In the middle they may overlap.
+    const a = length < 4 ? view.getUint8(start) | (view.getUint8(start + (length >> 1)) << 8) : view.getInt32(start);
+    const b = length < 4 ? view.getUint8(end - 1) : view.getInt32(end - 4);
+    const c = length > 8 ? view.getInt32(start + 4) : 0;
+    const d = length > 12 ? view.getInt32(end - 8) : 0;
+    const e = length > 16 ? view.getInt32(start + 8) : 0;
+    const f = length > 20 ? view.getInt32(end - 12) : 0;
+    const slot = imul(imul(imul(a ^ e, SPREAD) + c + d + f + length, SPREAD) + b, SPREAD) >>> (32 - SLOT_BITS);
+    const { texts, words } = this;
+    const at = slot * WORDS;
+    const hasEnds = words[at] === a && words[at + 1] === b;
+    if (hasEnds && words[at + 2] === c && words[at + 3] === d && words[at + 4] === e && words[at + 5] === f) {
+      const known = texts[slot] as string;
+      if (known.length === length) return known;
     }
-    return this.make(bytes, start, end, hash);
-  }
-
-  private make(bytes: HostBytes, start: number, end: number, hash: number): string | undefined {
-    for (let at = start; at < end; at++) if ((bytes[at] as number) > 0x7f) return undefined;
-    let text = '';
-    if (end - start > JOINED_LENGTH_MAX) text = bytes.latin1Slice(start, end);
-    else for (let at = start; at < end; at++) text += fromCharCode(bytes[at] as number);
-    this.slots[hash] = text;
+    if (((a | b | c | d | e | f) & NOT_ASCII) !== 0) return undefined;
+    const text = length > JOINED_LENGTH_MAX ? bytes.latin1Slice(start, end) : joined(view, start, end);
+    texts[slot] = text;
+    words[at] = a;
+    words[at + 1] = b;
+    words[at + 2] = c;
+    words[at + 3] = d;
+    words[at + 4] = e;
+    words[at + 5] = f;
     return text;
   }
+}
+
+function joined(view: DataView, start: number, end: number): string {
+  let text = '';
+  let at = start;
+  for (; at + 4 <= end; at += 4)
+    text += fromCharCode(view.getUint8(at), view.getUint8(at + 1), view.getUint8(at + 2), view.getUint8(at + 3));
+  if (at + 2 <= end) text += fromCharCode(view.getUint8(at++), view.getUint8(at++));
+  return at < end ? text + fromCharCode(view.getUint8(at)) : text;
 }
