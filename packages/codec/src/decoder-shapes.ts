@@ -5,8 +5,10 @@
  */
 
 import type { ByteReader } from './byte-reader.ts';
+import { Malformed } from './malformed.ts';
 import { sparse } from './rules.ts';
-import { SHAPES_MAX, Token } from './wire.ts';
+import { sameKeys } from './shape-trie.ts';
+import { SHAPE_KEY_LENGTH_MAX, SHAPES_MAX, Token } from './wire.ts';
 
 /** What a shape's function reads field by field. */
 interface FieldSource extends Pick<ByteReader, 'view' | 'position' | 'end' | 'text'> {
@@ -40,6 +42,8 @@ export class DecoderShapes {
   private readonly shapes: (DecoderShape | undefined)[] = [];
   /** By their keys: a stream that begins anew announces what it did before, for which functions have been generated. */
   private readonly known = new Map<string, DecoderShape>();
+  /** By the number that they had last: mostly it announces them in the same order, too. */
+  private readonly former: (DecoderShape | undefined)[] = [];
   /** What the current frame announced, and what stood there before. */
   private readonly journal: { id: number; before: DecoderShape | undefined }[] = [];
   private generated = 0;
@@ -53,8 +57,16 @@ export class DecoderShapes {
     this.shapes[id] = shape;
   }
 
-  /** The shape of these keys: as it was announced before, where it was. */
-  announced(keys: readonly string[]): DecoderShape {
+  /** The shape of these keys: as it was announced before, where it was. @throws Malformed */
+  announced(id: number, keys: readonly string[]): DecoderShape {
+    const former = this.former[id];
+    return former !== undefined && sameKeys(former.keys, keys) ? former : (this.former[id] = this.of(keys));
+  }
+
+  private of(keys: readonly string[]): DecoderShape {
+    // They are kept for as long as this decoder is.
+    if (keys.some((key) => key.length > SHAPE_KEY_LENGTH_MAX)) throw new Malformed('a shape with a long key');
+    if (new Set(keys).size !== keys.length) throw new Malformed('a shape with a key twice');
     const name = JSON.stringify(keys);
     const known = this.known.get(name);
     if (known !== undefined) return known;
@@ -144,7 +156,9 @@ else if (token === ${Token.Uint32} && at + 5 <= end) { field${index} = view.getU
 else if ((token & 0xe0) === 0xa0) { source.position = at + 1; field${index} = source.text(token & 31); at = source.position; }
 else { source.position = at; field${index} = source.read(); at = source.position; }`,
   );
-  const fields = keys.map((key, index) => `${key === '__proto__' ? '["__proto__"]' : JSON.stringify(key)}: field${index}`);
+  const fields = keys.map(
+    (key, index) => `${key === '__proto__' ? '["__proto__"]' : JSON.stringify(key)}: field${index}`,
+  );
   const body = `const { view, end } = source;
 let at = source.position, token;
 ${reads.join('\n')}

@@ -13,7 +13,7 @@ import { type DecoderShape, DecoderShapes, isFarIndex, setOwn } from './decoder-
 import type { ReferenceHook } from './inspector.ts';
 import { Malformed } from './malformed.ts';
 import { DEPTH_MAX, REFERENCE_DEPTH_MAX, sparse } from './rules.ts';
-import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, SHAPE_KEY_LENGTH_MAX, SHAPE_KEYS_MAX, SHAPES_MAX, Token } from './wire.ts';
+import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, SHAPE_KEYS_MAX, SHAPES_MAX, Token } from './wire.ts';
 
 export interface DecoderOptions {
   readonly references?: ReferenceHook;
@@ -286,7 +286,7 @@ export class Decoder extends ByteReader {
     if (length !== (token < 0x60 ? 1 : 2)) throw new Malformed('a shape number of another length');
     const id = this.shapeId(token);
     if (id >= SHAPES_MAX) throw new Malformed(`the shape number ${id}`);
-    const shape = this.shapes.announced(this.readKeys());
+    const shape = this.shapes.announced(id, this.readKeys());
     this.shapes.set(id, shape);
     return shape;
   }
@@ -297,9 +297,6 @@ export class Decoder extends ByteReader {
     if (length < 0 || length > SHAPE_KEYS_MAX) throw new Malformed('a shape without keys');
     const keys: string[] = [];
     for (let index = 0; index < length; index++) keys.push(this.readKey());
-    // They are kept for as long as this decoder is.
-    if (keys.some((key) => key.length > SHAPE_KEY_LENGTH_MAX)) throw new Malformed('a shape with a long key');
-    if (new Set(keys).size !== length) throw new Malformed('a shape with a key twice');
     return keys;
   }
 

@@ -78,7 +78,8 @@ function quoted(key: string): string {
 
 function compile<Code extends Matcher>(keys: readonly string[], methods: string): Code | undefined {
   // To look for a key that nobody has tells the optimizing compiler the object's hidden class, and with that its prototype: what
-  // would be a call becomes a constant. The loop comes last, since it first lists all keys: of a buffer that stands where such an
+  // would be a call becomes a constant. Objects of other classes, such as refs, would spoil that: the first key turns them away
+  // before. The loop comes last, since it first lists all keys: of a buffer that stands where such an
   // object did, a text for each byte.
   const source = `'use strict';
 const { getPrototypeOf, getOwnPropertyNames, getOwnPropertySymbols, prototype } = Object;
@@ -86,7 +87,7 @@ const absent = Symbol();
 ${keys.map((_, index) => `const text${index} = new TextSite(), site${index} = new ShapeSite();`).join('\n')}
 return {
 matches: (value) => {
-  if (absent in value || getPrototypeOf(value) !== prototype || !(${quoted(keys[0] as string)} in value)) return false;
+  if (!(${quoted(keys[0] as string)} in value) || absent in value || getPrototypeOf(value) !== prototype) return false;
   let index = 0;
   for (const key in value) if (key !== keys[index++]) return false;
   return index === ${keys.length} && getOwnPropertyNames(value).length === index && getOwnPropertySymbols(value).length === 0;

@@ -91,7 +91,7 @@ function mayNameFields(keys: readonly string[]): boolean {
   return keys.length <= SHAPE_KEYS_MAX && keys.every((key) => key.length <= SHAPE_KEY_LENGTH_MAX);
 }
 
-function sameKeys(one: readonly string[], other: readonly string[]): boolean {
+export function sameKeys(one: readonly string[], other: readonly string[]): boolean {
   const { length } = one;
   if (other.length !== length) return false;
   for (let index = 0; index < length; index++) if (one[index] !== other[index]) return false;
