@@ -57,15 +57,6 @@ export class CurrentActor {
     return run === undefined || run.of.revoked || run.isAwaited ? undefined : (run.of as Context);
   }
 
-  /** Who sends this after an await; it is dropped where that was revoked. */
-  senderAcrossAwait(ref: ActorRef, kind: number, payload: unknown): Cell | 'revoked' | undefined {
-    const ctx = this.acrossAwait();
-    if (ctx === undefined) return undefined;
-    if (!ctx.revoked) return ctx.cell;
-    this.dropRevoked(ctx, ref, kind, payload);
-    return 'revoked';
-  }
-
   /** An actor has begun what fails with this. */
   blame(by: Incarnation, error: unknown): void {
     if (typeof error !== 'object' || error === null) return;

@@ -46,8 +46,9 @@ function isPrimitive(value: unknown): boolean {
 
 function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   const { kernel, nodeIndex } = ref;
-  const sender = kernel.running ?? kernel.current.senderAcrossAwait(ref, kind, payload);
-  if (sender === 'revoked') return;
+  const ctx = kernel.running === undefined ? kernel.current.acrossAwait() : undefined;
+  if (ctx?.revoked) return kernel.current.dropRevoked(ctx, ref, kind, payload);
+  const sender = kernel.running ?? ctx?.cell;
   if (nodeIndex === kernel.index) return tellAbsent(ref, kind, kernel.copy(payload, 'payload'), sender);
   const { transport } = kernel.host;
   if (sender === undefined && !transport.hasRoom(nodeIndex)) throw laneFull(ref, kind, payload);

@@ -81,15 +81,18 @@ export class InboundLane {
 
   private plainSink(): FrameSink {
     const { kernel, node } = this;
+    // By itself: what a closure captures is allocated at each call, whether or not the closure is made.
+    const beyond: FrameSink['frame'] = (type, kind, target, sender, correlation, deadline, payload, extra) =>
+      this.beyond(target, () =>
+        kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra),
+      );
     return {
-      frame: (type, kind, target, sender, correlation, deadline, payload, extra) =>
+      frame: (type, kind, target, sender, correlation, deadline, payload, extra, at) =>
         (this.isLegacy && type === FrameType.Ask) ||
         kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra) ===
           Verdict.Taken
           ? TAKEN
-          : this.beyond(target, () =>
-              kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra),
-            ),
+          : beyond(type, kind, target, sender, correlation, deadline, payload, extra, at),
       refused: this.refused,
     };
   }

@@ -86,7 +86,7 @@ export class OutboundLane {
     if (this.backlog.isEmpty) {
       const writer = this.writer ?? this.open();
       if (writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT) return true;
-      this.setup.pump.awaitRoom(writer, () => this.drain());
+      this.setup.pump.awaitRoom(writer, this.drain);
     }
     this.backlog.add(type, kind, target, sender, correlation, deadline, payload, extra);
     return false;
@@ -193,13 +193,13 @@ export class OutboundLane {
     if (lane === DATA) this.setup.reports?.made({ id, node, life, memory });
   }
 
-  private drain(): void {
+  private readonly drain = (): void => {
     const { writer, backlog } = this;
     if (writer === undefined || this.isClosed) return;
     const hasGone = backlog.drain(
       ({ type, kind, target, sender, correlation, deadline, payload, extra }) =>
         writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT,
     );
-    if (!hasGone) this.setup.pump.awaitRoom(writer, () => this.drain());
-  }
+    if (!hasGone) this.setup.pump.awaitRoom(writer, this.drain);
+  };
 }

@@ -31,23 +31,26 @@ export class Deadlines {
 
   /** `now + timeout`, but never after `limit`, where that is still to come (0: none). @throws TROUPE_OPTION_INVALID */
   add(ask: PendingAsk, now: Milliseconds, timeout: Milliseconds, limit: Milliseconds): void {
-    if (limit > now && limit < now + timeout) {
-      ask.deadline = limit;
-      ask.timer = this.timers.set(limit, () => ask.timeOut());
-      return;
-    }
+    if (limit > now && limit < now + timeout) return this.addAlone(ask, limit);
     if (timeout === Number.POSITIVE_INFINITY) return;
-    ask.deadline = now + timeout;
     const list = this.latest?.timeout === timeout ? this.latest : this.list(timeout);
-    if (list === undefined) {
-      ask.timer = this.timers.set(ask.deadline, () => ask.timeOut());
-      return;
-    }
+    if (list === undefined) return this.addAlone(ask, now + timeout);
+    ask.deadline = now + timeout;
     ask.previous = list.last;
     if (list.last === undefined) list.first = ask;
     else list.last.next = ask;
     list.last = ask;
-    if (list.timer === undefined) list.timer = this.timers.set(ask.deadline, () => this.expire(list));
+    if (list.timer === undefined) this.arm(list, ask.deadline);
+  }
+
+  // Not in `add`: what a closure captures is allocated at each call, whether or not the closure is made.
+  private addAlone(ask: PendingAsk, deadline: Milliseconds): void {
+    ask.deadline = deadline;
+    ask.timer = this.timers.set(deadline, () => ask.timeOut());
+  }
+
+  private arm(list: List, at: Milliseconds): void {
+    list.timer = this.timers.set(at, () => this.expire(list));
   }
 
   remove(ask: PendingAsk): void {
@@ -97,10 +100,7 @@ export class Deadlines {
       this.remove(due);
       due.timeOut();
     }
-    if (list.first !== undefined) {
-      list.timer = this.timers.set(list.first.deadline, () => this.expire(list));
-      return;
-    }
+    if (list.first !== undefined) return this.arm(list, list.first.deadline);
     this.lists.delete(list.timeout);
     if (this.latest === list) this.latest = undefined;
   }

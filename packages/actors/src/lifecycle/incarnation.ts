@@ -104,7 +104,7 @@ export class Incarnation {
     }
     const { ends } = this;
     this.ends = undefined;
-    for (const end of ends ?? []) end();
+    if (ends !== undefined) for (const end of ends) end();
     // An error costs more than the rest of the end.
     if (this.waits !== undefined && this.waits.size > 0) this.endWaits(revoked());
   }
