@@ -29,8 +29,8 @@ export function committableIndex(step: Step, leadership: Leadership): LogIndex |
   return step.rules.mayCommit(termAt(durable.log, index), durable.term) ? index : undefined;
 }
 
-/** Entries in a batch for the machine. Each may be a block of a hundred commands, and each of them may take a while. */
-const APPLIED_AT_ONCE_MAX = 8;
+/** Entries in a batch for the machine. Each may be a block of hundreds of commands, and each of them may take a while. */
+const APPLIED_AT_ONCE_MAX = 4;
 
 /**
  * Everything up to this index is committed: the machine gets it, in small batches, so that others of its thread

@@ -58,6 +58,7 @@ function boundsAfter(target: Target, { compact, append }: StoreBatch, refuse: Re
 }
 
 function checkChunks(target: Target, { dropBlobs, chunks }: StoreBatch, refuse: Refuse): number {
+  if (dropBlobs === undefined && chunks === undefined) return 0;
   let bytes = 0;
   const counts = new Map<string, number>();
   for (const blob of dropBlobs ?? []) {

@@ -17,14 +17,14 @@ export class Replies<Reply extends object> {
   get(sequence: number): Reply | undefined {
     const { answeredBelow, slots } = this;
     const isWithin = sequence >= answeredBelow && sequence - answeredBelow < slots.length;
-    return isWithin ? slots[sequence % slots.length] : undefined;
+    return isWithin ? slots[sequence & (slots.length - 1)] : undefined;
   }
 
   /** Of a sequence that has not arrived. */
   set(sequence: number, reply: Reply): void {
     const distance = sequence - this.answeredBelow;
     if (distance >= this.slots.length) this.grow(distance + 1);
-    this.slots[sequence % this.slots.length] = reply;
+    this.slots[sequence & (this.slots.length - 1)] = reply;
   }
 
   forget(below: number): void {
@@ -32,7 +32,8 @@ export class Replies<Reply extends object> {
     if (below <= answeredBelow) return;
     this.answeredBelow = below;
     if (below - answeredBelow >= slots.length) slots.fill(undefined);
-    else for (let sequence = answeredBelow; sequence < below; sequence++) slots[sequence % slots.length] = undefined;
+    else
+      for (let sequence = answeredBelow; sequence < below; sequence++) slots[sequence & (slots.length - 1)] = undefined;
   }
 
   /** In order of sequence. */
@@ -41,7 +42,7 @@ export class Replies<Reply extends object> {
     // By offset: where numbers come to their end, one more is not another.
     for (let offset = 0; offset < slots.length; offset++) {
       const sequence = answeredBelow + offset;
-      const reply = slots[sequence % slots.length];
+      const reply = slots[sequence & (slots.length - 1)];
       if (reply !== undefined) yield [sequence, reply];
     }
   }
@@ -51,7 +52,7 @@ export class Replies<Reply extends object> {
     let length = this.slots.length;
     while (length < needed) length *= 2;
     this.slots = emptySlots<Reply>(length);
-    for (const [sequence, reply] of kept) this.slots[sequence % length] = reply;
+    for (const [sequence, reply] of kept) this.slots[sequence & (length - 1)] = reply;
   }
 }
 

@@ -32,6 +32,7 @@ export interface CommitParts {
 
 export class Commits {
   private readonly parts: CommitParts;
+  private readonly dataFile: string;
   /** The file of LMDB, whatever is at its path by now. */
   private readonly inode: number | undefined;
   /** Number of the last batch that was written. */
@@ -54,7 +55,8 @@ export class Commits {
 
   constructor(parts: CommitParts) {
     this.parts = parts;
-    this.inode = inodeOf(parts.path);
+    this.dataFile = dataFile(parts.path);
+    this.inode = inodeOf(this.dataFile);
   }
 
   get hasMore(): boolean {
@@ -87,7 +89,7 @@ export class Commits {
       if (++this.flushes === FLUSHES_BEFORE_JOURNAL) void this.prepare();
       const appended = this.append(batches, last);
       // While the disk is at work.
-      const isInPlace = inodeOf(this.parts.path) === this.inode;
+      const isInPlace = inodeOf(this.dataFile) === this.inode;
       if (!(await appended)) await this.checkpointInstead();
       if (!isInPlace) throw this.failed(misplaced(this.parts.path));
     } catch (error) {
@@ -238,7 +240,7 @@ function misplaced(path: string): Error {
 
 function inodeOf(path: string): number | undefined {
   try {
-    return statSync(dataFile(path)).ino;
+    return statSync(path).ino;
   } catch {
     return undefined;
   }

@@ -15,6 +15,8 @@ import { Decoder, Encoder, valueInspector } from '@troupe/codec';
 const HEAD_BYTES = 16;
 const VALUE_HEAD_BYTES = 8;
 const FIRST_BYTES = 1 << 14;
+/** A block up to this size is read from a copy: to make the views of another buffer takes longer. */
+const COPIED_BYTES = 1 << 10;
 /** A larger buffer is not kept for the next block. */
 const KEPT_BYTES = 1 << 20;
 
@@ -87,14 +89,19 @@ export type TakeValue = (number: number, value: unknown) => void;
 
 export class BlockReader {
   private readonly decoder = new Decoder();
+  private readonly copy = new Uint8Array(COPIED_BYTES);
+  private readonly copyView = new DataView(this.copy.buffer);
 
   /** Calls back with the two numbers, and what that gives with each value. False where it can be read no further. */
   each(block: ArrayBuffer, begin: (first: number, second: number) => TakeValue): boolean {
     const { decoder } = this;
-    const bytes = new Uint8Array(block);
-    const { length } = bytes;
+    const own = new Uint8Array(block);
+    const { length } = own;
     if (length < HEAD_BYTES) return false;
-    const view = new DataView(block);
+    const isCopied = length <= COPIED_BYTES;
+    if (isCopied) this.copy.set(own);
+    const bytes = isCopied ? this.copy : own;
+    const view = isCopied ? this.copyView : new DataView(block);
     const take = begin(view.getFloat64(0, true), view.getFloat64(8, true));
     decoder.reset();
     for (let at = HEAD_BYTES; at < length; ) {

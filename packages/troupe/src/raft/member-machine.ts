@@ -15,7 +15,7 @@ import {
   snapshotsAround,
   withSessions,
 } from '@troupe/raft';
-import { BlockReader, BlockWriter } from './block.ts';
+import { BlockReader, BlockWriter, type TakeValue } from './block.ts';
 
 export type MemberQuery<Query> =
   | { readonly kind: 'ask'; readonly query: Query }
@@ -98,13 +98,15 @@ export function memberMachine<State, Command, Query, Result, Answer>(
 
 const DONE = 1;
 const OTHER = 0;
+/** Fewer go as they are: memory of its own, on each side, costs more than they do. */
+const BLOCK_RESULTS_MIN = 4;
 const RESULTS_BYTES_MAX = 1 << 26;
 
 /** Has the results of a block go as a block: whoever passes it on need not look at each. */
 export function resultSender(): (result: unknown) => SentResult {
   const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
   return (result) => {
-    if (!Array.isArray(result)) return result as SentResult;
+    if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN) return result as SentResult;
     blocks.begin(0, 0);
     try {
       for (const each of result as readonly SessionResult<unknown>[])
@@ -117,15 +119,19 @@ export function resultSender(): (result: unknown) => SentResult {
   };
 }
 
-/** The list of what a block of commands gave. */
-export function resultReceiver(): (sent: SentResult | undefined) => readonly SessionResult<unknown>[] {
+/** What blocks of commands gave, as one list. */
+export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => readonly SessionResult<unknown>[] {
   const blocks = new BlockReader();
   return (sent) => {
-    if (!(sent instanceof ArrayBuffer)) return (sent ?? []) as readonly SessionResult<unknown>[];
     const results: SessionResult<unknown>[] = [];
-    blocks.each(sent, () => (kind, value) => {
+    const take: TakeValue = (kind, value) => {
       results.push(kind === DONE ? { kind: 'done', result: value } : (value as SessionResult<unknown>));
-    });
+    };
+    for (const each of sent) {
+      if (each instanceof ArrayBuffer) blocks.each(each, () => take);
+      else if (Array.isArray(each)) results.push(...each);
+      else if (each !== undefined) results.push(each as SessionResult<unknown>);
+    }
     return results;
   };
 }

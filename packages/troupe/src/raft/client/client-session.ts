@@ -23,6 +23,6 @@ export class ClientSession {
     if (sequence !== this.below) this.ended.add(sequence);
     else
       do this.below++;
-      while (this.ended.delete(this.below));
+      while (this.ended.size > 0 && this.ended.delete(this.below));
   }
 }

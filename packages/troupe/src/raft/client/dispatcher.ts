@@ -20,8 +20,8 @@ const OUTSTANDING_MAX = 8_192;
  */
 const OUTSTANDING_BYTES_MAX = 1 << 24;
 export const WAITING_MAX = 65_536;
-/** Few enough that the members work on one batch while the next is being sent, and the replies of another read. */
-const BATCH_MAX = 128;
+/** A batch wakes each thread, which takes as long as a hundred commands. Beyond so many, members work on one while the next is sent. */
+const BATCH_MAX = 256;
 /** @units bytes */
 const BATCH_BYTES_MAX = 1 << 20;
 const PAUSE_MILLISECONDS = 10;
@@ -104,7 +104,8 @@ export class Dispatcher<P extends Pending, A> {
   schedule(): void {
     if (this.isScheduled || this.pause !== undefined || this.ending !== undefined) return;
     this.isScheduled = true;
-    queueMicrotask(() => {
+    // `queueMicrotask` would make an async resource.
+    void Promise.resolve().then(() => {
       this.isScheduled = false;
       this.flush();
     });
@@ -156,7 +157,7 @@ export class Dispatcher<P extends Pending, A> {
     this.outstandingBytes += bytes;
     for (const item of items) item.isUnderWay = true;
     // At least as long as anyone waits: a large answer may take its time, and the news of another leader ends it earlier.
-    const left = Math.max(...items.map((item) => item.deadline)) - now;
+    const left = items.reduce((last, item) => Math.max(last, item.deadline), now) - now;
     // Asks of one timeout share a timer, so there are few of them.
     const timeout = 2 ** Math.ceil(Math.log2(Math.max(1, left)));
     void this.members.ask(batch.to, request, timeout).then((outcome) => {

@@ -54,7 +54,7 @@ export class Proposer {
         const commands = this.blocksOf(items);
         return { request: { kind: 'propose', commands }, items: items.filter(({ isSettled }) => !isSettled) };
       },
-      answersIn: (reply) => resultsOf(reply).flatMap(this.received),
+      answersIn: (reply) => this.received(resultsOf(reply)),
       done: (item, result) => this.done(item, result),
       hasEffects: true,
     });
