@@ -36,6 +36,11 @@ export interface RaftOptions {
   readonly appendEntriesMax?: number;
   /** Messages with entries that may be under way to one member. */
   readonly inflightMax?: number;
+  /**
+   * While small proposals follow one another closely, voters that a quorum can do without get entries gathered, at most so much later.
+   * 0: all get each at once. That is the default, but on threads with disks, where it is 10 ms. @units ticks
+   */
+  readonly thriftyTicks?: Ticks;
   /** What a leader holds that is not committed, or not on its own disk; more is refused. @units bytes */
   readonly uncommittedBytesMax?: number;
   /** Reads that may wait at one member. */
@@ -63,6 +68,7 @@ export const RAFT_DEFAULTS = {
   appendBytesMax: 1 << 18,
   appendEntriesMax: 1_024,
   inflightMax: 4,
+  thriftyTicks: 0 as Ticks,
   uncommittedBytesMax: 1 << 26,
   waitingReadsMax: 16_384,
   snapshotEntries: 65_536,

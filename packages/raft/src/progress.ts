@@ -28,6 +28,8 @@ export interface Progress {
   nextIndex: LogIndex;
   /** The one message of a probe, or a chunk, is under way; a heartbeat later it is sent again. */
   isPaused: boolean;
+  /** A quorum does without it for the moment: entries for it gather. */
+  isSpare: boolean;
   /** Heard of since the quorum was last checked. */
   isActive: boolean;
   /** Heard of between that check and the one before. */
@@ -63,6 +65,7 @@ export function createProgress(node: NodeId, nextIndex: LogIndex, gets: Share): 
     matchIndex: 0 as LogIndex,
     nextIndex,
     isPaused: false,
+    isSpare: false,
     isActive: true,
     wasActive: true,
     inFlight: [],
@@ -78,7 +81,7 @@ export function createProgress(node: NodeId, nextIndex: LogIndex, gets: Share): 
 
 /** Whether a message with entries may go now. */
 export function maySend(progress: Progress, { messagesMax, bytesMax }: Window): boolean {
-  if (progress.state === 'snapshot') return false;
+  if (progress.state === 'snapshot' || progress.isSpare) return false;
   if (progress.state === 'probe') return !progress.isPaused;
   return (
     progress.inFlight.length < messagesMax && (progress.inFlight.length === 0 || progress.inFlightBytes < bytesMax)

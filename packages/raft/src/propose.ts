@@ -1,12 +1,13 @@
 /** Commands into the leader's log. */
 import type { RequestId } from '@troupe/protocol';
 import type { Entry, LogIndex } from './entry.ts';
-import { lastIndexOf } from './log.ts';
+import { lastIndexOf, lastTimeOf } from './log.ts';
 import { isLeaving } from './members.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
-import { appendOwn, logTime, replicate } from './replication.ts';
+import { appendOwn, logTime } from './replication.ts';
 import type { Proposal } from './requests.ts';
 import type { Step } from './state.ts';
+import { replicateProposed } from './thrift.ts';
 
 /** All of the commands are appended, or none. */
 export function onPropose(step: Step, id: RequestId | null, commands: readonly Proposal[]): void {
@@ -41,7 +42,8 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
     return refuse(step, id, 'too-many-outstanding', `at most ${uncommittedBytesMax} bytes that wait, got ${got}`);
   }
   const first = (lastIndexOf(log) + 1) as LogIndex;
+  const pause = time - lastTimeOf(log);
   appendOwn(step, leadership, entries);
   if (id !== null) leadership.proposals.push({ id, first, last: lastIndexOf(log) });
-  replicate(step, leadership);
+  replicateProposed(step, leadership, bytesInAll, pause);
 }

@@ -30,6 +30,7 @@ import { armElection, becomeFollower, putOffElection } from './roles.ts';
 import { RULES, type Rules } from './rules.ts';
 import { restoreMachine } from './snapshot-transfer.ts';
 import type { Raft, RaftTimer, RaftToken, Step } from './state.ts';
+import { endSparing } from './thrift.ts';
 import { onTransferTimeout } from './transfer.ts';
 
 export const raft: Core<Raft> = raftWith(RULES);
@@ -92,6 +93,8 @@ function onTimeout(step: Step, timer: RaftTimer): void {
       return leadership === null ? undefined : onHeartbeatTimeout(step, leadership);
     case 'check-quorum':
       return leadership === null ? undefined : onCheckQuorum(step, leadership);
+    case 'spares':
+      return leadership === null ? undefined : endSparing(step, leadership);
     case 'transfer':
       if (leadership === null) return;
       onTransferTimeout(step, leadership);

@@ -16,6 +16,7 @@ import { refuse, refuseForDisk } from './refusal.ts';
 import { peerOf, sendHeartbeat } from './replication.ts';
 import type { RaftRequest } from './requests.ts';
 import type { LeaderRead, Leadership, LocalRead, Step } from './state.ts';
+import { endSparing } from './thrift.ts';
 
 type ReadRequest = Extract<RaftRequest, { kind: 'read' }>;
 
@@ -63,6 +64,8 @@ export function onReadIndex(step: Step, from: NodeId, { id, isLease }: ReadIndex
   if (leadership === null) return out.ignore('a read index asked of one that does not lead');
   const peer = peerOf(leadership, from);
   if (peer === undefined) return out.ignore('a read index asked by a stranger');
+  // It answers only once it has all that is committed.
+  if (peer.isSpare) endSparing(step, leadership);
   if (isLease && holdsLease(step, leadership)) return answerRemote(step, from, id, state.volatile.commitIndex);
   // The same question again, since the answer is late: put off to the next round each time, it would never be answered.
   if (leadership.reads.some(({ of }) => 'node' in of && of.node === from && of.readId === id)) return;

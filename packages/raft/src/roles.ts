@@ -33,6 +33,7 @@ export function becomeFollower(step: Step, term: Term, leader: NodeId | null): v
     out.cancelTimer('heartbeat');
     out.cancelTimer('check-quorum');
     out.cancelTimer('transfer');
+    out.cancelTimer('spares');
     endLeadership(step, leadership);
   }
   if (wasPreCandidate) armNextAttempt(step);
@@ -88,6 +89,7 @@ export function becomeLeader(step: Step): void {
     timeBase: lastTimeOf(log),
     startedAt: now,
     listensSince: now,
+    sparingSince: null,
     proposals: [],
     round: 0,
     confirmedRound: 0,

@@ -21,6 +21,7 @@ export interface Settings {
   readonly appendBytesMax: number;
   readonly appendEntriesMax: number;
   readonly window: Window;
+  readonly thriftyTicks: Ticks;
   readonly uncommittedBytesMax: number;
   readonly waitingReadsMax: number;
   readonly snapshotEntries: number;
@@ -61,6 +62,10 @@ export function settingsOf(options: RaftOptions): Settings {
     'options.heartbeatTicks to be at most options.electionTimeoutTicks',
     { heartbeatTicks, electionTimeoutTicks },
   );
+  assertOption(given.thriftyTicks <= heartbeatTicks, 'options.thriftyTicks to be at most options.heartbeatTicks', {
+    thriftyTicks: given.thriftyTicks,
+    heartbeatTicks,
+  });
   const leaseTicks = leaseReads === null ? null : leaseTicksOf(leaseReads.driftPerMillionMax, electionTimeoutTicks);
   assertOption(leaseTicks === null || checkQuorum, 'options.checkQuorum to be on where options.leaseReads is', {
     leaseReads,
@@ -79,6 +84,7 @@ export function settingsOf(options: RaftOptions): Settings {
     appendBytesMax: given.appendBytesMax,
     appendEntriesMax: given.appendEntriesMax,
     window: { messagesMax: given.inflightMax, bytesMax: given.inflightMax * given.appendBytesMax },
+    thriftyTicks: given.thriftyTicks,
     uncommittedBytesMax: given.uncommittedBytesMax,
     waitingReadsMax: given.waitingReadsMax,
     snapshotEntries: given.snapshotEntries,
@@ -105,7 +111,7 @@ const POSITIVE = [
   'waitingReadsMax',
   'snapshotChunkBytes',
 ] as const;
-const NATURAL = ['snapshotEntries', 'snapshotBytes', 'retainedEntries', 'retainedBytes'] as const;
+const NATURAL = ['thriftyTicks', 'snapshotEntries', 'snapshotBytes', 'retainedEntries', 'retainedBytes'] as const;
 
 /**
  * Members that answered a round keep from voting for an election timeout by their own clocks, which may run faster than the

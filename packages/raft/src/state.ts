@@ -80,6 +80,8 @@ export interface Leadership {
   readonly startedAt: Ticks;
   /** Who has spoken since is heard of: for an election timeout. */
   listensSince: Ticks;
+  /** Since when entries gather for spares; null while there are none. */
+  sparingSince: Ticks | null;
   /** Not committed to the end yet, in order of index. */
   proposals: WaitingProposal[];
   /** The last round of heartbeats sent, and the last that a quorum has answered. */
@@ -193,7 +195,7 @@ export interface RaftState {
   isRestarted: boolean;
 }
 
-export type RaftTimer = 'election' | 'heartbeat' | 'check-quorum' | 'transfer' | 'read' | 'retry';
+export type RaftTimer = 'election' | 'heartbeat' | 'check-quorum' | 'transfer' | 'spares' | 'read' | 'retry';
 /** Writes go by their kind: they end in order. */
 export type RaftToken =
   | 'identity'

@@ -6,6 +6,7 @@ import type { Progress } from './progress.ts';
 import { refuse } from './refusal.ts';
 import { peerOf, sendEntries } from './replication.ts';
 import type { Leadership, Step } from './state.ts';
+import { endSparing } from './thrift.ts';
 import { giveUpTransfer } from './waiting.ts';
 
 export function onTransferLeadership(step: Step, id: RequestId | null, to: NodeId | null): void {
@@ -28,6 +29,7 @@ export function onTransferLeadership(step: Step, id: RequestId | null, to: NodeI
   leadership.transfer = { to: peer.node, isTimeoutNowSent: false };
   volatile.transferRequest = { id };
   out.setTimer('transfer', settings.electionTimeoutTicks);
+  if (leadership.sparingSince !== null) endSparing(step, leadership);
   sendEntries(step, peer);
   handOver(step, leadership, peer);
 }

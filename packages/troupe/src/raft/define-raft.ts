@@ -3,7 +3,7 @@
  * from the top level of a module, since a machine is code and code can't cross threads.
  */
 import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly } from '@troupe/actors';
-import { assertOption } from '@troupe/protocol';
+import { assertOption, type Ticks } from '@troupe/protocol';
 import {
   type MachineCopy,
   machineOf,
@@ -32,6 +32,9 @@ export interface RaftSettings {
   readonly openVolume: OpenVolume;
 }
 
+/** Members of one process share its processors, and mostly a disk: see `thriftyTicks`. */
+const THRIFTY_MILLISECONDS = 10;
+
 declare const types: unique symbol;
 
 export interface RaftDefinition<Command, Query, Result, Answer> {
@@ -43,6 +46,8 @@ export interface RaftDefinition<Command, Query, Result, Answer> {
   readonly commandBytesMax: number;
   /** How long a client session may be silent. @units milliseconds */
   readonly sessionLifetime: number;
+  /** Where its settings name none. */
+  readonly thriftyTicksOnDisk: Ticks;
   readonly [types]?: (command: Command, query: Query, result: Result) => Answer;
 }
 
@@ -58,7 +63,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   const { tickMilliseconds = 1, raft = {}, sessions = {}, openVolume } = settings;
   mustHaveOnly('defineRaft.raft', raft, Object.keys(RAFT_DEFAULTS));
   mustHaveOnly('defineRaft.sessions', sessions, Object.keys(SESSION_DEFAULTS));
-  const commandBytesMax = raft.commandBytesMax ?? RAFT_DEFAULTS.commandBytesMax;
+  const { commandBytesMax = RAFT_DEFAULTS.commandBytesMax, heartbeatTicks = RAFT_DEFAULTS.heartbeatTicks } = raft;
   // One that no disk takes would be tried again and again, by every member.
   assertOption(
     commandBytesMax <= COMMAND_BYTES_MAX,
@@ -93,5 +98,6 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     settings: { ...settings, tickMilliseconds },
     commandBytesMax,
     sessionLifetime: all.lifetimeTicks * tickMilliseconds,
+    thriftyTicksOnDisk: Math.min(Math.floor(THRIFTY_MILLISECONDS / tickMilliseconds), heartbeatTicks) as Ticks,
   };
 }

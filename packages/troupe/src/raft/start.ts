@@ -1,6 +1,8 @@
 /** Starts the members of a cluster, each an actor on a node of the system, and gives a handle to them. */
+
 import { isRef, memberName, mustBeObject, mustHaveOnly, optionInvalid, type Ref, type System } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import { RAFT_DEFAULTS } from '@troupe/raft';
 import { makeJoining } from './bootstrap.ts';
 import { listening, RaftListener } from './client/listener.ts';
 import type { MemberRef } from './client/members.ts';
@@ -112,6 +114,7 @@ function prepared<Command, Query, Result, Answer>(
   const placed = placedNodes(nodes);
   const members = [...placed.keys()];
   const place = (self: NodeId) => (storage === 'memory' ? null : placeOf(storage.directory, cluster, self));
+  const thriftyTicks = storage === 'memory' ? RAFT_DEFAULTS.thriftyTicks : machine.thriftyTicksOnDisk;
   /** Without members yet. */
   const handleOf = async (): Promise<RaftHandle<Command, Query, Result, Answer>> => {
     let handle: RaftHandle<Command, Query, Result, Answer> | undefined;
@@ -131,7 +134,15 @@ function prepared<Command, Query, Result, Answer>(
       },
       async startMember(self, node, joinedAfter) {
         const begins = joinedAfter === undefined ? { nodes: members } : { nodes: [], joinedAfter };
-        const core = { ...machine.settings.raft, self, ...begins, cluster, place: place(self), machine: mark };
+        const core = {
+          thriftyTicks,
+          ...machine.settings.raft,
+          self,
+          ...begins,
+          cluster,
+          place: place(self),
+          machine: mark,
+        };
         const start = { group: cluster, options: core, subscriber: listener as unknown as Ref<never> };
         return (await system.spawn(machine.core, start, {
           node,

@@ -99,6 +99,7 @@ export default defineSimulation<Raft, RaftObserved>({
     'a learner that lags gets a log snapshot',
     'a log snapshot that one leader broke off goes on with another',
     'a pre-vote is refused',
+    'an entry is committed that a spare was not sent',
     'a log snapshot comes in several chunks',
   ),
   eventually: {
@@ -122,6 +123,7 @@ function raftOptions(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): 
     leaseReads: checkQuorum && draw('no leases', 5) !== 1 ? { driftPerMillionMax: RATES_DIFFER_PER_MILLION } : null,
     appendEntriesMax: pick(draw, 'entries of one message', [1_024, 1, 2, 5]),
     inflightMax: pick(draw, 'messages under way', [4, 1, 2, 16]),
+    thriftyTicks: pick(draw, 'ticks that spares wait', [0, HEARTBEAT_TICKS]) as Ticks,
     snapshotEntries: pick(draw, 'entries until a log snapshot', [0, 3, 8, 30]),
     retainedEntries: pick(draw, 'entries behind a log snapshot', [0, 1, 10]),
     snapshotChunkBytes: pick(draw, 'bytes of a chunk', [1 << 16, 12, 30, 200, 12]),

@@ -46,6 +46,8 @@ export class Milestones {
     const { role } = volatile;
     if (role === 'pre-candidate' && hasRefusal(state)) this.#reached.add('a pre-vote is refused');
     if ((volatile.incoming?.received ?? 0) > 0) this.#reached.add('a log snapshot comes in several chunks');
+    if (state.leadership?.peers.some(({ isSpare, nextIndex }) => isSpare && nextIndex <= volatile.commitIndex))
+      this.#reached.add('an entry is committed that a spare was not sent');
     const hasFailed = volatile.disk.failure !== null;
     this.#seen.set(id, {
       state,
