@@ -71,12 +71,16 @@ export async function idleGroups(): Promise<Bench> {
   return {
     async run(count) {
       const messages = await sent();
+      const counted = performance.now();
+      // A status is the state of all groups: what waited while that was copied is no cost of being idle.
+      await wait(2 * IDLE_HEARTBEAT_MILLISECONDS);
       const cpu = process.cpuUsage();
       const started = performance.now();
       await wait(IDLE_MILLISECONDS);
       const milliseconds = performance.now() - started;
       const { user, system: kernel } = process.cpuUsage(cpu);
-      const rate = (((await sent()) - messages) * 1_000) / milliseconds;
+      const countedFor = performance.now() - counted;
+      const rate = (((await sent()) - messages) * 1_000) / countedFor;
       const handled = count - (await leaderlessAtLast());
       const figures = { 'idle-groups': (user + kernel) / 10 / milliseconds, 'idle-groups-messages': rate };
       return { sent: count, handled, milliseconds, figures };

@@ -69,9 +69,9 @@ const UNRUNNABLE = Flag.Suspended | Flag.Blocked | Flag.Stopping | Flag.Failed |
 export const UNEVENTFUL = Flag.Scheduled | Flag.Urgent | MARKS;
 
 export class Cell implements Child {
-  readonly kernel: Kernel;
-  readonly type: ActorType;
-  handlers: readonly HandlerFunction[];
+  declare readonly kernel: Kernel;
+  declare readonly type: ActorType;
+  declare handlers: readonly HandlerFunction[];
   state: unknown = undefined;
   ctx: Context | undefined = undefined;
   flags = 0;
@@ -81,16 +81,16 @@ export class Cell implements Child {
   private payload0: unknown = undefined;
   private origin0: Origin = undefined;
   private queue: MessageQueue | undefined = undefined;
-  readonly mailbox: MailboxPolicy;
-  readonly ref: ActorRef;
-  parent: Parent | undefined;
+  declare readonly mailbox: MailboxPolicy;
+  declare readonly ref: ActorRef;
+  declare parent: Parent | undefined;
   previous: Child | undefined = undefined;
   next: Child | undefined = undefined;
-  readonly policy: ChildPolicy;
+  declare readonly policy: ChildPolicy;
   /** The argument of `init`, kept for restarts, and no longer: a ref to a stopped actor may be. */
-  argument: unknown;
+  declare argument: unknown;
   /** Unique on its node, in all its lives; its id, once others know it. */
-  readonly serial: number;
+  declare readonly serial: number;
   more: CellMore | undefined = undefined;
 
   constructor(

@@ -37,9 +37,9 @@ const MANY = 8;
 const QUICK_MS = 0.1;
 
 export class Dispatcher {
-  private readonly kernel: Kernel;
+  declare private readonly kernel: Kernel;
   private readonly queue = new RunQueue();
-  readonly close: TurnClose;
+  declare readonly close: TurnClose;
   /** The message whose handler runs, until its first await. */
   taken = new Taken();
   private isScheduled = false;

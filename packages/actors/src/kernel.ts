@@ -76,41 +76,41 @@ export interface KernelSetup {
 }
 
 export class Kernel {
-  readonly host: Host;
-  readonly index: number;
-  readonly name: string;
-  readonly options: KernelOptions;
-  readonly stats: StatsBlock;
-  readonly causality: Causality | undefined;
-  readonly current: CurrentActor;
-  readonly dispatcher: Dispatcher;
-  readonly admission: Admission;
-  readonly timers: Timers;
-  readonly deadlines: Deadlines;
-  readonly lifecycle: Lifecycle;
-  readonly spawning: Spawning;
-  readonly links: Links;
-  readonly monitors: Monitors;
-  readonly followed: Followed;
-  readonly streams: Streams;
-  readonly topics: Topics;
-  readonly names: Names;
-  readonly receptionist: Receptionist;
-  readonly deadLetters: DeadLetters;
-  readonly remoteChildren: RemoteChildren;
-  readonly control: Control;
-  readonly refs: RefTable;
-  readonly nodes: Nodes;
-  readonly probes: Probes;
-  readonly recovery: Recovery;
-  readonly arrivals: Arrivals;
-  readonly departures: Departures;
-  readonly observers: Observers;
-  readonly root: Root;
-  readonly compute: Compute;
-  readonly refusals: Refusals;
-  readonly snapshots: Snapshots;
-  readonly restoring: Restoring;
+  declare readonly host: Host;
+  declare readonly index: number;
+  declare readonly name: string;
+  declare readonly options: KernelOptions;
+  declare readonly stats: StatsBlock;
+  declare readonly causality: Causality | undefined;
+  declare readonly current: CurrentActor;
+  declare readonly dispatcher: Dispatcher;
+  declare readonly admission: Admission;
+  declare readonly timers: Timers;
+  declare readonly deadlines: Deadlines;
+  declare readonly lifecycle: Lifecycle;
+  declare readonly spawning: Spawning;
+  declare readonly links: Links;
+  declare readonly monitors: Monitors;
+  declare readonly followed: Followed;
+  declare readonly streams: Streams;
+  declare readonly topics: Topics;
+  declare readonly names: Names;
+  declare readonly receptionist: Receptionist;
+  declare readonly deadLetters: DeadLetters;
+  declare readonly remoteChildren: RemoteChildren;
+  declare readonly control: Control;
+  declare readonly refs: RefTable;
+  declare readonly nodes: Nodes;
+  declare readonly probes: Probes;
+  declare readonly recovery: Recovery;
+  declare readonly arrivals: Arrivals;
+  declare readonly departures: Departures;
+  declare readonly observers: Observers;
+  declare readonly root: Root;
+  declare readonly compute: Compute;
+  declare readonly refusals: Refusals;
+  declare readonly snapshots: Snapshots;
+  declare readonly restoring: Restoring;
   /** Those whose async handlers have not settled. */
   readonly suspended = new Chain<Suspension>();
   /** What stands in the flags of an actor that no snapshot has yet to record (`MARKS`). */
@@ -131,7 +131,7 @@ export class Kernel {
   hasCarried = false;
   /** What one has just returned, for who suspends its actor. */
   lastCarried: unknown = undefined;
-  private readonly copier: Copier;
+  declare private readonly copier: Copier;
 
   constructor(host: Host, setup: KernelSetup) {
     this.host = host;

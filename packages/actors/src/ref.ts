@@ -119,14 +119,14 @@ export interface SelfRef extends AnyRef {
 export type OwnedRef<P> = Ref<P> & AsyncDisposable;
 
 export class ActorRef {
-  readonly kernel: Kernel;
-  interface: Interface;
+  declare readonly kernel: Kernel;
+  declare interface: Interface;
   /** The actor itself, where it is on this node. */
-  readonly cell: Cell | undefined;
-  readonly nodeIndex: number;
+  declare readonly cell: Cell | undefined;
+  declare readonly nodeIndex: number;
   /** The id under which its node exported it; 0 while it has not. */
-  id: number;
-  name: string | undefined;
+  declare id: number;
+  declare name: string | undefined;
   private tellFacade: object | undefined = undefined;
   private askFacade: object | undefined = undefined;
   private streamFacade: object | undefined = undefined;

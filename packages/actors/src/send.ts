@@ -73,17 +73,15 @@ function tellAbsent(ref: ActorRef, kind: number, payload: unknown, sender: Cell 
     kernel.deadLetters.add(ref, kind, payload, kernel.absence(ref.id), sender);
 }
 
-// A promise's settlers pass through here, so that an ask makes no closure and no object for them.
-let resolveLast: (value: unknown) => void;
-let rejectLast: (error: unknown) => void;
-const capture = (resolve: (value: unknown) => void, reject: (error: unknown) => void): void => {
-  resolveLast = resolve;
-  rejectLast = reject;
-};
-
 export function ask(ref: ActorRef, kind: number, payload: unknown, options: AskOptions | undefined): Promise<unknown> {
-  const promise = new Promise<unknown>(capture);
-  askFor(ref, kind, payload, options, resolveLast, rejectLast);
+  let resolve!: (value: unknown) => void;
+  let reject!: (error: unknown) => void;
+  // Unlike `Promise.withResolvers`, the optimizing compiler takes this apart: neither the closure nor an object is made.
+  const promise = new Promise<unknown>((onValue, onError) => {
+    resolve = onValue;
+    reject = onError;
+  });
+  askFor(ref, kind, payload, options, resolve, reject);
   const { running, hasCarried, current } = ref.kernel;
   return running === undefined && hasCarried ? (current.leftRunning()?.waitFor(promise) ?? promise) : promise;
 }

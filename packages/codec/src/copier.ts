@@ -218,9 +218,11 @@ export class Copier {
   }
 }
 
+const SharedPrototype = Shared.prototype;
+
 function isShared(value: unknown): value is Shared<unknown> {
   try {
-    return Object.getPrototypeOf(value) === Shared.prototype;
+    return Object.getPrototypeOf(value) === SharedPrototype;
   } catch {
     // A proxy that was revoked: refused as any other.
     return false;

@@ -19,7 +19,6 @@ import {
 import { sendChunk } from './snapshot-transfer.ts';
 import type { Leadership, RaftState, Step } from './state.ts';
 
-const NO_ENTRIES: readonly Entry[] = [];
 const NOWHERE = 0 as LogIndex;
 const NEVER = 0 as Term;
 
@@ -86,8 +85,9 @@ function lastOf({ durable, volatile }: RaftState, share: Share): LogIndex {
 export function sendHeartbeat(step: Step, peer: Progress): void {
   const prevLogIndex = (peer.state === 'snapshot' ? NOWHERE : peer.nextIndex - 1) as LogIndex;
   const prevLogTerm = prevLogIndex === 0 ? NEVER : termAt(step.state.durable.log, prevLogIndex);
-  if (prevLogTerm === undefined) send(step, peer, NOWHERE, NEVER, NO_ENTRIES);
-  else send(step, peer, prevLogIndex, prevLogTerm, NO_ENTRIES);
+  // A list of its own: heartbeats of many groups go in one message, and one with a part that occurs twice is slow to decode.
+  if (prevLogTerm === undefined) send(step, peer, NOWHERE, NEVER, []);
+  else send(step, peer, prevLogIndex, prevLogTerm, []);
 }
 
 /** To everybody. */

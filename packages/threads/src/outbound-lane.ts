@@ -44,19 +44,19 @@ export interface LaneSetup {
 }
 
 export class OutboundLane {
-  readonly node: number;
-  readonly lane: Lane;
+  declare readonly node: number;
+  declare readonly lane: Lane;
   /** Its memory outlives the reader's thread. */
-  readonly redelivers: boolean;
-  private readonly setup: LaneSetup;
+  declare readonly redelivers: boolean;
+  declare private readonly setup: LaneSetup;
   private writer: RingWriter | undefined = undefined;
   private memory: RingMemory | undefined = undefined;
   private outOfBand: MessagePort | undefined = undefined;
   /** To the life of the node that is there now. */
-  private port: MessagePort | undefined;
-  private life: number;
+  declare private port: MessagePort | undefined;
+  declare private life: number;
   private id = '';
-  private readonly backlog: Backlog;
+  declare private readonly backlog: Backlog;
   private isClosed = false;
 
   constructor(setup: LaneSetup, node: number, lane: Lane, redelivers: boolean, port: MessagePort, life: number) {

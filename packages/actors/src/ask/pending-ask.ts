@@ -20,18 +20,18 @@ import type { Question } from './question.ts';
 import { describeWait } from './wait-description.ts';
 
 export class PendingAsk implements Question {
-  readonly kernel: Kernel;
-  readonly target: ActorRef;
-  readonly kind: number;
-  readonly asker: Cell | undefined;
+  declare readonly kernel: Kernel;
+  declare readonly target: ActorRef;
+  declare readonly kind: number;
+  declare readonly asker: Cell | undefined;
   /** The call of the asker's that asks, if it is an async function. */
-  private readonly run: Run | undefined;
+  declare private readonly run: Run | undefined;
   /** Whose ask it is, also where that incarnation ends before it fails: nobody may await it. */
-  private readonly by: Context | undefined;
+  declare private readonly by: Context | undefined;
   /** The ask that the asker is answering. */
-  readonly parent: Question | undefined;
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (error: unknown) => void;
+  declare readonly parent: Question | undefined;
+  declare readonly resolve: (value: unknown) => void;
+  declare readonly reject: (error: unknown) => void;
   deadline: Milliseconds = 0;
   settled = false;
   serving: Context | undefined = undefined;
@@ -202,13 +202,13 @@ export class PendingAsk implements Question {
 
 /** An ask from another node. */
 export class RemoteQuestion implements Question {
-  private readonly kernel: Kernel;
-  readonly node: number;
+  declare private readonly kernel: Kernel;
+  declare readonly node: number;
   /** Who is asked. */
-  private readonly target: number;
-  readonly correlation: number;
-  readonly deadline: Milliseconds;
-  readonly chain: readonly Address[];
+  declare private readonly target: number;
+  declare readonly correlation: number;
+  declare readonly deadline: Milliseconds;
+  declare readonly chain: readonly Address[];
   serving: Context | undefined = undefined;
   private isOver = false;
 

@@ -15,7 +15,7 @@ export class SetsByKey<K, V> {
   }
 
   of(key: K): ReadonlySet<V> {
-    return this.sets.get(key) ?? NONE;
+    return this.sets.size === 0 ? NONE : (this.sets.get(key) ?? NONE);
   }
 
   has(key: K, value: V): boolean {

@@ -34,7 +34,7 @@ interface HeldUp {
 }
 
 export class Arrivals {
-  protected readonly kernel: Kernel;
+  declare protected readonly kernel: Kernel;
   /** Asks from other nodes, by node. */
   private readonly questions: (Questions | undefined)[] = [];
   private overdraft = 0;
