@@ -28,23 +28,23 @@ it(
     let writes = 0;
     let startMilliseconds = 0;
     let starts = 0;
-    for (let life = 0; life <= KILLS; life++) {
+    let killsWhileOpening = 0;
+    // The last start tells what all before it have left.
+    for (let life = 0; starts <= KILLS; life++) {
       const notes = await open(join(directory, `notes-${life}`), 'w+');
       const began = performance.now();
-      // Values go up: what a former life has put, and not heard of, is below.
-      const child = spawn(process.execPath, [CHILD, directory, String(life * 1_000_000)], {
+      const child = spawn(process.execPath, [CHILD, directory], {
         stdio: ['ignore', 'pipe', 'inherit', notes.fd],
       });
       const killWithin = (milliseconds: number) =>
         setTimeout(() => child.kill('SIGKILL'), Math.random() * milliseconds);
-      // Every other one; the last tells what all before it have left.
-      if ((KILLS - life) % 2 === 1) killWithin(OPENING_MILLISECONDS_MAX);
+      if (life % 3 === 1) killWithin(OPENING_MILLISECONDS_MAX);
       child.stdout?.once('data', () => {
         starts++;
         startMilliseconds += performance.now() - began;
         killWithin(LIFE_MILLISECONDS_MAX);
       });
-      const [code, signal] = await once(child, 'exit');
+      const [code, signal] = await once(child, 'close');
       expect({ code, signal }, `life ${life}`).toEqual({ code: null, signal: 'SIGKILL' });
       const found = new Map<string, number>();
       const heard = new Map<string, number>();
@@ -57,14 +57,17 @@ it(
         if (word === 'begun') hasBegun = true;
       }
       await notes.close();
-      if (!hasBegun) continue;
+      if (!hasBegun) {
+        killsWhileOpening++;
+        continue;
+      }
       for (const [key, value] of acknowledged)
         expect(found.get(key), `${key} in life ${life}`).toBeGreaterThanOrEqual(value);
       for (const [key, value] of heard) acknowledged.set(key, value);
     }
     expect(writes).toBeGreaterThan(0);
     console.log(
-      `${KILLS} kills, ${writes} writes acknowledged, none lost; started in ${Math.round(startMilliseconds / starts)} ms`,
+      `${KILLS} kills under load and ${killsWhileOpening} while opening, ${writes} writes acknowledged, none lost; started in ${Math.round(startMilliseconds / starts)} ms`,
     );
     await rm(directory, { recursive: true });
   },

@@ -27,7 +27,7 @@ it.skipIf(!canTrace)(
     const [notes, trace] = [join(directory, 'notes'), join(directory, 'trace')];
     const file = await open(notes, 'w+');
     const options = ['-f', '-y', '-s', '100000', '-e', CALLS, '-o', trace];
-    const child = spawn('strace', [...options, process.execPath, CHILD, directory, '1000'], {
+    const child = spawn('strace', [...options, process.execPath, CHILD, directory], {
       stdio: ['ignore', 'ignore', 'inherit', file.fd],
       // With a group of its own, in which the traced process ends too.
       detached: true,
@@ -81,11 +81,8 @@ function examined(trace: string): { readonly told: number; readonly early: reado
       if (opened !== undefined) syncing.add(opened);
       continue;
     }
-    // As its encoder writes them; the first ones tell the names of the fields, too.
-    const puts = Array.from(
-      whole.matchAll(/(k\d+)(?:\\245value)?\\331@(\d+) /g),
-      ([, key, value]) => `${key} ${value}`,
-    );
+    // As its encoder writes a text of 64 bytes. The next put has it too, as what it expects, but only after the acknowledgement.
+    const puts = Array.from(whole.matchAll(/\\331@(\d+) of (k\d+) /g), ([, count, key]) => `${key} ${count}`);
     if (name === 'fdatasync') {
       member.synced.push(...member.written.splice(0));
     } else if (syncing.has(file)) {

@@ -8,7 +8,7 @@ import { nodeId } from 'troupe/protocol';
 import { bootstrap, type RaftHandle, type RaftIndication, type RaftStatus, start } from 'troupe/raft';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
-import { Hog, Ledger } from './fixtures/ledger.ts';
+import { Hog, LeasedLedger, Ledger } from './fixtures/ledger.ts';
 
 type LedgerHandle = RaftHandle<number, 'all', number, readonly number[]>;
 
@@ -91,6 +91,29 @@ describe('a cluster on threads', () => {
     isRemoved = true;
     await handle.status();
     expect(handle.nodes).not.toContain(leader);
+  });
+
+  it('exchanges one voter for another through a joint configuration, under load', async () => {
+    const clients = load();
+    await handle.join('n4', { as: 'learner' });
+    const changes = [
+      { kind: 'add-voter', node: nodeId('n4') },
+      { kind: 'remove', node: nodeId('n1') },
+    ] as const;
+    const configuration = await handle.changeMembership({ kind: 'joint', changes, autoLeave: true });
+    expect(configuration).toMatchObject({ voters: ['n2', 'n3', 'n4'], outgoing: [], learners: [] });
+    await clients.more(100);
+    await clients.stop();
+  });
+
+  it('reads by lease all that was acknowledged, also after its leader has ended', async () => {
+    await using leased = await start(system, { machine: LeasedLedger, nodes: FIRST, storage: 'memory' });
+    const options = { consistency: 'lease', timeout: 60_000 } as const;
+    await leased.propose(1, { timeout: 60_000 });
+    expect(await leased.read('all', options)).toEqual([1]);
+    await system.kill(leased.leader ?? 'n1');
+    await leased.propose(2, { timeout: 60_000 });
+    expect(await leased.read('all', options)).toEqual([1, 2]);
   });
 
   it('applies each command once, and loses none, while leaders are killed', async () => {

@@ -15,6 +15,7 @@ import { writeSnapshot, writeSnapshotPart } from './persistence.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
 import type { Settings } from './settings.ts';
 import type { RaftState, Step, TakingSnapshot } from './state.ts';
+import { endSparing } from './thrift.ts';
 
 /** A part on its way to the disk is as many chunks as go to another member: a disk takes more at once, and each waits for a sync. */
 const CHUNKS_PER_PART = 16;
@@ -91,6 +92,8 @@ export function onSnapshotDurable(step: Step, index: LogIndex): boolean {
   volatile.taking = null;
   durable.snapshot = snapshot as LogSnapshot;
   volatile.progress -= progress;
+  // What spares wait for may go now, and they would need the whole log snapshot for it.
+  if (state.leadership?.sparingSince != null) endSparing(step, state.leadership);
   compactTo(durable.log, retainedAfter(durable.log, index, settings.retainedEntries, settings.retainedBytes));
   out.indicate({ kind: 'log-snapshot-taken', lastIncludedIndex: index });
   for (const id of requests) out.reply(id, { kind: 'snapshot-taken', lastIncludedIndex: index });

@@ -16,9 +16,10 @@ import { isLeaving, isMember, isRemoved, isSelfVoter, shareOf } from './members.
 import { changeConfiguration, isJoint, membersOf } from './membership.ts';
 import { createProgress } from './progress.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
-import { appendOwn, logTime, replicate, sendHeartbeat, sendHeartbeats, sendShare } from './replication.ts';
+import { appendOwn, logTime, sendHeartbeat, sendHeartbeats, sendShare } from './replication.ts';
 import { becomeFollower, becomeVoterOrLearner } from './roles.ts';
 import type { Leadership, Step } from './state.ts';
+import { endSparing } from './thrift.ts';
 import { bestSuccessor } from './transfer.ts';
 
 export function onChangeMembership(step: Step, id: RequestId | null, change: MembershipChange): void {
@@ -120,7 +121,8 @@ function appendConfiguration(step: Step, leadership: Leadership, data: Configura
   appendOwn(step, leadership, [{ kind: 'configuration', term, time, bytes: ENTRY_BYTES, data }]);
   const index = lastIndexOf(log);
   configurationChanged(step);
-  replicate(step, leadership);
+  // To all: the quorum that did without spares may be none of this configuration, and who is removed must hear of it.
+  endSparing(step, leadership);
   return index;
 }
 

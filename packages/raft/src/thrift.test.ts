@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { A, B, C, D, E, Group, Member } from './by-hand.fixture.ts';
 
 function thrifty(nodes: readonly NodeId[] = [A, B, C], thriftyTicks = 10) {
-  const group = new Group(nodes, () => ({ thriftyTicks: thriftyTicks as Ticks }));
+  const group = new Group(nodes, () => ({ thriftyTicks: thriftyTicks as Ticks, retainedEntries: 0 }));
   const leader = group.elect(A);
   /** Delivers what the leader has said. @returns who was sent which commands */
   const sent = () => {
@@ -81,6 +81,31 @@ describe('a thrifty leader', () => {
     leader.request({ kind: 'transfer-leadership', to: C });
     group.deliver();
     expect(group.leader()?.id).toBe(C);
+  });
+
+  test('tells a spare of its removal, also where it is removed with it', () => {
+    const { group, leader, propose } = thrifty([A, B, C, D, E]);
+    propose(1, 'a');
+    const changes = [A, E].map((node) => ({ kind: 'remove', node }) as const);
+    leader.request({ kind: 'change-membership', change: { kind: 'joint', changes, autoLeave: true } });
+    propose(2, 'b');
+    expect(group.member(E).indications.map(({ kind }) => kind)).toContain('removed');
+  });
+
+  test('commits a configuration that needs a spare without waiting for the timer', () => {
+    const { group, leader, propose } = thrifty();
+    propose(1, 'a');
+    const change = { kind: 'simple', change: { kind: 'remove', node: B } } as const;
+    const id = leader.request({ kind: 'change-membership', change });
+    group.deliver();
+    expect(leader.replies.get(id)?.kind).toBe('membership-changed');
+  });
+
+  test('sends a spare its entries before a log snapshot takes their place', () => {
+    const { leader, propose, sent } = thrifty();
+    propose(1, 'a');
+    leader.request({ kind: 'take-snapshot' });
+    expect(sent()).toEqual([to(C, 'a')]);
   });
 
   test('is followed by one that has all that was committed, and not by the spare', () => {

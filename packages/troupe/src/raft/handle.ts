@@ -18,7 +18,7 @@ import {
   type Term,
 } from '@troupe/raft';
 import { BackupFile } from './backup.ts';
-import { Asker } from './client/asker.ts';
+import { Asker, pause } from './client/asker.ts';
 import { copyFrom } from './client/copier.ts';
 import { committedBefore, mustBeFitToVote, mustLeaveQuorum, votesGivenBy } from './client/fit-to-vote.ts';
 import { type FollowOptions, follow } from './client/follower.ts';
@@ -67,6 +67,8 @@ export interface Cluster {
   readonly commandBytesMax: number;
   readonly sessionLifetime: number;
   readonly tickMilliseconds: number;
+  /** By how much a spare may be behind. */
+  readonly thriftyMilliseconds: number;
 }
 
 export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposable {
@@ -439,6 +441,8 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     for (const reader of this.readers.values()) reader.close(closed());
     listensNoMore(this.parts.listenerId);
     this.nodesUp();
+    // Spares get what has gathered, and have as long again to write it: after an end in order any one store should do for `recover`.
+    if (this.owned.size > 0 && this.parts.thriftyMilliseconds > 0) await pause(2 * this.parts.thriftyMilliseconds);
     await Promise.all([...this.owned.values(), this.parts.listener].map((ref) => ref[Symbol.asyncDispose]()));
   }
 }

@@ -114,7 +114,8 @@ function prepared<Command, Query, Result, Answer>(
   const placed = placedNodes(nodes);
   const members = [...placed.keys()];
   const place = (self: NodeId) => (storage === 'memory' ? null : placeOf(storage.directory, cluster, self));
-  const thriftyTicks = storage === 'memory' ? RAFT_DEFAULTS.thriftyTicks : machine.thriftyTicksOnDisk;
+  const { thriftyTicks = storage === 'memory' ? RAFT_DEFAULTS.thriftyTicks : machine.thriftyTicksOnDisk } =
+    machine.settings.raft ?? {};
   /** Without members yet. */
   const handleOf = async (): Promise<RaftHandle<Command, Query, Result, Answer>> => {
     let handle: RaftHandle<Command, Query, Result, Answer> | undefined;
@@ -128,6 +129,7 @@ function prepared<Command, Query, Result, Answer>(
       commandBytesMax: machine.commandBytesMax,
       sessionLifetime: machine.sessionLifetime,
       tickMilliseconds: machine.settings.tickMilliseconds,
+      thriftyMilliseconds: thriftyTicks * machine.settings.tickMilliseconds,
       async makeStore(self, joinedAfter) {
         const its = place(self);
         if (its !== null) await makeJoining(its, joinedAfter, machine.settings.openVolume);
@@ -135,8 +137,8 @@ function prepared<Command, Query, Result, Answer>(
       async startMember(self, node, joinedAfter) {
         const begins = joinedAfter === undefined ? { nodes: members } : { nodes: [], joinedAfter };
         const core = {
-          thriftyTicks,
           ...machine.settings.raft,
+          thriftyTicks,
           self,
           ...begins,
           cluster,

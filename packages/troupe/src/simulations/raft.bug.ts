@@ -12,7 +12,7 @@ import {
 import { RULES, type Rules, raftWith } from '@troupe/raft/testing';
 import type { InjectedBug, Simulation } from '@troupe/sim';
 import type { RaftObserved } from './raft/observer.ts';
-import { figure8, votesInDoubt } from './raft/outside.fixture.ts';
+import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
 
 type RaftBug = InjectedBug<Raft, RaftObserved>;
 
@@ -54,6 +54,17 @@ const rules: readonly RaftBug[] = [
   bug('raft-9', 'a lease lasts until the leader notices that it has ended', {
     holdsLease: ({ startedAt, isVoid }) => startedAt !== null && !isVoid,
   }),
+  {
+    id: 'raft-9-drift',
+    what: 'a lease lasts as if all clocks went alike',
+    inject: (simulation) => ({
+      ...driftingClocks(simulation),
+      core: {
+        ...raft,
+        init: (options, durable) => raft.init({ ...options, leaseReads: { driftPerMillionMax: 0 } }, durable),
+      },
+    }),
+  },
   bug('raft-10', 'a configuration takes effect once it is committed', {
     configurationInForce(configurations, commitIndex) {
       const committed = configurations.findLast(({ index }) => index <= commitIndex);
@@ -64,6 +75,21 @@ const rules: readonly RaftBug[] = [
     configurationsTruncated: () => false,
   }),
   bug('raft-11', 'votes and acknowledgements of older terms count', { isStale: () => false }),
+  {
+    id: 'raft-11-duplicate',
+    what: 'a vote that comes twice counts twice',
+    inject: (simulation) => ({
+      ...simulation,
+      core: mutate(raft, {
+        event(event, { candidacy, bootstrap, settings }) {
+          if (event.kind !== 'message' || event.message.kind !== 'request-vote-reply') return event;
+          if (candidacy?.votes.has(event.from) !== true) return event;
+          const silent = bootstrap.voters.find((voter) => voter !== settings.self && !candidacy.votes.has(voter));
+          return { ...event, from: silent ?? event.from };
+        },
+      }),
+    }),
+  },
   bug('raft-12', 'an append that was overwritten is acknowledged as if it were still there', {
     logTruncated: () => {},
   }),

@@ -4,7 +4,7 @@ import { firstViolation } from './first-violation.fixture.ts';
 import type { AnySimulation } from './index.ts';
 import { injectBug, type LoadedSimulation, loadSimulation } from './load.ts';
 import { ofTwo } from './raft/exploration.ts';
-import { figure8, votesInDoubt } from './raft/outside.fixture.ts';
+import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
 import { bugs } from './raft.bug.ts';
 
 const loaded: LoadedSimulation = await loadSimulation('raft');
@@ -82,10 +82,12 @@ describe('Raft, simulated', () => {
       // In seed 0 it loses a store's identity, and the fold of its records says so first.
       'raft-7-synced-again': { seeds: 200, first: 1, by: 'what counts is on disk' },
       'raft-8': { seeds: 200, by: 'the history of clients is linearizable' },
-      'raft-9': { seeds: 2_000, first: 385 },
+      'raft-9': { seeds: 200 },
+      'raft-9-drift': { seeds: 200, by: 'a lease keeps others from office' },
       'raft-10': { seeds: 200 },
       'raft-10-rollback': { seeds: 200 },
       'raft-11': { seeds: 200 },
+      'raft-11-duplicate': { seeds: 200 },
       'raft-12': { seeds: 200 },
       'raft-13': { seeds: 2_000, first: 99 },
       'raft-13-sessions': { seeds: 200 },
@@ -99,6 +101,7 @@ describe('Raft, simulated', () => {
 
   it.each([
     ['figure 8', figure8],
+    ['drifting clocks', driftingClocks],
     ['votes in doubt', votesInDoubt],
   ])('breaks nothing in the world of %s', { timeout: 300_000 }, async (_, world) => {
     const simulation = world(loaded.simulation as never) as unknown as AnySimulation;

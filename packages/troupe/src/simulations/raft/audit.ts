@@ -6,7 +6,7 @@ import { fingerprint, type NodeId } from '@troupe/protocol';
 import type { Configuration, Entry, Raft, RaftState } from '@troupe/raft';
 import type { NodeView } from '@troupe/sim';
 import { configurationInLog, mayFollow } from './configurations.ts';
-import { durableOf, hasDurably, hasVotes, isOnDisks } from './disks.ts';
+import { durableOf, hasDurably, hasVotes, isOnDisks, isQuorum } from './disks.ts';
 import { EntryRegister } from './entry-register.ts';
 import type { RaftObserved } from './observer.ts';
 
@@ -77,9 +77,22 @@ export class LogAudit {
     }
   }
 
-  /** Somebody has just answered by its lease: nobody may lead a later term yet. @paper Ongaro's thesis §6.4.1 */
+  /**
+   * Somebody has just answered by its lease: nobody may lead a later term yet, nor may a quorum be free to elect one. A lease that is
+   * a little too long, as by drift, is over before such an election is. @paper Ongaro's thesis §6.4.1
+   */
   lookAtLease(node: NodeId, nodes: readonly NodeView<Raft>[]): void {
-    const term = nodes.find(({ id }) => id === node)?.state.durable.term ?? 0;
+    const { durable, volatile } = (nodes.find(({ id }) => id === node) as NodeView<Raft>).state;
+    const { term } = durable;
+    const free = nodes.flatMap(({ id, isUp, state }) =>
+      isUp && id !== node && !state.volatile.isLeaderRecent ? [id] : [],
+    );
+    const configuration = volatile.configurations.at(-1)?.configuration;
+    if (configuration && isQuorum(configuration.voters, configuration.outgoing, (voter) => free.includes(voter)))
+      this.#break(
+        'a lease keeps others from office',
+        `${node} answers by its lease of term ${term}, and ${free.join(', ')} shield it no more`,
+      );
     const other = nodes.find(
       ({ isUp, state }) => isUp && state.volatile.role === 'leader' && state.durable.term > term,
     );

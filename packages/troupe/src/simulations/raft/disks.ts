@@ -40,6 +40,10 @@ export function durableOf(id: NodeId, nodes: Nodes): Raft['Durable'] | undefined
   return nodes.find((node) => node.id === id)?.durable;
 }
 
-function isQuorum(voters: readonly NodeId[], outgoing: readonly NodeId[], counts: (voter: NodeId) => boolean): boolean {
+export function isQuorum(
+  voters: readonly NodeId[],
+  outgoing: readonly NodeId[],
+  counts: (voter: NodeId) => boolean,
+): boolean {
   return jointCommittedIndex(voters, outgoing, (voter) => (counts(voter) ? 1 : 0)) >= 1;
 }

@@ -77,6 +77,31 @@ export function votesInDoubt(simulation: RaftSimulation): RaftSimulation {
 }
 
 /**
+ * Three members with leases and quick links, of whose clocks one may go almost twice as fast as another, as their options say. The
+ * audit looks into these: a lease that is too long is mostly over before another is elected.
+ */
+export function driftingClocks(simulation: RaftSimulation): RaftSimulation {
+  const faults: SomeFaults = {
+    links: { delayMax: 2 as Ticks },
+    disks: { delayMax: 1 as Ticks },
+    clocks: { driftPerMillion: 330_000 },
+  };
+  return {
+    ...seenFromOutside(simulation, 3, faults, 60),
+    options: (self, nodes) => ({
+      self,
+      nodes,
+      cluster: CLUSTER,
+      electionTimeoutTicks: 100 as Ticks,
+      heartbeatTicks: 10 as Ticks,
+      leaseReads: { driftPerMillionMax: 990_000 },
+    }),
+    clients: (world) => useMembers(world, { endsAt: SAFETY_TICKS, hasLeases: true, witness: undefined }),
+    always: { ...simulation.always },
+  };
+}
+
+/**
  * Three members in the middle of the paper's figure 8: n1 has led term 1 and n3 term 2, each with entries that nobody else has
  * got; n2 has an empty log.
  *
