@@ -1,4 +1,7 @@
 /** Proposes commands within a session, so that each is applied once however often it is sent. */
+
+// The global of this name is a getter.
+import { performance } from 'node:perf_hooks';
 import {
   type Proposal,
   plainCopy,
