@@ -47,6 +47,7 @@ export function valueInspector(util: InspectionUtil): ValueInspector {
 
 /** Reference values (actor refs): opaque to the codec. */
 export interface ReferenceHook {
+  /** Of instances of a class, and of proxies: a plain object or an array may be taken for data without asking. */
   is(value: object): boolean;
   /** Why this one can not be sent: what came, as a noun phrase, and what to do instead. Undefined where it can. */
   refusal?(value: object): readonly [got: string, advice: string] | undefined;

@@ -79,8 +79,8 @@ function quoted(key: string): string {
 function compile<Code extends Matcher>(keys: readonly string[], methods: string): Code | undefined {
   // To look for a key that nobody has tells the optimizing compiler the object's hidden class, and with that its prototype: what
   // would be a call becomes a constant. Objects of other classes, such as refs, would spoil that: the first key turns them away
-  // before. The loop comes last, since it first lists all keys: of a buffer that stands where such an
-  // object did, a text for each byte.
+  // before. The loop comes last, since it first lists all keys: of a buffer that stands where such an object did, a text
+  // for each byte.
   const source = `'use strict';
 const { getPrototypeOf, getOwnPropertyNames, getOwnPropertySymbols, prototype } = Object;
 const absent = Symbol();
