@@ -66,6 +66,14 @@ function enterLaterTerm(step: Step, from: NodeId, message: RaftMessage): boolean
     case 'install-snapshot':
       becomeFollower(step, message.term, from);
       return true;
+    case 'pre-vote-reply': {
+      const wasAsking = volatile.role === 'pre-candidate';
+      becomeFollower(step, message.term, null);
+      // It asks again soon, now in that term. 1. n2 can't win, stands without asking first, and by its configuration tells n3 nothing;
+      // 2. n3, the only one that could win, is refused for its term, and learns that; 3. an election timeout later n2 has raised it again.
+      if (wasAsking) out.setTimer('election', state.settings.heartbeatTicks);
+      return true;
+    }
     default:
       becomeFollower(step, message.term, null);
       return true;

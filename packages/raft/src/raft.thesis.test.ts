@@ -723,6 +723,14 @@ describe('§9.6 PreVote', () => {
     expect(member.stable).toHaveLength(records);
   });
 
+  test('§9.6 refused for its term, it asks again before one without pre-votes has raised that again (seed 5552)', () => {
+    const member = new Member(A, { ...SETTING, term: 3, heartbeatTicks: 10 as Ticks }).standForElection();
+    member.take('pre-vote');
+    member.receive(B, { kind: 'pre-vote-reply', term: term(5), askedIn: term(3), voteGranted: false });
+    expect(member.timer('election')).toBe(10);
+    expect(member.fire('election').said(B, 'pre-vote').term).toBe(5);
+  });
+
   test('§9.6 with a majority it stands', () => {
     const member = new Member(A, { ...SETTING, nodes: ids(5) }).standForElection();
     const granted = { kind: 'pre-vote-reply', term: term(0), askedIn: term(0), voteGranted: true } as const;
