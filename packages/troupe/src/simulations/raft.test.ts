@@ -1,9 +1,10 @@
-import { type ExplorationReport, explore } from '@troupe/sim';
+import { coreRunnable, type ExplorationReport, explore, RandomChooser } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { firstViolation } from './first-violation.fixture.ts';
 import type { AnySimulation } from './index.ts';
 import { injectBug, type LoadedSimulation, loadSimulation } from './load.ts';
 import { ofTwo } from './raft/exploration.ts';
+import type { RaftObserved } from './raft/observer.ts';
 import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
 import { bugs } from './raft.bug.ts';
 
@@ -94,6 +95,16 @@ describe('Raft, simulated', () => {
       'raft-1-outside': { seeds: 2_000, first: 1_896, by: 'state machine safety' },
       'raft-6-outside': { seeds: 2_000, first: 100, by: 'election safety' },
     };
+
+  it('keeps what its audit finds apart from what was observed: a traced run refuses a change there (seed 10000)', async () => {
+    const byAudit = 'a leader that reaches no quorum steps down';
+    const apart = ({ observed }: { readonly observed: RaftObserved }) => !observed.reached.has(byAudit);
+    const simulation = { ...loaded.simulation, finally: { apart } } as unknown as AnySimulation;
+    const runs = [];
+    for (let seed = 0; seed < 10; seed++) runs.push(await coreRunnable(simulation).run(new RandomChooser(seed)));
+    expect(runs.flatMap(({ violation }) => violation ?? [])).toEqual([]);
+    expect(runs.flatMap(({ reached }) => reached)).toContain(byAudit);
+  });
 
   it('knows what to expect of every bug', () => {
     expect(bugs.map(({ id }) => id)).toEqual(Object.keys(expected));

@@ -145,14 +145,22 @@ function hasPreVote(place: number, drawn: number): boolean {
   return drawn < 2 || (drawn === 2 && place % 2 === 0);
 }
 
+interface Audited {
+  /** Beside what was observed, which properties must leave as it is. */
+  readonly found: Pick<RaftObserved, 'broken' | 'reached'>;
+  readonly audit: LogAudit;
+  readonly milestones: Milestones;
+  leases: number;
+}
+
 /** One for a run, whose view stays the same object. */
-const audits = new WeakMap<RaftView, { readonly audit: LogAudit; readonly milestones: Milestones; leases: number }>();
+const audits = new WeakMap<RaftView, Audited>();
 
 function look(view: RaftView): void {
   let known = audits.get(view);
   if (known === undefined) {
-    const { observed } = view;
-    known = { audit: new LogAudit(observed), milestones: new Milestones(observed.reached), leases: 0 };
+    const found: Audited['found'] = { broken: new Map(), reached: new Set() };
+    known = { found, audit: new LogAudit(found), milestones: new Milestones(found.reached), leases: 0 };
     audits.set(view, known);
   }
   const { audit, milestones } = known;
@@ -171,13 +179,15 @@ type Properties = Readonly<Record<string, (view: RaftView) => boolean | string>>
 function audited(): Properties {
   const property = (name: AuditedProperty) => (view: RaftView) => {
     if (name === AUDITED_PROPERTIES[0]) look(view);
-    return view.observed.broken.get(name) ?? true;
+    return view.observed.broken.get(name) ?? audits.get(view)?.found.broken.get(name) ?? true;
   };
   return Object.fromEntries(AUDITED_PROPERTIES.map((name) => [name, property(name)]));
 }
 
 function reached(...names: readonly string[]): Properties {
-  return Object.fromEntries(names.map((name) => [name, (view: RaftView) => view.observed.reached.has(name)]));
+  const condition = (name: string) => (view: RaftView) =>
+    view.observed.reached.has(name) || audits.get(view)?.found.reached.has(name) === true;
+  return Object.fromEntries(names.map((name) => [name, condition(name)]));
 }
 
 /** Raft promises nothing here, and did not come to it in all of the calm. */

@@ -57,7 +57,7 @@ export class LogAudit {
   readonly #hasPast: boolean;
 
   /**
-   * Tells what it finds to what was observed. Without a past it is shown one state alone: what it sees committed may have been so for
+   * Notes what it finds in what it is given. Without a past it is shown one state alone: what it sees committed may have been so for
    * long.
    */
   constructor({ broken, reached }: Pick<RaftObserved, 'broken' | 'reached'>, hasPast = true) {
