@@ -10,7 +10,9 @@ import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
 import { raftError } from '../errors.ts';
 import { isUnsendable, type Members, SILENCE_MILLISECONDS } from './members.ts';
-import { notInTime, outcomeUnknown, reasonIn, refusalError } from './refusals.ts';
+import { PendingCall } from './pending-call.ts';
+import { cancelled, notInTime, outcomeUnknown, reasonIn, refusalError } from './refusals.ts';
+import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 /** Within what a session keeps replies for. */
 const OUTSTANDING_MAX = 8_192;
@@ -29,47 +31,32 @@ const SWEEP_MILLISECONDS = 20;
 const SILENT = { reason: 'silence', detail: 'a member that is not known to lead has not answered' };
 const NO_ROOM = { reason: 'too-many-outstanding', detail: 'it waited at this handle, behind what it had sent before' };
 
-/** One call that waits for its end. */
-export interface Pending {
-  readonly bytes: number;
-  readonly deadline: number;
-  isSettled: boolean;
-  isUnderWay: boolean;
-  /** Its batch could not be answered: whether that is its own fault shows once it goes by itself. */
-  isAlone: boolean;
-  /** An attempt ended without saying whether it was done. */
-  isUnsure: boolean;
-  /** How the last attempt ended. */
-  last: unknown;
-  fail(error: unknown): void;
-}
-
-export interface Work<P extends Pending, A> {
+export interface Work<Answer> {
   /** Whether anything may be sent yet. */
   isReady(): boolean;
   /** May end some of them: `items` are those in the request, in order. */
-  requestOf(items: readonly P[]): { readonly request: RaftRequest; readonly items: readonly P[] };
+  requestOf(items: readonly PendingCall[]): { readonly request: RaftRequest; readonly items: readonly PendingCall[] };
   /** What the leader answered, to each in order. */
-  answersIn(reply: RaftReply): readonly A[];
+  answersIn(reply: RaftReply): readonly Answer[];
   /** Undefined where the leader did not answer all of its request. False: it is to go again. */
-  done(item: P, answer: A | undefined): boolean;
+  done(item: PendingCall, answer: Answer | undefined): boolean;
   /** Whether a repeated request might have an effect that its caller must learn of. */
   readonly hasEffects: boolean;
 }
 
-interface Batch<P> {
+interface Batch {
   readonly to: NodeId;
-  readonly items: readonly P[];
-  readonly bytes: number;
+  readonly items: readonly PendingCall[];
+  bytes: number;
   readonly sentAt: number;
   isGivenUp: boolean;
 }
 
-export class Dispatcher<P extends Pending, A> {
+export class Dispatcher<Answer> {
   private readonly members: Members;
-  private readonly work: Work<P, A>;
-  private waiting: P[] = [];
-  private readonly underWay = new Set<Batch<P>>();
+  private readonly work: Work<Answer>;
+  private waiting: PendingCall[] = [];
+  private readonly underWay = new Set<Batch>();
   private outstanding = 0;
   private outstandingBytes = 0;
   private isScheduled = false;
@@ -77,7 +64,7 @@ export class Dispatcher<P extends Pending, A> {
   private sweeper: NodeJS.Timeout | undefined;
   private ending: unknown;
 
-  constructor(members: Members, work: Work<P, A>) {
+  constructor(members: Members, work: Work<Answer>) {
     this.members = members;
     this.work = work;
     members.onLeader((leader) => this.turnTo(leader));
@@ -87,28 +74,42 @@ export class Dispatcher<P extends Pending, A> {
     return this.waiting.length === 0 && this.underWay.size === 0;
   }
 
-  /** @throws TROUPE_RAFT_OVERLOADED, TROUPE_RAFT_CLOSED */
-  add(item: P): void {
-    if (this.ending !== undefined) throw this.ending;
-    if (this.waiting.length >= WAITING_MAX)
-      throw raftError(
-        'TROUPE_RAFT_OVERLOADED',
-        `Expected at most ${WAITING_MAX} requests that wait at this handle, got one more. Await some before the next.`,
-      );
+  /**
+   * Resolves with what `Work.done` gives it.
+   *
+   * @param options checked already
+   * @throws (rejects) TROUPE_RAFT_OVERLOADED, TROUPE_RAFT_CANCELLED, TROUPE_RAFT_CLOSED; what became of it
+   */
+  call(data: unknown, bytes: number, options: RequestOptions | undefined): Promise<unknown> {
+    const signal = options?.signal;
+    if (signal?.aborted === true) return Promise.reject(cancelled(signal));
+    if (this.ending !== undefined) return Promise.reject(this.ending);
+    if (this.waiting.length >= WAITING_MAX) return Promise.reject(overloaded());
+    let resolve!: (result: unknown) => void;
+    let reject!: (error: unknown) => void;
+    // The optimizing compiler takes this apart: no closure is made.
+    const promise = new Promise((onResult, onError) => {
+      resolve = onResult;
+      reject = onError;
+    });
+    const item = new PendingCall(data, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
     this.waiting.push(item);
     this.schedule();
-    this.sweeper ??= setInterval(() => this.sweep(), SWEEP_MILLISECONDS).unref();
+    this.sweeper ??= setInterval(this.sweep, SWEEP_MILLISECONDS).unref();
+    if (signal !== undefined) this.endWith(item, signal);
+    return promise;
+  }
+
+  private endWith(item: PendingCall, signal: AbortSignal): void {
+    item.endWith(signal, () => this.end(item, cancelled(signal)));
   }
 
   /** What is added in this turn goes together. */
   schedule(): void {
-    if (this.isScheduled || this.pause !== undefined || this.ending !== undefined) return;
+    if (this.isScheduled || this.ending !== undefined) return;
     this.isScheduled = true;
     // `queueMicrotask` would make an async resource.
-    void Promise.resolve().then(() => {
-      this.isScheduled = false;
-      this.flush();
-    });
+    void Promise.resolve().then(this.flush);
   }
 
   close(error: unknown): void {
@@ -122,44 +123,62 @@ export class Dispatcher<P extends Pending, A> {
     return this.outstanding < OUTSTANDING_MAX && this.outstandingBytes < OUTSTANDING_BYTES_MAX;
   }
 
-  private flush(): void {
+  private readonly flush = (): void => {
+    this.isScheduled = false;
+    this.setDeadlines();
     while (this.pause === undefined && this.hasRoom && this.work.isReady()) {
       const items = this.take();
       if (items.length === 0) return;
       this.send(items);
     }
-  }
+  };
 
-  private take(): P[] {
-    const items: P[] = [];
-    let bytes = 0;
-    let taken = 0;
-    for (const item of this.waiting) {
-      const isFull = items.length >= BATCH_MAX || bytes + item.bytes > BATCH_BYTES_MAX;
-      if (items.length > 0 && (isFull || item.isAlone || items[0]?.isAlone === true)) break;
-      taken++;
-      if (item.isSettled) continue;
-      items.push(item);
-      bytes += item.bytes;
+  /** Of the calls of this turn, which stand last: the clock is read once for all, and none has less time than it asked for. */
+  private setDeadlines(): void {
+    const { waiting } = this;
+    const now = wholeMilliseconds();
+    for (let at = waiting.length - 1; at >= 0; at--) {
+      const item = waiting[at] as PendingCall;
+      if (item.deadline !== 0) return;
+      item.deadline = now + item.timeout;
     }
-    this.waiting = taken === this.waiting.length ? [] : this.waiting.slice(taken);
-    return items;
   }
 
-  private send(taken: readonly P[]): void {
+  /** The next batch. Mostly that is all that waits, and the same list. */
+  private take(): PendingCall[] {
+    const { waiting } = this;
+    let bytes = 0;
+    let count = 0;
+    let end = 0;
+    for (let isAlone = false; end < waiting.length; end++) {
+      const item = waiting[end] as PendingCall;
+      if (item.isSettled) continue;
+      bytes += item.bytes;
+      if (count > 0 && (count === BATCH_MAX || bytes > BATCH_BYTES_MAX || isAlone || item.isAlone)) break;
+      ({ isAlone } = item);
+      count++;
+    }
+    this.waiting = waiting.slice(end);
+    return count === waiting.length ? waiting : unsettled(waiting.slice(0, end));
+  }
+
+  private send(taken: readonly PendingCall[]): void {
     const { request, items } = this.work.requestOf(taken);
     if (items.length === 0) return;
-    const now = performance.now();
-    const bytes = items.reduce((sum, item) => sum + item.bytes, 0);
-    const batch: Batch<P> = { to: this.members.target(), items, bytes, sentAt: now, isGivenUp: false };
+    const now = wholeMilliseconds();
+    const batch: Batch = { to: this.members.target(), items, bytes: 0, sentAt: now, isGivenUp: false };
+    // At least as long as anyone waits: a large answer may take its time, and the news of another leader ends it earlier.
+    let left = 1;
+    for (const item of items) {
+      item.batch = batch;
+      batch.bytes += item.bytes;
+      left = Math.max(left, item.deadline - now);
+    }
     this.underWay.add(batch);
     this.outstanding += items.length;
-    this.outstandingBytes += bytes;
-    for (const item of items) item.isUnderWay = true;
-    // At least as long as anyone waits: a large answer may take its time, and the news of another leader ends it earlier.
-    const left = items.reduce((last, item) => Math.max(last, item.deadline), now) - now;
+    this.outstandingBytes += batch.bytes;
     // Asks of one timeout share a timer, so there are few of them.
-    const timeout = 2 ** Math.ceil(Math.log2(Math.max(1, left)));
+    const timeout = 2 ** Math.ceil(Math.log2(left));
     void this.members.ask(batch.to, request, timeout).then((outcome) => {
       if (outcome.kind !== 'replied') {
         if (isUnsendable(outcome.error)) return this.unsendable(batch, outcome.error);
@@ -176,36 +195,39 @@ export class Dispatcher<P extends Pending, A> {
     });
   }
 
-  private answered(batch: Batch<P>, reply: RaftReply): void {
+  private answered(batch: Batch, reply: RaftReply): void {
     this.giveUp(batch);
     const answers = this.work.answersIn(reply);
-    const isWhole = answers.length === batch.items.length;
+    const { items } = batch;
+    const isWhole = answers.length === items.length;
     // Also of one that was given up: its items may stand elsewhere in another by now, so places are those in this batch.
-    const again = batch.items.filter(
-      (item, at) => !item.isSettled && !this.work.done(item, isWhole ? answers[at] : undefined),
-    );
+    const again: PendingCall[] = [];
+    for (let at = 0; at < items.length; at++) {
+      const item = items[at] as PendingCall;
+      if (!item.isSettled && !this.work.done(item, isWhole ? answers[at] : undefined)) again.push(item);
+    }
     if (again.length > 0) this.goAgain(again, false);
     this.schedule();
   }
 
-  private failed(batch: Batch<P>, error: Error): void {
+  private failed(batch: Batch, error: Error): void {
     this.giveUp(batch);
     for (const item of batch.items) if (!item.isSettled) item.fail(error);
     this.schedule();
   }
 
   /** Too much together, or one of them at fault: the leader is not. */
-  private unsendable(batch: Batch<P>, error: Error): void {
+  private unsendable(batch: Batch, error: Error): void {
     if (batch.isGivenUp) return;
     const [first] = batch.items;
-    if (batch.items.length === 1) this.end(first as P, error);
+    if (batch.items.length === 1) this.end(first as PendingCall, error);
     this.giveUp(batch);
     for (const item of batch.items) item.isAlone = true;
     this.goAgain(batch.items, true);
     this.schedule();
   }
 
-  private missed(batch: Batch<P>, last: unknown, isUnsure: boolean, leader: NodeId | null): void {
+  private missed(batch: Batch, last: unknown, isUnsure: boolean, leader: NodeId | null): void {
     if (batch.isGivenUp) return;
     this.giveUp(batch);
     this.members.missed(batch.to, leader);
@@ -230,17 +252,16 @@ export class Dispatcher<P extends Pending, A> {
     this.schedule();
   }
 
-  private giveUp(batch: Batch<P>): void {
+  private giveUp(batch: Batch): void {
     if (batch.isGivenUp) return;
     batch.isGivenUp = true;
     this.underWay.delete(batch);
     this.outstanding -= batch.items.length;
     this.outstandingBytes -= batch.bytes;
-    for (const item of batch.items) item.isUnderWay = false;
   }
 
-  private goAgain(items: readonly P[], isUnsure: boolean): void {
-    const left = items.filter(({ isSettled }) => !isSettled);
+  private goAgain(items: readonly PendingCall[], isUnsure: boolean): void {
+    const left = unsettled(items);
     if (isUnsure) for (const item of left) item.isUnsure = true;
     this.waiting = [...left, ...this.waiting];
   }
@@ -252,34 +273,46 @@ export class Dispatcher<P extends Pending, A> {
     }, PAUSE_MILLISECONDS);
   }
 
-  private *all(): Generator<P> {
+  private *all(): Generator<PendingCall> {
     yield* this.waiting;
     for (const { items } of this.underWay) yield* items;
   }
 
-  private sweep(): void {
-    const now = performance.now();
-    for (const item of this.all()) if (!item.isSettled && item.deadline <= now) this.end(item, undefined);
+  private readonly sweep = (): void => {
+    const now = wholeMilliseconds();
+    for (const item of this.all()) if (!item.isSettled && item.deadline < now) this.end(item, undefined);
     // While nothing may be sent nobody else takes them away.
-    this.waiting = this.waiting.filter(({ isSettled }) => !isSettled);
+    this.waiting = unsettled(this.waiting);
     for (const batch of [...this.underWay])
       if (now - batch.sentAt >= SILENCE_MILLISECONDS && !this.isWaitedFor(batch))
         this.missed(batch, SILENT, true, null);
     if (!this.isIdle) return;
     clearInterval(this.sweeper);
     this.sweeper = undefined;
-  }
+  };
 
   /** Who leads is waited for, as long as anybody waits. Another would have said at once that it does not lead. */
-  private isWaitedFor({ to, items }: Batch<P>): boolean {
+  private isWaitedFor({ to, items }: Batch): boolean {
     return to === this.members.leader && items.some(({ isSettled }) => !isSettled);
   }
 
   /** Fails it. Without an error: its time is over. */
-  end(item: P, error: unknown): void {
+  private end(item: PendingCall, error: unknown): void {
     if (item.isSettled) return;
-    if (this.work.hasEffects && (item.isUnsure || item.isUnderWay)) item.fail(outcomeUnknown(error, item.last));
+    if (this.work.hasEffects && item.mayBeDone) item.fail(outcomeUnknown(error, item.last));
     else
       item.fail(error ?? notInTime(this.members.whyNobodyLeads ?? item.last ?? (this.hasRoom ? undefined : NO_ROOM)));
   }
+}
+
+export const unsettled = (items: readonly PendingCall[]): PendingCall[] => items.filter(({ isSettled }) => !isSettled);
+
+/** A fraction would be an object of its own in each call. */
+const wholeMilliseconds = (): number => Math.ceil(performance.now());
+
+function overloaded(): Error {
+  return raftError(
+    'TROUPE_RAFT_OVERLOADED',
+    `Expected at most ${WAITING_MAX} requests that wait at this handle, got one more. Await some before the next.`,
+  );
 }

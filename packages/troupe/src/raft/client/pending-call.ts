@@ -1,35 +1,46 @@
 /** One command, or one query, that waits for its end. */
 import type { ClientSession } from './client-session.ts';
-import type { Pending } from './dispatcher.ts';
 
-export class PendingCall<Data, Result> implements Pending {
-  readonly data: Data;
-  readonly bytes: number;
-  readonly deadline: number;
+export class PendingCall {
+  declare readonly data: unknown;
+  declare readonly bytes: number;
+  /** @units milliseconds */
+  declare readonly timeout: number;
+  /** 0 until the end of the turn in which it was made. @units milliseconds */
+  deadline = 0;
+  /** In which it was sent last. */
+  batch: { readonly isGivenUp: boolean } | undefined = undefined;
   isSettled = false;
-  isUnderWay = false;
+  /** Its batch could not be answered: whether that is its own fault shows once it goes by itself. */
   isAlone = false;
+  /** An attempt ended without saying whether it was done. */
   isUnsure = false;
+  /** How the last attempt ended. */
   last: unknown = undefined;
   /** Whose number a command has. */
   session: ClientSession | undefined = undefined;
   sequence = 0;
-  private readonly resolve: (result: Result) => void;
-  private readonly reject: (error: unknown) => void;
+  declare private readonly resolve: (result: unknown) => void;
+  declare private readonly reject: (error: unknown) => void;
   private release: (() => void) | undefined = undefined;
 
   constructor(
-    data: Data,
+    data: unknown,
     bytes: number,
-    deadline: number,
-    resolve: (result: Result) => void,
+    timeout: number,
+    resolve: (result: unknown) => void,
     reject: (error: unknown) => void,
   ) {
     this.data = data;
     this.bytes = bytes;
-    this.deadline = deadline;
+    this.timeout = timeout;
     this.resolve = resolve;
     this.reject = reject;
+  }
+
+  /** An attempt may have done it, or may yet. */
+  get mayBeDone(): boolean {
+    return this.isUnsure || this.batch?.isGivenUp === false;
   }
 
   /** Calls back where the signal is aborted before the end. */
@@ -38,7 +49,7 @@ export class PendingCall<Data, Result> implements Pending {
     this.release = () => signal.removeEventListener('abort', abort);
   }
 
-  succeed(result: Result): void {
+  succeed(result: unknown): void {
     this.settle();
     this.resolve(result);
   }

@@ -1,7 +1,5 @@
 /** Proposes commands within a session, so that each is applied once however often it is sent. */
 
-// The global of this name is a getter.
-import { performance } from 'node:perf_hooks';
 import {
   type Proposal,
   plainCopy,
@@ -14,12 +12,11 @@ import { BlockWriter } from '../block.ts';
 import { raftError } from '../errors.ts';
 import { resultReceiver, type SentResult } from '../member-machine.ts';
 import { ClientSession } from './client-session.ts';
-import { Dispatcher } from './dispatcher.ts';
+import { Dispatcher, unsettled } from './dispatcher.ts';
 import type { Members } from './members.ts';
-import { PendingCall } from './pending-call.ts';
-import { cancelled } from './refusals.ts';
+import type { PendingCall } from './pending-call.ts';
 import { refusedPart } from './refused-part.ts';
-import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+import { checkRequestOptions, type RequestOptions } from './request-options.ts';
 
 /** What a command takes beside its data. @units bytes */
 const ENVELOPE_BYTES = 64;
@@ -32,16 +29,14 @@ export interface ProposerOptions {
   readonly sessionLifetime: number;
 }
 
-type PendingCommand = PendingCall<unknown, unknown>;
-
 export class Proposer {
   private readonly options: ProposerOptions;
   private readonly blocks: BlockWriter;
   private readonly received = resultReceiver();
   /** Commands of the session. */
-  private readonly commands: Dispatcher<PendingCommand, SessionResult<unknown>>;
+  private readonly commands: Dispatcher<SessionResult<unknown>>;
   /** What opens, keeps and closes it. */
-  private readonly acts: Dispatcher<PendingCommand, SentResult>;
+  private readonly acts: Dispatcher<SentResult>;
   private session: ClientSession | undefined;
   private isOpening = false;
   private isClosed = false;
@@ -55,7 +50,10 @@ export class Proposer {
       isReady: () => this.isOpen(),
       requestOf: (items) => {
         const commands = this.blocksOf(items);
-        return { request: { kind: 'propose', commands }, items: items.filter(({ isSettled }) => !isSettled) };
+        return {
+          request: { kind: 'propose', commands },
+          items: items.some(({ isSettled }) => isSettled) ? unsettled(items) : items,
+        };
       },
       answersIn: (reply) => this.received(resultsOf(reply)),
       done: (item, result) => this.done(item, result),
@@ -78,15 +76,20 @@ export class Proposer {
   }
 
   /** @throws (rejects) */
-  propose(data: unknown, options: RequestOptions = {}): Promise<unknown> {
+  propose(data: unknown, options?: RequestOptions): Promise<unknown> {
     const { commandBytesMax } = this.options;
     const bytes = (plainSize(data, commandBytesMax) ?? 0) + ENVELOPE_BYTES;
     if (bytes > commandBytesMax) return Promise.reject(this.tooLarge(bytes));
     // It is encoded when it is sent, and again with each attempt: what its owner does to it meanwhile is no part of it.
     const copied = plainCopy(data);
     if (copied === null) return Promise.reject(malformed(`got ${refusedPart(data)}`));
+    try {
+      if (options !== undefined) checkRequestOptions('a proposal', options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
     this.wasActive = true;
-    return this.enqueue(this.commands, copied.copy, bytes, options);
+    return this.commands.call(copied.copy, bytes, options);
   }
 
   /** Best effort: a session that is not closed expires. */
@@ -135,27 +138,11 @@ export class Proposer {
   }
 
   private act(command: SessionCommand<unknown>, options: RequestOptions): Promise<SessionResult<unknown>> {
-    return this.enqueue(this.acts, command, ENVELOPE_BYTES, options) as Promise<SessionResult<unknown>>;
-  }
-
-  private enqueue(
-    to: Pick<Dispatcher<PendingCommand, unknown>, 'add' | 'end'>,
-    data: unknown,
-    bytes: number,
-    options: RequestOptions,
-  ): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      checkRequestOptions('a proposal', options);
-      const { timeout = TIMEOUT_DEFAULT, signal } = options;
-      if (signal?.aborted === true) return reject(cancelled(signal));
-      const item = new PendingCall(data, bytes, performance.now() + timeout, resolve, reject);
-      to.add(item);
-      if (signal !== undefined) item.endWith(signal, () => to.end(item, cancelled(signal)));
-    });
+    return this.acts.call(command, ENVELOPE_BYTES, options) as Promise<SessionResult<unknown>>;
   }
 
   /** The commands in blocks of one session each: one, but where they are large, or a session has ended meanwhile. */
-  private blocksOf(items: readonly PendingCommand[]): Proposal[] {
+  private blocksOf(items: readonly PendingCall[]): Proposal[] {
     const { blocks } = this;
     const proposals: Proposal[] = [];
     let session: ClientSession | undefined;
@@ -185,7 +172,7 @@ export class Proposer {
   }
 
   /** Into the block that has been begun. False where it needs another; one that none can take is ended. */
-  private put(item: PendingCommand, number: number): boolean {
+  private put(item: PendingCall, number: number): boolean {
     const { blocks } = this;
     if (blocks.size >= SHARED_BYTES) return false;
     try {
@@ -200,7 +187,7 @@ export class Proposer {
   }
 
   /** A number is given once, when it is first sent, and stays for as long as an attempt may have left a trace. */
-  private numbered(item: PendingCommand): ClientSession {
+  private numbered(item: PendingCall): ClientSession {
     if (item.session === undefined) {
       item.session = this.session as ClientSession;
       item.sequence = item.session.take();
@@ -208,7 +195,7 @@ export class Proposer {
     return item.session;
   }
 
-  private done(item: PendingCommand, result: SessionResult<unknown> | undefined): boolean {
+  private done(item: PendingCall, result: SessionResult<unknown> | undefined): boolean {
     if (result?.kind === 'done') {
       item.succeed(result.result);
       return true;

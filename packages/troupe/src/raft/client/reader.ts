@@ -4,17 +4,13 @@ import { raftError } from '../errors.ts';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { Members } from './members.ts';
-import { PendingCall } from './pending-call.ts';
-import { cancelled } from './refusals.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+import type { RequestOptions } from './request-options.ts';
 
 /** A read is small; what it is answered with is the machine's to bound. @units bytes */
 const QUERY_BYTES = 256;
 
-type PendingRead = PendingCall<MemberQuery<unknown>, MemberAnswer<unknown>>;
-
 export class Reader {
-  private readonly reads: Dispatcher<PendingRead, MemberAnswer<unknown>>;
+  private readonly reads: Dispatcher<MemberAnswer<unknown>>;
 
   constructor(members: Members, consistency: ReadConsistency) {
     this.reads = new Dispatcher(members, {
@@ -34,18 +30,9 @@ export class Reader {
   }
 
   /** @throws (rejects) */
-  read(
-    query: MemberQuery<unknown>,
-    { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
-  ): Promise<MemberAnswer<unknown>> {
+  read(query: MemberQuery<unknown>, options: RequestOptions): Promise<MemberAnswer<unknown>> {
     // It is sent later, as it is now. What is no plain data is refused then.
-    const asked = (plainCopy(query)?.copy ?? query) as MemberQuery<unknown>;
-    return new Promise((resolve, reject) => {
-      if (signal?.aborted === true) return reject(cancelled(signal));
-      const item: PendingRead = new PendingCall(asked, QUERY_BYTES, performance.now() + timeout, resolve, reject);
-      this.reads.add(item);
-      if (signal !== undefined) item.endWith(signal, () => this.reads.end(item, cancelled(signal)));
-    });
+    return this.reads.call(plainCopy(query)?.copy ?? query, QUERY_BYTES, options) as Promise<MemberAnswer<unknown>>;
   }
 
   close(error: unknown): void {
