@@ -50,6 +50,16 @@ describe('measure', () => {
     expect(outcomes.map((outcome) => outcome.sent)).toEqual([1, 1, 1, 1]);
   });
 
+  test('a workload that is warm after so many operations gets them, as far as the longest warm-up goes', async () => {
+    const warmed = async (millisecondsEach: number) => {
+      const slow = subject(millisecondsEach);
+      await measure(slow, { ...WORKLOAD, warmsAfter: 2_000 }, { ...EFFORT, slowWarmupMilliseconds: 1_000, samples: 0 });
+      return slow.counts.reduce((sum, count) => sum + count);
+    };
+    expect(await warmed(0.1)).toBe(2_000);
+    expect(await warmed(1)).toBe(1_000);
+  });
+
   test('a fixed workload has neither warm-up nor another size', async () => {
     const start = subject(1_000);
     await measure(start, { ...WORKLOAD, fixed: true, count: 8 }, EFFORT);

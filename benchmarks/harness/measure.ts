@@ -4,7 +4,7 @@ import type { Bench, Outcome } from './outcome.ts';
 /** How much time a measurement may take: the difference between a quick run and a full one. */
 export interface Effort {
   readonly warmupMilliseconds: number;
-  /** The same for a workload that takes the compilers of V8 long to notice. */
+  /** At most, for a workload that is warm only after so many operations. */
   readonly slowWarmupMilliseconds: number;
   readonly sampleMilliseconds: number;
   readonly samples: number;
@@ -34,7 +34,7 @@ export const quickEffort = (share: number, milliseconds: number): Effort =>
 
 export const FULL: Effort = {
   warmupMilliseconds: 1_000,
-  slowWarmupMilliseconds: 12_000,
+  slowWarmupMilliseconds: 40_000,
   sampleMilliseconds: 400,
   samples: 9,
   draws: 50,
@@ -53,10 +53,12 @@ const COUNT_WARM_MAX = 100_000;
  * @throws Error when a run handled another number of operations than it sent
  */
 export async function measure(bench: Bench, workload: Workload, effort: Effort): Promise<readonly Outcome[]> {
-  const warmth = workload.warmsSlowly === true ? effort.slowWarmupMilliseconds : effort.warmupMilliseconds;
-  if (bench.warm !== undefined) await warmUp((count) => bench.warm!(count), COUNT_WARM_MAX, effort, warmth);
+  const { warmsAfter = 0 } = workload;
+  if (bench.warm !== undefined) await warmUp((count) => bench.warm!(count), COUNT_WARM_MAX, effort, warmsAfter);
   const count =
-    workload.fixed === true ? workload.count : await warmUp((each) => bench.run(each), workload.count, effort, warmth);
+    workload.fixed === true
+      ? workload.count
+      : await warmUp((each) => bench.run(each), workload.count, effort, warmsAfter);
   const outcomes: Outcome[] = [];
   const samples = workload.isDraw === true ? effort.draws : effort.samples;
   for (let sample = 0; sample < samples; sample++) {
@@ -75,14 +77,15 @@ export function figure(outcome: Outcome, result: Result): number {
 }
 
 /** @returns how many operations fit into a sample's time, at most `countMax` */
-async function warmUp(run: Bench['run'], countMax: number, effort: Effort, milliseconds: number): Promise<number> {
+async function warmUp(run: Bench['run'], countMax: number, effort: Effort, warmsAfter: number): Promise<number> {
   let count = Math.min(COUNT_FIRST, countMax);
-  for (let spent = 0; ; ) {
+  for (let spent = 0, done = 0; ; ) {
     const outcome = verified(await run(count));
     spent += outcome.milliseconds;
+    done += outcome.sent;
     const perSample = Math.floor((count * effort.sampleMilliseconds) / Math.max(outcome.milliseconds, 0.01));
     const fitting = Math.max(1, Math.min(countMax, perSample));
-    if (spent >= milliseconds) return fitting;
+    if (spent >= (done < warmsAfter ? effort.slowWarmupMilliseconds : effort.warmupMilliseconds)) return fitting;
     count = Math.min(fitting, count * COUNT_GROWTH);
   }
 }

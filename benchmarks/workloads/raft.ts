@@ -14,6 +14,8 @@ export const HANG_MILLISECONDS: number = 6 * ELECTION_TIMEOUT_MILLISECONDS;
 /** Of groups that are only there: etcd's defaults. */
 export const IDLE_ELECTION_TIMEOUT_MILLISECONDS = 1_000;
 export const IDLE_HEARTBEAT_MILLISECONDS = 100;
+/** Rounds of replication until V8 has compiled what each goes through. It does so after some 12,000, on both cores and for seconds. */
+const WARM_ROUNDS = 20_000;
 
 function putDurable(outstanding: number, count: number): Workload {
   const name = `put-durable-${outstanding}`;
@@ -23,7 +25,7 @@ function putDurable(outstanding: number, count: number): Workload {
     results: [rate(name, 'puts/s'), rate(`${name}-sync`, '%')],
     count,
     limit: 'limit:fdatasync-log',
-    warmsSlowly: outstanding === 1,
+    ...(outstanding === 1 && { warmsAfter: WARM_ROUNDS }),
   };
 }
 
@@ -38,7 +40,7 @@ export const RAFT: readonly Workload[] = [
     results: [rate('commit-memory-256', 'commands/s')],
     count: 1_000_000,
     limit: 'limit:raft-core',
-    warmsSlowly: true,
+    warmsAfter: 256 * WARM_ROUNDS,
   },
   {
     name: 'put-memory-256',
@@ -46,7 +48,7 @@ export const RAFT: readonly Workload[] = [
       'Puts with 256 outstanding and nothing on disk. Troupe is given 1.2 million before, or 2 s, for its logs to grow to what they keep.',
     results: [rate('put-memory-256', 'puts/s')],
     count: 1_000_000,
-    warmsSlowly: true,
+    warmsAfter: 256 * WARM_ROUNDS,
   },
   {
     name: 'read-index-64',

@@ -8,8 +8,11 @@ export interface Workload {
   readonly count: number;
   /** Every subject does exactly `count`, without runs before it: for sizes and for starts, where the first time is the one that matters. */
   readonly fixed?: boolean;
-  /** Its warm-up is longer: it does little in a second, or much of what it goes through runs once for many operations. */
-  readonly warmsSlowly?: boolean;
+  /**
+   * Operations after which it is warm, where that takes longer than the usual time: it does little in a second, or much of what it
+   * goes through runs once for many operations. V8 compiles by the count of calls, so on a slow machine it takes longer.
+   */
+  readonly warmsAfter?: number;
   /** A sample is one draw of what differs from time to time: more of them are taken, for its distribution. */
   readonly isDraw?: boolean;
   /** The subject that shows how fast it could be. */
