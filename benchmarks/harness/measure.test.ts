@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { cost, rate, type Workload } from '../workloads/workload.ts';
 import { type Effort, figure, measure, quickEffort } from './measure.ts';
 import type { Bench } from './outcome.ts';
@@ -64,6 +64,18 @@ describe('measure', () => {
     const start = subject(1_000);
     await measure(start, { ...WORKLOAD, fixed: true, count: 8 }, EFFORT);
     expect(start.counts).toEqual([8, 8, 8, 8]);
+  });
+
+  test('forces no collection on what it has made warm', async () => {
+    const gc = vi.fn();
+    vi.stubGlobal('gc', gc);
+    onTestFinished(() => void vi.unstubAllGlobals());
+    const fixed = { ...WORKLOAD, fixed: true };
+    await measure(subject(1), WORKLOAD, EFFORT);
+    await measure({ ...subject(1), warm: subject(1).run }, fixed, EFFORT);
+    expect(gc).not.toHaveBeenCalled();
+    await measure(subject(1), fixed, EFFORT);
+    expect(gc).toHaveBeenCalledTimes(EFFORT.samples);
   });
 
   test('a workload of draws has as many samples as the effort has draws', async () => {

@@ -61,8 +61,11 @@ export async function measure(bench: Bench, workload: Workload, effort: Effort):
       : await warmUp((each) => bench.run(each), workload.count, effort, warmsAfter);
   const outcomes: Outcome[] = [];
   const samples = workload.isDraw === true ? effort.draws : effort.samples;
+  // A collection that is forced drops the hidden classes of which no object lives just then, and with them the optimized code that
+  // knew them; those that come by themselves keep both. What was made warm would be compiled anew within each sample.
+  const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
-    globalThis.gc?.();
+    if (isCold) globalThis.gc?.();
     outcomes.push(verified(await bench.run(count)));
   }
   return outcomes;
