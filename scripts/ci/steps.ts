@@ -30,7 +30,8 @@ function testStep(): Step {
   return {
     name: 'tests',
     command: ['npm', 'test', '--', '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
-    timeoutSeconds: 1_500,
+    // They take 13 minutes on two fast cores, and 25 on two slow ones.
+    timeoutSeconds: 2_700,
     env: { [REPORT_VARIABLE]: TEST_REPORT },
     count: () => (existsSync(TEST_REPORT) ? countTests(readJson(TEST_REPORT)) : NOTHING),
   };
