@@ -1,6 +1,6 @@
 import { nodeId, TroupeError } from '@troupe/protocol';
 import type { RaftReply, RaftRequest, Term } from '@troupe/raft';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type MemberRef, Members } from './members.ts';
 import { Proposer } from './proposer.ts';
 import { Reader } from './reader.ts';
@@ -102,6 +102,23 @@ describe('what goes to the leader', () => {
     const reader = new Reader(members, 'read-index');
     expect(await reader.read({ kind: 'copy' }, { timeout: 3_600_000 })).toBe('copied');
     expect(given[0]).toBeGreaterThan(3_500_000);
+    reader.close(new Error('over'));
+  });
+
+  it('has its time from the end of the turn in which it was asked for, however long that is', async () => {
+    const members = new Members();
+    const given: number[] = [];
+    const request = async (_asked: RaftRequest, { timeout }: { timeout: number }): Promise<RaftReply> => {
+      given.push(timeout);
+      return answer('x');
+    };
+    members.add(a, { ask: { request } } as unknown as MemberRef);
+    const reader = new Reader(members, 'read-index');
+    using now = vi.spyOn(performance, 'now').mockReturnValue(1_000);
+    const read = reader.read({ kind: 'ask', query: 'x' }, { timeout: 4_096 });
+    now.mockReturnValue(60_000);
+    expect(await read).toBe('x');
+    expect(given).toEqual([4_096]);
     reader.close(new Error('over'));
   });
 
