@@ -20,7 +20,8 @@ const QUICK: Effort = {
   sampleMilliseconds: 100,
   samples: 3,
   draws: 3,
-  timeoutMilliseconds: 20_000,
+  // An exploration is whole or not at all: four of them take 20 s and more on a slow machine.
+  timeoutMilliseconds: 60_000,
 };
 
 /** Of a quick run that is late, as on a machine with slow days. */
