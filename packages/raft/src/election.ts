@@ -10,6 +10,7 @@ import { promise, writeHardState } from './persistence.ts';
 import {
   armElection,
   armSecondHalf,
+  armTurn,
   becomeCandidate,
   becomeFollower,
   becomePreCandidate,
@@ -44,8 +45,7 @@ export function onMemberEnded(step: Step, member: NodeId): void {
   // One that has just come back, and has heard nobody yet, keeps what it may have promised to whoever led.
   const mayHaveLed = volatile.leader === member || (volatile.leader === null && volatile.isLeaderRecent);
   if (!isFollower || !mayHaveLed || settings.leaseTicks !== null) return;
-  const standsBefore = votersOf(configurationOf(step)).filter((voter) => voter < settings.self && voter !== member);
-  hurryElection(step, standsBefore.length);
+  hurryElection(step, votersBefore(step).filter((voter) => voter !== member).length);
 }
 
 /** The leader hands its office over to this member. @paper Ongaro's thesis §3.10 */
@@ -105,6 +105,9 @@ export function onRequestVoteReply(step: Step, from: NodeId, { voteGranted }: Re
   if (state.volatile.role !== 'candidate') return out.ignore('a vote that nobody waits for');
   count(step, from, voteGranted);
   tally(step, won);
+  // 1. The leader has ended; 2. the one in turn is held up for a heartbeat, so two stand at once, and refuse one another; 3. the vote that
+  // would decide never comes. They take turns anew, a heartbeat from now: by then one that has won after all is heard.
+  if (!voteGranted && state.volatile.hurriedTimeouts > 0) armTurn(step, 1 + votersBefore(step).length);
 }
 
 /** The candidate's vote for itself may have become durable. */
@@ -131,6 +134,11 @@ function hasFormer({ joinedAfter }: RaftState, lastLogIndex: LogIndex, lastLogTe
     lastLogTerm > joinedAfter.term ||
     (lastLogTerm === joinedAfter.term && lastLogIndex >= joinedAfter.index)
   );
+}
+
+/** Those whose turn comes before this member's. */
+function votersBefore(step: Step): NodeId[] {
+  return votersOf(configurationOf(step)).filter((voter) => voter < step.state.settings.self);
 }
 
 function mayStand(step: Step): boolean {

@@ -57,6 +57,29 @@ describe('a member that is said to have ended', () => {
     expect(group.member(B).role).toBe('leader');
   });
 
+  it('led: two that stood at the same time have split the vote, and stand again one after the other', () => {
+    const group = led();
+    for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
+    for (const id of [B, C]) group.member(id).fire('election');
+    group.deliver();
+    expect([B, C].map((id) => group.member(id).role)).toEqual(['candidate', 'candidate']);
+    expect([B, C].map((id) => group.member(id).timer('election'))).toEqual([60, 90]);
+    group.member(B).fire('election');
+    group.deliver();
+    expect(group.leader()?.id).toBe(B);
+  });
+
+  it('led: who split the vote again and again, wait as always in the end', () => {
+    const group = led();
+    for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
+    const timeouts = Array.from({ length: 2 }, () => {
+      for (const id of [B, C]) group.member(id).fire('election');
+      group.deliver();
+      return group.member(B).timer('election');
+    });
+    expect(timeouts).toEqual([60, expect.toSatisfy((ticks) => ticks >= 150)]);
+  });
+
   it('led: who finds nobody that helps, waits as always in the end', () => {
     const group = led();
     group.cut.add(C);

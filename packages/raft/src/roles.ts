@@ -144,7 +144,12 @@ export function hurryElection(step: Step, turn: number): void {
   volatile.isLeaderRecent = false;
   // One when it asks, and one when it is refused.
   volatile.hurriedTimeouts = 2 * Math.floor(settings.electionTimeoutTicks / turnsOfAll(step));
-  step.out.setTimer('election', (turn * settings.heartbeatTicks) as Ticks);
+  armTurn(step, turn);
+}
+
+/** It stands so many heartbeats from now. */
+export function armTurn({ state, out }: Step, turn: number): void {
+  out.setTimer('election', (turn * state.settings.heartbeatTicks) as Ticks);
 }
 
 const turnsOfAll = (step: Step): Ticks =>

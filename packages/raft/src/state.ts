@@ -30,7 +30,7 @@ export interface VolatileState {
   leader: NodeId | null;
   /** The leader was heard of within the least election timeout: others are not helped to depose it. */
   isLeaderRecent: boolean;
-  /** Whoever led has ended: so many timeouts of a pre-candidate are short, since others may not have heard of it yet. */
+  /** Whoever led has ended: so many timeouts of one that stands are short, since others may not have heard of it yet, or stand too. */
   hurriedTimeouts: number;
   commitIndex: LogIndex;
   /** Handed to the machine: it is done with it before whatever it is handed later. */
