@@ -22,7 +22,8 @@ it('a leader whose thread has ended is followed by another at once', async () =>
   await handle.propose({ kind: 'put', key: 'kill', value: 'none' }, { timeout: 60_000 });
   // Whoever watches misses nothing, and gets nothing twice, whichever member tells it.
   using store = new KeyValueStore(handle);
-  const watched = valuesOf(store, KILLS + 1);
+  // Where the test fails before, its handle ends the watch: that is no second failure.
+  const watched = valuesOf(store, KILLS + 1).catch((error: unknown) => error);
   for (let kill = 1; kill <= KILLS; kill++) {
     const leader = handle.leader as string;
     const isUpAgain = system.kill(leader).then(() => system.whenUp(leader));

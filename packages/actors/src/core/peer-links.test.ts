@@ -20,7 +20,9 @@ async function start() {
   const away = { nodeIndex: 1, id: 7, interface: { kinds: ['message'] }, cell: undefined };
   const ctx = {
     self: { id: 3 },
-    cell: { kernel: { host: { transport }, names: { find: async () => away } } },
+    cell: {
+      kernel: { host: { transport }, names: { find: async () => away }, nodes: { all: ['n0', 'n1'], life: () => 0 } },
+    },
   };
   let resumed = 0;
   const links = new PeerLinks(ctx as never, 'g', self, () => resumed++);
@@ -54,6 +56,34 @@ describe('the links of a member', () => {
       sent: LINK_WAITING_MAX + 5,
       lost: 5,
     });
+  });
+
+  it('tell of the end of one whose node has ended while it was looked for, and watch the next', async () => {
+    const life = { ofAway: 0 };
+    const looks: (() => void)[] = [];
+    const watched: unknown[] = [];
+    const away = { nodeIndex: 1 };
+    const kernel = {
+      names: { find: async () => away },
+      nodes: { all: ['n0', 'n1'], life: (node: number) => (node === 1 ? life.ofAway : 0) },
+      timers: { after: (_wait: number, look: () => void) => looks.push(look) },
+    };
+    const ctx = { self: {}, cell: { kernel }, monitor: (ref: unknown) => watched.push(ref) };
+    const ended: unknown[] = [];
+    const links = new PeerLinks(
+      ctx as never,
+      'g',
+      self,
+      () => {},
+      (member) => ended.push(member),
+    );
+    links.findAll([self, peer], () => {});
+    life.ofAway++;
+    await settle();
+    expect({ ended, watched }).toEqual({ ended: [peer], watched: [] });
+    looks[0]?.();
+    await settle();
+    expect({ ended, watched }).toEqual({ ended: [peer], watched: [away] });
   });
 
   it('count what is sent to one that has not been found', async () => {

@@ -111,9 +111,13 @@ export class PeerTable {
       const next = Math.min(RETRY_GROWTH * wait, RETRY_MAX);
       search.timer = this.ctx.cell.kernel.timers.after(wait, () => this.look(id, search, next));
     };
+    const { names, nodes } = this.ctx.cell.kernel;
+    const lives = nodes.all.map((_, node) => nodes.life(node));
     // Not the context's: what a core looks for is nothing that a snapshot has to wait for.
-    this.ctx.cell.kernel.names.find(memberName(this.group, id)).then((ref) => {
-      if (ref === undefined) {
+    names.find(memberName(this.group, id)).then((ref) => {
+      // 1. It is found, and its node ends; 2. the news of that, and of the node's next life, overtakes the answer; 3. a monitor would
+      // watch whoever comes in its place, and its end would never be told.
+      if (ref === undefined || nodes.life(ref.nodeIndex) !== lives[ref.nodeIndex]) {
         // It may have been there, and said something, without having been found.
         this.ended?.(id);
         again();
