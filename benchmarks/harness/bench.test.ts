@@ -37,6 +37,7 @@ function world(subjects: readonly Subject[], broken: readonly { name: string; re
   const printed: string[] = [];
   const warned: string[] = [];
   const effort: Effort = {
+    settleMilliseconds: 1,
     warmupMilliseconds: 1,
     slowWarmupMilliseconds: 1,
     sampleMilliseconds: 1,

@@ -69,9 +69,12 @@ async function measureAll(
   for (const suite of options.suites) {
     const all = runnable.filter((candidate) => candidate.suite === suite);
     const started = performance.now();
+    let effort = FULL;
     for (const [done, job] of all.entries()) {
       progress.show(`${suite} ${job.workload.name} ${job.subject.name}`);
-      const effort = options.quick ? quickEffort((done + 1) / all.length, performance.now() - started) : FULL;
+      // The subjects of one workload are compared: they get the same.
+      if (options.quick && job.workload !== all[done - 1]?.workload)
+        effort = quickEffort((done + 1) / all.length, performance.now() - started);
       await measureOne(job, effort, findings, world);
     }
     progress.clear();

@@ -5,6 +5,7 @@ import type { Bench } from './outcome.ts';
 import { Tally } from './tally.ts';
 
 const EFFORT: Effort = {
+  settleMilliseconds: 25,
   warmupMilliseconds: 10,
   slowWarmupMilliseconds: 10,
   sampleMilliseconds: 10,
@@ -29,6 +30,7 @@ function subject(millisecondsEach: number, handled = (sent: number) => sent): Be
 test('a quick suite that is late measures for less', () => {
   const [inTime, late] = [quickEffort(0.5, 38_000), quickEffort(0.5, 44_000)];
   expect(late.warmupMilliseconds).toBeLessThan(inTime.warmupMilliseconds);
+  expect(late.settleMilliseconds).toBeLessThan(inTime.settleMilliseconds);
   expect(quickEffort(0.01, 0)).toBe(inTime);
 });
 
@@ -38,6 +40,14 @@ describe('measure', () => {
     const outcomes = await measure(fast, WORKLOAD, EFFORT);
     expect(outcomes.map((outcome) => outcome.sent)).toEqual([4_000, 4_000, 4_000, 4_000]);
     expect(outcomes.map((outcome) => figure(outcome, WORKLOAD.results[0]!))).toEqual(Array(4).fill(1_000_000));
+  });
+
+  test('lets a subject settle before its first run, for as long as the effort says', async () => {
+    const fast = subject(0.001);
+    const settled: unknown[] = [];
+    const settle = async (milliseconds: number) => void settled.push({ milliseconds, runs: fast.counts.length });
+    await measure({ ...fast, settle }, WORKLOAD, EFFORT);
+    expect(settled).toEqual([{ milliseconds: 25, runs: 0 }]);
   });
 
   test('gives a slow subject as many operations as fit into the time of a sample', async () => {

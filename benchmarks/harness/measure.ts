@@ -3,6 +3,7 @@ import type { Bench, Outcome } from './outcome.ts';
 
 /** How much time a measurement may take: the difference between a quick run and a full one. */
 export interface Effort {
+  readonly settleMilliseconds: number;
   readonly warmupMilliseconds: number;
   /** At most, for a workload that is warm only after so many operations. */
   readonly slowWarmupMilliseconds: number;
@@ -15,6 +16,7 @@ export interface Effort {
 }
 
 const QUICK: Effort = {
+  settleMilliseconds: 1_000,
   warmupMilliseconds: 300,
   slowWarmupMilliseconds: 1_000,
   sampleMilliseconds: 100,
@@ -25,7 +27,13 @@ const QUICK: Effort = {
 };
 
 /** Of a quick run that is late, as on a machine with slow days. */
-const HASTY: Effort = { ...QUICK, warmupMilliseconds: 100, slowWarmupMilliseconds: 100, sampleMilliseconds: 50 };
+const HASTY: Effort = {
+  ...QUICK,
+  settleMilliseconds: 200,
+  warmupMilliseconds: 100,
+  slowWarmupMilliseconds: 100,
+  sampleMilliseconds: 50,
+};
 /** Of the 90 seconds that a suite may take; the rest is for its start, its end, and what a slow machine takes besides measuring. */
 const QUICK_SUITE_MILLISECONDS = 78_000;
 
@@ -34,6 +42,7 @@ export const quickEffort = (share: number, milliseconds: number): Effort =>
   milliseconds > share * QUICK_SUITE_MILLISECONDS ? HASTY : QUICK;
 
 export const FULL: Effort = {
+  settleMilliseconds: 2_000,
   warmupMilliseconds: 1_000,
   slowWarmupMilliseconds: 40_000,
   sampleMilliseconds: 400,
@@ -55,6 +64,7 @@ const COUNT_WARM_MAX = 100_000;
  */
 export async function measure(bench: Bench, workload: Workload, effort: Effort): Promise<readonly Outcome[]> {
   const { warmsAfter = 0 } = workload;
+  await bench.settle?.(effort.settleMilliseconds);
   if (bench.warm !== undefined) await warmUp((count) => bench.warm!(count), COUNT_WARM_MAX, effort, warmsAfter);
   const count =
     workload.fixed === true

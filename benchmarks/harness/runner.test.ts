@@ -6,6 +6,7 @@ import type { Job } from './plan.ts';
 import { runJob } from './runner.ts';
 
 const EFFORT: Effort = {
+  settleMilliseconds: 1,
   warmupMilliseconds: 1,
   slowWarmupMilliseconds: 1,
   sampleMilliseconds: 1,

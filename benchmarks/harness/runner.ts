@@ -1,4 +1,6 @@
 import { fork } from 'node:child_process';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { Effort } from './measure.ts';
 import type { Outcome } from './outcome.ts';
 import type { Job } from './plan.ts';
@@ -15,6 +17,8 @@ export interface JobResult {
 }
 
 const OUTPUT_BYTES_KEPT = 4_096;
+/** Node's own place for it. Without it each job strips the types of all that it imports: a second, and a busy core beside its warm-up. */
+const COMPILED = join(tmpdir(), 'node-compile-cache');
 
 /**
  * Runs one job in a process of its own: a workload that ran before would leave its shapes and its garbage behind,
@@ -26,7 +30,7 @@ export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Prom
   const { promise, resolve, reject } = Promise.withResolvers<readonly Outcome[]>();
   const process_ = fork(child, [job.suite, job.workload.name, job.subject.name, JSON.stringify(effort)], {
     execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning'],
-    env: { ...process.env, ...job.subject.environment },
+    env: { NODE_COMPILE_CACHE: COMPILED, ...process.env, ...job.subject.environment },
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });

@@ -34,9 +34,6 @@ export const subjects: readonly Subject[] = [
   },
 ];
 
-/** Of the client alone: etcd itself is compiled. */
-const COMPILED_MILLISECONDS = 2_000;
-
 async function puts(outstanding: number): Promise<Bench> {
   const cluster = await startCluster();
   const leader = await cluster.leader();
@@ -45,9 +42,10 @@ async function puts(outstanding: number): Promise<Bench> {
     await rpc.call('Put', putRequest(n));
     return n;
   };
-  await compilePuts((atOnce) => askBench({ ask }, atOnce), COMPILED_MILLISECONDS);
   const asked = askBench({ ask }, outstanding);
   return {
+    // For the client alone: etcd itself is compiled.
+    settle: (milliseconds) => compilePuts((atOnce) => askBench({ ask }, atOnce), milliseconds),
     async run(count) {
       const revision = await cluster.revision(leader);
       const seconds = await cluster.syncSeconds(leader);
@@ -65,7 +63,7 @@ async function puts(outstanding: number): Promise<Bench> {
 async function gets(outstanding: number): Promise<Bench> {
   const cluster = await startCluster();
   const rpc = await connectRpc((await cluster.leader()).port);
-  for (let n = 0; n < KEYS; n++) await rpc.call('Put', putRequest(n));
+  await Promise.all(Array.from({ length: KEYS }, (_, n) => rpc.call('Put', putRequest(n))));
   const ask = async (n: number) => {
     const reply = await rpc.call('Range', rangeRequest(n));
     return reply.includes(VALUE) ? n : -1;

@@ -1,6 +1,6 @@
 /** Many groups on the same three nodes: their heartbeats go together. */
 import { setTimeout as wait } from 'node:timers/promises';
-import { createSystem, defineCore, spawnGroup } from 'troupe';
+import { createSystem, defineActor, defineCore, spawnGroup } from 'troupe';
 import { keyed } from 'troupe/protocol';
 import { coalesce, keyValue, machineOf, type RaftCommand, type RaftResult, raft } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
@@ -10,25 +10,32 @@ const heartbeatTicks = IDLE_HEARTBEAT_MILLISECONDS as never;
 
 type Machines = Map<string, (command: RaftCommand) => RaftResult>;
 
-export const Groups = defineCore(
-  import.meta,
-  'Groups',
-  coalesce(keyed(raft, { instancesMax: GROUPS }), { gatherTicks: heartbeatTicks }),
-  {
-    machine: {
-      create: (): Machines => new Map(),
-      apply(machines: Machines, { key, command }: { readonly key: string; readonly command: RaftCommand }) {
-        let machine = machines.get(key);
-        if (machine === undefined) machines.set(key, (machine = machineOf(keyValue())));
-        return machine(command);
-      },
+const groups = coalesce(keyed(raft, { instancesMax: GROUPS }), { gatherTicks: heartbeatTicks });
+
+/** Messages that the groups of this thread have got. A member's status says so too, but is a copy of them all. */
+let received = 0;
+export const Received = defineActor(import.meta, 'Received', { init: () => ({}), on: { count: () => received } });
+
+const counted: typeof groups = {
+  ...groups,
+  step(state, event, out) {
+    if (event.kind === 'message') received++;
+    groups.step(state, event, out);
+  },
+};
+
+export const Groups = defineCore(import.meta, 'Groups', counted, {
+  machine: {
+    create: (): Machines => new Map(),
+    apply(machines: Machines, { key, command }: { readonly key: string; readonly command: RaftCommand }) {
+      let machine = machines.get(key);
+      if (machine === undefined) machines.set(key, (machine = machineOf(keyValue())));
+      return machine(command);
     },
   },
-);
+});
 
 const IDLE_MILLISECONDS = 1_000;
-/** Idle groups do little, so V8 takes its time to compile what they do: in the first seconds it costs up to three times as much. */
-const SETTLING_MILLISECONDS = 2_000;
 /** A thousand elections at once keep a busy machine busy. */
 const PATIENT = { timeout: 20_000 };
 const LOOKS_MAX = 50;
@@ -49,10 +56,9 @@ export async function idleGroups(): Promise<Bench> {
     const replies = await Promise.all(statuses);
     return replies.filter((reply) => reply.kind !== 'status' || reply.status.leader === null).length;
   };
-  const sent = async () => {
-    const all = await Promise.all(refs.map((ref) => ref.ask.status()));
-    return all.reduce((sum, status) => sum + status.sent, 0);
-  };
+  const counters = await Promise.all([...members.keys()].map((node) => system.spawn(Received, undefined, { node })));
+  const sent = async () =>
+    (await Promise.all(counters.map((counter) => counter.ask.count()))).reduce((sum, count) => sum + count);
   // A group begins on a node when it is first asked for there.
   for (const ref of refs) {
     await Promise.all(
@@ -67,20 +73,17 @@ export async function idleGroups(): Promise<Bench> {
     }
   };
   await leaderlessAtLast();
-  await wait(SETTLING_MILLISECONDS);
   return {
+    // Idle groups do little, so V8 takes its time to compile what they do: in the first seconds it costs up to three times as much.
+    settle: (milliseconds) => wait(milliseconds),
     async run(count) {
       const messages = await sent();
-      const counted = performance.now();
-      // A status is the state of all groups: what waited while that was copied is no cost of being idle.
-      await wait(2 * IDLE_HEARTBEAT_MILLISECONDS);
       const cpu = process.cpuUsage();
       const started = performance.now();
       await wait(IDLE_MILLISECONDS);
       const milliseconds = performance.now() - started;
       const { user, system: kernel } = process.cpuUsage(cpu);
-      const countedFor = performance.now() - counted;
-      const rate = (((await sent()) - messages) * 1_000) / countedFor;
+      const rate = (((await sent()) - messages) * 1_000) / milliseconds;
       const handled = count - (await leaderlessAtLast());
       const figures = { 'idle-groups': (user + kernel) / 10 / milliseconds, 'idle-groups-messages': rate };
       return { sent: count, handled, milliseconds, figures };

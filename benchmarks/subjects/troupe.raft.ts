@@ -30,14 +30,11 @@ export const raft: Readonly<Record<string, Prepare>> = {
 
 const NODES = ['n1', 'n2', 'n3'];
 /**
- * So many puts, or for so long: then members' logs have grown to what they keep and been cut back, and the memory that they take
+ * So many puts, where there is time: then members' logs have grown to what they keep and been cut back, and the memory that they take
  * is touched no more for the first time; before, a put takes twice the time.
  */
 const SETTLED_PUTS = 1_200_000;
-const SETTLED_MILLISECONDS = 2_000;
-const SETTLING_PUTS = 100_000;
-/** Of the members and the client. */
-const COMPILED_MILLISECONDS = 2_000;
+const SETTLING_PUTS = 20_000;
 const VALUE = 'x'.repeat(VALUE_BYTES);
 const keys = Array.from({ length: KEYS }, (_, n) => `key-${n}`);
 
@@ -95,9 +92,11 @@ function puts({ handle }: Cluster, outstanding: number): Bench {
 
 async function putsInMemory(outstanding: number): Promise<Bench> {
   const running = await cluster(false);
-  const bench = puts(running, outstanding);
-  await settle(bench, SETTLED_PUTS, SETTLING_PUTS, SETTLED_MILLISECONDS);
-  return { ...bench, close: running.close };
+  return settling({ ...puts(running, outstanding), close: running.close });
+}
+
+function settling(bench: Bench): Bench {
+  return { ...bench, settle: (milliseconds) => settle(bench, SETTLED_PUTS, SETTLING_PUTS, milliseconds) };
 }
 
 async function commandsInMemory(outstanding: number): Promise<Bench> {
@@ -108,7 +107,7 @@ async function commandsInMemory(outstanding: number): Promise<Bench> {
     return n;
   };
   const asked = askBench({ ask }, outstanding);
-  const bench: Bench = {
+  return settling({
     async run(count) {
       const before = await handle.read(null);
       const outcome = await asked.run(count);
@@ -119,9 +118,7 @@ async function commandsInMemory(outstanding: number): Promise<Bench> {
       await handle.close();
       await system[Symbol.asyncDispose]();
     },
-  };
-  await settle(bench, SETTLED_PUTS, SETTLING_PUTS, SETTLED_MILLISECONDS);
-  return bench;
+  });
 }
 
 async function putsOnDisk(outstanding: number): Promise<Bench> {
@@ -131,9 +128,9 @@ async function putsOnDisk(outstanding: number): Promise<Bench> {
       NODES.map(async (node) => [node, await running.system.spawn(SyncClock, undefined, { node })] as const),
     ),
   );
-  await compilePuts((atOnce) => puts(running, atOnce), COMPILED_MILLISECONDS);
   const bench = puts(running, outstanding);
   return {
+    settle: (milliseconds) => compilePuts((atOnce) => puts(running, atOnce), milliseconds),
     async run(count) {
       const clock = clocks.get(running.handle.leader ?? '');
       const before = (await clock?.ask.milliseconds()) ?? 0;
@@ -148,7 +145,7 @@ async function putsOnDisk(outstanding: number): Promise<Bench> {
 async function reads(outstanding: number): Promise<Bench> {
   const running = await cluster(true);
   const { handle } = running;
-  for (let n = 0; n < KEYS; n++) await put(handle, n);
+  await Promise.all(keys.map((_, n) => put(handle, n)));
   const ask = async (n: number) => {
     const answer = await handle.read({ kind: 'get', key: keys[n % KEYS] as string });
     return answer.kind === 'entry' && answer.entry?.value === VALUE ? n : -1;

@@ -82,7 +82,7 @@ export const RAFT: readonly Workload[] = [
 ];
 
 const COMPILED_PUTS = 150_000;
-const COMPILING_PUTS = 10_000;
+const COMPILING_PUTS = 2_000;
 const COMPILING_OUTSTANDING = 64;
 
 /**
