@@ -10,11 +10,11 @@ import { promise, writeHardState } from './persistence.ts';
 import {
   armElection,
   armSecondHalf,
-  armTurn,
   becomeCandidate,
   becomeFollower,
   becomePreCandidate,
   hurryElection,
+  hurryNextAttempt,
   setLeader,
 } from './roles.ts';
 import type { RaftState, Step } from './state.ts';
@@ -107,7 +107,7 @@ export function onRequestVoteReply(step: Step, from: NodeId, { voteGranted }: Re
   tally(step, won);
   // 1. The leader has ended; 2. the one in turn is held up for a heartbeat, so two stand at once, and refuse one another; 3. the vote that
   // would decide never comes. They take turns anew, a heartbeat from now: by then one that has won after all is heard.
-  if (!voteGranted && state.volatile.hurriedTimeouts > 0) armTurn(step, 1 + votersBefore(step).length);
+  if (!voteGranted) hurryNextAttempt(step, 1 + votersBefore(step).length);
 }
 
 /** The candidate's vote for itself may have become durable. */

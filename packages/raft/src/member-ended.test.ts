@@ -69,15 +69,16 @@ describe('a member that is said to have ended', () => {
     expect(group.leader()?.id).toBe(B);
   });
 
-  it('led: who split the vote again and again, wait as always in the end', () => {
-    const group = led();
+  it.each([true, false])('led: who split the vote again and again wait as always in the end; preVote %s', (preVote) => {
+    const group = led({ preVote });
     for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
-    const timeouts = Array.from({ length: 2 }, () => {
+    const timeouts = Array.from({ length: 3 }, () => {
       for (const id of [B, C]) group.member(id).fire('election');
       group.deliver();
       return group.member(B).timer('election');
     });
-    expect(timeouts).toEqual([60, expect.toSatisfy((ticks) => ticks >= 150)]);
+    expect(timeouts[0]).toBe(60);
+    expect(timeouts[2]).toBeGreaterThanOrEqual(150);
   });
 
   it('led: who finds nobody that helps, waits as always in the end', () => {

@@ -130,11 +130,18 @@ function patience({ state }: Step): number {
 
 /** Of one that has asked whether it could win. */
 function armNextAttempt(step: Step): void {
-  const { volatile } = step.state;
   armElection(step);
-  if (volatile.hurriedTimeouts === 0) return;
-  volatile.hurriedTimeouts--;
-  step.out.setTimer('election', turnsOfAll(step));
+  hurryNextAttempt(step, votersOf(configurationOf(step)).length);
+}
+
+/**
+ * It stands again after so many heartbeats, if it is still in a hurry. Each such attempt counts: one that can't win would
+ * overtake for ever the one that can.
+ */
+export function hurryNextAttempt({ state, out }: Step, turns: number): void {
+  if (state.volatile.hurriedTimeouts === 0) return;
+  state.volatile.hurriedTimeouts--;
+  out.setTimer('election', (turns * state.settings.heartbeatTicks) as Ticks);
 }
 
 /** Whoever led has ended: those that stand do so one after the other, a heartbeat apart, until it would be time anyway. */
@@ -142,18 +149,11 @@ export function hurryElection(step: Step, turn: number): void {
   const { volatile, settings } = step.state;
   setLeader(step, null, false);
   volatile.isLeaderRecent = false;
+  const turnsOfAll = votersOf(configurationOf(step)).length * settings.heartbeatTicks;
   // One when it asks, and one when it is refused.
-  volatile.hurriedTimeouts = 2 * Math.floor(settings.electionTimeoutTicks / turnsOfAll(step));
-  armTurn(step, turn);
+  volatile.hurriedTimeouts = 2 * Math.floor(settings.electionTimeoutTicks / turnsOfAll);
+  step.out.setTimer('election', (turn * settings.heartbeatTicks) as Ticks);
 }
-
-/** It stands so many heartbeats from now. */
-export function armTurn({ state, out }: Step, turn: number): void {
-  out.setTimer('election', (turn * state.settings.heartbeatTicks) as Ticks);
-}
-
-const turnsOfAll = (step: Step): Ticks =>
-  (votersOf(configurationOf(step)).length * step.state.settings.heartbeatTicks) as Ticks;
 
 /** The leader of this term has been heard. */
 export function putOffElection({ state, out }: Step): void {
