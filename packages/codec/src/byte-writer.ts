@@ -128,10 +128,11 @@ export class ByteWriter {
   private longString(text: string, at: number): number {
     const { bytes, limit } = this;
     let length = text.length;
-    // Not ASCII-only, as far as can be known cheaply: three bytes a character are enough for all of UTF-8.
-    if (at + 5 + 3 * length > limit) return this.tightString(text, at);
+    if (at + 5 + length > limit) return this.tightString(text, at);
     const guess = stringHeaderLength(length);
     const written = bytes.utf8Write(text, at + guess, limit - at - guess);
+    // The host stops before a character that does not fit, of up to four bytes; and the header may grow by as many.
+    if (at + guess + written + 4 > limit) return this.tightString(text, at);
     if (written !== length) {
       if (!text.isWellFormed()) return this.utf16(text, at);
       length = written;

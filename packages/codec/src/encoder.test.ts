@@ -174,6 +174,25 @@ describe('a stream', () => {
     }
   });
 
+  test('writes a text whole or not at all, wherever the limit cuts it', () => {
+    const encoder = new Encoder({ inspector });
+    const target = new Uint8Array(new SharedArrayBuffer(1_200));
+    for (const length of [19, 30, 31, 32, 100, 250, 254, 255, 256])
+      for (const other of ['', 'é', 'é'.repeat(4), '中', '😀', '😀😀', '\ud800']) {
+        const plain = 'x'.repeat(length);
+        for (const text of [plain + other, other + plain]) {
+          const needed = encoder.encode(text).length;
+          for (let limit = 0; limit < needed; limit++) expect(encoder.encodeInto(text, target, 0, limit)).toBe(-1);
+          for (let limit = needed; limit < needed + 8; limit++) {
+            target.fill(0);
+            expect(encoder.encodeInto(text, target, 0, limit)).toBe(needed);
+            expect(new Decoder().decode(target, 0, needed)).toBe(text);
+            expect(target.subarray(limit).some((byte) => byte !== 0)).toBe(false);
+          }
+        }
+      }
+  });
+
   test('can be rewound to a mark, when frames are dropped before they are sent', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
