@@ -36,6 +36,22 @@ describe('plain data as bytes', () => {
     );
   });
 
+  it('has a long text as the varints of its code units, whether that is ASCII or not, and reads it back', () => {
+    const other = fc.constantFrom('', 'é', '\u0080', '\u00c3\u00a9', '\ufeff', '\ufffd', '\ud800', '😀');
+    const ascii = fc.string({ unit: 'binary-ascii', maxLength: 300, size: 'max' });
+    const unitsOf = (text: string) => text.split('').flatMap((unit) => [...plainToBytes(unit).subarray(2)]);
+    fc.assert(
+      fc.property(ascii, other, ascii, (before, between, after) => {
+        const text = before + between + after;
+        const units = unitsOf(text);
+        const bytes = plainToBytes(text);
+        expect([...bytes.subarray(bytes.length - units.length)]).toEqual(units);
+        expect(plainFromBytes(plainToBytes([text, 1]))).toEqual([text, 1]);
+      }),
+      { numRuns: 500 },
+    );
+  });
+
   it('comes back with its keys in their order: a machine that goes by it does the same on every member', () => {
     const jobs = { send: 1, bill: 2, toString: { z: 1, a: 2 } };
     expect(JSON.stringify(plainFromBytes(plainToBytes(jobs)))).toBe(JSON.stringify(jobs));

@@ -34,6 +34,12 @@ const DEPTH_MAX = PLAIN_DEPTH_MAX + 16;
 const FIRST_BYTES = 1_024;
 /** Code units that are made a string at once. */
 const UNITS_AT_ONCE = 4_096;
+/** The varints of ASCII are its UTF-8, which the host writes and reads faster than a loop, from this length on. */
+const HOST_LENGTH_MIN = 128;
+// Every host has these two, but the language's own types do not.
+declare const TextEncoder: new () => { encodeInto(text: string, into: Uint8Array): { readonly read: number } };
+declare const TextDecoder: new () => { decode(bytes: Uint8Array): string };
+const utf8 = { encoder: new TextEncoder(), decoder: new TextDecoder() };
 
 /** @throws TROUPE_NOT_PLAIN_DATA */
 export function plainToBytes(value: unknown): Uint8Array {
@@ -190,6 +196,7 @@ export class PlainWriter {
   private string(text: string): void {
     this.natural(text.length);
     this.room(text.length * 3);
+    if (text.length >= HOST_LENGTH_MIN && this.ascii(text)) return;
     for (let at = 0; at < text.length; at++) {
       let unit = text.charCodeAt(at);
       while (unit >= 0x80) {
@@ -198,6 +205,14 @@ export class PlainWriter {
       }
       this.bytes[this.position++] = unit;
     }
+  }
+
+  /** False where it is not: then it does not fit into as many bytes. */
+  private ascii(text: string): boolean {
+    const end = this.position + text.length;
+    const isAscii = utf8.encoder.encodeInto(text, this.bytes.subarray(this.position, end)).read === text.length;
+    if (isAscii) this.position = end;
+    return isAscii;
   }
 
   private room(more: number): void {
@@ -333,6 +348,19 @@ export class PlainReader {
   private string(): string {
     const length = this.natural();
     if (length > this.bytes.length - this.position) throw malformed('a string within the bytes', length);
+    return (length >= HOST_LENGTH_MIN ? this.ascii(length) : undefined) ?? this.units(length);
+  }
+
+  /** Undefined where it is not: other bytes make fewer characters, or U+FFFD. */
+  private ascii(length: number): string | undefined {
+    const end = this.position + length;
+    const text = utf8.decoder.decode(this.bytes.subarray(this.position, end));
+    if (text.length !== length || text.includes('\ufffd')) return undefined;
+    this.position = end;
+    return text;
+  }
+
+  private units(length: number): string {
     let text = '';
     for (let done = 0; done < length; done += UNITS_AT_ONCE) {
       const units: number[] = [];
