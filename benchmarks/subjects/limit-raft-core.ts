@@ -14,8 +14,7 @@ import {
 } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
 import { VALUE_BYTES } from '../workloads/raft.ts';
-import { askBench } from '../workloads/round-trips.ts';
-import { tallyMachine } from '../workloads/tally-machine.ts';
+import { tallyBench, tallyMachine } from '../workloads/tally-machine.ts';
 import type { Subject } from './subject.ts';
 
 export const subjects: readonly Subject[] = [
@@ -31,22 +30,19 @@ const OUTSTANDING = 256;
 const NODES = ['n1', 'n2', 'n3'].map(nodeId);
 const LEADER = NODES[0] as NodeId;
 const NOW = 0 as Ticks;
-const VALUE = 'x'.repeat(VALUE_BYTES);
 
 function commands(): Bench {
   const world = new World();
-  const ask = async (n: number) => {
-    await world.propose(VALUE);
-    return n;
-  };
-  return askBench({ ask }, OUTSTANDING);
+  return tallyBench((command) => world.propose(command), OUTSTANDING);
 }
+
+type Resolve = (place: number) => void;
 
 /** Whatever happens waits its turn in one queue. */
 class World {
   readonly #drivers = new Map<NodeId, CoreDriver<Raft>>();
-  readonly #waiting: { readonly data: unknown; readonly resolve: () => void }[] = [];
-  readonly #proposed = new Map<RequestId, (() => void)[]>();
+  readonly #waiting: { readonly data: unknown; readonly resolve: Resolve }[] = [];
+  readonly #proposed = new Map<RequestId, Resolve[]>();
   #happenings: (() => void)[] = [];
   #election: number | undefined;
   #nextId = 1;
@@ -64,8 +60,8 @@ class World {
   }
 
   /** What is proposed in one turn of the loop is one proposal. */
-  propose(data: unknown): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
+  propose(data: unknown): Promise<number> {
+    const { promise, resolve } = Promise.withResolvers<number>();
     if (this.#waiting.push({ data, resolve }) === 1) queueMicrotask(() => this.#flush());
     return promise;
   }
@@ -117,7 +113,7 @@ class World {
         if (reply.kind !== 'committed' || reply.results.length !== resolves.length) {
           throw new Error(`Expected ${resolves.length} commands to be committed, got ${JSON.stringify(reply)}`);
         }
-        for (const resolve of resolves) resolve();
+        for (let at = 0; at < resolves.length; at++) resolves[at]?.(reply.results[at] as number);
       },
       indicate: () => {},
       request: () => {},

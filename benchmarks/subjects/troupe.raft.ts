@@ -12,6 +12,7 @@ import {
 } from '../workloads/raft.ts';
 import { askBench } from '../workloads/round-trips.ts';
 import { scratch } from '../workloads/storage.ts';
+import { tallyBench } from '../workloads/tally-machine.ts';
 import type { Prepare } from './subject.ts';
 import { idleGroups } from './troupe.raft.groups.ts';
 import { BenchStore, BenchTally, Hog, SyncClock } from './troupe.raft.store.ts';
@@ -102,18 +103,8 @@ function settling(bench: Bench): Bench {
 async function commandsInMemory(outstanding: number): Promise<Bench> {
   const system = await createSystem({ nodes: NODES, logLevel: 'error' });
   const handle = await start(system, { machine: BenchTally, nodes: NODES, storage: 'memory' });
-  const ask = async (n: number) => {
-    await handle.propose(VALUE);
-    return n;
-  };
-  const asked = askBench({ ask }, outstanding);
   return settling({
-    async run(count) {
-      const before = await handle.read(null);
-      const outcome = await asked.run(count);
-      const counted = (await handle.read(null)) - before;
-      return { ...outcome, handled: outcome.handled === outcome.sent ? counted : outcome.handled };
-    },
+    ...tallyBench((command) => handle.propose(command), outstanding),
     async close() {
       await handle.close();
       await system[Symbol.asyncDispose]();

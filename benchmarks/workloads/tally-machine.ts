@@ -1,5 +1,9 @@
 /** Counts commands, and keeps nothing else of them: what is measured with it is consensus, and no store. */
 import type { StateMachine } from 'troupe/raft';
+import { type Bench, timed } from '../harness/outcome.ts';
+import { VALUE_BYTES } from './raft.ts';
+
+const COMMAND = 'x'.repeat(VALUE_BYTES);
 
 interface Tally {
   count: number;
@@ -14,3 +18,27 @@ export const tallyMachine: TallyMachine = {
   snapshot: ({ count }) => new Uint8Array(Float64Array.of(count).buffer),
   restore: (data) => ({ count: new Float64Array(data.slice().buffer)[0] as number }),
 };
+
+/**
+ * Proposes with so many outstanding. Each command is answered with its place among all that the machine has counted, so the answers
+ * of a run are right where they add up to the places that follow those of the run before.
+ */
+export function tallyBench(propose: (command: string) => Promise<number>, outstanding: number): Bench {
+  let counted = 0;
+  return {
+    async run(count) {
+      const before = counted;
+      let proposed = 0;
+      let places = 0;
+      const one = async () => {
+        while (proposed++ < count) {
+          const place = await propose(COMMAND);
+          places += place - before;
+        }
+      };
+      counted += count;
+      const work = () => Promise.all(Array.from({ length: outstanding }, one));
+      return await timed(count, work, () => (places === (count * (count + 1)) / 2 ? count : 0));
+    },
+  };
+}
