@@ -8,7 +8,7 @@ import { nodeId } from 'troupe/protocol';
 import { bootstrap, type RaftHandle, type RaftIndication, type RaftStatus, start } from 'troupe/raft';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
-import { Hog, LeasedLedger, Ledger } from './fixtures/ledger.ts';
+import { Hog, Journal, LeasedLedger, Ledger } from './fixtures/ledger.ts';
 
 type LedgerHandle = RaftHandle<number, 'all', number, readonly number[]>;
 
@@ -114,6 +114,27 @@ describe('a cluster on threads', () => {
     await system.kill(leased.leader ?? 'n1');
     await leased.propose(2, { timeout: 60_000 });
     expect(await leased.read('all', options)).toEqual([1, 2]);
+  });
+
+  it('has many strings of one turn on its disks, once each, though its leader ends while they are under way', async () => {
+    const storage = { directory: join(directory, 'journal') };
+    await bootstrap({ cluster: 'Journal', nodes: FIRST, ...storage });
+    const options = { machine: Journal, nodes: FIRST, storage };
+    const patiently = { timeout: 60_000 };
+    const lines = Array.from({ length: 3_000 }, (_, n) => `"line" \\ ${n}\n${n % 1_000 === 0 ? 'é' : ''}`);
+    const expected: string[] = [];
+    {
+      await using journal = await start(system, options);
+      const write = async (line: string) => {
+        expected[(await journal.propose(line, patiently)) - 1] = line;
+      };
+      await Promise.all(lines.slice(0, 1_000).map(write));
+      await Promise.all([...lines.slice(1_000).map(write), system.kill(journal.leader ?? 'n1')]);
+      for (const node of FIRST) await system.whenUp(node);
+    }
+    expect(expected.toSorted()).toEqual(lines.toSorted());
+    await using again = await start(system, options);
+    expect(await again.read('all', patiently)).toEqual(expected);
   });
 
   it('applies each command once, and loses none, while leaders are killed', async () => {

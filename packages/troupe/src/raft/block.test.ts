@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { BlockReader, BlockWriter } from './block.ts';
+import { type Block, BlockReader, BlockWriter, sizeOfBlock } from './block.ts';
 
 const value = fc.oneof(
   fc.record({ kind: fc.constant('put'), key: fc.string(), value: fc.anything({ withMap: true, withSet: true }) }),
@@ -8,10 +8,18 @@ const value = fc.oneof(
   fc.constant(undefined),
   fc.integer(),
 );
+/** Mostly what makes a text, and now and then what keeps it from being one. */
+const string = fc.oneof(
+  { weight: 60, arbitrary: fc.string({ unit: 'binary-ascii' }) },
+  { weight: 1, arbitrary: fc.constantFrom('é', '\ud800', '\u2028', 'x'.repeat(129), '\0'.repeat(128), null, 7) },
+);
+const counted = fc
+  .tuple(fc.nat({ max: 300 }), fc.array(string, { maxLength: 40, size: 'max' }), fc.nat({ max: 100 }))
+  .map(([from, strings, gap]) => strings.map((each, at) => [from + at + (at < gap ? 0 : 1), each] as const));
 const content = fc.record({
   first: fc.nat(),
   second: fc.nat(),
-  values: fc.array(fc.tuple(fc.nat({ max: 300 }), value), { maxLength: 40 }),
+  values: fc.oneof(fc.array(fc.tuple(fc.nat({ max: 300 }), value), { maxLength: 40 }), counted),
 });
 
 interface Content {
@@ -20,13 +28,13 @@ interface Content {
   readonly values: readonly (readonly [number: number, value: unknown])[];
 }
 
-function written(writer: BlockWriter, { first, second, values }: Content): ArrayBuffer {
+function written(writer: BlockWriter, { first, second, values }: Content): Block {
   writer.begin(first, second);
   for (const [number, each] of values) expect(writer.add(number, each)).toBe(true);
   return writer.taken();
 }
 
-function read(reader: BlockReader, bytes: ArrayBuffer): Content & { readonly isWhole: boolean } {
+function read(reader: BlockReader, bytes: Block): Content & { readonly isWhole: boolean } {
   const values: [number: number, value: unknown][] = [];
   let [first, second] = [0, 0];
   const isWhole = reader.each(bytes, (...numbers) => {
@@ -57,7 +65,7 @@ describe('a block of values', () => {
       { length: 20 },
       (_, i) => [i, { kind: 'put', key: `k${i}`, value: 'x'.repeat(i) }] as const,
     );
-    const whole = written(new BlockWriter('value', 1 << 20), { first: 1, second: 2, values });
+    const whole = written(new BlockWriter('value', 1 << 20), { first: 1, second: 2, values }) as ArrayBuffer;
     const old = new BlockReader();
     const place = fc.nat({ max: whole.byteLength });
     fc.assert(
@@ -71,6 +79,47 @@ describe('a block of values', () => {
     );
   });
 
+  it('is a text where it has many short strings in ASCII, whose numbers count up', () => {
+    const blockOf = (values: readonly unknown[], numberOf = (at: number) => 5 + at) =>
+      written(new BlockWriter('value', 1 << 20), {
+        first: 1,
+        second: 2,
+        values: values.map((each, at) => [numberOf(at), each]),
+      });
+    const strings = [...'abcdefgh'];
+    expect(blockOf(strings)).toBe('[1,2,5,"a","b","c","d","e","f","g","h"]');
+    expect(blockOf(strings.slice(1))).toBeInstanceOf(ArrayBuffer);
+    expect(blockOf(strings, (at) => 2 * at)).toBeInstanceOf(ArrayBuffer);
+    for (const other of ['é', 'x'.repeat(129), 1, {}]) expect(blockOf([...strings, other])).toBeInstanceOf(ArrayBuffer);
+  });
+
+  it.each([
+    ['', []],
+    ['[1,2,0,"a"', []],
+    ['{"length":4}', []],
+    ['[1,2]', []],
+    ['["1",2,0,"a"]', []],
+    ['[1,2,0,"a",null,"b"]', [[0, 'a']]],
+    [`[1,2,0,"a",${'['.repeat(100_000)}${']'.repeat(100_000)}]`, [[0, 'a']]],
+  ])('that is a text of anybody gives strings alone, as far as it can be read (%#)', (text, values) => {
+    expect(read(new BlockReader(), text)).toMatchObject({ values, isWhole: false });
+  });
+
+  it('takes no more than its bytes where every character is escaped, and loses none that it took', () => {
+    const longest = '\0'.repeat(128);
+    for (let bytesMax = 16; bytesMax < 12_000; bytesMax += 37) {
+      const writer = new BlockWriter('value', bytesMax);
+      for (const most of [9, Number.POSITIVE_INFINITY]) {
+        writer.begin(Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+        let count = 0;
+        while (count < most && writer.add(count, longest)) count++;
+        const block = writer.taken();
+        expect(sizeOfBlock(block)).toBeLessThanOrEqual(bytesMax);
+        expect(read(new BlockReader(), block).values).toHaveLength(count);
+      }
+    }
+  });
+
   it('takes no more than its bytes, and says so', () => {
     const writer = new BlockWriter('value', 1_000);
     writer.begin(1, 0);
@@ -78,7 +127,7 @@ describe('a block of values', () => {
     while (writer.add(count, 'x'.repeat(100))) count++;
     expect(count).toBe(8);
     const bytes = writer.taken();
-    expect(bytes.byteLength).toBeLessThanOrEqual(1_000);
+    expect(sizeOfBlock(bytes)).toBeLessThanOrEqual(1_000);
     expect(read(new BlockReader(), bytes).values).toHaveLength(8);
     writer.begin(1, 0);
     expect(writer.add(0, 'x'.repeat(1_000))).toBe(false);

@@ -1,5 +1,5 @@
 /**
- * Values as one block of bytes, each with a number, behind two numbers that stand for all of them. What a handle sends
+ * Values as one block, each with a number, behind two numbers that stand for all of them. What a handle sends
  * together is a block of commands, and one entry of the log: encoded once, where it is proposed, and decoded where it is
  * applied; rings, cores, logs and disks carry it as it is. Results come back likewise.
  *
@@ -7,7 +7,13 @@
  *
  *   first (float64) | second (float64) | and for each value: number (uint32) | length (uint32) | the value, by the codec
  *
- * Numbers are little-endian.
+ * Numbers are little-endian. Many short strings whose numbers count up, are a text instead, in JSON, where that is ASCII:
+ *
+ *   [first, second, the number of the first value, …strings]
+ *
+ * Out of bytes, each string is made by a call of the host, which takes as long as all else that a member does with it; the engine's
+ * parser makes them all in one. And a log of texts is in the heap, which V8 collects as seldom as it grows fast: of ArrayBuffers
+ * it answers every 8 MB with a full collection.
  */
 import * as util from 'node:util';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
@@ -19,6 +25,22 @@ const FIRST_BYTES = 1 << 14;
 const COPIED_BYTES = 1 << 10;
 /** A larger buffer is not kept for the next block. */
 const KEPT_BYTES = 1 << 20;
+const TEXT_HEAD_LENGTH = 3;
+/** Fewer values are faster as bytes. */
+const TEXT_VALUES_MIN = 8;
+/** So are longer ones, since JSON looks at each character. @units UTF-16 code units */
+const TEXT_LENGTH_MAX = 128;
+/** What a value that may go into a text takes at most, there or as bytes: a code unit that is escaped has six. @units bytes */
+const TEXT_VALUE_BYTES_MAX = 16 + 6 * TEXT_LENGTH_MAX;
+
+export type Block = ArrayBuffer | string;
+
+export const isBlock = (value: unknown): value is Block => typeof value === 'string' || value instanceof ArrayBuffer;
+
+/** @units bytes */
+export const sizeOfBlock = (block: Block): number => (typeof block === 'string' ? block.length : block.byteLength);
+
+const isForText = (value: unknown): value is string => typeof value === 'string' && value.length <= TEXT_LENGTH_MAX;
 
 export class BlockWriter {
   private readonly encoder: Encoder;
@@ -26,6 +48,9 @@ export class BlockWriter {
   private bytes!: Buffer;
   private view!: DataView;
   private end = HEAD_BYTES;
+  /** As long as all may be a text, nothing is written. These fit, whichever way they go. */
+  private gathered: string[] = [];
+  private firstNumber = 0;
 
   /** `root` is what a refused value is called. */
   constructor(root: string, bytesMax: number) {
@@ -38,19 +63,62 @@ export class BlockWriter {
     this.encoder.reset();
     this.view.setFloat64(0, first, true);
     this.view.setFloat64(8, second, true);
-    this.end = HEAD_BYTES;
+    this.clear();
   }
 
   get isEmpty(): boolean {
-    return this.end === HEAD_BYTES;
+    return this.size === HEAD_BYTES;
   }
 
+  /** At most. @units bytes */
   get size(): number {
-    return this.end;
+    return this.end + this.gathered.length * TEXT_VALUE_BYTES_MAX;
   }
 
   /** False where it would make the block larger than it may be. @throws TROUPE_VALUE_REFUSED */
   add(number: number, value: unknown): boolean {
+    const { gathered } = this;
+    if (gathered.length === 0) this.firstNumber = number;
+    const isNext = this.end === HEAD_BYTES && number === this.firstNumber + gathered.length;
+    if (isNext && isForText(value) && this.size + TEXT_VALUE_BYTES_MAX <= this.bytesMax) {
+      gathered[gathered.length] = value;
+      return true;
+    }
+    this.writeGathered();
+    return this.write(number, value);
+  }
+
+  /** In memory of its own. */
+  taken(): Block {
+    const block = this.asText() ?? this.asBytes();
+    this.clear();
+    if (this.bytes.length > KEPT_BYTES) this.use(Buffer.allocUnsafe(FIRST_BYTES));
+    return block;
+  }
+
+  private asText(): string | undefined {
+    const { view, gathered } = this;
+    if (gathered.length < TEXT_VALUES_MIN) return undefined;
+    const head: unknown[] = [view.getFloat64(0, true), view.getFloat64(8, true), this.firstNumber];
+    const text = JSON.stringify(head.concat(gathered));
+    // ASCII is the same bytes in the heap, in a ring and on a disk; other text would be recoded at each of them.
+    return Buffer.byteLength(text) === text.length ? text : undefined;
+  }
+
+  private asBytes(): ArrayBuffer {
+    this.writeGathered();
+    const { buffer, byteOffset } = this.bytes;
+    return (buffer as ArrayBuffer).slice(byteOffset, byteOffset + this.end);
+  }
+
+  private writeGathered(): void {
+    const { gathered, firstNumber } = this;
+    if (gathered.length === 0) return;
+    this.gathered = [];
+    for (let at = 0; at < gathered.length; at++) this.write(firstNumber + at, gathered[at]);
+  }
+
+  private write(number: number, value: unknown): boolean {
     const start = this.end + VALUE_HEAD_BYTES;
     for (;;) {
       const { bytes, view } = this;
@@ -69,13 +137,9 @@ export class BlockWriter {
     }
   }
 
-  /** In memory of its own. */
-  taken(): ArrayBuffer {
-    const { buffer, byteOffset } = this.bytes;
-    const taken = (buffer as ArrayBuffer).slice(byteOffset, byteOffset + this.end);
+  private clear(): void {
     this.end = HEAD_BYTES;
-    if (this.bytes.length > KEPT_BYTES) this.use(Buffer.allocUnsafe(FIRST_BYTES));
-    return taken;
+    if (this.gathered.length > 0) this.gathered = [];
   }
 
   private use(bytes: Buffer): void {
@@ -86,6 +150,7 @@ export class BlockWriter {
 
 /** Takes each value of a block, in order. */
 export type TakeValue = (number: number, value: unknown) => void;
+type Begin = (first: number, second: number) => TakeValue;
 
 export class BlockReader {
   private readonly decoder = new Decoder();
@@ -93,7 +158,11 @@ export class BlockReader {
   private readonly copyView = new DataView(this.copy.buffer);
 
   /** Calls back with the two numbers, and what that gives with each value. False where it can be read no further. */
-  each(block: ArrayBuffer, begin: (first: number, second: number) => TakeValue): boolean {
+  each(block: Block, begin: Begin): boolean {
+    return typeof block === 'string' ? eachOfText(block, begin) : this.eachOfBytes(block, begin);
+  }
+
+  private eachOfBytes(block: ArrayBuffer, begin: Begin): boolean {
     const { decoder } = this;
     const own = new Uint8Array(block);
     const { length } = own;
@@ -121,4 +190,23 @@ export class BlockReader {
     }
     return true;
   }
+}
+
+function eachOfText(block: string, begin: Begin): boolean {
+  let list: unknown;
+  try {
+    list = JSON.parse(block);
+  } catch {
+    return false;
+  }
+  if (!Array.isArray(list)) return false;
+  const [first, second, firstNumber] = list as unknown[];
+  if (typeof first !== 'number' || typeof second !== 'number' || typeof firstNumber !== 'number') return false;
+  const take = begin(first, second);
+  for (let at = TEXT_HEAD_LENGTH; at < list.length; at++) {
+    const value: unknown = list[at];
+    if (typeof value !== 'string') return false;
+    take(firstNumber + at - TEXT_HEAD_LENGTH, value);
+  }
+  return true;
 }

@@ -15,7 +15,7 @@ import {
   snapshotsAround,
   withSessions,
 } from '@troupe/raft';
-import { BlockReader, BlockWriter, type TakeValue } from './block.ts';
+import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
 
 export type MemberQuery<Query> =
   | { readonly kind: 'ask'; readonly query: Query }
@@ -40,10 +40,10 @@ const FORMAT = 'member 1';
  * A block of commands of one session, behind its id and `answeredBelow`, each with how far its sequence is from that; or what
  * opens, keeps or closes a session.
  */
-export type MemberCommand<Command> = ArrayBuffer | SessionCommand<Command>;
+export type MemberCommand<Command> = Block | SessionCommand<Command>;
 export type MemberResult<Result> = readonly SessionResult<Result>[] | SessionResult<Result>;
-/** On its way to whoever waits for it. */
-export type SentResult = ArrayBuffer | MemberResult<unknown>;
+/** On its way to whoever waits for it. A `Float64Array` is of commands that are all done, and gave numbers. */
+export type SentResult = Block | Float64Array | MemberResult<unknown>;
 
 export type MemberMachine<State, Command, Query, Result, Answer> = StateMachine<
   MemberState<State, Result>,
@@ -70,7 +70,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
     apply(state, command, at) {
       state.index = at.index;
       state.time = at.time;
-      if (!(command instanceof ArrayBuffer)) return inner.apply(state.inner, command, at);
+      if (!isBlock(command)) return inner.apply(state.inner, command, at);
       const results: SessionResult<Result>[] = [];
       const isWhole = blocks.each(command, (session, answeredBelow) => {
         const applied = inner.commandsOf(state.inner, session, answeredBelow, at);
@@ -107,6 +107,8 @@ export function resultSender(): (result: unknown) => SentResult {
   const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
   return (result) => {
     if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN) return result as SentResult;
+    const numbers = numbersOf(result);
+    if (numbers !== undefined) return numbers;
     blocks.begin(0, 0);
     try {
       for (const each of result as readonly SessionResult<unknown>[])
@@ -119,6 +121,17 @@ export function resultSender(): (result: unknown) => SentResult {
   };
 }
 
+function numbersOf(results: readonly SessionResult<unknown>[]): Float64Array | undefined {
+  if (!results.every(isNumber)) return undefined;
+  const numbers = new Float64Array(results.length);
+  for (let at = 0; at < results.length; at++) numbers[at] = (results[at] as DoneNumber).result;
+  return numbers;
+}
+
+type DoneNumber = Extract<SessionResult<number>, { kind: 'done' }>;
+const isNumber = (each: SessionResult<unknown>): each is DoneNumber =>
+  each.kind === 'done' && typeof each.result === 'number';
+
 /** What blocks of commands gave, as one list. */
 export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => readonly SessionResult<unknown>[] {
   const blocks = new BlockReader();
@@ -128,7 +141,8 @@ export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) =>
       results.push(kind === DONE ? { kind: 'done', result: value } : (value as SessionResult<unknown>));
     };
     for (const each of sent) {
-      if (each instanceof ArrayBuffer) blocks.each(each, () => take);
+      if (isBlock(each)) blocks.each(each, () => take);
+      else if (each instanceof Float64Array) for (let at = 0; at < each.length; at++) take(DONE, each[at]);
       else if (Array.isArray(each)) results.push(...each);
       else if (each !== undefined) results.push(each as SessionResult<unknown>);
     }

@@ -65,7 +65,10 @@ function cluster(fault: () => Fault = () => 'none', sessionLifetime = 60_000) {
 const FAULTS: readonly Fault[] = ['refused', 'not reached', 'reply lost', 'outcome unknown', 'lost and unknown'];
 
 describe('the proposals of a handle', () => {
-  it('are applied once each, whatever becomes of the requests that carry them', async () => {
+  it.each([
+    ['numbers', (i: number) => i],
+    ['strings', (i: number) => `${i}`],
+  ])('are applied once each, whatever becomes of the requests that carry them: %s', async (_, commandOf) => {
     let draws = 7;
     const draw = (n: number) => {
       draws = (draws * 48_271) % 0x7fffffff;
@@ -74,13 +77,13 @@ describe('the proposals of a handle', () => {
     const { world, proposer } = cluster(() => (draw(2) === 0 ? 'none' : (FAULTS[draw(FAULTS.length)] as Fault)));
     const all: Promise<unknown>[] = [];
     for (let i = 0; i < 300; i++) {
-      all.push(proposer.propose(i, { timeout: 20_000 }));
-      if (i % 7 === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+      all.push(proposer.propose(commandOf(i), { timeout: 20_000 }));
+      if (i % 11 === 0) await new Promise((resolve) => setTimeout(resolve, 1));
     }
     const results = (await Promise.all(all)) as number[];
-    expect([...world.applied].sort((a, b) => (a as number) - (b as number))).toEqual(results.map((_, i) => i));
+    expect(world.applied.map(Number).sort((a, b) => a - b)).toEqual(results.map((_, i) => i));
     results.forEach((place, i) => {
-      expect(world.applied[place - 1]).toBe(i);
+      expect(world.applied[place - 1]).toBe(commandOf(i));
     });
     await proposer.close(new Error('over'));
   });

@@ -8,7 +8,7 @@ import {
   type SessionCommand,
   type SessionResult,
 } from '@troupe/raft';
-import { BlockWriter } from '../block.ts';
+import { BlockWriter, sizeOfBlock } from '../block.ts';
 import { raftError } from '../errors.ts';
 import { resultReceiver, type SentResult } from '../member-machine.ts';
 import { ClientSession } from './client-session.ts';
@@ -150,7 +150,7 @@ export class Proposer {
     const end = (): void => {
       if (!blocks.isEmpty) {
         const data = blocks.taken();
-        proposals.push({ data, bytes: data.byteLength });
+        proposals.push({ data, bytes: sizeOfBlock(data) });
       }
       session = undefined;
     };

@@ -3,6 +3,7 @@ import {
   configurationOf,
   type Entry,
   type LogIndex,
+  plainFromBytes,
   plainToBytes,
   type RaftDurable,
   type RaftRecord,
@@ -232,10 +233,21 @@ describe('the store of a member', () => {
     expect(() => new RaftStore(store).load()).toThrow(expect.objectContaining({ code: 'TROUPE_RAFT_STORE_DAMAGED' }));
   });
 
+  it('reads what the version before has written, and is no longer for that once a machine runs on it', () => {
+    const { store } = emptyStore();
+    const { kind: _kind, ...its } = identity;
+    store.write({ values: { identity: plainToBytes({ format: 1, ...its }) } });
+    const marked = () => plainFromBytes(store.get('identity') as Uint8Array);
+    expect(new RaftStore(store).load()).toMatchObject(its);
+    expect(marked()).toEqual({ format: 1, ...its });
+    new RaftStore(store).runs({ version: 'any', isAccepted: false });
+    expect(marked()).toEqual({ format: 2, ...its });
+  });
+
   it('refuses what a later version has written', () => {
     const { store } = emptyStore();
     const { kind: _kind, ...its } = identity;
-    store.write({ values: { identity: plainToBytes({ format: 2, ...its }) } });
+    store.write({ values: { identity: plainToBytes({ format: 3, ...its }) } });
     expect(() => new RaftStore(store).load()).toThrow(expect.objectContaining({ code: 'TROUPE_STORAGE_VERSION' }));
   });
 });

@@ -22,7 +22,9 @@ import { TermRuns } from './term-runs.ts';
 
 /** Of a volume with one group. */
 export const STORE_NAME = 'raft';
-const FORMAT = 1;
+const FORMAT = 2;
+/** Is read as it is, but has no blocks that are texts: who knows this one alone would pass over their commands. */
+const FORMAT_BEFORE = 1;
 /** What an entry takes in a store beside the bytes of its command, and more. @units bytes */
 const ENTRY_HEAD_BYTES = 1_024;
 /** A larger command no volume takes. @units bytes */
@@ -80,7 +82,7 @@ export class RaftStore {
     const { store } = this;
     const identity = readValue<Identity>(store, 'identity');
     if (identity === undefined) throw damaged('the record that says whose it is', 'none');
-    if (identity.format !== FORMAT) throw ofAnotherVersion(identity);
+    if (identity.format !== FORMAT && identity.format !== FORMAT_BEFORE) throw ofAnotherVersion(identity);
     const hardState = readValue<{ term: Term; vote: NodeId | null }>(store, 'hard-state');
     const entries = this.readEntries();
     this.known ??= this.termsOf(entries);
@@ -99,14 +101,16 @@ export class RaftStore {
   /** This machine applies the log from now on. @throws TROUPE_RAFT_OTHER_MACHINE */
   runs({ version, isAccepted }: MachineMark): void {
     const known = readValue<string>(this.store, 'machine');
-    if (known === version) return;
-    if (known !== undefined && !isAccepted)
+    if (known !== undefined && known !== version && !isAccepted)
       throw raftError(
         'TROUPE_RAFT_OTHER_MACHINE',
         `Expected the machine that this store was applied by, ${known}, got ${version}. It would apply the same log with other results than were told. Start it with that; or have all members take a log snapshot by that (handle.takeSnapshot), write nothing more, and start them with acceptMachine: true.`,
         { known, version },
       );
-    this.store.write({ values: { machine: plainToBytes(version) } });
+    if (known !== version) this.store.write({ values: { machine: plainToBytes(version) } });
+    const identity = readValue<Identity>(this.store, 'identity');
+    if (identity?.format === FORMAT_BEFORE)
+      this.store.write({ values: { identity: plainToBytes({ ...identity, format: FORMAT }) } });
   }
 
   /** One record, whole or not at all. Durable with the store's next sync. */

@@ -1,0 +1,22 @@
+import type { SessionResult } from '@troupe/raft';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { resultReceiver, resultSender } from './member-machine.ts';
+
+const done = (result: unknown): SessionResult<unknown> => ({ kind: 'done', result });
+const number = fc.oneof(fc.double(), fc.maxSafeInteger()).map(done);
+const other = fc.oneof(
+  fc.oneof(fc.string(), fc.constantFrom(undefined, null, 1n, [1])).map(done),
+  fc.constant<SessionResult<unknown>>({ kind: 'session-refused', reason: 'answered-before' }),
+);
+
+describe('the results of blocks', () => {
+  it('arrive as they were, in order, whether all are numbers or not', () => {
+    const block = fc.oneof(fc.array(number), fc.array(other), fc.array(fc.oneof(number, number, number, other)));
+    fc.assert(
+      fc.property(fc.array(block), (blocks) => {
+        expect(resultReceiver()(blocks.map(resultSender()))).toEqual(blocks.flat());
+      }),
+    );
+  });
+});
