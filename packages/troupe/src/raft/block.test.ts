@@ -79,16 +79,16 @@ describe('a block of values', () => {
     );
   });
 
-  it('is a text where it has many short strings in ASCII, whose numbers count up', () => {
+  it('is a text where it has only short strings in ASCII, whose numbers count up', () => {
     const blockOf = (values: readonly unknown[], numberOf = (at: number) => 5 + at) =>
       written(new BlockWriter('value', 1 << 20), {
         first: 1,
         second: 2,
         values: values.map((each, at) => [numberOf(at), each]),
       });
-    const strings = [...'abcdefgh'];
-    expect(blockOf(strings)).toBe('[1,2,5,"a","b","c","d","e","f","g","h"]');
-    expect(blockOf(strings.slice(1))).toBeInstanceOf(ArrayBuffer);
+    const strings = [...'abc'];
+    expect(blockOf(strings)).toBe('[1,2,5,"a","b","c"]');
+    expect(blockOf([])).toBeInstanceOf(ArrayBuffer);
     expect(blockOf(strings, (at) => 2 * at)).toBeInstanceOf(ArrayBuffer);
     for (const other of ['é', 'x'.repeat(129), 1, {}]) expect(blockOf([...strings, other])).toBeInstanceOf(ArrayBuffer);
   });
@@ -109,7 +109,7 @@ describe('a block of values', () => {
     const longest = '\0'.repeat(128);
     for (let bytesMax = 16; bytesMax < 12_000; bytesMax += 37) {
       const writer = new BlockWriter('value', bytesMax);
-      for (const most of [9, Number.POSITIVE_INFINITY]) {
+      for (const most of [1, 9, Number.POSITIVE_INFINITY]) {
         writer.begin(Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
         let count = 0;
         while (count < most && writer.add(count, longest)) count++;

@@ -7,13 +7,13 @@
  *
  *   first (float64) | second (float64) | and for each value: number (uint32) | length (uint32) | the value, by the codec
  *
- * Numbers are little-endian. Many short strings whose numbers count up, are a text instead, in JSON, where that is ASCII:
+ * Numbers are little-endian. Where all values are short strings in ASCII, and their numbers count up, the block is a text in JSON:
  *
  *   [first, second, the number of the first value, …strings]
  *
  * Out of bytes, each string is made by a call of the host, which takes as long as all else that a member does with it; the engine's
- * parser makes them all in one. And a log of texts is in the heap, which V8 collects as seldom as it grows fast: of ArrayBuffers
- * it answers every 8 MB with a full collection.
+ * parser makes them all in one. And a log of texts is in the heap, for which V8 makes more room the faster it grows, while it answers
+ * every 8 MB of ArrayBuffers with a full collection. Records are no faster in JSON than by the codec.
  */
 import * as util from 'node:util';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
@@ -26,9 +26,7 @@ const COPIED_BYTES = 1 << 10;
 /** A larger buffer is not kept for the next block. */
 const KEPT_BYTES = 1 << 20;
 const TEXT_HEAD_LENGTH = 3;
-/** Fewer values are faster as bytes. */
-const TEXT_VALUES_MIN = 8;
-/** So are longer ones, since JSON looks at each character. @units UTF-16 code units */
+/** Longer strings are faster as bytes, since JSON looks at each character. @units UTF-16 code units */
 const TEXT_LENGTH_MAX = 128;
 /** What a value that may go into a text takes at most, there or as bytes: a code unit that is escaped has six. @units bytes */
 const TEXT_VALUE_BYTES_MAX = 16 + 6 * TEXT_LENGTH_MAX;
@@ -98,7 +96,7 @@ export class BlockWriter {
 
   private asText(): string | undefined {
     const { view, gathered } = this;
-    if (gathered.length < TEXT_VALUES_MIN) return undefined;
+    if (gathered.length === 0) return undefined;
     const head: unknown[] = [view.getFloat64(0, true), view.getFloat64(8, true), this.firstNumber];
     const text = JSON.stringify(head.concat(gathered));
     // ASCII is the same bytes in the heap, in a ring and on a disk; other text would be recoded at each of them.
