@@ -50,6 +50,7 @@ function world(subjects: readonly Subject[], broken: readonly { name: string; re
     run: async (job) => ({
       outcomes: await measure(await job.subject.suites.local!['counting']!(), job.workload, effort),
       complaints: { lines: 0, last: '' },
+      stolen: 0.01,
     }),
     print: (text) => void printed.push(text),
     warn: (text) => void warned.push(text),
@@ -62,6 +63,17 @@ describe('a run', () => {
     const { made, out } = world([honest]);
     expect(await bench(['local', '--quick'], made)).toBe(0);
     expect(out()).toContain('counting (messages/s)  honest');
+  });
+
+  test('says which figures contain writing to stderr, or time that the machine was not given', async () => {
+    const { made, out } = world([honest]);
+    await bench(['local'], made);
+    expect(out()).not.toContain('WARNING');
+    const complaints = { lines: 7, last: 'a slow message' };
+    const run: World['run'] = async (job, effort) => ({ ...(await made.run(job, effort)), complaints, stolen: 0.384 });
+    expect(await bench(['local'], { ...made, run })).toBe(0);
+    expect(out()).toContain('WARNING honest counting: wrote 7 lines to stderr, the last: a slow message');
+    expect(out()).toContain('WARNING honest counting: the host of this machine took 38% ');
   });
 
   test('whose figures could not be written is refused before anything is measured', async () => {

@@ -24,6 +24,10 @@ export interface World {
   readonly warn: (text: string) => void;
 }
 
+const LINE_CHARACTERS_MAX = 160;
+/** Less is within the noise of a shared machine. */
+const STOLEN_MAX = 0.05;
+
 const WORLD: World = { load: loadSubjects, run: runJob, print: console.log, warn: console.error };
 
 /** Returns the exit code. */
@@ -96,16 +100,23 @@ async function measureOne(
 ): Promise<void> {
   const { suite, subject, workload } = job;
   try {
-    const { outcomes, complaints } = await world.run(job, effort);
+    const { outcomes, ...conditions } = await world.run(job, effort);
     const measured = workload.results.map((result): Result => {
       const summary = summarize(outcomes.map((outcome) => figure(outcome, result)));
       return { suite, workload: result.name, subject: subject.name, unit: result.unit, ...summary };
     });
     results.push(...measured);
-    if (complaints.lines > 0) warnings.push({ suite, workload: workload.name, subject: subject.name, ...complaints });
+    for (const reason of disturbances(conditions))
+      warnings.push({ suite, workload: workload.name, subject: subject.name, reason });
   } catch (error) {
     failures.push({ suite, workload: workload.name, subject: subject.name, reason: (error as Error).message });
   }
+}
+
+function* disturbances({ complaints: { lines, last }, stolen }: Omit<JobResult, 'outcomes'>): Generator<string> {
+  if (lines > 0) yield `wrote ${lines} lines to stderr, the last: ${last.slice(0, LINE_CHARACTERS_MAX)}`;
+  if (stolen > STOLEN_MAX)
+    yield `the host of this machine took ${Math.round(stolen * 100)}% of its processors' time (steal); measure again`;
 }
 
 /** Looked at before anything is measured. */

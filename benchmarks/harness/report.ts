@@ -6,7 +6,6 @@ import type { Findings, Result } from './result.ts';
 
 const COLUMNS = ['workload', 'subject', 'median', 'min–max', '× best peer', '× limit', '× erlang'] as const;
 const ERLANG = 'erlang';
-const LINE_CHARACTERS_MAX = 160;
 
 /**
  * The table of one suite. Ratios above 1 are in the subject's favour, whether more is better (a rate) or less (a latency).
@@ -42,16 +41,13 @@ export function suiteTable(
   return render(suite, rows, color);
 }
 
-/** What each measured subject is, what failed, and which figures contain writing to stderr. */
+/** What each measured subject is, what failed, and which figures were disturbed. */
 export function notes(suite: SuiteName, findings: Findings, subjects: readonly Subject[]): string {
   const of = <T extends { readonly suite: SuiteName }>(all: readonly T[]) => all.filter((it) => it.suite === suite);
   const measured = new Set(of(findings.results).map((result) => result.subject));
   return [
     ...subjects.filter((it) => measured.has(it.name)).map((it) => `  ${it.name}: ${it.note}`),
-    ...of(findings.warnings).map(
-      ({ subject, workload, lines, last }) =>
-        `  WARNING ${subject} ${workload}: wrote ${lines} lines to stderr, the last: ${last.slice(0, LINE_CHARACTERS_MAX)}`,
-    ),
+    ...of(findings.warnings).map(({ subject, workload, reason }) => `  WARNING ${subject} ${workload}: ${reason}`),
     ...of(findings.failures).map(({ subject, workload, reason }) => `  FAILED ${subject} ${workload}: ${reason}`),
   ].join('\n');
 }

@@ -19,10 +19,9 @@ export interface Failure extends Measured {
   readonly reason: string;
 }
 
-/** A subject that wrote to stderr while it was measured. */
+/** Figures that contain something else than their subject's work. */
 export interface Warning extends Measured {
-  readonly lines: number;
-  readonly last: string;
+  readonly reason: string;
 }
 
 /** What a run has found so far. */

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Effort } from './measure.ts';
 import type { Outcome } from './outcome.ts';
 import type { Job } from './plan.ts';
+import { watchSteal } from './steal.ts';
 
 /** What a child process sends to its parent, once. */
 export type Report =
@@ -14,6 +15,8 @@ export type Report =
 export interface JobResult {
   readonly outcomes: readonly Outcome[];
   readonly complaints: { readonly lines: number; readonly last: string };
+  /** Of all processors' time while it ran, from 0 to 1. */
+  readonly stolen: number;
 }
 
 const OUTPUT_BYTES_KEPT = 4_096;
@@ -28,6 +31,7 @@ const COMPILED = join(tmpdir(), 'node-compile-cache');
  */
 export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Promise<JobResult> {
   const { promise, resolve, reject } = Promise.withResolvers<readonly Outcome[]>();
+  const stolen = watchSteal();
   const process_ = fork(child, [job.suite, job.workload.name, job.subject.name, JSON.stringify(effort)], {
     execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning'],
     env: { NODE_COMPILE_CACHE: COMPILED, ...process.env, ...job.subject.environment },
@@ -60,7 +64,7 @@ export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Prom
   try {
     const outcomes = await promise;
     await ended;
-    return { outcomes, complaints: { lines, last: lastLine(output) } };
+    return { outcomes, complaints: { lines, last: lastLine(output) }, stolen: stolen() };
   } finally {
     await ended; // So that nothing of it runs beside the next job.
     clearTimeout(timer);

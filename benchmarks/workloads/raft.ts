@@ -36,8 +36,12 @@ export const RAFT: readonly Workload[] = [
   putDurable(256, 500_000),
   {
     name: 'commit-memory-256',
-    about: `Commands of ${VALUE_BYTES} bytes to a machine that counts them, 256 outstanding, nothing on disk: what consensus takes by itself.`,
-    results: [rate('commit-memory-256', 'commands/s')],
+    about: `Commands of ${VALUE_BYTES} bytes to a machine that counts them, 256 outstanding, nothing on disk: what consensus takes by itself. Beside the rate: the processor time of all threads for a command, and the memory of the process.`,
+    results: [
+      rate('commit-memory-256', 'commands/s'),
+      cost('commit-memory-256-cpu', 'µs'),
+      cost('commit-memory-256-resident', 'bytes'),
+    ],
     count: 1_000_000,
     limit: 'limit:raft-core',
     warmsAfter: 256 * WARM_ROUNDS,

@@ -38,7 +38,12 @@ export function tallyBench(propose: (command: string) => Promise<number>, outsta
       };
       counted += count;
       const work = () => Promise.all(Array.from({ length: outstanding }, one));
-      return await timed(count, work, () => (places === (count * (count + 1)) / 2 ? count : 0));
+      const began = process.cpuUsage();
+      const outcome = await timed(count, work, () => (places === (count * (count + 1)) / 2 ? count : 0));
+      const { user, system } = process.cpuUsage(began);
+      const name = `commit-memory-${outstanding}`;
+      const figures = { [`${name}-cpu`]: (user + system) / count, [`${name}-resident`]: process.memoryUsage.rss() };
+      return { ...outcome, figures };
     },
   };
 }
