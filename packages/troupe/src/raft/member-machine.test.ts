@@ -15,7 +15,8 @@ describe('the results of blocks', () => {
     const block = fc.oneof(fc.array(number), fc.array(other), fc.array(fc.oneof(number, number, number, other)));
     fc.assert(
       fc.property(fc.array(block), (blocks) => {
-        expect(resultReceiver()(blocks.map(resultSender()))).toEqual(blocks.flat());
+        const received = resultReceiver()(blocks.map(resultSender()));
+        expect(Array.from(received, (each) => (typeof each === 'number' ? done(each) : each))).toEqual(blocks.flat());
       }),
     );
   });

@@ -132,18 +132,21 @@ type DoneNumber = Extract<SessionResult<number>, { kind: 'done' }>;
 const isNumber = (each: SessionResult<unknown>): each is DoneNumber =>
   each.kind === 'done' && typeof each.result === 'number';
 
+/** A number is of a command that is done, and gave it. */
+export type ReceivedResult = SessionResult<unknown> | number;
+
 /** What blocks of commands gave, as one list. */
-export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => readonly SessionResult<unknown>[] {
+export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => ArrayLike<ReceivedResult> {
   const blocks = new BlockReader();
   return (sent) => {
-    const results: SessionResult<unknown>[] = [];
+    if (sent.length === 1 && sent[0] instanceof Float64Array) return sent[0];
+    const results: ReceivedResult[] = [];
     const take: TakeValue = (kind, value) => {
       results.push(kind === DONE ? { kind: 'done', result: value } : (value as SessionResult<unknown>));
     };
     for (const each of sent) {
       if (isBlock(each)) blocks.each(each, () => take);
-      else if (each instanceof Float64Array) for (let at = 0; at < each.length; at++) take(DONE, each[at]);
-      else if (Array.isArray(each)) results.push(...each);
+      else if (each instanceof Float64Array || Array.isArray(each)) for (const result of each) results.push(result);
       else if (each !== undefined) results.push(each as SessionResult<unknown>);
     }
     return results;

@@ -37,7 +37,7 @@ export interface Work<Answer> {
   /** May end some of them: `items` are those in the request, in order. */
   requestOf(items: readonly PendingCall[]): { readonly request: RaftRequest; readonly items: readonly PendingCall[] };
   /** What the leader answered, to each in order. */
-  answersIn(reply: RaftReply): readonly Answer[];
+  answersIn(reply: RaftReply): ArrayLike<Answer>;
   /** Undefined where the leader did not answer all of its request. False: it is to go again. */
   done(item: PendingCall, answer: Answer | undefined): boolean;
   /** Whether a repeated request might have an effect that its caller must learn of. */

@@ -10,7 +10,7 @@ import {
 } from '@troupe/raft';
 import { BlockWriter, sizeOfBlock } from '../block.ts';
 import { raftError } from '../errors.ts';
-import { resultReceiver, type SentResult } from '../member-machine.ts';
+import { type ReceivedResult, resultReceiver, type SentResult } from '../member-machine.ts';
 import { ClientSession } from './client-session.ts';
 import { Dispatcher, unsettled } from './dispatcher.ts';
 import type { Members } from './members.ts';
@@ -34,7 +34,7 @@ export class Proposer {
   private readonly blocks: BlockWriter;
   private readonly received = resultReceiver();
   /** Commands of the session. */
-  private readonly commands: Dispatcher<SessionResult<unknown>>;
+  private readonly commands: Dispatcher<ReceivedResult>;
   /** What opens, keeps and closes it. */
   private readonly acts: Dispatcher<SentResult>;
   private session: ClientSession | undefined;
@@ -195,9 +195,9 @@ export class Proposer {
     return item.session;
   }
 
-  private done(item: PendingCall, result: SessionResult<unknown> | undefined): boolean {
-    if (result?.kind === 'done') {
-      item.succeed(result.result);
+  private done(item: PendingCall, result: ReceivedResult | undefined): boolean {
+    if (typeof result === 'number' || result?.kind === 'done') {
+      item.succeed(typeof result === 'number' ? result : result.result);
       return true;
     }
     const reason = result?.kind === 'session-refused' ? result.reason : (result?.kind ?? 'no result');
