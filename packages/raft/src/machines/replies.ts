@@ -31,7 +31,8 @@ export class Replies<Reply extends object> {
     const { answeredBelow, slots } = this;
     if (below <= answeredBelow) return;
     this.answeredBelow = below;
-    if (below - answeredBelow >= slots.length) slots.fill(undefined);
+    // New ones cost less than these emptied: the collector notes each young object that an old one holds.
+    if (below - answeredBelow >= slots.length) this.slots = emptySlots<Reply>(slots.length);
     else
       for (let sequence = answeredBelow; sequence < below; sequence++) slots[sequence & (slots.length - 1)] = undefined;
   }

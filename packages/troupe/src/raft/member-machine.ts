@@ -122,9 +122,13 @@ export function resultSender(): (result: unknown) => SentResult {
 }
 
 function numbersOf(results: readonly SessionResult<unknown>[]): Float64Array | undefined {
-  if (!results.every(isNumber)) return undefined;
+  if (!isNumber(results[0] as SessionResult<unknown>)) return undefined;
   const numbers = new Float64Array(results.length);
-  for (let at = 0; at < results.length; at++) numbers[at] = (results[at] as DoneNumber).result;
+  for (let at = 0; at < results.length; at++) {
+    const each = results[at] as SessionResult<unknown>;
+    if (!isNumber(each)) return undefined;
+    numbers[at] = each.result;
+  }
   return numbers;
 }
 
