@@ -4,7 +4,7 @@
  */
 import type { Bench } from '../harness/outcome.ts';
 import { type Cluster, etcdVersion, type Member, startCluster } from '../peers/etcd/cluster.ts';
-import { connectRpc, type Rpc } from '../peers/etcd/rpc.ts';
+import { callPatiently, connectRpc, type Rpc } from '../peers/etcd/rpc.ts';
 import {
   compilePuts,
   ELECTION_TIMEOUT_MILLISECONDS,
@@ -90,11 +90,11 @@ async function failOvers(name: string, silence: Silence): Promise<Bench> {
   const rpcs = await Promise.all(cluster.members.map(({ port }) => connectRpc(port)));
   return {
     async run(count) {
+      await Promise.all(rpcs.map((rpc) => callPatiently(rpc, 'Put', putRequest(0))));
       const leader = await cluster.leader();
       const survivors = rpcs.filter((_, index) => index !== leader.index);
-      await Promise.all(survivors.map((rpc) => rpc.call('Put', putRequest(0))));
       const milliseconds = await nextWrite(() => silence.begin(leader), survivors);
-      const values = await Promise.all(survivors.map((rpc) => rpc.call('Range', rangeRequest(1))));
+      const values = await Promise.all(survivors.map((rpc) => callPatiently(rpc, 'Range', rangeRequest(1))));
       await silence.end(leader);
       await cluster.leader();
       rpcs[leader.index]?.close();

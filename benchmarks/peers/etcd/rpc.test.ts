@@ -1,7 +1,7 @@
 import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { connectRpc, type Rpc } from './rpc.ts';
+import { callPatiently, connectRpc, type Rpc } from './rpc.ts';
 
 const open: (Http2Server | Rpc)[] = [];
 
@@ -56,4 +56,17 @@ test('calls fail when the connection is lost, those outstanding and those after'
   });
   await expect(rpc.call('Put', Buffer.from('x'))).rejects.toThrow('Expected a connection to etcd, got its end');
   await expect(rpc.call('Put', Buffer.from('x'))).rejects.toThrow('Expected a connection to etcd, got its end');
+});
+
+test('a patient call is repeated where it is refused, but not for ever', async () => {
+  const refusing = (refusals: number) => ({
+    call: async (_method: string, message: Buffer) => {
+      if (refusals-- > 0) throw new Error('leader changed');
+      return message;
+    },
+    close: () => {},
+  });
+  const message = Buffer.from('good');
+  expect(await callPatiently(refusing(2), 'Range', message)).toBe(message);
+  await expect(callPatiently(refusing(Number.POSITIVE_INFINITY), 'Range', message)).rejects.toThrow('leader changed');
 });

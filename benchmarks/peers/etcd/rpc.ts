@@ -5,6 +5,7 @@
  * Requests stay small: what is outstanding has to fit into the 64 KiB that HTTP/2 grants from the start.
  */
 import { connect } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 export type Method = 'Put' | 'Range';
 
@@ -135,6 +136,21 @@ export async function connectRpc(port: number): Promise<Rpc> {
     },
     close: () => socket.destroy(),
   };
+}
+
+const ATTEMPTS_MAX = 5;
+const RETRY_MILLISECONDS = 100;
+
+/** For what is not timed, and may be repeated: etcd refuses calls during which its leader changes. Rejects as the last attempt did. */
+export async function callPatiently(rpc: Rpc, method: Method, message: Buffer): Promise<Buffer> {
+  for (let attempt = 1; attempt < ATTEMPTS_MAX; attempt++) {
+    try {
+      return await rpc.call(method, message);
+    } catch {
+      await sleep(RETRY_MILLISECONDS);
+    }
+  }
+  return await rpc.call(method, message);
 }
 
 const EMPTY = Buffer.alloc(0);
