@@ -33,6 +33,9 @@ const HASTY: Effort = {
   warmupMilliseconds: 100,
   slowWarmupMilliseconds: 100,
   sampleMilliseconds: 50,
+  // A workload of a fixed size is shorter by nothing else.
+  samples: 2,
+  draws: 2,
 };
 /** Of the 90 seconds that a suite may take; the rest is for its start, its end, and what a slow machine takes besides measuring. */
 const QUICK_SUITE_MILLISECONDS = 78_000;

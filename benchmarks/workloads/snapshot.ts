@@ -62,16 +62,17 @@ export const SNAPSHOT: readonly Workload[] = [
     count: MANY_ACTORS,
     fixed: true,
   },
-  ...ACTORS.map((actors) =>
-    size(`actors-${actors}`, `A snapshot of ${actors} idle actors on ${SIZE_NODES} worker threads: time, and bytes.`),
-  ),
-  ...NODES.map((nodes) =>
-    size(`nodes-${nodes}`, `A snapshot of ${SIZE_ACTORS} idle actors on ${nodes} worker threads: time, and bytes.`),
-  ),
+  // The longest of these first: a quick run that is late at its last workloads can't make up for it.
   ...IN_FLIGHT.map((messages) =>
     size(
       `in-flight-${messages}`,
       `A snapshot of ${SIZE_ACTORS} actors on ${SIZE_NODES} worker threads, for which ${messages} messages wait: time, and bytes.`,
     ),
+  ),
+  ...ACTORS.map((actors) =>
+    size(`actors-${actors}`, `A snapshot of ${actors} idle actors on ${SIZE_NODES} worker threads: time, and bytes.`),
+  ),
+  ...NODES.map((nodes) =>
+    size(`nodes-${nodes}`, `A snapshot of ${SIZE_ACTORS} idle actors on ${nodes} worker threads: time, and bytes.`),
   ),
 ];
