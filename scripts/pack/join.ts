@@ -7,10 +7,11 @@
 import { dirname, join, relative } from 'node:path';
 import { rolldown } from 'rolldown';
 import { isTestMaterial, type Package } from '../workspace.ts';
+import { constantBindings } from './constant-bindings.ts';
 import { builtPath } from './publish-manifest.ts';
 
 /** What each thread of a system loads. */
-export const RUNTIME: ReadonlySet<string> = new Set(['protocol', 'codec', 'actors', 'threads']);
+export const RUNTIME: ReadonlySet<string> = new Set(['protocol', 'clocks', 'codec', 'actors', 'threads']);
 
 export interface BuiltFile {
   /** Relative to the package. */
@@ -51,6 +52,6 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
   await bundle.close();
   return output.map((file) => ({
     path: `dist/${file.fileName}`,
-    text: file.type === 'chunk' ? file.code : String(file.source),
+    text: file.type === 'chunk' ? constantBindings(file.fileName, file.code) : String(file.source),
   }));
 }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Package, readPackages } from '../workspace.ts';
+import { RUNTIME } from './join.ts';
 import { finish, stage } from './stage.ts';
 
 let root: string;
@@ -95,5 +96,15 @@ describe('staging', () => {
     expect(finish('a.js', "new Worker(new URL('./w.ts', import.meta.url)); load('./user.ts');")).toBe(
       "new Worker(new URL('./w.js', import.meta.url)); load('./user.ts');",
     );
+  });
+});
+
+describe('the runtime', () => {
+  it('is all that a thread loads of Troupe', () => {
+    const needed = readPackages()
+      .filter(({ id }) => RUNTIME.has(id))
+      .flatMap(({ manifest }) => Object.keys(manifest.dependencies ?? {}))
+      .filter((name) => name.startsWith('@troupe/'));
+    expect(new Set(['@troupe/threads', ...needed])).toEqual(new Set([...RUNTIME].map((id) => `@troupe/${id}`)));
   });
 });
