@@ -31,9 +31,10 @@ const COMPILED = join(tmpdir(), 'node-compile-cache');
  */
 export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Promise<JobResult> {
   const { promise, resolve, reject } = Promise.withResolvers<readonly Outcome[]>();
+  const preload = job.subject.preload === undefined ? [] : ['--import', job.subject.preload()];
   const stolen = watchSteal();
   const process_ = fork(child, [job.suite, job.workload.name, job.subject.name, JSON.stringify(effort)], {
-    execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning'],
+    execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...preload],
     env: { NODE_COMPILE_CACHE: COMPILED, ...process.env, ...job.subject.environment },
     serialization: 'advanced',
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

@@ -20,4 +20,6 @@ export interface Subject {
   readonly unavailable?: () => string | undefined;
   /** Set in its process before anything is imported. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** The URL of a module that each thread of its process imports first. Called before that process is started. */
+  readonly preload?: () => string;
 }

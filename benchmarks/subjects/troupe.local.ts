@@ -1,9 +1,10 @@
 /** Troupe in one thread: `nodes: 'inline'`, every default as it is. */
-import { createSystem } from 'troupe';
+import { createSystem, type RefOf } from 'troupe';
 import { idleActorBytes } from '../harness/heap.ts';
 import type { Bench } from '../harness/outcome.ts';
 import { small } from '../messages.ts';
 import { BigGame } from '../workloads/big.ts';
+import { SLICE } from '../workloads/burst.ts';
 import { FORK_JOIN_ACTORS, RING_ACTORS } from '../workloads/local.ts';
 import { askBench } from '../workloads/round-trips.ts';
 import type { Prepare } from './subject.ts';
@@ -36,7 +37,8 @@ export const local: Readonly<Record<LocalFlavour, Readonly<Record<string, Prepar
   },
 };
 
-export const spawn: Readonly<Record<string, Prepare>> = { create, 'idle-actor-bytes': idle };
+export const spawn: Readonly<Record<string, Prepare>> = { create: () => create(SLICE), 'idle-actor-bytes': idle };
+export const createOneByOne: Prepare = () => create(1);
 
 async function pingPong(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench> {
   const system = await createSystem({ nodes: 'inline' });
@@ -65,7 +67,7 @@ async function counting(actors: number, flavour: Flavour): Promise<Bench> {
   };
 }
 
-async function threadRing(): Promise<Bench> {
+export async function threadRing(): Promise<Bench> {
   const system = await createSystem({ nodes: 'inline' });
   const ring = await Promise.all(Array.from({ length: RING_ACTORS }, () => system.spawn(Player)));
   for (const [i, member] of ring.entries()) member.tell.meet(ring[(i + 1) % RING_ACTORS]!);
@@ -102,14 +104,16 @@ async function ask(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench> {
   return askBench({ ask: ways[flavour], close: () => system[Symbol.asyncDispose]() }, 1);
 }
 
-async function create(): Promise<Bench> {
+/** An await lets those run that were told something: so many are made before, as the peers make many before any runs. */
+async function create(atOnce: number): Promise<Bench> {
   const system = await createSystem({ nodes: 'inline' });
   return {
     run: (count) =>
       tally.time(count, async () => {
-        for (let i = 1; i <= count; i++) {
-          const actor = await system.spawn(Once);
-          actor.tell.inc(i === count);
+        for (let left = count; left > 0; ) {
+          const actors = new Array<RefOf<typeof Once>>(Math.min(atOnce, left));
+          for (let i = 0; i < actors.length; i++) actors[i] = await system.spawn(Once);
+          for (const actor of actors) actor.tell.inc(--left === 0);
         }
       }),
     close: () => system[Symbol.asyncDispose](),

@@ -1,5 +1,5 @@
 /** `node scripts/pack/install-runtime.ts FOLDER`: what every thread loads, as a project below FOLDER has it that has installed the packages. */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ROOT, readPackages } from '../workspace.ts';
 import { joinModules, RUNTIME } from './join.ts';
@@ -9,7 +9,6 @@ import { finish } from './stage.ts';
 const [project] = process.argv.slice(2);
 if (project === undefined) throw new Error('Expected a folder: node scripts/pack/install-runtime.ts FOLDER');
 const installed = join(project, 'node_modules');
-rmSync(installed, { recursive: true, force: true });
 for (const pack of readPackages()) {
   if (!RUNTIME.has(pack.id)) continue;
   const folder = join(installed, pack.manifest.name);
@@ -18,7 +17,10 @@ for (const pack of readPackages()) {
     ...(await joinModules(pack, ROOT)),
   ];
   for (const { path, text } of files) {
-    mkdirSync(dirname(join(folder, path)), { recursive: true });
-    writeFileSync(join(folder, path), path.endsWith('.js') ? finish(path, text) : text);
+    const file = join(folder, path);
+    mkdirSync(dirname(file), { recursive: true });
+    // Another run may be reading it.
+    writeFileSync(`${file}.${process.pid}`, path.endsWith('.js') ? finish(path, text) : text);
+    renameSync(`${file}.${process.pid}`, file);
   }
 }

@@ -1,0 +1,29 @@
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { installedRuntime } from './installed-runtime.ts';
+
+const PROGRAM = `
+import { createSystem } from 'troupe';
+import { Echo } from './troupe.actors.ts';
+await using system = await createSystem({ nodes: 1 });
+const echo = await system.spawn(Echo, undefined, { node: 'n1' });
+const found = ['@troupe/actors', '@troupe/clocks', '@troupe/raft'].map((name) => import.meta.resolve(name));
+console.log(JSON.stringify({ answer: await echo.ask.number(7), found }));
+`;
+
+test('with its preload all threads of a program of the workspace run one runtime, the published one', () => {
+  const printed = execFileSync(process.execPath, ['--import', installedRuntime(), '--input-type=module'], {
+    cwd: import.meta.dirname,
+    input: PROGRAM,
+    encoding: 'utf8',
+  });
+  // A node whose thread had the definition in another copy of the runtime would not have found it.
+  expect(JSON.parse(printed)).toEqual({
+    answer: 7,
+    found: [
+      expect.stringMatching(/installed\/node_modules\/@troupe\/actors\/dist\/index\.js$/),
+      expect.stringMatching(/installed\/node_modules\/@troupe\/clocks\/dist\/index\.js$/),
+      expect.stringMatching(/packages\/raft\/src\/index\.ts$/),
+    ],
+  });
+}, 60_000);
