@@ -23,6 +23,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   'limit:raw-ring': () => import('./limit-raw-ring.ts'),
   'limit:msgpackr-ring': () => import('./limit-msgpackr-ring.ts'),
   'limit:spin-ring': () => import('./limit-spin-ring.ts'),
+  'limit:checks': () => import('./limit-checks.ts'),
   'limit:raft-core': () => import('./limit-raft-core.ts'),
   'limit:three-volumes': () => import('./limit-three-volumes.ts'),
   'limit:event-loop': () => import('./limit-event-loop.ts'),

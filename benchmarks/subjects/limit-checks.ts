@@ -1,0 +1,48 @@
+/**
+ * What a sender pays for "a value arrives equal or is refused", before it has written a byte: the calls into the engine by which
+ * JavaScript tells of a proxy, a symbol key, a property that is not enumerable, and a property added to an array.
+ */
+import { types } from 'node:util';
+import { type Bench, timed } from '../harness/outcome.ts';
+import { realistic, small } from '../messages.ts';
+import type { Subject } from './subject.ts';
+
+export const subjects: readonly Subject[] = [
+  {
+    name: 'limit:checks',
+    kind: 'limit',
+    note: 'a prototype: a sender that looks for what it would have to refuse (proxies, symbol keys, hidden properties), and sends nothing',
+    suites: {
+      threads: {
+        'counting-small': () => checking((n) => isBare(small(n), 3)),
+        'counting-realistic': () => checking(isRealisticBare),
+      },
+    },
+  },
+];
+
+const { isProxy } = types;
+const { getOwnPropertyNames, getOwnPropertySymbols, values } = Object;
+
+const hasNoSymbols = (value: object): boolean => !isProxy(value) && getOwnPropertySymbols(value).length === 0;
+const isBare = (value: object, keys: number): boolean =>
+  hasNoSymbols(value) && getOwnPropertyNames(value).length === keys;
+
+function isRealisticBare(index: number): boolean {
+  const message = realistic(index);
+  const { entries } = message;
+  const isList = hasNoSymbols(entries) && values(entries).length === entries.length;
+  return isBare(message, 7) && isList && entries.every((entry) => isBare(entry, 3));
+}
+
+function checking(passes: (n: number) => boolean): Bench {
+  return {
+    run(count) {
+      let passed = 0;
+      const work = () => {
+        for (let n = 0; n < count; n++) if (passes(n)) passed++;
+      };
+      return timed(count, work, () => passed);
+    },
+  };
+}
