@@ -34,7 +34,7 @@ export function constantBindings(path: string, code: string): string {
 function importing({ source, specifiers }: Of<'ImportDeclaration'>): string | undefined {
   const named = specifiers.filter((specifier) => specifier.type === 'ImportSpecifier');
   if (!/^(\.|@troupe\/)/.test(source.value) || named.length === 0 || named.length < specifiers.length) return undefined;
-  const imports = named.map(({ imported, local }) => `${nameOf(imported)} as ${local.name}$in`);
+  const imports = named.map(({ imported, local }) => `${spellingOf(imported)} as ${local.name}$in`);
   const copies = named.map(({ local }) => `${local.name} = ${local.name}$in`);
   return `import { ${imports.join(', ')} } from ${JSON.stringify(source.value)}; const ${copies.join(', ')};`;
 }
@@ -46,14 +46,14 @@ function exporting(
   path: string,
 ): string | undefined {
   if (source !== null || specifiers.length === 0) return undefined;
-  const locals = new Set(specifiers.map(({ local }) => nameOf(local)));
+  const locals = new Set(specifiers.map(({ local }) => spellingOf(local)));
   const [variable] = locals.intersection(variables);
   if (variable !== undefined)
     throw new Error(
       `Expected ${path} to export constants, got the variable ${variable}. Export a function that reads it.`,
     );
   const copies = [...locals].map((local) => `${local}$out = ${local}`);
-  const exports = specifiers.map(({ local, exported }) => `${nameOf(local)}$out as ${nameOf(exported)}`);
+  const exports = specifiers.map(({ local, exported }) => `${spellingOf(local)}$out as ${spellingOf(exported)}`);
   return `const ${copies.join(', ')}; export { ${exports.join(', ')} };`;
 }
 
@@ -67,5 +67,5 @@ const isClass = (statement: Statement): boolean =>
   statement.kind === 'var' &&
   statement.declarations.every(({ init }) => init?.type === 'ClassExpression');
 
-const nameOf = (name: { name: string } | { value: string }): string =>
+const spellingOf = (name: { name: string } | { value: string }): string =>
   'name' in name ? name.name : JSON.stringify(name.value);
