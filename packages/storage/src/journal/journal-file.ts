@@ -21,6 +21,10 @@ const FORMAT = 1;
 const At = { Magic: 0, Format: 4, Epoch: 8, Life: 16, Checksum: 16 + LIFE_BYTES, Taken: 64 } as const;
 /** A whole page, so that the mark never shares one with a record. */
 const HEAD_BYTES = RECORDS_AT;
+/** Linux caches a file in pieces as large as the writes that filled it, and goes through a whole piece to append to it and to sync that. */
+const FILL_BYTES = 64 * 1024;
+/** To look at the mark would change the time of access; a file system without a log of its own writes that with the next append. */
+const APPENDING = constants.O_RDWR | constants.O_DSYNC | (constants.O_NOATIME ?? 0);
 
 export class JournalFile {
   /** Sequence number of the last batch in it. */
@@ -35,12 +39,12 @@ export class JournalFile {
     writeHead(bytes, epoch, life);
     const file = await open(path, 'wx');
     try {
-      await file.writeFile(bytes);
+      for (let at = 0; at < bytes.length; at += FILL_BYTES) await file.writeFile(bytes.subarray(at, at + FILL_BYTES));
       await file.sync();
     } finally {
       await file.close();
     }
-    return new JournalFile(openSync(path, constants.O_RDWR | constants.O_DSYNC));
+    return new JournalFile(openSync(path, APPENDING));
   }
 
   private constructor(file: number) {
