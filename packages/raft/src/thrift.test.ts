@@ -24,12 +24,19 @@ function thrifty(nodes: readonly NodeId[] = [A, B, C], thriftyTicks = 10) {
 const to = (node: NodeId, ...commands: readonly string[]) => [node, commands];
 
 describe('a thrifty leader', () => {
-  test('commits by a quorum alone, and sends the spare all of it in one message after half the time', () => {
+  test('commits by a quorum alone, and sends the spare all of it in one message before its time runs out', () => {
     const { leader, propose } = thrifty();
     expect(propose(1, 'a')).toEqual([to(B, 'a')]);
-    expect(propose(5, 'b')).toEqual([to(B, 'b')]);
-    expect(leader.applied).toEqual(['a', 'b']);
-    expect(propose(6, 'c')).toEqual([to(B, 'c'), to(C, 'a', 'b', 'c')]);
+    expect(propose(4, 'b')).toEqual([to(B, 'b')]);
+    expect(propose(6, 'c')).toEqual([to(B, 'c')]);
+    expect(leader.applied).toEqual(['a', 'b', 'c']);
+    expect(propose(8, 'd')).toEqual([to(B, 'd'), to(C, 'a', 'b', 'c', 'd')]);
+  });
+
+  test('sends to the spare the sooner, the longer the pauses are', () => {
+    const { propose } = thrifty();
+    propose(1, 'a');
+    expect(propose(5, 'b')).toEqual([to(B, 'b'), to(C, 'a', 'b')]);
   });
 
   test('spares two of five, and sends to them by a timer where nothing more is proposed', () => {

@@ -15,15 +15,16 @@ import type { Leadership, Step } from './state.ts';
 const SMALL_BYTES = 4_096;
 
 /**
- * Sends what was just proposed. Spares that have waited for half their time get it too: so the timer is for pauses alone, and
- * whoever answers this first is in the next quorum.
+ * Sends what was just proposed. Spares get it too where their time would not last for two more such pauses: so the timer is for
+ * longer ones alone, and whoever answers this first is in the next quorum.
  *
  * @param pause since the entry before. @units ticks
  */
 export function replicateProposed(step: Step, leadership: Leadership, bytes: number, pause: number): void {
   const { sparingSince } = leadership;
-  const waited = sparingSince === null ? pause : step.now - sparingSince;
-  if (bytes > SMALL_BYTES || 2 * waited >= step.state.settings.thriftyTicks) return endSparing(step, leadership);
+  const waited = sparingSince === null ? 0 : step.now - sparingSince;
+  if (bytes > SMALL_BYTES || waited + 2 * pause >= step.state.settings.thriftyTicks)
+    return endSparing(step, leadership);
   if (sparingSince === null) beginSparing(step, leadership);
   replicate(step, leadership);
 }
