@@ -139,6 +139,19 @@ describe('what an actor has done at the close of a turn', () => {
     expect(system.counters().get('main')).toMatchObject({ failed: 1, serving: 0 });
   });
 
+  it('follows the publishing of what the turn has sent', async () => {
+    await using system = testSystem();
+    const closing = await system.spawn(Closing);
+    await system.settle();
+    const order: string[] = [];
+    const flush = vi.spyOn(system.kernel.host.transport, 'flush').mockImplementation(() => order.push('published'));
+    task = () => order.push('task');
+    closing.tell.close();
+    await system.settle();
+    flush.mockRestore();
+    expect(order.slice(0, 2)).toEqual(['published', 'task']);
+  });
+
   it('makes no message slow, before it or after', async () => {
     await using system = testSystem();
     const [closing, other] = [await system.spawn(Closing), await system.spawn(Plain)];

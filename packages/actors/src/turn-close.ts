@@ -1,6 +1,6 @@
 /**
- * What is done at the close of a dispatcher's turn: when those that are queued in it have been served, and before what they sent is
- * published. To wake other nodes takes a while, in which a disk may be at work.
+ * What is done at the close of a dispatcher's turn, when those that are queued in it have been served: a disk is set to work. What
+ * they sent is published first: the disk of another node is a wake-up further away, and its answer one more.
  */
 import type { Cell } from './cell.ts';
 import type { Milliseconds } from './host.ts';
@@ -34,7 +34,8 @@ export class TurnClose {
   /** @returns how long it took */
   run(): Milliseconds {
     const { tasks, kernel } = this;
-    const { clock } = kernel.host;
+    const { clock, transport } = kernel.host;
+    transport.flush();
     const began = clock.now();
     this.tasks = [];
     kernel.answering = undefined;
