@@ -89,6 +89,9 @@ interface Words extends SimulationName {
 
 async function runSeeds(words: Words): Promise<number> {
   const begun = performance.now();
+  const elapsed = (): number => (performance.now() - begun) / 1_000;
+  /** Until the last seed: what a failure takes to be made small is no part of the rate. */
+  let searched: number | undefined;
   const signal = endingSignal();
   const live = !words.json && process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
   const options: SimulateOptions = {
@@ -97,18 +100,20 @@ async function runSeeds(words: Words): Promise<number> {
     seeds: words.seeds,
     signal,
     ...(words.workers === undefined ? {} : { workers: words.workers }),
-    onProgress: (tally, found) =>
-      live?.(progressText(tally, words.seeds, found === undefined ? 0 : 1, (performance.now() - begun) / 1_000)),
+    onProgress(tally, found) {
+      searched = elapsed();
+      live?.(progressText(tally, words.seeds, found === undefined ? 0 : 1, searched));
+    },
     onShrink: (tries, events) => live?.(`A failure is made small: ${events} events left, after ${tries} runs`),
   };
   const report = await simulate(options);
   live?.clear();
-  const seconds = (performance.now() - begun) / 1_000;
+  const seconds = elapsed();
   writeFiles(words, report);
   const ended = report.isCut ? endedBy(signal) : undefined;
   if (words.json)
     process.stdout.write(`${JSON.stringify({ ...reportJson(words, report, seconds), endedBy: ended })}\n`);
-  else process.stdout.write(reportText(words, report, seconds, terminal()));
+  else process.stdout.write(reportText(words, report, searched ?? seconds, terminal()));
   return ended === undefined ? exitCode(report.found?.violation) : exitCodeOf(ended);
 }
 
