@@ -65,7 +65,10 @@ function latencyBench(echo: Echo): Bench {
   });
 }
 
-/** Made warm by round trips without pause, as all workloads are: what is measured is waking up, not compiling. */
+/** Longer than anybody polls before it sleeps; a timer's would be too long for thousands of them. */
+const WARMING_PAUSE_MILLISECONDS = 0.25;
+
+/** What is measured is waking up, not compiling: so the round trips that make it warm find the receiver asleep, too. */
 export function asleepBench(echo: Echo): Bench {
   const bench = closing(echo, async (count) => {
     const latencies = new Float64Array(count);
@@ -78,7 +81,12 @@ export function asleepBench(echo: Echo): Bench {
     }
     return asleepOutcome(count, right, latencies);
   });
-  return { ...bench, warm: (count) => askBench(echo, 1).run(count) };
+  const askAfterPause = async (n: number) => {
+    await new Promise(setImmediate);
+    for (const until = performance.now() + WARMING_PAUSE_MILLISECONDS; performance.now() < until; );
+    return echo.ask(n);
+  };
+  return { ...bench, warm: askBench({ ask: askAfterPause }, 1).run };
 }
 
 /** p50 and p99 in microseconds, of latencies in milliseconds. */
