@@ -23,8 +23,6 @@ const At = { Magic: 0, Format: 4, Epoch: 8, Life: 16, Checksum: 16 + LIFE_BYTES,
 const HEAD_BYTES = RECORDS_AT;
 /** Linux caches a file in pieces as large as the writes that filled it, and goes through a whole piece to append to it and to sync that. */
 const FILL_BYTES = 64 * 1024;
-/** To look at the mark would change the time of access; a file system without a log of its own writes that with the next append. */
-const APPENDING = constants.O_RDWR | constants.O_DSYNC | (constants.O_NOATIME ?? 0);
 
 export class JournalFile {
   /** Sequence number of the last batch in it. */
@@ -44,7 +42,7 @@ export class JournalFile {
     } finally {
       await file.close();
     }
-    return new JournalFile(openSync(path, APPENDING));
+    return new JournalFile(openToAppend(path));
   }
 
   private constructor(file: number) {
@@ -116,6 +114,17 @@ export function readJournalFile(
   const life = bytes.subarray(At.Life, At.Life + LIFE_BYTES);
   if (expected !== undefined && life.toString('hex') !== expected) return 'the journal of another volume';
   return { bytes, life };
+}
+
+/** To look at the mark would change the time of access, which a file system without a log of its own writes with the next append. */
+function openToAppend(path: string): number {
+  const flags = constants.O_RDWR | constants.O_DSYNC;
+  try {
+    return openSync(path, flags | (constants.O_NOATIME ?? 0));
+  } catch {
+    // That is for a file's owner alone, and some mounts give every file to another.
+    return openSync(path, flags);
+  }
 }
 
 function writeHead(bytes: Buffer, epoch: number, life: Buffer): void {
