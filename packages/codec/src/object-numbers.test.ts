@@ -33,6 +33,7 @@ test('any object has a number, whatever is in it', () => {
     [],
     [Number.NaN, -0],
     { huge: 1e308, more: 1e308 },
+    { justBelowTheGoldenRatio: 1.6180339887498945 },
     { of: null },
     new Map(),
     new Uint8Array(9),

@@ -32,7 +32,8 @@ export class ObjectNumbers {
 
   /** Their sizes are those of a scale from 1 to 2 with equal ratios, so that they double in turn. */
   private partOf(value: object): Map<object, number> {
-    return this.parts[Math.trunc(PARTS * Math.log2(1 + hashOf(value)))] as Map<object, number>;
+    // The sum may be rounded up to 2.
+    return this.parts[Math.trunc(PARTS * Math.log2(1 + hashOf(value))) % PARTS] as Map<object, number>;
   }
 }
 
