@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 
@@ -42,6 +43,12 @@ const LONG = 300_000;
 const AT_ONCE = { all: { files: '100%', turn: 0 }, two: { files: 2, turn: 1 }, one: { files: 1, turn: 2 } } as const;
 type AtOnce = (typeof AT_ONCE)[keyof typeof AT_ONCE];
 
+// Told before any test runs: one that hangs tells nothing.
+if (process.env['TROUPE_PROPERTY_SEED'] === undefined) {
+  process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
+  console.error(`Properties repeat with TROUPE_PROPERTY_SEED=${process.env['TROUPE_PROPERTY_SEED']}`);
+}
+
 const packages = readdirSync(new URL('./packages/', import.meta.url), { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .flatMap(({ name }) => {
@@ -79,6 +86,7 @@ function project(
       exclude: ['**/node_modules/**', '**/dist/**', ...exclude],
       environment: 'node' as const,
       pool: 'forks' as const,
+      setupFiles: ['test/properties.setup.ts'],
       execArgv: [GENERIC_WRAPPERS],
       testTimeout: timeout,
       hookTimeout: timeout,
