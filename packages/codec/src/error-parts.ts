@@ -7,7 +7,7 @@
  */
 
 import { className, DOMExceptionClass, SuppressedErrorClass } from './kinds.ts';
-import { Refusal } from './refusal.ts';
+import { brokenGetter, Refusal } from './refusal.ts';
 
 interface ErrorProperty {
   readonly key: string;
@@ -46,7 +46,7 @@ const CLASSES_MAX = 1024;
 const NAME_LENGTH_MAX = 256;
 const classes = new Map<string, ErrorClass>();
 
-/** @throws Refusal for symbol keys */
+/** @throws Refusal for symbol keys, and accessors that throw */
 export function takeErrorApart(error: Error): ErrorParts {
   const prototype = Object.getPrototypeOf(error) as object;
   const base = baseOf(prototype);
@@ -58,7 +58,7 @@ export function takeErrorApart(error: Error): ErrorParts {
     }
     const descriptor = Object.getOwnPropertyDescriptor(error, key) as PropertyDescriptor;
     // V8 keeps the stack behind an accessor of each error's own.
-    const value = 'value' in descriptor ? (descriptor.value as unknown) : (Reflect.get(error, key) as unknown);
+    const value = 'value' in descriptor ? (descriptor.value as unknown) : read(error, key);
     properties.push({ key, enumerable: descriptor.enumerable === true, value });
   }
   return {
@@ -68,6 +68,14 @@ export function takeErrorApart(error: Error): ErrorParts {
     message: base === 'DOMException' ? error.message : '',
     properties,
   };
+}
+
+function read(error: Error, key: string): unknown {
+  try {
+    return Reflect.get(error, key);
+  } catch (thrown) {
+    throw brokenGetter(thrown, error) ?? thrown;
+  }
 }
 
 function baseOf(prototype: object): string {

@@ -53,6 +53,12 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
   ['a hidden property', () => ({ a: hidden({ b: 1 }) }), 'value.a.hidden', /non-enumerable/],
   ['a hidden property alone', () => ({ a: hidden({}) }), 'value.a.hidden', /non-enumerable/],
   ['an accessor that throws', () => ({ a: throwing() }), 'value.a.b', /accessor that throws/],
+  [
+    'an error whose stack, written when it is first read, has a name that is no text',
+    () => ({ a: Object.assign(new Error(), { name: Object.create(null) }) }),
+    'value.a.stack',
+    /accessor that throws/,
+  ],
   ['a property of an array', () => ({ a: Object.assign([1], { x: 1 }) }), 'value.a.x', /added to an array/],
   [
     'a property in the place of a hole',

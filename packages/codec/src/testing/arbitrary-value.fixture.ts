@@ -8,7 +8,10 @@ const units = fc
 const keys = fc.oneof(
   { weight: 6, arbitrary: fc.constantFrom('type', 'id', 'n', 'items', 'a', 'b') },
   { weight: 3, arbitrary: fc.string({ maxLength: 40 }) },
-  { weight: 1, arbitrary: fc.constantFrom('__proto__', 'constructor', 'toString', '0', '7', '4294967295', '-1', '') },
+  {
+    weight: 1,
+    arbitrary: fc.constantFrom('__proto__', 'constructor', 'toString', 'name', '0', '7', '4294967295', '-1', ''),
+  },
   { weight: 1, arbitrary: units },
 );
 const numbers = fc.oneof(
@@ -125,6 +128,8 @@ function trees(extra: fc.Arbitrary<unknown>[] = []): fc.Arbitrary<unknown> {
         .tuple(fc.constantFrom(...errorClasses), fc.string(), fc.option(tie('tree')), fields)
         .map(([errorClass, message, cause, all]) => {
           const error = cause === null ? new errorClass(message) : new errorClass(message, { cause });
+          // V8 writes it when it is first read, with the name of that time: which throws for some values.
+          void error.stack;
           for (const [key, value] of all) if (key !== 'stack') define(error, key, value, key !== 'b');
           return error;
         }),
