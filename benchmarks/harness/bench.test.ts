@@ -70,7 +70,7 @@ describe('a run', () => {
     await bench(['local'], made);
     expect(out()).not.toContain('WARNING');
     const complaints = { lines: 7, last: 'a slow message' };
-    const run: World['run'] = async (job, effort) => ({ ...(await made.run(job, effort)), complaints, stolen: 0.384 });
+    const run: World['run'] = async (...given) => ({ ...(await made.run(...given)), complaints, stolen: 0.384 });
     expect(await bench(['local'], { ...made, run })).toBe(0);
     expect(out()).toContain('WARNING honest counting: wrote 7 lines to stderr, the last: a slow message');
     expect(out()).toContain('WARNING honest counting: the host of this machine took 38% ');
@@ -166,6 +166,25 @@ describe('the command', () => {
     expect(document.results).toHaveLength(1);
     expect(document.results[0]).toMatchObject({ suite: 'local', workload: 'ping-pong', subject: 'limit:array-queue' });
     expect(document.results[0]!.median).toBeGreaterThan(0);
+  });
+
+  test('measures subjects that alternate', async () => {
+    const file = temporaryFile();
+    await run(
+      'threads',
+      '--quick',
+      '--workload',
+      'ping-pong-asleep',
+      '--subject',
+      'messageport,comlink',
+      '--json',
+      file,
+    );
+    const { results } = JSON.parse(readFileSync(file, 'utf8')) as Document;
+    expect(results.filter(({ workload }) => workload === 'ping-pong-asleep')).toMatchObject([
+      { subject: 'messageport', samples: 3 },
+      { subject: 'comlink', samples: 3 },
+    ]);
   });
 });
 

@@ -9,17 +9,18 @@ import { SUITES } from '../workloads/suites.ts';
 import { describeMachine } from './machine.ts';
 import { type Effort, FULL, figure, quickEffort } from './measure.ts';
 import { type Options, parseOptions, USAGE } from './options.ts';
-import { type Job, plan } from './plan.ts';
+import { heats, type Job, plan } from './plan.ts';
 import { Progress } from './progress.ts';
 import { notes, suiteTable } from './report.ts';
 import { type Findings, type Result, toDocument } from './result.ts';
 import { type JobResult, runJob } from './runner.ts';
 import { summarize } from './statistics.ts';
+import { Turns } from './turns.ts';
 
 /** What a run takes from the world, so that a test can bring its own. */
 export interface World {
   readonly load: typeof loadSubjects;
-  readonly run: (job: Job, effort: Effort) => Promise<JobResult>;
+  readonly run: (job: Job, effort: Effort, turns: Turns) => Promise<JobResult>;
   readonly print: (text: string) => void;
   readonly warn: (text: string) => void;
 }
@@ -67,19 +68,22 @@ async function measureAll(
     return reason === undefined ? [] : [{ subject, reason }];
   });
   const runnable = jobs.filter((job) => !skipped.some(({ subject }) => subject === job.subject));
-  const progress = new Progress(runnable.length);
+  const progress = new Progress(heats(runnable).length);
   const { cpu, cores, os, node, erl } = machine;
   world.print(`${cpu}, ${cores} cores, ${os}, node ${node}, OTP ${erl ?? 'none'}`);
   for (const suite of options.suites) {
     const all = runnable.filter((candidate) => candidate.suite === suite);
     const started = performance.now();
     let effort = FULL;
-    for (const [done, job] of all.entries()) {
-      progress.show(`${suite} ${job.workload.name} ${job.subject.name}`);
+    for (const heat of heats(all)) {
+      const [job] = heat;
+      const done = all.indexOf(job);
+      progress.show(`${suite} ${job.workload.name} ${heat.map(({ subject }) => subject.name).join(', ')}`);
       // The subjects of one workload are compared: they get the same.
       if (options.quick && job.workload !== all[done - 1]?.workload)
         effort = quickEffort((done + 1) / all.length, performance.now() - started);
-      await measureOne(job, effort, findings, world);
+      const turns = new Turns();
+      await Promise.all(heat.map((each) => measureOne(each, world.run(each, effort, turns), findings)));
     }
     progress.clear();
     world.print(`\n${suiteTable(suite, findings.results, subjects, process.stdout.isTTY)}`);
@@ -93,14 +97,12 @@ async function measureAll(
 }
 
 async function measureOne(
-  job: Job,
-  effort: Effort,
+  { suite, subject, workload }: Job,
+  running: Promise<JobResult>,
   { results, failures, warnings }: Findings,
-  world: World,
 ): Promise<void> {
-  const { suite, subject, workload } = job;
   try {
-    const { outcomes, ...conditions } = await world.run(job, effort);
+    const { outcomes, ...conditions } = await running;
     const measured = workload.results.map((result): Result => {
       const summary = summarize(outcomes.map((outcome) => figure(outcome, result)));
       return { suite, workload: result.name, subject: subject.name, unit: result.unit, ...summary };

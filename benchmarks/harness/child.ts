@@ -2,6 +2,7 @@
  * The process of one job: prepares the workload, measures it, reports once, and ends,
  * whatever the subject left running. It ends with whoever waits for the report, too.
  */
+import { once } from 'node:events';
 import { loadSubject } from '../subjects/registry.ts';
 import { findWorkload } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
@@ -18,9 +19,16 @@ async function job(): Promise<Report> {
   if (prepare === undefined)
     throw new Error(`Expected ${subjectName} to have workload ${suite}/${workloadName}, got none`);
   const bench = await prepare();
-  const outcomes = await measure(bench, findWorkload(suite, workloadName), JSON.parse(effortText) as Effort);
+  const outcomes = await measure(bench, findWorkload(suite, workloadName), JSON.parse(effortText) as Effort, turn);
   await Promise.race([bench.close?.(), new Promise((resolve) => setTimeout(resolve, CLOSE_MILLISECONDS).unref())]);
   return { type: 'outcomes', outcomes };
+}
+
+async function turn(): Promise<void> {
+  process.channel?.ref();
+  process.send?.({ type: 'waiting' } satisfies Report);
+  await once(process, 'message');
+  process.channel?.unref();
 }
 
 function failed(error: unknown): Report {

@@ -11,7 +11,7 @@ export interface Effort {
   readonly samples: number;
   /** Samples of a workload of which each is one draw. */
   readonly draws: number;
-  /** A child process that lives longer is ended, and its result is an error. */
+  /** A child process that works for longer at a time is ended, and its result is an error. */
   readonly timeoutMilliseconds: number;
 }
 
@@ -63,9 +63,15 @@ const COUNT_WARM_MAX = 100_000;
  * Runs a prepared workload until it is warm, then takes the samples.
  * A sample is of the workload's own size, or of as many operations as fit into a sample's time where the subject is slow.
  *
+ * @param turn lets other subjects work, and resolves when this one may again
  * @throws Error when a run handled another number of operations than it sent
  */
-export async function measure(bench: Bench, workload: Workload, effort: Effort): Promise<readonly Outcome[]> {
+export async function measure(
+  bench: Bench,
+  workload: Workload,
+  effort: Effort,
+  turn?: () => Promise<void>,
+): Promise<readonly Outcome[]> {
   const { warmsAfter = 0 } = workload;
   await bench.settle?.(effort.settleMilliseconds);
   if (bench.warm !== undefined) await warmUp((count) => bench.warm!(count), COUNT_WARM_MAX, effort, warmsAfter);
@@ -79,6 +85,7 @@ export async function measure(bench: Bench, workload: Workload, effort: Effort):
   // knew them; those that come by themselves keep both. What was made warm would be compiled anew within each sample.
   const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
+    if (workload.alternates === true) await turn?.();
     if (isCold) globalThis.gc?.();
     outcomes.push(verified(await bench.run(count)));
   }

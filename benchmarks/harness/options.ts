@@ -15,7 +15,7 @@ export interface Options {
 export const USAGE = `Usage: npm run bench -- [suite ...] [options]
 
 Measures Troupe beside its peers and beside prototypes that show the machine's limits.
-Each workload of each subject runs in a process of its own, one after another.
+Each workload of each subject runs in a process of its own; one works at a time.
 
 Suites: ${SUITE_NAMES.join(', ')} (all where none is named)
 

@@ -51,6 +51,12 @@ export function plan(options: Options, subjects: readonly Subject[]): readonly J
   return chosen;
 }
 
+/** The jobs that are alive together: those of a workload whose subjects alternate, and each other by itself. */
+export function heats(jobs: readonly Job[]): readonly (readonly [Job, ...Job[]])[] {
+  const groups = Map.groupBy(jobs, (job) => (job.workload.alternates === true ? job.workload : job));
+  return [...groups.values()] as [Job, ...Job[]][];
+}
+
 /** A name fits itself and its variants: `troupe` fits `troupe:async`, `limit` every limit. */
 function fitsSubject(job: Job, name: string): boolean {
   return job.subject.name === name || job.subject.name.startsWith(`${name}:`);

@@ -5,9 +5,11 @@ import type { Effort } from './measure.ts';
 import type { Outcome } from './outcome.ts';
 import type { Job } from './plan.ts';
 import { watchSteal } from './steal.ts';
+import type { Turns } from './turns.ts';
 
-/** What a child process sends to its parent, once. */
+/** What a child process sends to its parent: that it waits for its next turn, which any message gives it; and one of the others at its end. */
 export type Report =
+  | { readonly type: 'waiting' }
   | { readonly type: 'outcomes'; readonly outcomes: readonly Outcome[] }
   | { readonly type: 'failed'; readonly reason: string };
 
@@ -29,7 +31,9 @@ const COMPILED = join(tmpdir(), 'node-compile-cache');
  *
  * @throws Error when the child fails, crashes, or takes too long
  */
-export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Promise<JobResult> {
+export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL = CHILD): Promise<JobResult> {
+  let turn = turns.take();
+  await turn;
   const { promise, resolve, reject } = Promise.withResolvers<readonly Outcome[]>();
   const preload = job.subject.preload === undefined ? [] : ['--import', job.subject.preload()];
   const stolen = watchSteal();
@@ -45,15 +49,25 @@ export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Prom
     output = (output + chunk).slice(-OUTPUT_BYTES_KEPT);
     lines += chunk.split('\n').length - 1;
   });
-  const timer = setTimeout(() => {
+  const giveUp = (): void => {
     process_.kill('SIGKILL');
     reject(
       new Error(`Expected an end within ${effort.timeoutMilliseconds} ms, got none: a message was lost, or it hangs`),
     );
-  }, effort.timeoutMilliseconds);
-  process_.once('error', reject);
+  };
+  let timer = setTimeout(giveUp, effort.timeoutMilliseconds);
+  const nextTurn = async (endTurn: () => void): Promise<() => void> => {
+    clearTimeout(timer);
+    endTurn();
+    const endNext = await turns.take();
+    timer = setTimeout(giveUp, effort.timeoutMilliseconds);
+    process_.send('turn');
+    return endNext;
+  };
+  process_.on('error', reject);
   process_.on('message', (report: Report) => {
-    if (report.type === 'outcomes') resolve(report.outcomes);
+    if (report.type === 'waiting') turn = turn.then(nextTurn);
+    else if (report.type === 'outcomes') resolve(report.outcomes);
     else reject(new Error(report.reason));
   });
   const ended = new Promise<void>((settle) => {
@@ -68,7 +82,9 @@ export async function runJob(job: Job, effort: Effort, child: URL = CHILD): Prom
     return { outcomes, complaints: { lines, last: lastLine(output) }, stolen: stolen() };
   } finally {
     await ended; // So that nothing of it runs beside the next job.
+    const endTurn = await turn;
     clearTimeout(timer);
+    endTurn();
   }
 }
 

@@ -25,7 +25,7 @@ function putDurable(outstanding: number, count: number): Workload {
     results: [rate(name, 'puts/s'), rate(`${name}-sync`, '%')],
     count,
     limit: 'limit:fdatasync-log',
-    ...(outstanding === 1 && { warmsAfter: WARM_ROUNDS }),
+    ...(outstanding === 1 && { warmsAfter: WARM_ROUNDS, alternates: true, isDraw: true }),
   };
 }
 

@@ -55,6 +55,7 @@ export const THREADS: readonly Workload[] = [
     count: 60,
     fixed: true,
     warmsAfter: 15_000,
+    alternates: true,
   },
   {
     name: 'timer-under-flood',

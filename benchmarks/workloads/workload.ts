@@ -15,6 +15,11 @@ export interface Workload {
   readonly warmsAfter?: number;
   /** A sample is one draw of what differs from time to time: more of them are taken, for its distribution. */
   readonly isDraw?: boolean;
+  /**
+   * Its subjects take their samples in turn, so that a machine whose speed swings is the same for all. Only where they have nothing
+   * to do between two samples: it would be done in another's.
+   */
+  readonly alternates?: boolean;
   /** The subject that shows how fast it could be. */
   readonly limit?: string;
 }
