@@ -79,6 +79,19 @@ describe('jobs that share turns', () => {
     expect(times).toEqual(times.toSorted((one, other) => one - other));
   });
 
+  test('go on without one that can not be started', async () => {
+    const turns = new Turns();
+    const sound = job('answers');
+    const preload = () => {
+      throw new Error('not built');
+    };
+    const jobs = [{ ...sound, subject: { ...sound.subject, preload } }, sound];
+    expect(await Promise.allSettled(jobs.map((each) => runJob(each, EFFORT, turns, CHILD)))).toMatchObject([
+      { reason: { message: 'not built' } },
+      { status: 'fulfilled' },
+    ]);
+  });
+
   test('go on without one that ends while it waits, and one that ends in its turn', async () => {
     const turns = new Turns();
     const running = ['leaves', 'crashes', 'alternates'].map((name) => runJob(job(name), EFFORT, turns, CHILD));

@@ -32,10 +32,11 @@ const COMPILED = join(tmpdir(), 'node-compile-cache');
  * @throws Error when the child fails, crashes, or takes too long
  */
 export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL = CHILD): Promise<JobResult> {
+  // It may throw: before a turn is taken that nobody would end.
+  const preload = job.subject.preload === undefined ? [] : ['--import', job.subject.preload()];
   let turn = turns.take();
   await turn;
   const { promise, resolve, reject } = Promise.withResolvers<readonly Outcome[]>();
-  const preload = job.subject.preload === undefined ? [] : ['--import', job.subject.preload()];
   const stolen = watchSteal();
   const process_ = fork(child, [job.suite, job.workload.name, job.subject.name, JSON.stringify(effort)], {
     execArgv: ['--expose-gc', '--disable-warning=ExperimentalWarning', ...preload],
