@@ -47,7 +47,9 @@ describe('with a clock and a trace, a full mailbox', () => {
     await using _ = system;
     for (let n = 0; n < 6; n++) actor.tell.newest(n);
     letGo();
+    // There is room before all that waits has begun.
     await actor.room();
+    expect(await actor.ask.handled()).toEqual([0, 1, 2, 3]);
     const letters = system.deadLetters.list().map(({ kind, payload, reason }) => ({ kind, payload, reason }));
     expect(letters).toEqual([4, 5].map((payload) => ({ kind: 'newest', payload, reason: 'overflow' })));
     const { events } = system.trace();
