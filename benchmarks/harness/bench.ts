@@ -1,5 +1,5 @@
 /**
- * The whole of a run: options, plan, one child process after another, tables, and the JSON file.
+ * The whole of a run: options, plan, child processes that work one at a time, tables, and the JSON file.
  * A subject that fails is reported and doesn't stop the others, but makes the exit code 1.
  */
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
