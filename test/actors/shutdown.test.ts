@@ -1,6 +1,7 @@
 import { createSystem, defineActor, type System } from 'troupe';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
+import { Streamer } from './fixtures/streamer.ts';
 import { Leaf } from './fixtures/tree.ts';
 import { Caller, Stuck, Worker } from './fixtures/worker.ts';
 import { onEveryHost, SILENT } from './hosts.ts';
@@ -167,6 +168,15 @@ describe.each([
     worker.tell.add(1);
     await system.drain(50);
     expect((await system.whenEnded).kind).toBe('shutdown');
+  });
+
+  it('ends a stream whose producer did not end in time', async () => {
+    const system = await create();
+    const stream = (await system.spawn(Streamer, undefined, { node })).stream.hanging();
+    await stream.next();
+    const closed = expect(stream.next()).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
+    await system.drain(50);
+    await closed;
   });
 
   it('by drain may take as long as it does', async () => {

@@ -108,6 +108,29 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
+    describe.each(['iterator', 'readable'] as const)('has it closed (%s)', (what) => {
+      it('where it is given up before its first item', async () => {
+        const stream = (await undeclared()).stream.holding(what);
+        void stream.next();
+        await stream.return?.();
+        expect(await stage.lines(1)).toEqual(['closed']);
+      });
+
+      it('where it is asked', async () => {
+        const asked = (await undeclared()) as never as { ask: { holding(what: string): Promise<unknown> } };
+        await expect(asked.ask.holding(what)).rejects.toMatchObject({ code: 'TROUPE_UNKNOWN_HANDLER' });
+        expect(await stage.lines(1)).toEqual(['closed']);
+      });
+
+      it('where whoever opened it has stopped waiting', async () => {
+        const reader = await stage.system.spawn(Reader, undefined, { node: stage.here });
+        reader.tell.readLate({ of: await undeclared(), what });
+        await stage.lines(1);
+        await stage.system.stop(reader);
+        expect(await stage.lines(2)).toEqual(['prepares', 'closed']);
+      });
+    });
+
     it('ends with its actor', async () => {
       const actor = await undeclared();
       const stream = actor.stream.prepared(1_000_000);
@@ -366,5 +389,14 @@ onEveryHost('streams', {}, (stage) => {
       await stage.system.stop(streamer);
       await expect(streamer.stream.numbers(1).next()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
     });
+  });
+});
+
+onEveryHost('a stream that is opened just after its time', { askTimeout: 1_000 }, (stage) => {
+  it('leaves its reader with an item or a time-out, and not waiting', async () => {
+    const stream = (await stage.system.spawn(Undeclared, stage.journal, { node: stage.there })).stream.overdue();
+    const first = await stream.next().catch(({ code }: { code: string }) => code);
+    expect([{ done: false, value: 0 }, 'TROUPE_ASK_TIMEOUT']).toContainEqual(first);
+    await stream.return?.();
   });
 });

@@ -333,5 +333,6 @@ export class Kernel {
     this.control.close();
     this.receptionist.end();
     this.departures.close();
+    this.streams.close();
   }
 }

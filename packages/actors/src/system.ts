@@ -270,7 +270,8 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Takes no new actors, waits until the mailboxes are empty and no handler or stream goes on, and stops everything in order.
+   * Takes no new actors, waits until the mailboxes are empty and no handler goes on, and stops everything in order. A stream
+   * that waits for its reader, and may for ever, holds nothing up: it ends with `TROUPE_STREAM_CLOSED`.
    * Each takes at most `timeout` (default: `drainTimeout`): what has not ended by then is killed, whatever its own time to shut down.
    */
   async drain(timeout: number = this.drainTimeout): Promise<void> {

@@ -13,6 +13,7 @@ import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Address } from '../nodes/wire.ts';
 import type { ActorRef, AskOptions } from '../ref.ts';
+import type { Producer } from './source.ts';
 
 /** In the place of the chain of askers. */
 interface OpensStream {
@@ -68,9 +69,10 @@ export class Opening implements Question {
 
   reply(value: unknown): void {
     const cell = this.cell();
-    if (this.settled || cell?.ctx === undefined) return;
-    if (isAsyncIterable(value))
-      this.asked.reply(this.kernel.streams.open(cell, cell.ctx, this.asked, generatorOf(value)));
+    if (this.settled || cell?.ctx === undefined) {
+      if (isAsyncIterable(value)) discard(this.kernel, value);
+    } else if (isAsyncIterable(value))
+      this.asked.reply(this.kernel.streams.open(cell, cell.ctx, this.asked, producerOf(value)));
     else this.fail(noStream(cell, this.kind, value));
   }
 
@@ -91,7 +93,7 @@ export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown>
 
 /** For who asked for an answer where there is a stream. It is closed before it has begun. */
 export function streamAsked(cell: Cell, kind: number, stream: AsyncIterable<unknown>): Error {
-  void generatorOf(stream).return(undefined);
+  discard(cell.kernel, stream);
   const name = cell.type.interface.kinds[kind] ?? 'signal';
   return actorError(
     'TROUPE_UNKNOWN_HANDLER',
@@ -107,6 +109,26 @@ function noStream(cell: Cell, kind: number, value: unknown): Error {
     `Expected '${name}' of ${cell} to return an async iterable, got ${value === null ? 'null' : typeof value}: it is no stream. Use ref.ask.${name} or ref.tell.${name}; a stream is best declared as \`async *${name}\`.`,
     { definition: cell.type.key, kind: name },
   );
+}
+
+/** A generator that is told to return before it has begun runs nothing, and so tells nobody; an iterable may hold something already. */
+function producerOf(iterable: AsyncIterable<unknown>): Producer {
+  let generator: AsyncGenerator<unknown> | undefined;
+  return {
+    next: () => (generator ??= generatorOf(iterable)).next(),
+    return: () => generator?.return(undefined) ?? closeUnread(iterable),
+  };
+}
+
+function discard(kernel: Kernel, iterable: AsyncIterable<unknown>): void {
+  closeUnread(iterable).catch((error) => kernel.host.log.error({ err: error }, 'the end of a stream failed'));
+}
+
+async function closeUnread(iterable: AsyncIterable<unknown>): Promise<IteratorResult<unknown>> {
+  // The iterator of a stream of Node's is such a generator itself.
+  if ('pipe' in iterable && Symbol.asyncDispose in iterable) await (iterable as AsyncDisposable)[Symbol.asyncDispose]();
+  else await iterable[Symbol.asyncIterator]().return?.();
+  return { done: true, value: undefined };
 }
 
 /** Other iterables may lack `return`, or give what is no promise; V8's own generators do not. */

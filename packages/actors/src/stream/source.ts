@@ -25,11 +25,14 @@ export interface StreamSink {
   readonly node: number | undefined;
 }
 
+/** Where they come from. */
+export type Producer = Pick<AsyncGenerator<unknown>, 'next' | 'return'>;
+
 export class StreamSource implements Question {
   private readonly kernel: Kernel;
   private readonly cell: Cell;
   private readonly ctx: Context;
-  private readonly generator: AsyncGenerator<unknown>;
+  private readonly generator: Producer;
   readonly id: number;
   sink: StreamSink;
   readonly deadline = 0;
@@ -47,14 +50,7 @@ export class StreamSource implements Question {
   private isClosed = false;
   private readonly stepBound = () => this.step();
 
-  constructor(
-    cell: Cell,
-    ctx: Context,
-    asked: Question,
-    generator: AsyncGenerator<unknown>,
-    id: number,
-    sink: StreamSink,
-  ) {
+  constructor(cell: Cell, ctx: Context, asked: Question, generator: Producer, id: number, sink: StreamSink) {
     this.kernel = cell.kernel;
     this.cell = cell;
     this.ctx = ctx;

@@ -8,7 +8,7 @@ import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import { fromRoot } from '../refused-path.ts';
 import type { StreamReader } from './reader.ts';
-import { type StreamSink, StreamSource } from './source.ts';
+import { type Producer, type StreamSink, StreamSource } from './source.ts';
 
 export class Streams {
   private readonly kernel: Kernel;
@@ -22,7 +22,7 @@ export class Streams {
   }
 
   /** A stream handler was called. @returns the stream's id, the answer to the one who asked for it */
-  open(cell: Cell, ctx: Context, question: Question | undefined, generator: AsyncGenerator<unknown>): number {
+  open(cell: Cell, ctx: Context, question: Question | undefined, generator: Producer): number {
     if (question === undefined)
       throw actorError(
         'TROUPE_UNKNOWN_HANDLER',
@@ -42,10 +42,18 @@ export class Streams {
 
   /**
    * Ends a stream that nobody will read: 1. n1 asks for it; 2. n2 opens it, and answers; 3. n1, which has not heard of that,
-   * cancels the ask; 4. the answer comes, for nobody.
+   * cancels the ask; 4. the answer comes, for nobody. Or for a reader after all, whose ask had timed out and waited to hear why: that
+   * one is told.
    */
   cancelUnread(node: number, correlation: number): void {
-    for (const source of this.sources.values()) if (source.isUnread(node, correlation)) return source.cancel();
+    const source = this.sources.values().find((each) => each.isUnread(node, correlation));
+    source?.cancel();
+    source?.sink.end(
+      actorError(
+        'TROUPE_ASK_TIMEOUT',
+        'Expected a stream to be opened in time, got it too late. Allow more by askTimeout.',
+      ),
+    );
   }
 
   closed(source: StreamSource): void {
@@ -69,6 +77,12 @@ export class Streams {
     for (const [key, reader] of [...this.readers]) {
       if (key.startsWith(`${node}/`)) reader.end(this.kernel.control.nodeDown(node));
     }
+  }
+
+  /** The system has ended, and another node has not said so of these. */
+  close(): void {
+    for (const reader of [...this.readers.values()])
+      reader.end(actorError('TROUPE_STREAM_CLOSED', 'The stream ended because its system did.'));
   }
 
   private localSink(id: number): StreamSink {
