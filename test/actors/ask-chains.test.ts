@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Door } from './fixtures/door.ts';
 import { Abandoning } from './fixtures/relative.ts';
+import { Tardy } from './fixtures/tardy.ts';
 import { Caller, type CallerRef, Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
 
@@ -201,6 +202,31 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(found.data.path).toHaveLength(3);
       await stage.until(() => stage.events.some((event) => event.type === 'deadlock'));
       await stage.lines(2);
+    });
+
+    it('is broken by an ask that is then not handled, wherever it waited', async () => {
+      const a = await stage.system.spawn(Caller, undefined, { node: stage.here });
+      const b = await stage.system.spawn(Caller, undefined, { node: stage.there });
+      const door = await stage.system.spawn(Door, stage.journal, { node: stage.here });
+      await door.ask.close();
+      const crossing = Promise.all([a.ask.crossOrNot({ other: b, door }), b.ask.crossOrNot({ other: a, door })]);
+      await stage.until(() => stage.count('stashed') === 2);
+      door.tell.open();
+      expect((await crossing).sort()).toEqual(['TROUPE_ASK_DEADLOCK', 'plain']);
+      expect((await a.ask.plains()) + (await b.ask.plains())).toBe(1);
+      await stage.lines(2);
+    });
+
+    it('is none where the first of a chain has given up', async () => {
+      const tardy = (node: string) => stage.system.spawn(Tardy, stage.journal, { node });
+      const [first, second, third] = [await tardy(stage.here), await tardy(stage.here), await tardy(stage.there)];
+      // Again where its time was over before the second had begun.
+      await stage.until(async () => {
+        await first.ask.begin({ first, second, third });
+        await second.ask.plain();
+        return (await stage.journal.ask.lines()).length > 0;
+      });
+      expect(await stage.lines(1)).toContain('plain');
     });
 
     it('is looked for along each actor once, however many ways lead through those that wait', async () => {

@@ -172,7 +172,7 @@ export class PendingAsk implements Question {
   }
 
   /** Ends the ask on both sides. */
-  private abandon(error: Error): void {
+  abandon(error: Error): void {
     this.giveUp(error);
     this.cancelThere();
   }

@@ -335,7 +335,7 @@ export class Probes {
     );
     // Its others to that actor wait behind this one. Those that an earlier handler has left open are answered once it goes on.
     for (const other of this.waits.of(ask.asker as Cell))
-      if (other.target === ask.target && !other.isLeft) other.fail(error);
+      if (other.target === ask.target && !other.isLeft) other.abandon(error);
   }
 }
 

@@ -84,7 +84,8 @@ export class Departures {
   chainOf(ask: PendingAsk): Address[] {
     const chain: Address[] = [];
     let question: Question | undefined = ask;
-    while (question !== undefined) {
+    // Whoever has its answer, or gave up, waits no longer.
+    while (question !== undefined && !question.settled) {
       const local: PendingAsk | undefined = question.local;
       if (local === undefined) return [...chain, ...question.chain];
       if (local.asker === undefined) return chain;
