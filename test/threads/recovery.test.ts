@@ -3,8 +3,10 @@
 import { describe, expect, it } from 'vitest';
 import { Bounded } from '../actors/fixtures/bounded.ts';
 import { Journal } from '../actors/fixtures/journal.ts';
+import { Worker } from '../actors/fixtures/worker.ts';
 import { until } from '../until.ts';
 import { Early } from './fixtures/early.ts';
+import { Foreman } from './fixtures/foreman.ts';
 import { Confidant, Hesitant } from './fixtures/hesitant.ts';
 import { Late } from './fixtures/late.ts';
 import { Stuck } from './fixtures/stuck.ts';
@@ -213,4 +215,16 @@ describe('a stop of an actor whose node is being restarted', () => {
     // Nothing has failed: it was meant.
     expect(run.log.filter(({ level }) => level === 'error')).toEqual([]);
   });
+});
+
+it('a router on a restarted node leaves out those of that node which had stopped', async () => {
+  await using run = await running({ nodes: 1 });
+  const { system } = run;
+  const [stays, stops] = [await system.spawn(Worker), await system.spawn(Worker)];
+  const foreman = await system.spawn(Foreman, [stays, stops]);
+  await system.stop(stops);
+  await system.kill('n1');
+  await system.whenUp('n1');
+  await stays.ask.sum();
+  await until(async () => (await foreman.ask.routees()) === 1);
 });

@@ -1,6 +1,6 @@
 /**
- * Which actors elsewhere have stopped, of those that this node was to follow: for routers, which are no actors and can't
- * monitor. Each is followed once, whoever wants it, until it has stopped or its node stays down.
+ * Which actors elsewhere, or of an earlier life of this node, have stopped, of those that it was to follow: for routers, which
+ * are no actors and can't monitor. Each is followed once, whoever wants it, until it has stopped or its node stays down.
  */
 
 import type { Kernel } from '../kernel.ts';
@@ -17,7 +17,11 @@ export class Followed {
   }
 
   follow(ref: ActorRef): void {
-    if (ref.cell !== undefined || ref.nodeIndex === this.kernel.index) return;
+    if (ref.cell !== undefined) return;
+    if (ref.isAbsent)
+      return this.kernel.recovery.whenSettled(ref.id, () => {
+        if (ref.isAbsent) this.stopped.add(ref);
+      });
     if (this.living.has(ref) || this.stopped.has(ref)) return;
     this.living.add(ref);
     if (this.kernel.isUp(ref.nodeIndex)) this.watch(ref);
