@@ -136,6 +136,14 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual(['a2', 'b1', 'c1', 'd1']);
     });
 
+    it('coalesce: said again at a spawn, go by the key of the definition', async () => {
+      const mailbox = { kinds: { latest: { overflow: 'coalesce' } } } as const;
+      const actor = await stage.system.spawn(Bounded, undefined, { node: 'main', mailbox });
+      await actor.ask.latestInTime({ key: 'a', n: 2 });
+      await actor.room();
+      expect(await actor.ask.handled()).toEqual(['a2', 'b1', 'c1', 'd1']);
+    });
+
     it('coalesce: with no message of its key, drop the oldest', async () => {
       const { actor, letGo } = await busy();
       for (const key of ['a', 'b', 'c', 'd', 'e']) actor.tell.latest({ key, n: 1 });

@@ -73,7 +73,8 @@ export function mailboxPolicy(
         throw optionInvalid(`mailbox.kinds.${kind}.key`, 'a function of the payload', key);
       return rule;
     }),
-    keys: kinds.map((kind) => perKind[kind]?.key),
+    // Who says `coalesce` at a spawn means by the definition's key.
+    keys: kinds.map((kind) => perKind[kind]?.key ?? base?.kinds?.[kind]?.key),
   };
 }
 
