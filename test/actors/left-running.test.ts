@@ -1,6 +1,6 @@
 /** What an actor has left running, and what it does after its last answer. */
 import { describe, expect, it } from 'vitest';
-import { Hasty, REFUSED, Refuser, Steward, Suitor } from './fixtures/steward.ts';
+import { Court, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor } from './fixtures/steward.ts';
 import { Streamer } from './fixtures/streamer.ts';
 import { Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
@@ -42,7 +42,44 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(stage.events.filter(({ type }) => type === 'failed')).toEqual([]);
   });
 
+  it('sleeps on in what it has left running, where an ask that it answers meanwhile is cancelled', async () => {
+    const pacer = await stage.system.spawn(Pacer, stage.journal, { node: stage.there });
+    const controller = new AbortController();
+    const held = pacer.ask.hold(undefined, { signal: controller.signal });
+    await stage.lines(1);
+    controller.abort();
+    await expect(held).rejects.toMatchObject({ code: 'TROUPE_ASK_CANCELLED' });
+    const before = await pacer.ask.paces();
+    expect(await stage.journal.ask.lines()).toEqual(['holds']);
+    await stage.until(async () => (await pacer.ask.paces()) > before);
+    await stage.system.stop(pacer);
+  });
+
+  it('whose start is refused fails, and does not serve half started', async () => {
+    const refuser = await stage.system.spawn(Refuser, undefined, { node: stage.there });
+    const rebuffed = await stage.system.spawn(Rebuffed, refuser, { node: stage.here, restart: 'temporary' });
+    await expect(rebuffed.ask.plain()).rejects.toThrow();
+    await stage.until(() => stage.events.some(({ type }) => type === 'failed'));
+    expect(stage.events).toContainEqual(
+      expect.objectContaining({ in: 'hooks.started', error: expect.objectContaining({ code: 'TROUPE_REFUSED' }) }),
+    );
+  });
+
   describe('that does not await what it begins', () => {
+    it('is started again outside of that: what its new init sets going is heard', async () => {
+      // On the program's own thread Node ends the program.
+      if (!stage.isThreaded) return;
+      const court = await stage.system.spawn(Court, undefined, { node: stage.here });
+      const herald = await court.ask.appoint(stage.journal);
+      await stage.lines(1);
+      const revoked = stage.count('deadRevoked');
+      herald.tell.forget();
+      await stage.until(
+        async () => (await stage.journal.ask.lines()).length > 1 || stage.count('deadRevoked') > revoked,
+      );
+      expect(await stage.journal.ask.lines()).toEqual(['is there', 'is there']);
+    });
+
     it('fails for that, and not its node with all others', async () => {
       // On the program's own thread Node ends the program.
       if (!stage.isThreaded) return;

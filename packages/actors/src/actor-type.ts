@@ -88,6 +88,11 @@ export class ActorType {
     this.supervision = supervisionPolicy(spec.supervision);
   }
 
+  /** Whether that is the kind of a hook that runs before the first message. */
+  isStart(kind: number): boolean {
+    return kind === this.signals + Signal.Restarted || kind === this.signals + Signal.Started;
+  }
+
   /** @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE */
   static define(url: string, name: string, spec: Spec): ActorType {
     checkSpec(url, name, spec);
@@ -166,6 +171,7 @@ function behaviourTable(
 ): HandlerFunction[] {
   const table = base.slice();
   for (const [kind, handler] of Object.entries(own)) {
+    if (handler === undefined) continue;
     const index = kinds.indexOf(kind);
     if (index < 0)
       throw invalid(

@@ -442,7 +442,9 @@ export class Dispatcher {
     }
     const error = readable(thrown);
     // Refusals (also another actor's, let through), and handlers that end because nobody waits for their answer any more, are no failures.
-    if (isTroupeError(error, 'TROUPE_REFUSED') || (cell.ctx as Context).endedBy(error)) {
+    // A start is no request: one that is refused has left its actor half made.
+    const isRefusal = isTroupeError(error, 'TROUPE_REFUSED') && !cell.type.isStart(kind & KIND_MASK);
+    if (isRefusal || (cell.ctx as Context).endedBy(error)) {
       question?.fail(error);
       this.afterIdle(cell);
       return;

@@ -364,14 +364,22 @@ export class Incarnation {
   /**
    * Aborts when the ask being answered is cancelled or times out, or the stream is read no longer, and when this actor is told to
    * stop. What its listeners send is this actor's. That of an ask is for its answer: what is to last until the actor stops has the
-   * signal of a hook, or of a message that was told.
+   * signal of a hook, or of a message that was told. So has what an async handler or hook has left running, whatever is handled meanwhile.
    */
   get signal(): AbortSignal {
+    const { running, current } = this.cell.kernel;
+    if (running === undefined && current.leftRunning()?.cell === this.cell)
+      return this.signalOf((this.lasting ??= new AbortController()), undefined);
     const { answering } = this;
     this.controller ??= answering === undefined ? (this.lasting ??= new AbortController()) : new AbortController();
-    if (answering?.settled) this.controller.abort(cancelled(this.cell));
-    else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) this.controller.abort(stopping(this.cell));
-    return this.controller.signal;
+    return this.signalOf(this.controller, answering);
+  }
+
+  /** Aborted where it is asked for too late. */
+  private signalOf(controller: AbortController, answering: Question | undefined): AbortSignal {
+    if (answering?.settled) controller.abort(cancelled(this.cell));
+    else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) controller.abort(stopping(this.cell));
+    return controller.signal;
   }
 
   /** Begins what ends with the incarnation, or before. */

@@ -205,7 +205,8 @@ export class Lifecycle {
     cell.ctx = undefined;
     kernel.probes.forget(cell);
     try {
-      this.init(cell);
+      // It may have failed in the scope of what it had left running: all that `init` set going would be dropped as that one's.
+      kernel.host.scope.outside(() => this.init(cell));
     } catch (error) {
       return done({ error });
     }
