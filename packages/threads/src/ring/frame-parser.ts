@@ -112,19 +112,22 @@ export class FrameParser {
     const payloadBytes = words[at + 1]!;
     const extraId = words[at + 2]! >>> 0;
     const extraBytes = words[at + 3]!;
+    const hasPayload = (flags & frames.FLAG_PAYLOAD) !== 0;
+    const hasExtra = (flags & frames.FLAG_EXTRA) !== 0;
     let payload: unknown;
     try {
-      if ((flags & frames.FLAG_PAYLOAD) !== 0) {
-        const part = this.#outOfBand?.take(payloadId);
-        if (part === undefined || part.bytes.byteLength !== payloadBytes) return this.#refuse('out-of-band');
-        this.bytes += payloadBytes + movedBytes(part.transfers);
-        payload = this.#decoder.decode(part.bytes, 0, payloadBytes, part.transfers);
+      // Both, before either is refused: what is kept for a survivor is let go by asking for it.
+      const payloadPart = hasPayload ? this.#outOfBand?.take(payloadId) : undefined;
+      const extraPart = hasExtra ? this.#outOfBand?.take(extraId) : undefined;
+      if (hasPayload) {
+        if (payloadPart?.bytes.byteLength !== payloadBytes) return this.#refuse('out-of-band');
+        this.bytes += payloadBytes + movedBytes(payloadPart.transfers);
+        payload = this.#decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
       }
-      if ((flags & frames.FLAG_EXTRA) !== 0) {
-        const part = this.#outOfBand?.take(extraId);
-        if (part === undefined || part.bytes.byteLength !== extraBytes) return this.#refuse('out-of-band');
+      if (hasExtra) {
+        if (extraPart?.bytes.byteLength !== extraBytes) return this.#refuse('out-of-band');
         this.bytes += extraBytes;
-        this.extra = this.#decoder.decode(part.bytes, 0, extraBytes);
+        this.extra = this.#decoder.decode(extraPart.bytes, 0, extraBytes);
       }
       return payload;
     } catch (error) {

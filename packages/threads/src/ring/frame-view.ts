@@ -3,10 +3,12 @@ import {
   ATTEMPT_MASK,
   ATTEMPT_UNIT,
   ATTEMPTS_TOLD_MAX,
+  FLAG_OUT_OF_BAND,
   FLAG_RELEASED,
   FLAG_WAITS,
   FRAME_BYTES_MAX,
   LENGTH_MASK,
+  LONG_HEADER_BYTES,
   MAGIC,
   TYPE_PADDING,
 } from './frame.ts';
@@ -49,6 +51,13 @@ export class FrameView {
   isSpent(offset: number): boolean {
     const word = this.words[(offset >> 2) + 1]!;
     return (word & 0xff) === TYPE_PADDING || ((word >>> 24) & FLAG_RELEASED) !== 0;
+  }
+
+  /** Adds the ids of what the frame has out of band, if it is a placeholder. */
+  addParts(offset: number, parts: Set<number>): void {
+    if (((this.words[(offset >> 2) + 1]! >>> 24) & FLAG_OUT_OF_BAND) === 0) return;
+    const ids = (offset + LONG_HEADER_BYTES) >> 2;
+    for (const id of [this.words[ids]! >>> 0, this.words[ids + 2]! >>> 0]) if (id !== 0) parts.add(id);
   }
 
   /** A plain store: `terminate()` ends the thread between stores, and who looks afterwards has seen it end. */

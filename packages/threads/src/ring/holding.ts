@@ -145,8 +145,10 @@ export class Holding {
   /**
    * After a death: the frames up to tail that are not spent. One of which the dead reader had a copy in the spill area,
    * `lastSpilled`, and which it had not marked yet, is marked now.
+   *
+   * @param parts gets the ids of what they have out of band
    */
-  countSurvivors(tail: number, lastSpilled: number | undefined, blamesWaiting: boolean): number {
+  countSurvivors(tail: number, lastSpilled: number | undefined, blamesWaiting: boolean, parts: Set<number>): number {
     let survivors = 0;
     for (let position = this.head; position !== tail; ) {
       const offset = position & (this.#size - 1);
@@ -157,6 +159,7 @@ export class Holding {
         if (isCopied) this.#view.markReleased(offset);
         else {
           this.#view.settleAttempt(offset, blamesWaiting);
+          this.#view.addParts(offset, parts);
           survivors++;
         }
       }

@@ -142,6 +142,31 @@ describe('a way out of band', () => {
     expect(receiver.dropped).toBe(5);
     port1.close();
   });
+
+  it('keeps one part for each id that survivors name, until another is asked for', () => {
+    const { port1, port2 } = new MessageChannel();
+    const receiver = new PortReceiver(port2);
+    for (const [index, id] of [1, 1, 2, 3, 4, 5].entries())
+      port1.postMessage({ id, bytes: Uint8Array.of(index), transfers: [] });
+    receiver.expectSurvivors([1, 3, 4], 0);
+    expect([4, 1].map((id) => receiver.take(id)?.bytes[0])).toEqual([4, 0]);
+    expect(receiver.dropped).toBe(2);
+    expect([5, 3].map((id) => receiver.take(id)?.bytes[0])).toEqual([5, undefined]);
+    expect(receiver.dropped).toBe(3);
+    port1.close();
+  });
+
+  it('that is flooded looks past what can have been posted again once, not at each take', () => {
+    const { port1, port2 } = new MessageChannel();
+    const receiver = new PortReceiver(port2);
+    for (let n = 0; n < 3_000; n++) port1.postMessage({ id: 1, bytes: Uint8Array.of(1), transfers: [] });
+    receiver.expectSurvivors([2, 3], 100);
+    receiver.take(2);
+    expect(receiver.dropped).toBe(100 + 1_024);
+    receiver.take(3);
+    expect(receiver.dropped).toBe(100 + 2 * 1_024);
+    port1.close();
+  });
 });
 
 describe('a doorbell that others have overwritten', () => {

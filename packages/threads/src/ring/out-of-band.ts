@@ -5,6 +5,9 @@
  * reader meets the placeholder after the publish, so the message is already in the port and is taken synchronously. One
  * that is not there is missing for good: it is refused and counted, never waited for. Ids grow, so a message older than
  * the one asked for belongs to a frame that was refused, and is dropped and counted.
+ *
+ * A reader that replaces a dead one asks in another order, the spill area first, and not for what was handled already. So it
+ * says beforehand which parts it will ask for, and only those are kept when they are passed.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
@@ -21,9 +24,15 @@ export interface OutOfBandSender {
 export interface OutOfBandReceiver {
   /** What was posted under this id, once; undefined where it is not there. */
   take(id: number): OutOfBandItem | undefined;
+  /**
+   * After a death: these ids are asked for in any order, and before all others.
+   *
+   * @param repostedMax how many parts the writer can have posted again, wanted or not
+   */
+  expectSurvivors(ids: Iterable<number>, repostedMax: number): void;
 }
 
-/** How many foreign or stale messages one `take` looks past. */
+/** How many foreign or stale messages one `take` looks past, besides those that were posted again. */
 const SKIPS_MAX = 1024;
 
 export class PortSender implements OutOfBandSender {
@@ -46,6 +55,10 @@ export class PortReceiver implements OutOfBandReceiver {
   readonly #port: MessagePort;
   #ahead: { readonly id: number; readonly item: OutOfBandItem } | undefined;
   #dropped = 0;
+  /** The parts that survivors have yet to ask for, with those of them that were passed. Let go when another is asked for. */
+  #survivors: Map<number, OutOfBandItem | undefined> | undefined;
+  /** Skips beyond `SKIPS_MAX`, for all takes together. */
+  #spareSkips = 0;
 
   constructor(port: MessagePort) {
     this.#port = port;
@@ -57,12 +70,16 @@ export class PortReceiver implements OutOfBandReceiver {
   }
 
   take(id: number): OutOfBandItem | undefined {
-    for (let skips = 0; skips < SKIPS_MAX; skips++) {
+    const kept = this.#survivors === undefined ? undefined : this.#takeKept(this.#survivors, id);
+    if (kept !== undefined) return kept;
+    for (let skips = 0; skips < SKIPS_MAX; ) {
       const next = this.#ahead ?? this.#receive();
       if (next === undefined) return undefined;
       this.#ahead = undefined;
       if (next === 'foreign' || ((next.id - id) | 0) < 0) {
-        this.#dropped++;
+        if (next === 'foreign' || !this.#keep(next.id, next.item)) this.#dropped++;
+        if (this.#spareSkips > 0) this.#spareSkips--;
+        else skips++;
         continue;
       }
       if (next.id === id) return next.item;
@@ -70,6 +87,27 @@ export class PortReceiver implements OutOfBandReceiver {
       return undefined;
     }
     return undefined;
+  }
+
+  expectSurvivors(ids: Iterable<number>, repostedMax: number): void {
+    this.#survivors = new Map(Array.from(ids, (id) => [id, undefined]));
+    this.#spareSkips = repostedMax;
+  }
+
+  #takeKept(survivors: Map<number, OutOfBandItem | undefined>, id: number): OutOfBandItem | undefined {
+    const kept = survivors.get(id);
+    if (survivors.delete(id)) return kept;
+    // The survivors are read. What is left was named by frames that have been changed since.
+    for (const left of survivors.values()) if (left !== undefined) this.#dropped++;
+    this.#survivors = undefined;
+    return undefined;
+  }
+
+  #keep(id: number, item: OutOfBandItem): boolean {
+    const survivors = this.#survivors;
+    if (survivors === undefined || !survivors.has(id) || survivors.get(id) !== undefined) return false;
+    survivors.set(id, item);
+    return true;
   }
 
   #receive(): { readonly id: number; readonly item: OutOfBandItem } | 'foreign' | undefined {

@@ -66,6 +66,7 @@ interface Parked {
 export class RingReader {
   readonly #parser: FrameParser;
   readonly #decoder: frames.FrameDecoder;
+  readonly #outOfBand: OutOfBandReceiver | undefined;
   readonly #writerDoorbell: Doorbell;
   readonly #memory: RingMemory;
   readonly #control: Int32Array;
@@ -99,6 +100,7 @@ export class RingReader {
     const typeMax = integerOption('typeMax', options.typeMax ?? frames.TYPE_MAX, 1, frames.TYPE_MAX);
     this.#parser = new FrameParser(decoder, options.outOfBand, typeMax);
     this.#decoder = decoder;
+    this.#outOfBand = options.outOfBand;
     this.#writerDoorbell = options.writerDoorbell;
     this.#memory = memory;
     this.#control = new Int32Array(memory.control);
@@ -238,10 +240,15 @@ export class RingReader {
     }
     this.#consumed = this.#control[FREED_FRAMES]!;
     this.#refused.payload += this.#learn(shapes);
-    this.#spillSurvivors = holding.spill.survivors(blamesWaiting);
+    const parts = new Set<number>();
+    this.#spillSurvivors = holding.spill.survivors(blamesWaiting, parts);
     const tail = this.#publishedTail();
     this.#survivorsEnd = tail;
-    return this.#spillSurvivors.length + holding.countSurvivors(tail, this.#spillSurvivors.at(-1), blamesWaiting);
+    const inRing = holding.countSurvivors(tail, this.#spillSurvivors.at(-1), blamesWaiting, parts);
+    // The writer keeps a payload and an extra for each placeholder that it has not seen freed, here or in the spill area.
+    const placeholdersMax = Math.floor((this.#size + holding.spill.view.bytes.length) / frames.PLACEHOLDER_BYTES);
+    this.#outOfBand?.expectSurvivors(parts, 2 * placeholdersMax);
+    return this.#spillSurvivors.length + inRing;
   }
 
   #next(tail: number, sink: frames.FrameSink): void {

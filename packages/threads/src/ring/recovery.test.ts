@@ -1,6 +1,8 @@
+import { MessageChannel } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
 import { FULL, HELD, LEAVE, SENT, TAKEN } from './frame.ts';
 import { CONSUMED_FRAMES, createRingMemory, PUBLISHED_FRAMES, type RingMemory, SHAPES_LENGTH } from './memory.ts';
+import { type OutOfBandReceiver, PortReceiver, PortSender } from './out-of-band.ts';
 import { RingReader } from './reader.ts';
 import {
   AnnouncingDecoder,
@@ -42,15 +44,24 @@ class Node {
   }
 
   /** The thread dies, and another takes its place, with nothing but the memory. */
-  dies(blamesWaiting = true): number {
-    this.reader = this.#newReader();
+  dies(blamesWaiting = true, outOfBand?: OutOfBandReceiver): number {
+    this.reader = this.#newReader(outOfBand);
     this.sink = new RecordingSink();
     this.sink.verdict = () => HELD;
     return this.reader.recover(blamesWaiting);
   }
 
-  #newReader(): RingReader {
-    return new RingReader(this.memory, new AnnouncingDecoder(), { writerDoorbell: bell, outOfBand: this.outOfBand });
+  /** As `dies`, and from now on what is out of band comes by a port, which gives it in the order of posting. */
+  diesAndGetsPort(): Disposable & { readonly receiver: PortReceiver } {
+    const { port1, port2 } = new MessageChannel();
+    const receiver = new PortReceiver(port2);
+    this.writer.repostOutOfBand(new PortSender(port1));
+    this.dies(true, receiver);
+    return { receiver, [Symbol.dispose]: () => port1.close() };
+  }
+
+  #newReader(outOfBand: OutOfBandReceiver = this.outOfBand): RingReader {
+    return new RingReader(this.memory, new AnnouncingDecoder(), { writerDoorbell: bell, outOfBand });
   }
 }
 
@@ -224,6 +235,42 @@ describe('a ring that redelivers', () => {
     passSmallOnes();
     expect(node.writer.repostOutOfBand(node.outOfBand)).toBe(0);
   });
+
+  it('offers large frames again in whatever order they went to the spill area', () => {
+    const node = new Node(1024);
+    const [a, b, c, d, e] = [...'abcde'].map((letter) => letter.repeat(300));
+    for (const text of [a, b, c, d]) node.tell(text);
+    node.drain();
+    node.reader.release(node.position(1));
+    for (const index of [3, 2]) node.reader.moveAway(node.position(index));
+    using port = node.diesAndGetsPort();
+    node.tell(e);
+    node.drain();
+    expect(node.sink.refusals).toEqual([]);
+    expect(node.sink.payloads).toEqual([d, c, a, e]);
+    expect(port.receiver.dropped).toBe(1);
+  });
+
+  it.each(['a survivor', 'a new frame'])(
+    'finds %s behind more than a thousand large ones that were handled',
+    (last) => {
+      // No room in the spill area: the first frame stays where it is, and the writer keeps all that lies behind it.
+      const node = new Node(1 << 16, 64);
+      const [first, handled, wanted] = ['f'.repeat(100), 'h'.repeat(8_200), 'w'.repeat(8_200)];
+      node.sink.verdict = ({ payload }) => (payload === handled ? TAKEN : HELD);
+      node.tell(first);
+      for (let i = 0; i < 1_100; i++) node.tell(handled);
+      node.drain();
+      if (last === 'a survivor') node.tell(wanted);
+      node.writer.flush();
+      using port = node.diesAndGetsPort();
+      if (last === 'a new frame') node.tell(wanted);
+      node.drain();
+      expect(node.sink.refusals).toEqual([]);
+      expect(node.sink.payloads).toEqual([first, wanted]);
+      expect(port.receiver.dropped).toBe(1_100);
+    },
+  );
 
   it('moves frames that would pin the ring to the spill area, from where they outlive the node too', () => {
     const node = new Node(2048);

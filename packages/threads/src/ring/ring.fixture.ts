@@ -162,6 +162,9 @@ export class LoopbackOutOfBand implements OutOfBandSender, OutOfBandReceiver {
     this.items.delete(id);
     return item;
   }
+
+  /** It keeps everything, for any order. */
+  expectSurvivors(): void {}
 }
 
 /** A doorbell of a node that sleeps, and how often it was woken. */

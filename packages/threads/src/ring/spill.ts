@@ -6,7 +6,7 @@
  * leaves one sound half. A record is a frame with two words before it: its span, and its position in the ring. Bounded by the
  * half; when that is full of live frames, `add` refuses, and the ring fills up: back-pressure.
  */
-import { FLAG_OUT_OF_BAND, LONG_HEADER_BYTES, PADDING_BYTES_MIN } from './frame.ts';
+import { PADDING_BYTES_MIN } from './frame.ts';
 import { FrameView } from './frame-view.ts';
 import { SPILL_HALF } from './memory.ts';
 
@@ -64,8 +64,12 @@ export class Spill {
     if (this.#records.size === 0) this.#use(0);
   }
 
-  /** After a death: gives each live frame a handle, and returns the handles, oldest first. Stops at what is not sound. */
-  survivors(blamesWaiting: boolean): number[] {
+  /**
+   * After a death: gives each live frame a handle, and returns the handles, oldest first. Stops at what is not sound.
+   *
+   * @param parts gets the ids of what they have out of band
+   */
+  survivors(blamesWaiting: boolean, parts: Set<number>): number[] {
     const handles: number[] = [];
     const base = this.#half * this.#halfBytes;
     for (let at = 0; at + RECORD_HEADER_BYTES < this.#used; ) {
@@ -74,6 +78,7 @@ export class Spill {
       if (span < PADDING_BYTES_MIN || span !== this.view.words[(offset - RECORD_HEADER_BYTES) >> 2]) break;
       if (!this.view.isSpent(offset)) {
         this.view.settleAttempt(offset, blamesWaiting);
+        this.view.addParts(offset, parts);
         // Those from the ring are not negative.
         const handle = -1 - handles.length;
         handles.push(handle);
@@ -130,10 +135,7 @@ export function spilledParts(control: Int32Array, view: FrameView): ReadonlySet<
     const offset = base + at + RECORD_HEADER_BYTES;
     const span = view.span(offset, used - at - RECORD_HEADER_BYTES);
     if (span < PADDING_BYTES_MIN) return undefined;
-    if (!view.isSpent(offset) && ((view.words[(offset >> 2) + 1]! >>> 24) & FLAG_OUT_OF_BAND) !== 0) {
-      const ids = (offset + LONG_HEADER_BYTES) >> 2;
-      parts.add(view.words[ids]! >>> 0).add(view.words[ids + 2]! >>> 0);
-    }
+    if (!view.isSpent(offset)) view.addParts(offset, parts);
     at += RECORD_HEADER_BYTES + span;
   }
   const isSame = Atomics.load(control, SPILL_HALF) === half && Atomics.load(control, SPILL_HALF + 1 + half) === used;
