@@ -181,6 +181,11 @@ export class Kernel {
     return this.copier.copy(value, root);
   }
 
+  /** For what goes to another node later: what it moves is taken now, and still moved then. @throws TROUPE_VALUE_REFUSED */
+  copyToSend<T>(value: T, root: string): T {
+    return this.copier.copyToSend(value, root);
+  }
+
   exported(id: number): Cell | undefined {
     return this.refs.exported(id);
   }

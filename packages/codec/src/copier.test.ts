@@ -62,6 +62,13 @@ test('a shared value is passed without a look at it', () => {
   expect((copier.copy({ inner: share(value) }) as { inner: unknown }).inner).toBe(value);
 });
 
+test('a shared value is not looked at either in a copy that is sent later, or in the copy of that', () => {
+  const copier = new Copier({ inspector });
+  const value = { f: () => 1 };
+  expect(copier.copy(copier.copyToSend(share(value)))).toBe(value);
+  expect(copier.copy(copier.copyToSend([share(value)]))[0]).toBe(value);
+});
+
 describe('a moved buffer', () => {
   test('is detached from the sender, and all parts that mean it mean it again', () => {
     const buffer = new Uint8Array([1, 2, 3]).buffer;
@@ -71,6 +78,23 @@ describe('a moved buffer', () => {
     expect(copied['bytes']).toEqual(new Uint8Array([1, 2, 3]).buffer);
     expect(copied['again']).toBe(copied['bytes']);
     expect((copied['view'] as Uint8Array).buffer).toBe(copied['bytes']);
+  });
+
+  test('is taken at once for a copy that is sent later, and is still moved then, with its views', () => {
+    const buffer = new Uint8Array([1, 2, 3]).buffer;
+    const copier = new Copier({ inspector });
+    const later = copier.copyToSend({ bytes: move(buffer), view: new Uint8Array(buffer, 1), again: move(buffer) });
+    expect(buffer.detached).toBe(true);
+    const encoder = new Encoder({ inspector });
+    const frame = encoder.encode(later);
+    expect(encoder.transfers).toHaveLength(1);
+    const decoded = new Decoder().decode(frame, 0, frame.length, [encoder.transfers[0]!.slice()]) as typeof later;
+    for (const { bytes, view, again } of [decoded, copier.copy(later)]) {
+      expect(bytes).toBeInstanceOf(ArrayBuffer);
+      expect(again).toBe(bytes);
+      expect(view.buffer).toBe(bytes);
+      expect([...view]).toEqual([2, 3]);
+    }
   });
 
   test('stays with the sender when anything in the value is refused', () => {

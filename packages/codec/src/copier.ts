@@ -40,6 +40,8 @@ export class Copier {
   readonly memory: MemoryRanges = new MemoryRanges();
   /** The buffers that the value moves; once all of it has passed, with what has come of each. */
   moves: Map<ArrayBuffer, ArrayBuffer | undefined> | undefined = undefined;
+  /** Whether what `move` and `share` have marked is marked in the copy, too. */
+  keepsMarks = false;
   private views: Map<ArrayBufferView, ViewParts> | undefined = undefined;
   private readonly seen = new SeenObjects();
   private readonly shapes = new ShapeTrie<ShapeCopier>();
@@ -59,6 +61,24 @@ export class Copier {
   copy<T>(value: T, root = 'value'): T {
     const isScalar = typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean';
     return isScalar || value === undefined || value === null ? value : this.walk(value, root);
+  }
+
+  /**
+   * The copy to send later: moved buffers are taken now, and the marks of `move` and `share` stay. `copy` makes of it what a
+   * receiver gets.
+   *
+   * @throws TroupeError TROUPE_VALUE_REFUSED
+   */
+  copyToSend<T>(value: T, root = 'value'): T {
+    if (typeof value === 'object' && value !== null && isShared(value)) return value;
+    const { keepsMarks } = this;
+    this.keepsMarks = true;
+    try {
+      return this.copy(value, root);
+    } finally {
+      // Not false: a getter may have come here in the midst of another copy, and catch its refusal.
+      this.keepsMarks = keepsMarks;
+    }
   }
 
   private walk<T>(value: T, root: string): T {

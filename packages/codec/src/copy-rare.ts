@@ -3,13 +3,16 @@
 import type { Copier } from './copier.ts';
 import { addErrorProperty, newError, takeErrorApart } from './error-parts.ts';
 import { Kind, NodeBuffer } from './kinds.ts';
-import type { Moved, Shared } from './marks.ts';
+import { Moved, type Shared } from './marks.ts';
 import { checkSize, elementsOf, holes, refuseLateMove } from './rules.ts';
 import { entryNote, PathNote } from './value-path.ts';
 
 export function copyRare(copier: Copier, kind: Kind, value: object): object {
-  if (kind === Kind.Shared) return (value as Shared<object>).value;
-  if (kind === Kind.Moved) return copyMoved(copier, value as Moved);
+  if (kind === Kind.Shared) return copier.keepsMarks ? value : (value as Shared<object>).value;
+  if (kind === Kind.Moved) {
+    const buffer = copyMoved(copier, value as Moved);
+    return copier.keepsMarks ? new Moved(buffer as ArrayBuffer) : buffer;
+  }
   // Sparse arrays have been numbered already, before they were known to be sparse.
   if (kind === Kind.Array) return copySparse(copier, value as unknown[]);
   const before = copier.before(value);

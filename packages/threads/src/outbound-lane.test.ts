@@ -1,9 +1,18 @@
 import { MessageChannel, receiveMessageOnPort } from 'node:worker_threads';
-import { DATA, FrameType } from '@troupe/actors';
-import { expect, it } from 'vitest';
-import { Stage } from './hostile-node.fixture.ts';
+import { DATA, defineActor, FrameType } from '@troupe/actors';
+import { ENCODER_DEFAULTS, move } from '@troupe/codec';
+import { describe, expect, it } from 'vitest';
+import { HostileNode, Stage } from './hostile-node.fixture.ts';
 import { type LaneSetup, OutboundLane } from './outbound-lane.ts';
 import { createDoorbellMemory, Doorbell, FlushQueue, type Pump } from './ring/index.ts';
+
+const Sink = defineActor(import.meta, 'Sink', {
+  init: () => ({}),
+  on: {
+    put(_state, _parts: { bytes: ArrayBuffer; view?: Uint8Array }) {},
+    async *read(_state, _parts: { bytes: ArrayBuffer }) {},
+  },
+});
 
 it('its reader has the ring before main takes it for given, in each life: the thread may end between the two', async () => {
   await using stage = new Stage();
@@ -31,4 +40,58 @@ it('its reader has the ring before main takes it for given, in each life: the th
   lane.release();
   for (const { port1 } of [first, second]) port1.close();
   expect(given).toEqual(['0/1/0', 1, '0/1/0', '0/1/0', 2, '0/1/0']);
+});
+
+describe('a buffer that is moved, and sent later', () => {
+  /** More than a frame may have. Nobody writes to it, so it takes no memory. */
+  const bytes = ENCODER_DEFAULTS.maxBytes + 1;
+
+  async function spawnSink(stage: Stage, other: HostileNode) {
+    const spawned = stage.system.spawn(Sink, undefined, { node: 'n1' });
+    await other.control({ op: 'answer', request: await stage.heard(other, 'spawn'), value: 7 });
+    return spawned;
+  }
+
+  async function sizesHeard(stage: Stage, other: HostileNode, type: FrameType, count: number): Promise<number[]> {
+    const heard = () => other.heard.filter((frame) => frame.type === type);
+    await stage.until(`${count} frames`, () => {
+      other.drain();
+      stage.transport.lookAgain();
+      return heard().length === count;
+    });
+    return heard().map(({ payload }) => (payload as { readonly bytes: ArrayBuffer }).bytes.byteLength);
+  }
+
+  it('is still moved when its frame has waited for room', async () => {
+    await using stage = new Stage();
+    using other = new HostileNode(stage, 1);
+    const sink = await spawnSink(stage, other);
+    const buffers = [new ArrayBuffer(bytes), new ArrayBuffer(bytes)];
+    for (const buffer of buffers) sink.tell.put({ bytes: move(buffer) });
+    expect(stage.transport.hasRoom(1)).toBe(false);
+    expect(buffers.map(({ detached }) => detached)).toEqual([true, true]);
+    expect(await sizesHeard(stage, other, FrameType.Tell, 2)).toEqual([bytes, bytes]);
+  });
+
+  it('is still moved when its stream is opened', async () => {
+    await using stage = new Stage();
+    using other = new HostileNode(stage, 1);
+    const stream = (await spawnSink(stage, other)).stream.read({ bytes: move(new ArrayBuffer(bytes)) });
+    void stream.next().catch(() => {});
+    expect(await sizesHeard(stage, other, FrameType.Ask, 1)).toEqual([bytes]);
+  });
+
+  it('is a plain buffer in the dead letters', async () => {
+    await using stage = new Stage();
+    using other = new HostileNode(stage, 1);
+    const sink = await spawnSink(stage, other);
+    const { buffer } = Uint8Array.of(1, 2, 3);
+    sink.tell.put({ bytes: move(new ArrayBuffer(bytes)) });
+    sink.tell.put({ bytes: move(buffer), view: new Uint8Array(buffer, 1) });
+    stage.transport.disconnect(1, true);
+    const payload = stage.system.deadLetters.list().at(-1)?.payload as { bytes: ArrayBuffer; view: Uint8Array };
+    expect(payload.bytes).toBeInstanceOf(ArrayBuffer);
+    expect(payload.view.buffer).toBe(payload.bytes);
+    expect([...payload.view]).toEqual([2, 3]);
+  });
 });

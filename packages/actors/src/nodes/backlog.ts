@@ -29,7 +29,7 @@ export interface FrameHead {
 }
 
 export interface WaitingFrame extends FrameHead {
-  /** Checked and copied. */
+  /** Checked and copied, with the marks of `move` and `share`. */
   readonly payload: unknown;
   readonly extra: unknown;
 }
@@ -70,7 +70,7 @@ export class Backlog {
     const most = isSignal ? mostOf(kind) : ANSWERS_WAITING_MAX;
     if (!isData && (isSignal ? this.signals : frames.length - this.signals) >= most)
       throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'answers'}`);
-    const copy = kernel.copy(payload, isData ? 'payload' : 'value');
+    const copy = kernel.copyToSend(payload, isData ? 'payload' : 'value');
     frames.push({ type, kind, target, sender, correlation, deadline, payload: copy, extra });
     if (isSignal) this.signals++;
     this.count(1);
@@ -117,7 +117,18 @@ export class Backlog {
   }
 
   private undelivered({ type, kind, target, correlation, payload }: WaitingFrame, refused?: unknown): void {
-    this.kernel.departures.undelivered(this.node, type, kind, target, correlation, payload, refused);
+    const value = type === FrameType.Tell ? this.withoutMarks(payload) : payload;
+    this.kernel.departures.undelivered(this.node, type, kind, target, correlation, value, refused);
+  }
+
+  /** A dead letter shows what would have arrived. */
+  private withoutMarks(payload: unknown): unknown {
+    try {
+      return this.kernel.copy(payload, 'payload');
+    } catch {
+      // Its buffers went with an attempt to send it that failed later: nothing is left to show.
+      return undefined;
+    }
   }
 
   private resume(): void {

@@ -87,7 +87,8 @@ export class StreamReader {
     this.ref = ref;
     this.kind = kind;
     // Sent at the first read: until then the caller could change it.
-    this.payload = this.kernel.copy(payload, 'payload');
+    const isHere = ref.nodeIndex === this.kernel.index;
+    this.payload = isHere ? this.kernel.copy(payload, 'payload') : this.kernel.copyToSend(payload, 'payload');
     if (options !== undefined) checkOptions(options);
     this.credit = options?.credit ?? CREDIT;
     this.signal = options?.signal;
