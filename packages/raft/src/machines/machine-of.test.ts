@@ -29,6 +29,33 @@ describe('a state machine as a member runs it', () => {
     expect(run(get)).toMatchObject({ kind: 'answered', answers: [{ entry: { value: 1 } }] });
   });
 
+  it('gives an answer that is of one state, whatever is applied before it is sent', () => {
+    const create = () => ({
+      list: [{ count: 0 }],
+      dictionary: Object.assign(Object.create(null) as object, { count: 0 }),
+      map: new Map([['set', new Set<number>()]]),
+      date: new Date(0),
+      bytes: new Uint8Array(1),
+      error: new RangeError('none', { cause: [] }),
+    });
+    const run = machineOf({
+      create,
+      apply({ list, dictionary, map, date, bytes, error }) {
+        for (const each of [...list, dictionary]) each.count++;
+        map.get('set')?.add(1);
+        date.setTime(1);
+        bytes.fill(1);
+        (error.cause as number[]).push(1);
+      },
+      query: (state) => state,
+      snapshot: () => new Uint8Array(1),
+      restore: create,
+    });
+    const answered = run(get);
+    run({ kind: 'apply', commands: [put(1, 'a')] });
+    expect(answered).toStrictEqual({ kind: 'answered', answers: [create()] });
+  });
+
   it('is apart from others of the same machine', () => {
     const machine = keyValue();
     const [one, two] = [machineOf(machine), machineOf(machine)];

@@ -1,6 +1,7 @@
 /** Runs a user's state machine for a member: what the core's `apply` effect is executed by, on every host. */
 import { assertDefined, unreachable } from '@troupe/protocol';
 import type { RaftCommand, RaftResult, StateMachine } from '../machine.ts';
+import { answerCopy } from './answer-copy.ts';
 import { atOnce, join, restoreInTurns, snapshotInTurns } from './in-turns.ts';
 
 export interface RunningMachine {
@@ -22,6 +23,8 @@ const NOTHING = new Uint8Array();
 /**
  * One machine, in the state of `create`, or where another was. Commands are the log's own objects, which may yet be sent to others:
  * what it keeps of one, and changes later, it must copy. `defineRaft` gives each member commands of its own.
+ *
+ * Answers are copied. Results are not, but by `withSessions`: without that, they must hold nothing that a later command changes.
  */
 export function machineOf<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
@@ -49,8 +52,10 @@ export function machineOf<State, Command, Query, Result, Answer>(
         );
         return { kind: 'applied', results };
       }
-      case 'query':
-        return { kind: 'answered', answers: command.queries.map((query) => machine.query(state, query as Query)) };
+      case 'query': {
+        const answers = command.queries.map((query) => answerCopy(machine.query(state, query as Query)));
+        return { kind: 'answered', answers };
+      }
       case 'snapshot': {
         if (!command.goesOn) {
           taking?.return(NOTHING);

@@ -79,6 +79,15 @@ describe('a cluster in one thread', () => {
     expect(statuses.filter(({ role }) => role === 'leader').map(({ self }) => self)).toEqual([handle.leader]);
   });
 
+  it('gives each of those who get a key at once a value of their own', async () => {
+    await using handle = await inMemory();
+    using store = new KeyValueStore(handle);
+    await store.put('k', []);
+    const [one, other] = await Promise.all([store.get('k'), store.get('k')]);
+    expect(one?.value).toEqual([]);
+    expect(one?.value).not.toBe(other?.value);
+  });
+
   it('is a key-value store: delete, compare, ranges, leases', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
