@@ -10,19 +10,22 @@
  */
 import { compareIds, type RequestId } from '@troupe/protocol';
 import { configurationAt, forgetBefore } from './configurations.ts';
-import { type Configuration, ENTRY_BYTES, type LogIndex, type MembershipChange } from './entry.ts';
+import { type Configuration, ENTRY_BYTES, type LogIndex } from './entry.ts';
 import { lastIndexOf, termAt } from './log.ts';
 import { isLeaving, isMember, isRemoved, isSelfVoter, shareOf } from './members.ts';
 import { changeConfiguration, isJoint, membersOf } from './membership.ts';
 import { createProgress } from './progress.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
 import { appendOwn, logTime, sendHeartbeat, sendHeartbeats, sendShare } from './replication.ts';
+import type { RaftRequest } from './requests.ts';
 import { becomeFollower, becomeVoterOrLearner } from './roles.ts';
 import type { Leadership, Step } from './state.ts';
 import { endSparing } from './thrift.ts';
 import { bestSuccessor } from './transfer.ts';
 
-export function onChangeMembership(step: Step, id: RequestId | null, change: MembershipChange): void {
+type ChangeRequest = Extract<RaftRequest, { kind: 'change-membership' }>;
+
+export function onChangeMembership(step: Step, id: RequestId | null, { change, ifVoters }: ChangeRequest): void {
   const { state, rules } = step;
   const { durable, volatile, leadership } = state;
   if (volatile.disk.failure !== null) return refuseForDisk(step, id, volatile.disk.failure);
@@ -36,6 +39,13 @@ export function onChangeMembership(step: Step, id: RequestId | null, change: Mem
   }
   if (!rules.mayChangeMembership(termAt(durable.log, volatile.commitIndex), durable.term)) {
     return refuse(step, id, 'change-in-progress', 'a leader that has committed an entry of its term, got a new one');
+  }
+  const { voters } = configuration;
+  if (
+    ifVoters !== undefined &&
+    (ifVoters.length !== voters.length || voters.some((node) => !ifVoters.includes(node)))
+  ) {
+    return refuse(step, id, 'change-in-progress', `the voters ${ifVoters.join(', ')}, got ${voters.join(', ')} by now`);
   }
   const changed = changeConfiguration(configuration, change);
   if ('refused' in changed) {

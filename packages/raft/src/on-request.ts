@@ -20,7 +20,7 @@ export function onRequest(step: Step, id: RequestId | null, request: RaftRequest
     case 'read':
       return onRead(step, id, request);
     case 'change-membership':
-      return onChangeMembership(step, id, request.change);
+      return onChangeMembership(step, id, request);
     case 'transfer-leadership':
       return onTransferLeadership(step, id, request.to);
     case 'take-snapshot':
@@ -52,6 +52,8 @@ function objectionTo(request: RaftRequest): string | undefined {
       if (request.tellsNext === undefined || typeof request.tellsNext === 'boolean') return undefined;
       return `tellsNext as a boolean, got ${show(request.tellsNext)}`;
     case 'change-membership':
+      if (request.ifVoters !== undefined && !(Array.isArray(request.ifVoters) && request.ifVoters.every(isNode)))
+        return `ifVoters as ids of nodes, got ${show(request.ifVoters)}`;
       return isChange(request.change) ? undefined : `${A_CHANGE}, got ${show(request.change)}`;
     case 'transfer-leadership':
       if (request.to === null || isNode(request.to)) return undefined;

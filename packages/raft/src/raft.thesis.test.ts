@@ -150,6 +150,17 @@ describe('§4.1 safety of single-server changes', () => {
     expect(replyOf(leader, change(leader, add(E)))).toBeUndefined();
   });
 
+  test('§4.1 one that was meant for other voters is refused, though the last is committed', () => {
+    const group = new Group([A, B, C]);
+    const leader = group.elect(A);
+    group.join(D);
+    change(leader, add(D));
+    beats(group, leader);
+    const meantFor = (...ifVoters: NodeId[]) => leader.request({ kind: 'change-membership', change: add(E), ifVoters });
+    expect(leader.reply(meantFor(A, B, C), 'refused').reason).toBe('change-in-progress');
+    expect(replyOf(leader, meantFor(A, B, C, D))).toBeUndefined();
+  });
+
   test('§4.1 none before an entry of the leader’s own term is committed', () => {
     const group = new Group([A, B, C], () => ({ log: logOf(1), term: 1 }));
     group.loses = ({ message }) => message.kind === 'append-entries-reply';

@@ -15,7 +15,8 @@ export type RaftRequest =
       readonly consistency: ReadConsistency;
       readonly tellsNext?: boolean;
     }
-  | { readonly kind: 'change-membership'; readonly change: MembershipChange }
+  /** `ifVoters`: those for whom it was found safe. Where the voters are others by now, it is refused as `change-in-progress`. */
+  | { readonly kind: 'change-membership'; readonly change: MembershipChange; readonly ifVoters?: readonly NodeId[] }
   /** To the leader: hand over to this voter, or to the one that is furthest. @paper Ongaro's thesis §3.10 */
   | { readonly kind: 'transfer-leadership'; readonly to: NodeId | null }
   /** Take a log snapshot now, and drop the entries up to it. */

@@ -312,12 +312,27 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     const deadline = performance.now() + timeout;
     const left = (): RequestOptions => ({ ...options, timeout: Math.max(0, deadline - performance.now()) });
     this.members.mustBeOpen();
-    if (!force) {
-      for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
-      await mustLeaveQuorum(this.members, change, left());
+    for (let busy: unknown; ; await pause()) {
+      try {
+        const request: RaftRequest = force ? { kind: 'change-membership', change } : await this.checked(change, left);
+        const reply = await this.asker.leader(request, left());
+        return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
+      } catch (error) {
+        if (waits && isTroupeError(error, 'TROUPE_RAFT_CHANGE_IN_PROGRESS')) busy = error;
+        // Its time has gone by waiting, and none was left to ask who leads.
+        else if (isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && this.leader !== null) throw busy ?? error;
+        else throw error;
+      }
     }
-    const reply = await this.asker.leader({ kind: 'change-membership', change }, { ...left(), waits });
-    return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
+  }
+
+  /**
+   * For the voters alone that it was checked with. 1. n4 is down, and n2 and n3 are removed at once; 2. each would leave two of three
+   * that live; 3. the second is made after the first, and leaves n1 and n4.
+   */
+  private async checked(change: MembershipChange, left: () => RequestOptions): Promise<RaftRequest> {
+    for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
+    return { kind: 'change-membership', change, ifVoters: await mustLeaveQuorum(this.members, change, left()) };
   }
 
   /**

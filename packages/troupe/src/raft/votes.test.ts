@@ -1,4 +1,4 @@
-import type { System } from '@troupe/actors';
+import type { Ref, System } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
 import type { KeyValueCommand, NodeChange, RaftStatus } from '@troupe/raft';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -82,6 +82,21 @@ describe('a vote', () => {
       code: 'TROUPE_RAFT_QUORUM_SILENT',
       data: { silent: [down] },
     });
+  });
+
+  it('is taken from one alone of two at once, where too few would live without both', async () => {
+    for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
+    await handle.transferLeadership('b');
+    await handle.join('d', { node: 'main' });
+    await system.stop((await system.whereis('Store/d')) as Ref<never>);
+    // A new leader has not heard of it; of all others it has, once it has committed something.
+    await handle.transferLeadership('a');
+    await handle.propose(command);
+    const removals = await Promise.allSettled(['b', 'c'].map((member) => handle.remove(member, { timeout: 1_500 })));
+    expect(removals.filter(({ status }) => status === 'rejected')).toMatchObject([
+      { reason: { code: 'TROUPE_RAFT_QUORUM_SILENT', data: { silent: ['d'] } } },
+    ]);
+    expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
   });
 
   it('is given to anybody where that is forced', async () => {

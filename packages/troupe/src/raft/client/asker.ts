@@ -15,8 +15,6 @@ const BETWEEN_TRANSFERS_MILLISECONDS = 100;
 export interface LeaderRequestOptions extends RequestOptions {
   /** It goes again though it may have been done. */
   readonly repeats?: boolean;
-  /** It waits while another change of membership is under way. */
-  readonly waits?: boolean;
 }
 
 export class Asker {
@@ -49,12 +47,11 @@ export class Asker {
 
   /** It goes to nobody who is not known to lead; again only where nothing was done, or it may be repeated. */
   async leader(request: RaftRequest, options: LeaderRequestOptions): Promise<RaftReply> {
-    const { timeout = TIMEOUT_DEFAULT, signal, repeats = false, waits = false } = options;
+    const { timeout = TIMEOUT_DEFAULT, signal, repeats = false } = options;
     const { members } = this;
     const deadline = performance.now() + timeout;
     let last: unknown;
     let isUnsure = false;
-    let busy: Error | undefined;
     let transfers = 0;
     for (let left = timeout; left > 0; left = deadline - performance.now()) {
       members.mustBeOpen();
@@ -66,7 +63,6 @@ export class Asker {
         continue;
       }
       const outcome = await members.askWhileOpen(to, request, left, signal);
-      busy = undefined;
       let leader: NodeId | null = null;
       if (outcome.kind !== 'replied') {
         last = outcome.error;
@@ -78,8 +74,7 @@ export class Asker {
         ({ leader } = reply as Extract<RaftReply, { leader: unknown }>);
         if (reply.kind === 'refused') {
           const error = refusalOf(reply, to);
-          if (waits && reply.reason === 'change-in-progress') busy = error;
-          else if (error !== undefined) throw error;
+          if (error !== undefined) throw error;
         } else if (leader !== to) isUnsure = true;
         else if (++transfers < TRANSFERS_MAX) await pause(BETWEEN_TRANSFERS_MILLISECONDS);
         else throw notTakenOver(request, to);
@@ -88,7 +83,7 @@ export class Asker {
       members.missed(to, leader);
       await pause();
     }
-    throw busy ?? (isUnsure ? unsure(request, last) : notInTime(members.whyNobodyLeads ?? last));
+    throw isUnsure ? unsure(request, last) : notInTime(members.whyNobodyLeads ?? last);
   }
 }
 

@@ -55,18 +55,21 @@ export async function mustBeFitToVote(
  * Of the voters that a change leaves, a quorum is heard of. 1. n3 is down, and n2 is removed; 2. n1 needs n3 to commit that, and tells n2
  * nothing before; 3. n2 needs n1's vote, whose log is longer: nobody leads until n3 is back, if ever.
  *
+ * @returns the voters before the change, of whom alone that holds
  * @throws (rejects) TROUPE_RAFT_QUORUM_SILENT, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
  */
 export async function mustLeaveQuorum(
   members: Members,
   change: MembershipChange,
   options: RequestOptions,
-): Promise<void> {
+): Promise<readonly NodeId[]> {
   const changes = nodeChangesIn(change);
   const given = votesGivenBy(change).map(({ node }) => node);
+  let voters: readonly NodeId[] = [];
   let silent: readonly NodeId[] = [];
   const isLeft = await shown(members, options, ({ self, configuration, progress }) => {
-    const kept = configuration.voters.filter((voter) => !changes.some(({ node }) => node === voter));
+    ({ voters } = configuration);
+    const kept = voters.filter((voter) => !changes.some(({ node }) => node === voter));
     silent = kept.filter(
       (voter) => voter !== self && !progress.some(({ node, isActive }) => node === voter && isActive),
     );
@@ -74,7 +77,7 @@ export async function mustLeaveQuorum(
     // To leave nobody is for the leader to refuse.
     return count === 0 || count - silent.length >= majorityOf(count);
   });
-  if (isLeft) return;
+  if (isLeft) return voters;
   throw raftError(
     'TROUPE_RAFT_QUORUM_SILENT',
     `Expected a quorum of the voters that are left to be heard of, got silence from ${silent.join(', ')}. Nothing was changed. Start them again or remove them first; handle.changeMembership does it all the same with 'force'.`,
