@@ -19,7 +19,7 @@ export type RaftRequest =
   | { readonly kind: 'change-membership'; readonly change: MembershipChange; readonly ifVoters?: readonly NodeId[] }
   /** To the leader: hand over to this voter, or to the one that is furthest. @paper Ongaro's thesis §3.10 */
   | { readonly kind: 'transfer-leadership'; readonly to: NodeId | null }
-  /** Take a log snapshot now, and drop the entries up to it. */
+  /** Take a log snapshot now, and drop the entries up to it. Where one is under way, the answer is of that, which may be older. */
   | { readonly kind: 'take-snapshot' }
   /**
    * A hint, which nothing answers: this member has ended, as far as its host knows. Where it led, its followers need not wait

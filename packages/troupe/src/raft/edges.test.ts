@@ -101,6 +101,35 @@ describe('a store on disk', () => {
   });
 });
 
+it('a log snapshot that is asked for has all that is committed, though an older one is under way', async () => {
+  const begun = Promise.withResolvers<void>();
+  let isHeld = true;
+  const machine = defineRaft(
+    { url: 'test:held' },
+    'Held',
+    {
+      ...keyValue(),
+      *snapshotInTurns() {
+        begun.resolve();
+        while (isHeld) yield;
+        return [new Uint8Array(1)];
+      },
+    },
+    { raft: STEADY },
+  );
+  await using handle = await startLed(system, { machine, nodes: ['main'], storage: 'memory' });
+  const older = handle.takeSnapshot('main');
+  await begun.promise;
+  await handle.propose({ kind: 'put', key: 'k', value: 1 });
+  const newer = handle.takeSnapshot('main');
+  // These come behind its read, and behind its request.
+  for (let turn = 0; turn < 2; turn++) await handle.read({ kind: 'leases' }, { node: 'main' });
+  const { commitIndex } = (await handle.status()).get(nodeId('main')) as RaftStatus;
+  isHeld = false;
+  expect(await older).toBeLessThan(commitIndex);
+  expect(await newer).toBe(commitIndex);
+});
+
 describe('a handle', () => {
   it('starts no member any more once it was closed', async () => {
     const handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });

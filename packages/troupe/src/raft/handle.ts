@@ -241,9 +241,14 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     const { timeout = TIMEOUT_DEFAULT } = options;
     // One that has just come back has applied nothing of its log yet; when it can answer a read, it has.
     const hasApplied: RaftRequest = { kind: 'read', queries: [], consistency: 'read-index' };
-    await this.asker.one(nodeId(node), hasApplied, { ...options, timeout: timeout / 2 }).catch(() => {});
-    const reply = await this.asker.one(nodeId(node), { kind: 'take-snapshot' }, options);
-    return (reply as Extract<RaftReply, { kind: 'snapshot-taken' }>).lastIncludedIndex;
+    const read = await this.asker.one(nodeId(node), hasApplied, { ...options, timeout: timeout / 2 }).catch(() => {});
+    const take = async (): Promise<LogIndex> => {
+      const reply = await this.asker.one(nodeId(node), { kind: 'take-snapshot' }, options);
+      return (reply as Extract<RaftReply, { kind: 'snapshot-taken' }>).lastIncludedIndex;
+    };
+    const taken = await take();
+    // It may be one that was under way already. The next begins after this call, whoever asks for it.
+    return read?.kind === 'read' && taken >= read.index ? taken : await take();
   }
 
   /**
