@@ -99,12 +99,15 @@ export type Beginning = readonly NodeId[] | LogPosition;
  *
  * All are there before one says whose it is. 1. The store of n1 is lost; 2. the cluster is bootstrapped again, which makes that of n1, and
  * fails at n2; 3. a start finds all stores, and n1 has forgotten what it promised.
+ *
+ * @param machine the version of that which has applied the entries among the records
  */
 export async function makeStores(
   places: readonly Place[],
   begins: Beginning,
   open: OpenVolume | undefined,
   records: readonly RaftRecord[] = [],
+  machine?: string,
 ): Promise<void> {
   // Others than the default may mean anything by a path.
   if (open === undefined && !('index' in begins) && begins.length > 0)
@@ -113,7 +116,9 @@ export async function makeStores(
   try {
     for (const place of places) made.push({ place, volume: await openPlace(place, true, open) });
     for (const { place, volume } of made) {
-      await writeFirst(new RaftStore(volume.open(STORE_NAME, { create: true })), place, begins, records);
+      const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
+      if (machine !== undefined) store.runs({ version: machine, isAccepted: false });
+      await writeFirst(store, place, begins, records);
       await volume.sync();
     }
   } catch (error) {

@@ -315,6 +315,27 @@ describe('an entry that a disk refuses', () => {
 });
 
 describe('a recovery', () => {
+  it('goes on by the machine that the survivor was applied by', async () => {
+    const volumes = new MemoryDisk();
+    const openVolume: OpenVolume = ({ path, ...options }) => volumes.open(path, options);
+    const limited = (valueBytesMax: number, url: string) =>
+      defineRaft({ url }, 'Recovered', keyValue({ valueBytesMax }), { raft: STEADY, openVolume });
+    const [wide, narrow] = [limited(1_000, 'test:wide'), limited(100, 'test:narrow')];
+    const start = (machine: typeof wide, cluster: string) =>
+      startLed(system, { machine, cluster, nodes: ['main'], storage: { directory: cluster } });
+    const old = { cluster: 'old', directory: 'old', openVolume };
+    await bootstrap({ ...old, nodes: ['main'] });
+    const value = 'x'.repeat(500);
+    {
+      await using handle = await start(wide, 'old');
+      await handle.propose({ kind: 'put', key: 'a', value });
+    }
+    await recover({ ...old, survivor: 'main', newCluster: 'new', newDirectory: 'new', acceptLoss: true });
+    await expect(start(narrow, 'new')).rejects.toMatchObject({ code: 'TROUPE_RAFT_OTHER_MACHINE' });
+    await using handle = await start(wide, 'new');
+    expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value } });
+  });
+
   it('from the store of a witness is refused: it has no commands', async () => {
     const memory = new MemoryDisk();
     const openVolume = ({ path, ...options }: { path: string; owner: string; create?: boolean }): Volume =>

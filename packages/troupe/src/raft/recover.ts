@@ -91,9 +91,10 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   for (const name of ['directory', 'cluster', 'survivor', 'newCluster', 'newDirectory'] as const)
     mustBeName(name, options[name]);
   mustBeAnother('newCluster', newCluster, cluster);
-  const durable = await inVolume(placeOf(directory, cluster, nodeId(survivor)), openVolume, (volume) =>
-    storeIn(volume, group).load(),
-  );
+  const { durable, machine } = await inVolume(placeOf(directory, cluster, nodeId(survivor)), openVolume, (volume) => {
+    const store = storeIn(volume, group);
+    return { durable: store.load(), machine: store.machine };
+  });
   const found = summaryOf(durable);
   if (isOfWitness(durable))
     throw raftError(
@@ -121,7 +122,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
     ...(snapshot === null ? [] : [{ kind: 'log-snapshot', snapshot } as const]),
     { kind: 'append', index, previousTerm, entries: [...durable.entries, alone] },
   ];
-  if (group === undefined) await makeStores([place], [self], openVolume, records);
+  if (group === undefined) await makeStores([place], [self], openVolume, records, machine);
   else await addGroup(place, group, openVolume, records);
   return found;
 }

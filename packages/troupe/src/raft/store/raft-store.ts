@@ -98,9 +98,14 @@ export class RaftStore {
     };
   }
 
+  /** The version of the machine that the log was applied by; undefined where none has run on it. */
+  get machine(): string | undefined {
+    return readValue<string>(this.store, 'machine');
+  }
+
   /** This machine applies the log from now on. @throws TROUPE_RAFT_OTHER_MACHINE */
   runs({ version, isAccepted }: MachineMark): void {
-    const known = readValue<string>(this.store, 'machine');
+    const known = this.machine;
     if (known !== undefined && known !== version && !isAccepted)
       throw raftError(
         'TROUPE_RAFT_OTHER_MACHINE',
