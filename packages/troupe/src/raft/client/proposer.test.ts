@@ -203,6 +203,20 @@ describe('the proposals of a handle', () => {
     }
   });
 
+  it('keep a session that lives for a year no more often than a timer must', async () => {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    try {
+      const { world, proposer } = cluster(undefined, 365 * 86_400_000);
+      await proposer.propose('one');
+      const { index } = world;
+      await vi.advanceTimersByTimeAsync(100);
+      expect(world.index).toBe(index);
+      await proposer.close(new Error('over'));
+    } finally {
+      vi.useRealTimers();
+    }
+  });
+
   it('are of unknown outcome where the session expired before it could tell', async () => {
     const faults: Fault[] = [];
     let isLate = false;

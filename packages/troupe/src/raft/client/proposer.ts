@@ -22,6 +22,8 @@ import { checkRequestOptions, type RequestOptions } from './request-options.ts';
 const ENVELOPE_BYTES = 64;
 /** A block of so many takes no more: others wait for an entry that is on its way. @units bytes */
 const SHARED_BYTES = 1 << 20;
+/** Node takes a longer one for 1. @units milliseconds */
+const INTERVAL_MAX = 2 ** 31 - 1;
 
 export interface ProposerOptions {
   readonly commandBytesMax: number;
@@ -119,7 +121,8 @@ export class Proposer {
       // Those who wait for it have their own time, and whoever comes next tries again.
     }
     this.isOpening = false;
-    if (!this.isClosed) this.keeper ??= setInterval(() => this.keep(), this.options.sessionLifetime / 3).unref();
+    const interval = Math.min(this.options.sessionLifetime / 3, INTERVAL_MAX);
+    if (!this.isClosed) this.keeper ??= setInterval(() => this.keep(), interval).unref();
     if (!this.commands.isIdle) this.commands.schedule();
   }
 
