@@ -132,7 +132,7 @@ export async function makeStores(
 }
 
 /**
- * Makes the store of a member that joins, or takes over the one of a join that was cut short by the end of its process: what has promised
+ * Makes the store of a member that joins, or takes over the one of a join that failed, or was cut short by the end of its process: what has promised
  * nothing can't be forgotten.
  *
  * @throws (rejects) TROUPE_RAFT_STORE_EXISTS; as `openPlace`

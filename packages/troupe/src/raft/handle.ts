@@ -78,8 +78,6 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   private readonly members = new Members(this.closing.signal);
   /** Those that end with it. */
   private readonly owned = new Map<NodeId, OwnedRef<never>>();
-  /** Those that have a store and never took part. */
-  private readonly unused = new Set<NodeId>();
   private readonly proposer: Proposer;
   private readonly asker = new Asker(this.members);
   private readonly readers = new Map<ReadConsistency, Reader>();
@@ -273,18 +271,13 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
         { node: id },
       );
     const committed = await committedBefore(this.members, id, its);
-    if (!this.unused.has(id)) await this.parts.makeStore(id, committed);
-    this.unused.add(id);
+    await this.parts.makeStore(id, committed);
     await this.start(id, node, committed);
-    this.unused.delete(id);
     let added: Configuration;
     try {
       added = await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, its);
     } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN')) {
-        await this.stop(id);
-        this.unused.add(id);
-      }
+      if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN')) await this.stop(id);
       throw error;
     }
     return as === 'voter' ? await this.changeNode({ kind: 'add-voter', node: id }, its) : added;

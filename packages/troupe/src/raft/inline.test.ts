@@ -456,6 +456,15 @@ describe('a cluster on disk', () => {
     }
   });
 
+  it('makes the store of one that joins anew, where that of a join that failed was removed', async () => {
+    await bootstrap({ cluster: 'Store', nodes: ['a'], directory });
+    await using handle = await onDisk(directory, 'Store', { a: 'main' });
+    await expect(handle.join('b', { node: 'nowhere' })).rejects.toMatchObject({ code: 'TROUPE_NODE_UNKNOWN' });
+    await rm(join(directory, 'b'), { recursive: true });
+    await handle.join('b', { node: 'main', as: 'learner' });
+    expect(await statusOf(handle, 'b')).toMatchObject({ self: 'b' });
+  });
+
   it('is refused to a second user in the same process, and free when the first has ended', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     await using other = await createSystem({ logLevel: 'fatal' });
