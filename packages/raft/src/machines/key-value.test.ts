@@ -308,6 +308,10 @@ describe('the key-value machine', () => {
       expect(machine.apply(state, command, at(2))).toMatchObject({ reason: 'value-too-large' });
   });
 
+  it('refuses a limit that there is not, by its name', () => {
+    expect(() => keyValue({ valueByteMax: 5 } as never)).toThrow(/among .*valueBytesMax.*got .*valueByteMax/);
+  });
+
   it('refuses a snapshot of another machine, and bounds that are none', () => {
     expect(() => machine.restore(new Uint8Array([7, 1, 65]))).toThrow(/log snapshot/);
     expect(() => machine.restore(new Uint8Array())).toThrow(/log snapshot/);

@@ -37,6 +37,8 @@ import { plainSize } from './plain-data.ts';
 export function keyValue(
   limits: Partial<KeyValueLimits> = {},
 ): StateMachine<KeyValueState, KeyValueCommand, KeyValueQuery, KeyValueResult, KeyValueAnswer> {
+  const names = Object.keys(KEY_VALUE_DEFAULTS);
+  for (const name in limits) assertOption(names.includes(name), `limits among ${names.join(', ')}`, name);
   const all: KeyValueLimits = { ...KEY_VALUE_DEFAULTS, ...limits };
   for (const [name, bound] of Object.entries(all))
     assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} that is a whole number above 0`, bound);
