@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { nodeId, TroupeError } from '@troupe/protocol';
 import type { RaftReply, RaftRequest, Term } from '@troupe/raft';
 import { describe, expect, it, vi } from 'vitest';
@@ -38,6 +39,32 @@ describe('what goes to the leader', () => {
     await new Promise((resolve) => setTimeout(resolve, 5));
     leads.resolve({ kind: 'read', index: 1 as never, answers: [{ kind: 'answer', answer: 'y' }] });
     expect(await read).toEqual({ kind: 'answer', answer: 'y' });
+    reader.close(new Error('over'));
+  });
+
+  it('has one listener on a signal that many calls share, until the last has ended', async () => {
+    const members = new Members();
+    const replies = [answer({ kind: 'answer' }), answer({ kind: 'answer' })];
+    members.add(
+      a,
+      member(async () => replies.pop() ?? hangs()),
+    );
+    members.heard(a, 1 as Term);
+    const reader = new Reader(members, 'read-index');
+    const shared = new AbortController();
+    const { signal } = shared;
+    const read = () => reader.read({ kind: 'ask', query: 'x' }, { signal });
+    await read();
+    expect(getEventListeners(signal, 'abort')).toHaveLength(0);
+    const first = read();
+    await null;
+    const others = [read(), read(), read()];
+    await first;
+    expect(getEventListeners(signal, 'abort')).toHaveLength(1);
+    shared.abort();
+    expect(await Promise.allSettled(others)).toMatchObject(
+      Array(3).fill({ reason: { code: 'TROUPE_RAFT_CANCELLED' } }),
+    );
     reader.close(new Error('over'));
   });
 

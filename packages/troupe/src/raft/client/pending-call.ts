@@ -45,8 +45,13 @@ export class PendingCall {
 
   /** Calls back where the signal is aborted before the end. */
   endWith(signal: AbortSignal, abort: () => void): void {
-    signal.addEventListener('abort', abort, { once: true });
-    this.release = () => signal.removeEventListener('abort', abort);
+    const aborts = abortsBy(signal);
+    if (aborts.size === 0) signal.addEventListener('abort', abortAll);
+    aborts.add(abort);
+    this.release = () => {
+      aborts.delete(abort);
+      if (aborts.size === 0) signal.removeEventListener('abort', abortAll);
+    };
   }
 
   succeed(result: unknown): void {
@@ -64,4 +69,17 @@ export class PendingCall {
     this.release?.();
     this.session?.end(this.sequence);
   }
+}
+
+/** Calls that share a signal share a listener: a signal looks through all that it has for each that is added, or removed. */
+const waiting = new WeakMap<AbortSignal, Set<() => void>>();
+
+function abortsBy(signal: AbortSignal): Set<() => void> {
+  let aborts = waiting.get(signal);
+  if (aborts === undefined) waiting.set(signal, (aborts = new Set()));
+  return aborts;
+}
+
+function abortAll(this: AbortSignal): void {
+  for (const abort of abortsBy(this)) abort();
 }
