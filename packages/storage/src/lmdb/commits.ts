@@ -8,7 +8,6 @@
  * journal, until the volume is opened again.
  */
 
-import { statSync } from 'node:fs';
 import { batchBytes, type JournalBatch } from '../journal/batch-codec.ts';
 import { appendBytes, Journal, removeJournals } from '../journal/journal.ts';
 import type { StoreBatch } from '../store.ts';
@@ -16,8 +15,8 @@ import { diskFailed, diskFull, volumeEnded } from '../volume-errors.ts';
 import { hadNoRoom } from './disk-errors.ts';
 import type { Environment } from './environment.ts';
 import type { LmdbStore, Taken } from './lmdb-store.ts';
-import { dataFile } from './read-volume.ts';
 import { FENCE_KEY, VOLUME_KEY, volumeRecord } from './record.ts';
+import { VolumeFiles } from './volume-files.ts';
 
 /** Flushes before a journal is made: a volume that is only opened, changed a little and closed needs none. */
 const FLUSHES_BEFORE_JOURNAL = 8;
@@ -32,9 +31,7 @@ export interface CommitParts {
 
 export class Commits {
   private readonly parts: CommitParts;
-  private readonly dataFile: string;
-  /** The file of LMDB, whatever is at its path by now. */
-  private readonly inode: number | undefined;
+  private readonly files: VolumeFiles;
   /** Number of the last batch that was written. */
   private sequence = 0;
   /** Written, and not durable. */
@@ -55,8 +52,7 @@ export class Commits {
 
   constructor(parts: CommitParts) {
     this.parts = parts;
-    this.dataFile = dataFile(parts.path);
-    this.inode = inodeOf(this.dataFile);
+    this.files = new VolumeFiles(parts.path, parts.epoch);
   }
 
   get hasMore(): boolean {
@@ -89,9 +85,10 @@ export class Commits {
       if (++this.flushes === FLUSHES_BEFORE_JOURNAL) void this.prepare();
       const appended = this.append(batches, last);
       // While the disk is at work.
-      const isInPlace = inodeOf(this.dataFile) === this.inode;
+      const missing = this.files.missing(this.journal !== undefined);
       if (!(await appended)) await this.checkpointInstead();
-      if (!isInPlace) throw this.failed(misplaced(this.parts.path));
+      if (missing === 'journal') await this.leaveJournal();
+      if (missing !== 'nothing') throw this.failed(misplaced(this.parts.path));
     } catch (error) {
       this.batches = batches.concat(this.batches);
       throw error;
@@ -181,6 +178,13 @@ export class Commits {
     });
   }
 
+  /** What it alone had is still in memory: LMDB gets that, and refers to it no more. */
+  private async leaveJournal(): Promise<void> {
+    this.journal?.close();
+    this.journal = undefined;
+    await this.checkpoint();
+  }
+
   /** A journal that is being made may have taken the last room, and give it back. */
   private async checkpointInstead(): Promise<void> {
     const { isMaking } = this;
@@ -233,17 +237,8 @@ export class Commits {
   }
 }
 
-/** A file without a name takes what it is given, and is gone with the last process that has it open. */
 function misplaced(path: string): Error {
   return diskFailed(path, 'its files were removed, or moved, while it was open');
-}
-
-function inodeOf(path: string): number | undefined {
-  try {
-    return statSync(path).ino;
-  } catch {
-    return undefined;
-  }
 }
 
 /** lmdb-js rejects with an error of its own, and puts LMDB's into a promise in it. */

@@ -70,6 +70,26 @@ describe('an LMDB volume whose disk refuses', () => {
     }
   });
 
+  it('fails the next sync where its journal alone was removed, and loses nothing by that', async () => {
+    const path = await made(join(root, 'journal-removed'));
+    const volume = await openVolume({ path, owner: OWNER });
+    await (volume as LmdbVolume).prepare();
+    const store = volume.open('log');
+    const sync = async () => {
+      store.write({ append: { from: store.lastIndex + 1, entries: [entry(store.lastIndex + 1)] } });
+      await volume.sync();
+    };
+    await sync();
+    // So that its directory is known, and no longer looked through.
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    await sync();
+    await sync();
+    for (const name of readdirSync(path)) if (name.startsWith('journal')) rmSync(join(path, name));
+    await expect(sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+    await volume.close();
+    await expectEntries(path, 4);
+  });
+
   it.skipIf(!isMounted)('is not made at a mount point, and says so (needs mount)', async () => {
     await expect(openVolume({ path: small, owner: OWNER, create: true })).rejects.toThrow('got a mount point');
   });
