@@ -17,7 +17,7 @@ import {
   type StateMachine,
 } from '@troupe/raft';
 import { type RaftMember, raftMember } from './member.ts';
-import { memberMachine, resultSender } from './member-machine.ts';
+import { answerSome, memberMachine, resultSender } from './member-machine.ts';
 import { diskStorage } from './store/disk-storage.ts';
 import type { OpenVolume } from './store/places.ts';
 import { COMMAND_BYTES_MAX } from './store/raft-store.ts';
@@ -83,6 +83,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
       snapshot: (run: RunningMachine) => run.copy(),
       restore: (copy: MachineCopy) => machineOf(replicated, copy),
       apply(run: RunningMachine, command, isAwaited): RaftResult {
+        if (command.kind === 'query') return answerSome(run, command.queries);
         const result = run(command);
         return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(sent) } : result;
       },

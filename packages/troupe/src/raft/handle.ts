@@ -143,7 +143,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     const { consistency = 'read-index', node } = options;
     if (!CONSISTENCIES.includes(consistency))
       throw optionInvalid('consistency', `one of ${CONSISTENCIES.join(', ')}`, consistency);
-    const question = { kind: 'ask', query } as const;
+    const question = { kind: 'ask', query, mayWait: node === undefined } as const;
     if (node !== undefined) {
       const request: RaftRequest = { kind: 'read', queries: [question], consistency };
       const reply = await this.asker.one(nodeId(node), request, options);

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { System } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
-import type { KeyValueCommand, RaftStatus } from '@troupe/raft';
+import { type KeyValueCommand, plainSize, type RaftStatus } from '@troupe/raft';
 import { MemoryDisk, VOLUME_BOUNDS } from '@troupe/storage';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createSystem } from '../create-system.ts';
@@ -86,6 +86,21 @@ describe('a cluster in one thread', () => {
     const [one, other] = await Promise.all([store.get('k'), store.get('k')]);
     expect(one?.value).toEqual([]);
     expect(one?.value).not.toBe(other?.value);
+  });
+
+  it('answers many large reads in several replies, each of a few megabytes', async () => {
+    await using handle = await inMemory();
+    using store = new KeyValueStore(handle);
+    await store.put('k', 'x'.repeat(1_000_000));
+    const asking = vi.spyOn(Members.prototype, 'ask');
+    try {
+      const entries = await Promise.all(Array.from({ length: 16 }, () => store.get('k')));
+      expect(entries.map((entry) => String(entry?.value).length)).toEqual(Array(16).fill(1_000_000));
+      const sizes = asking.mock.settledResults.map(({ value }) => plainSize(value) ?? 0);
+      expect(Math.max(...sizes)).toBeLessThan(4_000_000);
+    } finally {
+      asking.mockRestore();
+    }
   });
 
   it('is a key-value store: delete, compare, ranges, leases', async () => {

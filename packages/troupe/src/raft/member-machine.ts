@@ -7,6 +7,9 @@ import { move } from '@troupe/codec';
 import type { Ticks } from '@troupe/protocol';
 import {
   type LogIndex,
+  plainSize,
+  type RaftResult,
+  type RunningMachine,
   type SessionCommand,
   type SessionOptions,
   type SessionResult,
@@ -18,13 +21,16 @@ import {
 import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
 
 export type MemberQuery<Query> =
-  | { readonly kind: 'ask'; readonly query: Query }
+  /** `mayWait`: whoever asks it asks again where it is put off. */
+  | { readonly kind: 'ask'; readonly query: Query; readonly mayWait?: boolean }
   /** All that the machine is, for a backup. */
   | { readonly kind: 'copy' };
 
 export type MemberAnswer<Answer> =
   | { readonly kind: 'answer'; readonly answer: Answer }
   | { readonly kind: 'failed'; readonly message: string }
+  /** Enough was answered at once: it has not been asked. */
+  | { readonly kind: 'put-off' }
   | { readonly kind: 'copy'; readonly index: LogIndex; readonly time: Ticks; readonly data: ArrayBuffer };
 
 interface MemberState<State, Result> {
@@ -94,6 +100,34 @@ export function memberMachine<State, Command, Query, Result, Answer>(
     },
     ...snapshots,
   };
+}
+
+/** Once the answers of one step have so many, queries are put off. @units bytes */
+const ANSWERS_BYTES_MAX = 1 << 20;
+
+/**
+ * 1. Hundreds ask for a megabyte each; 2. the leader copies and sends all of that at once, and falls silent; 3. the next one is asked the
+ * same. An answer that is no plain data is not measured.
+ */
+export function answerSome(run: RunningMachine, queries: readonly unknown[]): RaftResult {
+  let bytes = 0;
+  const answers = queries.map((query) => {
+    if (bytes >= ANSWERS_BYTES_MAX && (query as { mayWait?: unknown } | null)?.mayWait === true)
+      return { kind: 'put-off' };
+    const [answer] = (run({ kind: 'query', queries: [query] }) as Extract<RaftResult, { kind: 'answered' }>).answers;
+    bytes += sizeOf(answer);
+    return answer;
+  });
+  return { kind: 'answered', answers };
+}
+
+function sizeOf(answer: unknown): number {
+  try {
+    return plainSize(answer, ANSWERS_BYTES_MAX) ?? 0;
+  } catch {
+    // A getter that throws: whoever sends it says so.
+    return 0;
+  }
 }
 
 const DONE = 1;

@@ -6,8 +6,9 @@ import { Dispatcher } from './dispatcher.ts';
 import type { Members } from './members.ts';
 import type { RequestOptions } from './request-options.ts';
 
-/** A read is small; what it is answered with is the machine's to bound. @units bytes */
+/** A read is small; what it is answered with is the machine's to bound, and how many at once the member's. @units bytes */
 const QUERY_BYTES = 256;
+const PUT_OFF = { reason: 'too-many-outstanding', detail: 'it waited behind reads with large answers' };
 
 export class Reader {
   private readonly reads: Dispatcher<MemberAnswer<unknown>>;
@@ -22,6 +23,10 @@ export class Reader {
       answersIn,
       done: (item, answer) => {
         if (answer === undefined) return false;
+        if (answer.kind === 'put-off') {
+          item.last = PUT_OFF;
+          return false;
+        }
         item.succeed(answer);
         return true;
       },
