@@ -1,5 +1,6 @@
 /** What an actor has left running, and what it does after its last answer. */
 import { describe, expect, it } from 'vitest';
+import { Journal } from './fixtures/journal.ts';
 import { Court, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor } from './fixtures/steward.ts';
 import { Streamer } from './fixtures/streamer.ts';
 import { Worker } from './fixtures/worker.ts';
@@ -12,6 +13,8 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     const steward = await stage.system.spawn(Steward, { worker, journal }, { node, ...options });
     return { worker, steward };
   };
+  /** Stewards of other tests may still write to that of the stage. */
+  const ownJournal = () => stage.system.spawn(Journal, undefined, { node: 'main' });
 
   it('that is stopped may ask in its last hook, though the ask that it answered last is long due', async () => {
     const { worker, steward } = await start();
@@ -43,14 +46,15 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
   });
 
   it('sleeps on in what it has left running, where an ask that it answers meanwhile is cancelled', async () => {
-    const pacer = await stage.system.spawn(Pacer, stage.journal, { node: stage.there });
+    const journal = await ownJournal();
+    const pacer = await stage.system.spawn(Pacer, journal, { node: stage.there });
     const controller = new AbortController();
     const held = pacer.ask.hold(undefined, { signal: controller.signal });
-    await stage.lines(1);
+    await stage.until(async () => (await journal.ask.lines()).length > 0);
     controller.abort();
     await expect(held).rejects.toMatchObject({ code: 'TROUPE_ASK_CANCELLED' });
     const before = await pacer.ask.paces();
-    expect(await stage.journal.ask.lines()).toEqual(['holds']);
+    expect(await journal.ask.lines()).toEqual(['holds']);
     await stage.until(async () => (await pacer.ask.paces()) > before);
     await stage.system.stop(pacer);
   });
@@ -70,14 +74,13 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       // On the program's own thread Node ends the program.
       if (!stage.isThreaded) return;
       const court = await stage.system.spawn(Court, undefined, { node: stage.here });
-      const herald = await court.ask.appoint(stage.journal);
-      await stage.lines(1);
+      const journal = await ownJournal();
+      const herald = await court.ask.appoint(journal);
+      await stage.until(async () => (await journal.ask.lines()).length > 0);
       const revoked = stage.count('deadRevoked');
       herald.tell.forget();
-      await stage.until(
-        async () => (await stage.journal.ask.lines()).length > 1 || stage.count('deadRevoked') > revoked,
-      );
-      expect(await stage.journal.ask.lines()).toEqual(['is there', 'is there']);
+      await stage.until(async () => (await journal.ask.lines()).length > 1 || stage.count('deadRevoked') > revoked);
+      expect(await journal.ask.lines()).toEqual(['is there', 'is there']);
     });
 
     it('fails for that, and not its node with all others', async () => {

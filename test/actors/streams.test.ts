@@ -27,6 +27,11 @@ onEveryHost('streams', {}, (stage) => {
       expect(items).toEqual(Array.from({ length: 500 }, (_, n) => n));
     });
 
+    it('asks in its actor’s name, also after an await', async () => {
+      const worker = await stage.system.spawn(Worker, undefined, { node: stage.here });
+      expect(await collect((await spawn()).stream.askedLater(worker))).toEqual([true]);
+    });
+
     it('can be empty', async () => {
       const items = await collect((await spawn()).stream.numbers(0));
       expect(items).toEqual([]);
@@ -203,6 +208,16 @@ onEveryHost('streams', {}, (stage) => {
       }
       expect(await streamer.ask.made(undefined, { timeout: 4_000 })).toBe(1);
       expect(await stage.lines(2)).toEqual(['waits', 'finally']);
+      expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
+    });
+
+    it.each(['stuckLater', 'stuckAhead'] as const)('that has begun to wait after an await, too (%s)', async (kind) => {
+      const streamer = await spawn();
+      for await (const _ of streamer.stream[kind]()) {
+        await stage.lines(1);
+        break;
+      }
+      expect(await streamer.ask.made()).toBe(1);
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 

@@ -42,9 +42,17 @@ export class Suspension implements Link<Suspension> {
 /** A handler awaits, or the actor's end. */
 const AT_WORK = Flag.Suspended | Flag.Stopping;
 
+/** A stream, to what its steps have left running. */
+export interface Stepping extends Question {
+  /** Of its signal, while no step is under way. */
+  controllerBetweenSteps(): AbortController;
+}
+
 /** One call of an actor's code that may await: what it does after an await is known by it, and told from what earlier ones have left. */
 export class Run {
   readonly of: Incarnation;
+  /** Where it is a step of one. */
+  stream: Stepping | undefined = undefined;
 
   constructor(of: Incarnation) {
     this.of = of;
@@ -249,6 +257,19 @@ export class Incarnation {
     this.controller = controller;
   }
 
+  /** @internal As `carry`, for a step of a stream. @returns what its actor waits for: the step, and then `ended` or `failed` */
+  carryStep<R>(
+    stream: Stepping,
+    body: () => Promise<R>,
+    ended: (result: R) => void,
+    failed: (error: unknown) => void,
+  ): Promise<void> {
+    const step = this.carry(body).then(ended, failed);
+    (this.run as Run).stream = stream;
+    this.cell.kernel.lastCarried = step;
+    return step;
+  }
+
   /** @internal A step has ended, or a stream was opened. @returns the signal's controller, for the next step */
   endStep(): AbortController | undefined {
     this.question = undefined;
@@ -364,13 +385,21 @@ export class Incarnation {
   /**
    * Aborts when the ask being answered is cancelled or times out, or the stream is read no longer, and when this actor is told to
    * stop. What its listeners send is this actor's. That of an ask is for its answer: what is to last until the actor stops has the
-   * signal of a hook, or of a message that was told. So has what an async handler or hook has left running, whatever is handled meanwhile.
+   * signal of a hook, or of a message that was told. So has what an async handler or hook has left running, whatever is handled
+   * meanwhile; what a step of a stream has left has that stream's, as long as it is open.
    */
   get signal(): AbortSignal {
     const { running, current } = this.cell.kernel;
-    if (running === undefined && current.leftRunning()?.cell === this.cell)
-      return this.signalOf((this.lasting ??= new AbortController()), undefined);
     const { answering } = this;
+    if (running === undefined && current.leftRunning()?.cell === this.cell) {
+      const stream = current.run()?.stream;
+      // What an earlier step of the stream under way has left is a part of this one.
+      if (stream === undefined || stream !== answering) {
+        const left =
+          stream?.settled === false ? stream.controllerBetweenSteps() : (this.lasting ??= new AbortController());
+        return this.signalOf(left, undefined);
+      }
+    }
     this.controller ??= answering === undefined ? (this.lasting ??= new AbortController()) : new AbortController();
     return this.signalOf(this.controller, answering);
   }

@@ -14,6 +14,7 @@ import { Flag } from '../cell.ts';
 import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
+import type { Stepping } from '../lifecycle/incarnation.ts';
 import type { ActorRef } from '../ref.ts';
 import { Stat } from '../stats.ts';
 
@@ -28,7 +29,7 @@ export interface StreamSink {
 /** Where they come from. */
 export type Producer = Pick<AsyncGenerator<unknown>, 'next' | 'return'>;
 
-export class StreamSource implements Question {
+export class StreamSource implements Stepping {
   private readonly kernel: Kernel;
   private readonly cell: Cell;
   private readonly ctx: Context;
@@ -76,6 +77,10 @@ export class StreamSource implements Question {
   isUnread(node: number, correlation: number): boolean {
     const { asked } = this;
     return !this.isRead && asked instanceof RemoteQuestion && asked.node === node && asked.correlation === correlation;
+  }
+
+  controllerBetweenSteps(): AbortController {
+    return (this.controller ??= new AbortController());
   }
 
   /** Items are its answers: there is no other. */
@@ -135,33 +140,33 @@ export class StreamSource implements Question {
     if (this.isOver) return undefined;
     this.serving = this.ctx;
     this.ctx.beginStep(this, this.controller);
-    return this.ctx
-      .carry(() => this.generator.next())
-      .then(
-        ({ done, value }) => {
-          this.isStepping = false;
-          this.serving = undefined;
-          this.controller = this.ctx.endStep();
-          if (this.isOver) return;
-          if (done) {
-            this.finish();
-            this.sink.end(undefined);
-            return;
-          }
-          this.credit--;
-          this.send(value);
-          this.schedule();
-        },
-        (error) => {
-          this.serving = undefined;
-          if (!this.isOver) {
-            this.finish();
-            // Without an error it would have ended in order.
-            this.sink.end(error ?? new Error('it failed with nothing'));
-          }
-          throw error;
-        },
-      );
+    return this.ctx.carryStep(
+      this,
+      () => this.generator.next(),
+      ({ done, value }) => {
+        this.isStepping = false;
+        this.serving = undefined;
+        this.controller = this.ctx.endStep();
+        if (this.isOver) return;
+        if (done) {
+          this.finish();
+          this.sink.end(undefined);
+          return;
+        }
+        this.credit--;
+        this.send(value);
+        this.schedule();
+      },
+      (error) => {
+        this.serving = undefined;
+        if (!this.isOver) {
+          this.finish();
+          // Without an error it would have ended in order.
+          this.sink.end(error ?? new Error('it failed with nothing'));
+        }
+        throw error;
+      },
+    );
   }
 
   /**
@@ -184,13 +189,12 @@ export class StreamSource implements Question {
     this.cell.more?.streams?.delete(this);
     if (this.isClosed) return Promise.resolve();
     this.isClosed = true;
-    return this.ctx
-      .carry(() => this.generator.return(undefined))
-      .then(
-        () => {},
-        (error) =>
-          this.kernel.host.log.error({ actor: this.cell.toString(), err: error }, 'the end of a stream failed'),
-      );
+    return this.ctx.carryStep(
+      this,
+      () => this.generator.return(undefined),
+      () => {},
+      (error) => this.kernel.host.log.error({ actor: this.cell.toString(), err: error }, 'the end of a stream failed'),
+    );
   }
 
   private finish(): void {
