@@ -151,6 +151,10 @@ describe('the delay before a restart', () => {
     ]);
   });
 
+  it('that begins at none stays so, however many restarts come in a row', () => {
+    expect([1, 1_025, 1e6].map((attempt) => backoffDelay({ ...backoff, min: 0 }, attempt, tame))).toEqual([0, 0, 0]);
+  });
+
   it('is shortened by its jitter, never lengthened, and the tame choice leaves it whole', () => {
     const jittery = { ...backoff, jitter: 0.5 };
     expect(backoffDelay(jittery, 1, tame)).toBe(100);
