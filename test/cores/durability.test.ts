@@ -43,6 +43,27 @@ async function start(host: 'threads' | 'inline', definition: typeof MemoryLedger
   return { system, member, told, began, logged, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
 }
 
+it('a subscriber whose node is started again is told again; one that does not come back is told no more', async () => {
+  await using system = await createSystem({ nodes: 2, logger: SILENT, handleSigterm: false });
+  const stays = await system.spawn(Recorder, undefined, { node: 'n1' });
+  const goes = await system.spawn(Recorder, undefined, { node: 'n1', restart: 'temporary' });
+  const members = { m1: { node: 'n2' } };
+  const group = await spawnGroup(system, MemoryLedger, { group: 'told', members, options: { folder } });
+  const member = [...group.values()][0]!;
+  for (const subscriber of [stays, goes]) await member.ask.subscribe(subscriber as never);
+  await system.kill('n1');
+  await system.whenUp('n1');
+  let entry = 0;
+  const dead = () => system.counters().get('n1')?.deadLetters;
+  await until(async () => {
+    await stays.ask.all();
+    const before = dead();
+    await member.ask.request({ kind: 'enter', entry: ++entry });
+    await until(async () => JSON.stringify([...(await stays.ask.all())]).includes(`"entry":${entry}`));
+    return dead() === before;
+  });
+});
+
 onEveryHost((host) => {
   describe('a core that persists', () => {
     it.each([

@@ -6,6 +6,7 @@
 import { type Core, type CoreShape, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Context } from '../context.ts';
 import { actorError, Refusal } from '../errors.ts';
+import type { Down } from '../lifecycle/reason.ts';
 import { stash } from '../mailbox/stash.ts';
 import type { ActorRef, Ref } from '../ref.ts';
 import { CoreProcess } from './core-process.ts';
@@ -117,10 +118,24 @@ export class CoreMember<S extends GroupShape> {
     this.own.subscribers.delete(subscriber);
   }
 
-  /** An actor that was monitored has stopped for good. */
-  gone(ref: Ref<unknown>): void {
-    this.own.subscribers.delete(ref as unknown as Ref<CoreSubscriber<S>>);
+  /** An actor that was monitored has stopped for good, or its node has ended. */
+  gone({ ref, reason }: Down): void {
+    const subscriber = ref as unknown as Ref<CoreSubscriber<S>>;
+    const mayComeBack = reason.kind === 'killed' && isTroupeError(reason.error, 'TROUPE_NODE_DOWN');
+    if (mayComeBack && this.own.subscribers.has(subscriber)) void this.monitorAgain(subscriber);
+    else this.own.subscribers.delete(subscriber);
     this.process?.gone(ref);
+  }
+
+  /** The next life of its node says whether it has come back. */
+  private async monitorAgain(subscriber: Ref<CoreSubscriber<S>>): Promise<void> {
+    const { ctx, own } = this;
+    try {
+      await ctx.cell.kernel.nodes.whenUp((subscriber as unknown as ActorRef).nodeIndex);
+    } catch {
+      own.subscribers.delete(subscriber);
+    }
+    if (!ctx.revoked && own.subscribers.has(subscriber)) ctx.monitor(subscriber as Ref<unknown>);
   }
 
   step(step: StepOfLife<S>): void {

@@ -185,7 +185,7 @@ export function defineCore<S extends GroupShape>(
       stopped: (state) => members.of(state)?.stopped(),
     },
     signals: {
-      down: (state, { ref }: Down) => members.of(state)?.gone(ref),
+      down: (state, down: Down) => members.of(state)?.gone(down),
     },
   });
   (definition as unknown as ActorType).core = members;
