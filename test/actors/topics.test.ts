@@ -38,6 +38,18 @@ onEveryHost('topics', {}, (stage) => {
       for (const member of [from, to]) await stage.system.stop(member);
     });
 
+    it('by a listener comes after what that has heard, on every node', async () => {
+      const to = await subscriber('a', stage.there);
+      const end = stage.system.subscribe(NEWS, ({ title }) => {
+        if (title === 'cause') stage.system.publish(NEWS, { title: 'effect' });
+      });
+      stage.system.publish(NEWS, { title: 'cause' });
+      await stage.until(async () => (await to.ask.handled()).length === 2);
+      expect(await to.ask.handled()).toEqual(['cause', 'effect']);
+      end();
+      await stage.system.stop(to);
+    });
+
     it('holds up its publisher where a mailbox of its node is full; that of another node misses it, as a dead letter', async () => {
       const from = await stage.system.spawn(Member, 'a', { node: stage.here });
       const to = await stage.system.spawn(Member, 'b', { node: stage.there, mailbox: { capacity: 2 } });

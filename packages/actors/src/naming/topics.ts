@@ -58,9 +58,10 @@ export class Topics {
   publish(topic: AnyTopic, payload: unknown): void {
     const name = nameOf(topic);
     const value = this.kernel.copy(payload, 'payload');
-    this.deliver(name, value);
     for (const node of this.kernel.nodes.othersUp())
       this.kernel.departures.control(node, { op: 'publish', topic: name, payload: value });
+    // Last: a listener is called at once, and what it publishes comes after this everywhere.
+    this.deliver(name, value);
   }
 
   subscribe(topic: AnyTopic, cell: Cell, kind: number): void {
