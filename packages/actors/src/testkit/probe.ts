@@ -100,8 +100,9 @@ export class Probe<P> {
     options?: WaitOptions,
   ): Promise<Received<P, K>> {
     const dropped: string[] = [];
+    const since = this.world.clock.now();
     for (;;) {
-      await this.wait(options, () => this.unread.length > 0);
+      await this.wait(options, () => this.unread.length > 0, since);
       const next = this.unread.shift();
       if (next === undefined)
         throw this.unmet(describe(kind, match), dropped.join(', ') || 'no message', this.whatMayCome());
@@ -138,9 +139,13 @@ export class Probe<P> {
     });
   }
 
-  private async wait(options: WaitOptions | undefined, isThere: () => boolean): Promise<void> {
+  private async wait(
+    options: WaitOptions | undefined,
+    isThere: () => boolean,
+    since = this.world.clock.now(),
+  ): Promise<void> {
     if (options !== undefined) mustHaveOnly('an expectation', options, ['within']);
-    const until = this.world.clock.now() + (options?.within ?? 0);
+    const until = since + (options?.within ?? 0);
     await this.world.settle();
     while (!isThere() && (await this.world.step(until)));
     if (!isThere()) await this.world.advance(Math.max(0, until - this.world.clock.now()));

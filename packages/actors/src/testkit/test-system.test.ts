@@ -245,6 +245,13 @@ describe('a probe', () => {
     await expect(probe.fish('rang', 9)).rejects.toMatchObject(unmet);
   });
 
+  it('fishes no longer than it is to, however many others come', async () => {
+    await using system = testSystem();
+    const probe = await system.probe(ListenerActor);
+    (await system.spawn(Alarm, probe.ref)).tell.repeat(50);
+    await expect(probe.fish('rang', 9, { within: 100 })).rejects.toMatchObject(unmet);
+  });
+
   it('moves the clock as far as it is allowed to', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
