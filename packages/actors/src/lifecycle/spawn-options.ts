@@ -6,12 +6,18 @@ import type { ChildOptions } from '../supervision/policy.ts';
 
 /** Where and how an actor is started. */
 export interface SpawnOptions extends ChildOptions {
-  /** The name of a node. Default: the next of the worker nodes in turn; the calling thread where there is none. */
+  /**
+   * The name of a node. Default: on a worker node, that one; on the program's thread, the next of the worker nodes in turn, and
+   * that thread itself where there is none.
+   */
   readonly node?: string;
   /** Unique in the system; `whereis` finds the actor by it. */
   readonly name?: string;
   readonly mailbox?: MailboxOptions;
-  /** Others find the actor by its definition (true), or by this key, until it stops. */
+  /**
+   * Others find the actor by its definition (true), or by this key, until it stops. From one worker node to another the offer
+   * may be known a moment after `spawn` has resolved: `watch` tells when, and a router's `ready`.
+   */
   readonly offer?: true | string;
 }
 

@@ -127,7 +127,7 @@ export class Nodes {
         });
       return index;
     }
-    // A child without a place of its own lives with its parent; what the program spawns is spread over the workers.
+    // What a worker spawns stays there; what the program's thread does is spread over the workers.
     if (this.kernel.index !== HOME) return this.kernel.index;
     for (let tries = 1; tries < this.all.length; tries++) {
       this.turn = (this.turn % (this.all.length - 1)) + 1;
