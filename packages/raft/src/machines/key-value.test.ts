@@ -228,6 +228,71 @@ describe('the key-value machine', () => {
     for (const each of [state, restored]) expect(machine.apply(each, compare, at(2))).toMatchObject({ revision: 2 });
   });
 
+  it('does not look into a large value to compare it with a small one', () => {
+    let looks = 0;
+    const large = new Proxy(
+      { text: 'x'.repeat(1_000) },
+      {
+        ownKeys(its) {
+          looks++;
+          return Object.keys(its);
+        },
+      },
+    );
+    const { state } = run([{ kind: 'put', key: 'k', value: large }]);
+    looks = 0;
+    for (const value of [null, { text: '' }])
+      expect(machine.apply(state, { kind: 'compare-and-delete', key: 'k', expected: { value } }, at(2))).toHaveProperty(
+        'revision',
+        null,
+      );
+    expect(looks).toBe(0);
+  });
+
+  it('finds a value as expected where their fingerprints are equal, before and after a restore', () => {
+    const leaves: unknown[] = [
+      undefined,
+      null,
+      false,
+      0,
+      -0,
+      1,
+      Number.NaN,
+      1n,
+      2n,
+      '',
+      '1',
+      'a',
+      new Array(1),
+      [undefined],
+    ];
+    for (const n of [0, -0, 1, Number.NaN])
+      leaves.push(Float64Array.of(n), Int8Array.of(n), Uint8Array.of(n), Buffer.of(n), Uint8Array.of(n).buffer);
+    const around: ((one: unknown, other: unknown) => unknown)[] = [
+      (one) => one,
+      (one, other) => [one, other],
+      (one, other) => ({ a: one, b: other }),
+      (one, other) => Object.assign(Object.create(null), { b: other, a: one }),
+      (one, other) => ({ a: one, c: other }),
+      (one, other) => new Set([one, other]),
+      (one, other) => new Set([other, one]),
+      (one, other) => new Map([[one, other]]),
+    ];
+    const values = around.flatMap((make) => leaves.map((leaf) => make(leaf, undefined)));
+    for (const stored of values) {
+      const { state } = run([{ kind: 'put', key: 'k', value: stored }]);
+      const alike = values.filter((value) => value === stored || fingerprint(value) === fingerprint(stored));
+      for (const each of [state, machine.restore(machine.snapshot(state))]) {
+        const isSet = (value: unknown) => {
+          const before = each.revision;
+          machine.apply(each, { kind: 'compare-and-set', key: 'k', expected: { value }, value: stored }, at(2));
+          return each.revision > before;
+        };
+        expect(values.filter((value) => isSet(structuredClone(value)))).toEqual(alike);
+      }
+    }
+  });
+
   it('says that changes were dropped, rather than leave some out', () => {
     const puts = Array.from({ length: 30 }, (_, i): KeyValueCommand => ({ kind: 'put', key: 'k', value: i }));
     const { ask } = run(puts);

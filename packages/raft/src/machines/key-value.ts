@@ -5,7 +5,7 @@
  * It is told nothing but commands and log time. So a lease ends with the first command whose log time is past its end: where
  * nothing is committed, `pass-time` must be. Everything is bounded; what goes beyond a bound is refused and changes nothing.
  */
-import { assertOption, compareIds, fingerprint, type Ticks } from '@troupe/protocol';
+import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
 import type { Applying, StateMachine } from '../machine.ts';
 import { snapshotsBy } from './in-turns.ts';
 import { restored, snapshotOf } from './key-value-snapshot.ts';
@@ -31,7 +31,7 @@ import type {
   KeyValueRefusal,
   KeyValueResult,
 } from './key-value-types.ts';
-import { plainSize } from './plain-data.ts';
+import { isSamePlain, plainSize } from './plain-data.ts';
 
 /** @throws TROUPE_CORE_OPTIONS */
 export function keyValue(
@@ -72,7 +72,7 @@ function applyCommand(
       const bytes = checkExpectation(command.expected, limits) ?? checkPut(state, command, limits);
       if (typeof bytes === 'object') return bytes;
       const found = entryOf(state, command.key);
-      const revision = isAsExpected(found, command.expected) ? put(state, command, bytes) : null;
+      const revision = isAsExpected(state, command) ? put(state, command, bytes) : null;
       return { kind: 'compared', revision, found };
     }
     case 'compare-and-delete': {
@@ -81,7 +81,7 @@ function applyCommand(
       const found = entryOf(state, command.key);
       return {
         kind: 'compared',
-        revision: isAsExpected(found, command.expected) ? remove(state, command.key) : null,
+        revision: isAsExpected(state, command) ? remove(state, command.key) : null,
         found,
       };
     }
@@ -179,9 +179,15 @@ function changes(
   return { kind: 'changes', changes: found, after: Math.max(after, state.revision) };
 }
 
-function isAsExpected(found: KeyValueEntry | null, expected: Expectation): boolean {
+function isAsExpected(
+  state: KeyValueState,
+  { key, expected }: { readonly key: string; readonly expected: Expectation },
+): boolean {
+  const found = state.entries.get(key);
   if ('revision' in expected) return (found?.revision ?? 0) === expected.revision;
-  return found !== null && (found.value === expected.value || fingerprint(found.value) === fingerprint(expected.value));
+  // Sizes first: else each small command would take as long as the stored value is large, again at every start.
+  if (found?.bytes !== sizeOf(key, plainSize(expected.value) ?? 0)) return false;
+  return found.value === expected.value || isSamePlain(found.value, expected.value);
 }
 
 type Refused = Extract<KeyValueResult, { kind: 'refused' }>;

@@ -1,5 +1,5 @@
-/** What is plain data to a replicated machine, measured and copied as it is in memory. `plain-bytes.ts` makes bytes of it. */
-import { PLAIN_DEPTH_MAX } from '@troupe/protocol';
+/** What is plain data to a replicated machine, measured, compared and copied as it is in memory. `plain-bytes.ts` makes bytes of it. */
+import { fingerprint, PLAIN_DEPTH_MAX } from '@troupe/protocol';
 import { decimalLength } from './decimal-length.ts';
 
 type ViewConstructor = new (buffer: ArrayBuffer) => ArrayBufferView;
@@ -68,6 +68,38 @@ function sizeWithParts(value: object, depth: number, before: number, most: numbe
   else for (const key of Object.keys(value)) size = sizeWith(value[key], depth + 1, size + WORD + key.length, most);
   return size;
 }
+
+/** Whether two values of plain data have the same fingerprint, which takes a tenth of a second to make of a megabyte. */
+export function isSamePlain(one: unknown, other: unknown): boolean {
+  if (typeof one !== 'object' || one === null || typeof other !== 'object' || other === null)
+    return Object.is(one, other);
+  if (Array.isArray(one)) return Array.isArray(other) && hasSameItems(one, other, isSamePlain);
+  if (one instanceof ArrayBuffer)
+    return other instanceof ArrayBuffer && isSamePlain(new Uint8Array(one), new Uint8Array(other));
+  if (ArrayBuffer.isView(one))
+    return (
+      ArrayBuffer.isView(other) &&
+      viewIndex(one) === viewIndex(other) &&
+      hasSameItems(one as Uint8Array, other as Uint8Array, isSameElement)
+    );
+  // Maps and sets: their parts have no places to be compared by.
+  if (!isRecord(one)) return fingerprint(one) === fingerprint(other);
+  if (!isRecord(other)) return false;
+  const keys = Object.keys(one);
+  return (
+    keys.length === Object.keys(other).length &&
+    keys.every((key) => Object.hasOwn(other, key) && isSamePlain(one[key], other[key]))
+  );
+}
+
+function hasSameItems(one: ArrayLike<unknown>, other: ArrayLike<unknown>, isSame: typeof isSamePlain): boolean {
+  if (one.length !== other.length) return false;
+  for (let at = 0; at < one.length; at++) if (!isSame(one[at], other[at])) return false;
+  return true;
+}
+
+/** The fingerprint of a view does not tell -0 from 0. */
+const isSameElement = (one: unknown, other: unknown): boolean => one === other || Object.is(one, other);
 
 /**
  * A copy that shares nothing with the value. Null where that is no plain data, as `plainToBytes` writes it. It is made for each
