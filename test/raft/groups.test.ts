@@ -109,6 +109,14 @@ it('a hundred groups share three threads and their heartbeats, and each goes on 
   expect(await Promise.all(KEYS.map(get))).toEqual(KEYS.map((key) => `${key}, then`));
 });
 
+it('a group that is made under the key of one that was removed has none of its data', async () => {
+  await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
+  const { refs, put } = await clusterOf(system, Groups, { nodes: ['n1'] });
+  await put('tenant', 'old');
+  await refs.get('n1')?.ask.request({ kind: 'remove', key: 'tenant' });
+  expect(await put('tenant', 'new')).toMatchObject({ results: [{ revision: 1 }] });
+});
+
 it('groups on disk take part again after the end of a thread, and of all', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'troupe-groups-'));
   process.env[DIRECTORY] = directory;

@@ -112,7 +112,8 @@ export interface Keyed<S extends CoreShape> {
   Request: KeyedRequest<S['Request']>;
   Reply: KeyedReply<S['Reply']>;
   Indication: WithKey<'indication', S['Indication']>;
-  Command: WithKey<'command', S['Command']>;
+  /** A machine that keeps something for each key begins anew where the generation is another: it is told of no removal. */
+  Command: WithKey<'command', S['Command']> & { readonly generation: number };
   Result: S['Result'];
   LowerRequest: WithKey<'request', S['LowerRequest']>;
   LowerReply: S['LowerReply'];
@@ -361,6 +362,7 @@ class InstancePort extends DirectPort {
   }
 
   protected override tag(field: string, value: unknown): unknown {
+    if (field === 'command') return { key: this.#key, generation: this.#current().generation, command: value };
     return { key: this.#key, [field]: value };
   }
 
