@@ -62,6 +62,43 @@ describe('what a leader alone does', () => {
     expect(await new Asker(members).leader(transfer, { timeout: 60_000 })).toEqual(done);
     expect(changes).toEqual(['c']);
   });
+
+  describe('where it hangs, and another is elected', () => {
+    function hung() {
+      const asked: RaftRequest[] = [];
+      const members: Members = membersOf({
+        a: () => {
+          members.heard(b, 2 as Term);
+          return never;
+        },
+        b: (request) => {
+          asked.push(request);
+          return { kind: 'leadership-transferred', leader: b, term: 2 as Term };
+        },
+      });
+      members.heard(a, 1 as Term);
+      return { asker: new Asker(members), asked };
+    }
+
+    it.each([b, null])('is asked of that one, if it is a transfer to %s', async (to) => {
+      const { asker, asked } = hung();
+      const reply = await asker.leader(
+        { kind: 'transfer-leadership', to },
+        { repeats: to !== null, timeout: 3_600_000 },
+      );
+      expect(reply).toMatchObject({ leader: b });
+      expect(asked).toEqual([transfer]);
+    });
+
+    it('is not waited for, nor asked again, if it is a change of membership', async () => {
+      const { asker, asked } = hung();
+      const change: RaftRequest = { kind: 'change-membership', change: { kind: 'leave-joint' } };
+      await expect(asker.leader(change, { timeout: 3_600_000 })).rejects.toMatchObject({
+        code: 'TROUPE_RAFT_OUTCOME_UNKNOWN',
+      });
+      expect(asked).toEqual([]);
+    });
+  });
 });
 
 it('a read of one member goes again while nobody leads, for as long as its caller waits', async () => {

@@ -2,7 +2,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
 import { raftError } from '../errors.ts';
-import { type Members, reasonOf } from './members.ts';
+import { type Members, type Outcome, reasonOf, SILENCE_MILLISECONDS } from './members.ts';
 import { cancelled, finalRefusalError, notInTime, type Refused, refusalError } from './refusals.ts';
 import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
@@ -15,6 +15,12 @@ const BETWEEN_TRANSFERS_MILLISECONDS = 100;
 export interface LeaderRequestOptions extends RequestOptions {
   /** It goes again though it may have been done. */
   readonly repeats?: boolean;
+}
+
+/** It has not answered, and another leads. */
+interface Replaced {
+  readonly kind: 'replaced';
+  readonly by: NodeId;
 }
 
 export class Asker {
@@ -62,9 +68,18 @@ export class Asker {
         await pause();
         continue;
       }
-      const outcome = await members.askWhileOpen(to, request, left, signal);
+      const outcome = await this.unlessReplaced(to, () => members.askWhileOpen(to, request, left, signal));
       let leader: NodeId | null = null;
-      if (outcome.kind !== 'replied') {
+      if (outcome.kind === 'replaced') {
+        // Any other was to lead: that one is asked whether it does, and not to hand over once more.
+        if (request.kind === 'transfer-leadership' && request.to === null)
+          return await this.leader(
+            { ...request, to: outcome.by },
+            { ...options, timeout: Math.max(1, deadline - performance.now()), repeats: true },
+          );
+        last = outcome;
+        isUnsure = true;
+      } else if (outcome.kind !== 'replied') {
         last = outcome.error;
         isUnsure ||= outcome.kind === 'unknown';
       } else {
@@ -84,6 +99,22 @@ export class Asker {
       await pause();
     }
     throw isUnsure ? unsure(request, last) : notInTime(members.whyNobodyLeads ?? last);
+  }
+
+  /** A former leader may hang. It is given a moment: where it has handed over, its successor is heard of before its answer. */
+  private async unlessReplaced(asked: NodeId, ask: () => Promise<Outcome>): Promise<Outcome | Replaced> {
+    const replaced = Promise.withResolvers<Replaced>();
+    let timer: NodeJS.Timeout | undefined;
+    const end = this.members.onLeader((by) => {
+      clearTimeout(timer);
+      if (by !== asked) timer = setTimeout(() => replaced.resolve({ kind: 'replaced', by }), SILENCE_MILLISECONDS);
+    });
+    try {
+      return await Promise.race([ask(), replaced.promise]);
+    } finally {
+      end();
+      clearTimeout(timer);
+    }
   }
 }
 

@@ -123,8 +123,10 @@ export class Members {
     if (this.leaderKnown === null || this.leaderKnown === asked) this.become(leader);
   }
 
-  onLeader(listener: (leader: NodeId) => void): void {
+  /** @returns what ends that */
+  onLeader(listener: (leader: NodeId) => void): () => void {
     this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
   }
 
   async ask(id: NodeId, request: RaftRequest, timeout: number, signal?: AbortSignal): Promise<Outcome> {
