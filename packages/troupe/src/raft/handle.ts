@@ -20,7 +20,13 @@ import {
 import { BackupFile } from './backup.ts';
 import { Asker, pause } from './client/asker.ts';
 import { copyFrom } from './client/copier.ts';
-import { committedBefore, mustBeFitToVote, mustLeaveQuorum, votesGivenBy } from './client/fit-to-vote.ts';
+import {
+  committedBefore,
+  confirmedWithout,
+  mustBeFitToVote,
+  mustLeaveQuorum,
+  votesGivenBy,
+} from './client/fit-to-vote.ts';
 import { type FollowOptions, follow } from './client/follower.ts';
 import { listensNoMore, type RaftEvent, type RaftListener } from './client/listener.ts';
 import { type MemberRef, Members } from './client/members.ts';
@@ -78,6 +84,8 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   private readonly members = new Members(this.closing.signal);
   /** Those that end with it. */
   private readonly owned = new Map<NodeId, OwnedRef<never>>();
+  /** Those that run, and are yet to be added. */
+  private readonly joining = new Set<NodeId>();
   private readonly proposer: Proposer;
   private readonly asker = new Asker(this.members);
   private readonly readers = new Map<ReadConsistency, Reader>();
@@ -274,25 +282,45 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     await this.parts.makeStore(id, committed);
     await this.start(id, node, committed);
     let added: Configuration;
+    this.joining.add(id);
     try {
       added = await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, its);
     } catch (error) {
       if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN')) await this.stop(id);
       throw error;
+    } finally {
+      this.joining.delete(id);
     }
     return as === 'voter' ? await this.changeNode({ kind: 'add-voter', node: id }, its) : added;
   }
 
   /**
-   * Has a member removed, after other changes of membership, and then ends its actor. Its store stays where it is.
+   * Has a member removed, after other changes of membership, and then ends its actor. Its store stays where it is. One that is
+   * no member any more and still runs, as after TROUPE_RAFT_OUTCOME_UNKNOWN, is ended too.
    *
    * @throws (rejects) as `changeMembership`
    */
   async remove(member: string, options: RequestOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.remove', options);
     const id = nodeId(member);
-    const configuration = await this.changeNode({ kind: 'remove', node: id }, options);
+    const configuration = await this.changeNode({ kind: 'remove', node: id }, options).catch((error: unknown) =>
+      this.leftAlready(id, error, options),
+    );
     await this.stop(id);
+    return configuration;
+  }
+
+  /** The configuration without one that runs here, where its removal was refused as that of no member. @throws (rejects) else the refusal */
+  private async leftAlready(id: NodeId, refusal: unknown, options: RequestOptions): Promise<Configuration> {
+    const ref = this.members.find(id);
+    if (!isTroupeError(refusal, 'TROUPE_RAFT_INVALID_CHANGE') || ref === undefined || this.joining.has(id))
+      throw refusal;
+    // Who has refused may lead no more, and not know that it was added.
+    const { configuration } = await confirmedWithout(this.members, id, options).catch((error: unknown) => {
+      throw isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE') ? refusal : error;
+    });
+    // It may have been ended meanwhile, and another of that name started.
+    if (this.members.find(id) !== ref) throw refusal;
     return configuration;
   }
 

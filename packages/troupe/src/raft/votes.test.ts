@@ -99,6 +99,17 @@ describe('a vote', () => {
     expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
   });
 
+  it('that was taken already leaves a member which a removal ends, and which can join again', async () => {
+    await handle.join('b', { node: 'main' });
+    // As a removal that was committed after its caller's time was over.
+    await handle.changeMembership(change('remove', 'b'));
+    expect((await handle.remove('b')).voters).toEqual(['a']);
+    expect(await system.whereis('Store/b')).toBeUndefined();
+    for (const member of ['a', 'typo'])
+      await expect(handle.remove(member)).rejects.toMatchObject({ code: 'TROUPE_RAFT_INVALID_CHANGE' });
+    expect((await handle.join('b', { node: 'main' })).voters).toEqual(['a', 'b']);
+  });
+
   it('is given to anybody where that is forced', async () => {
     const given = new AbortController();
     const { signal } = given;

@@ -100,10 +100,21 @@ export async function committedBefore(
   joining: NodeId,
   options: RequestOptions,
 ): Promise<LogPosition> {
-  let last: LogPosition | undefined;
+  const { commitIndex, commitTerm } = await confirmedWithout(members, joining, options);
+  return { index: commitIndex, term: commitTerm };
+}
+
+/**
+ * The status of a leader that a quorum has confirmed, and that has committed that this one is no member.
+ *
+ * @throws (rejects) TROUPE_RAFT_INVALID_CHANGE where it is one; TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
+ */
+export async function confirmedWithout(members: Members, node: NodeId, options: RequestOptions): Promise<RaftStatus> {
+  let last: RaftStatus | undefined;
   let before: { readonly term: Term; readonly isIn: boolean; readonly goal: number } | undefined;
-  await shown(members, options, async ({ self, term, configuration, lastLogIndex, commitIndex, commitTerm }) => {
-    const isIn = membersOf(configuration).includes(joining);
+  await shown(members, options, async (status) => {
+    const { self, term, configuration, lastLogIndex, commitIndex } = status;
+    const isIn = membersOf(configuration).includes(node);
     if (before?.term !== term || before.isIn !== isIn) {
       const outcome = await members.ask(self, READ_INDEX, SILENCE_MILLISECONDS);
       // Up to the end of its log: a removal that it shows may yet come to nothing.
@@ -112,8 +123,8 @@ export async function committedBefore(
       return false;
     }
     if (commitIndex < before.goal) return false;
-    if (isIn) throw isMember(joining);
-    last = { index: commitIndex, term: commitTerm };
+    if (isIn) throw isMember(node);
+    last = status;
     return true;
   });
   if (last === undefined) throw notInTime(members.whyNobodyLeads);
