@@ -177,6 +177,27 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
+  it('goes on from a leader that hangs where it is a stale read, and that one is still known to lead', async () => {
+    const members = new Members();
+    const leader = vi.fn(hangs);
+    members.add(a, member(leader));
+    members.add(
+      nodeId('ended'),
+      member(() => Promise.reject(new TroupeError('TROUPE_DEAD_REF', 'Expected an actor.'))),
+    );
+    members.add(
+      b,
+      member(async () => answer('y')),
+    );
+    members.heard(a, 1 as Term);
+    const reader = new Reader(members, 'stale');
+    for (const query of ['first', 'next'])
+      expect(await reader.read({ kind: 'ask', query }, { timeout: 3_600_000 })).toBe('y');
+    expect(leader).toHaveBeenCalledOnce();
+    expect(members.leader).toBe(a);
+    reader.close(new Error('over'));
+  });
+
   it('leaves a leader that is silent once nobody waits for its answer any more', async () => {
     const members = new Members();
     members.add(a, member(hangs));

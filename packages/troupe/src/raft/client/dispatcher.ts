@@ -42,6 +42,8 @@ export interface Work<Answer> {
   done(item: PendingCall, answer: Answer | undefined): boolean;
   /** Whether a repeated request might have an effect that its caller must learn of. */
   readonly hasEffects: boolean;
+  /** Whether it takes no leader: then one that is silent is not waited for. Default: false. */
+  readonly isForAnyMember?: boolean;
 }
 
 interface Batch {
@@ -57,8 +59,11 @@ export class Dispatcher<Answer> {
   private readonly work: Work<Answer>;
   private waiting: PendingCall[] = [];
   private readonly underWay = new Set<Batch>();
+  /** Of work for any member: those that owe an answer for too long. They get no more meanwhile, while there are others. */
+  private readonly silent = new Set<NodeId>();
   private outstanding = 0;
   private outstandingBytes = 0;
+  private turn = 0;
   private isScheduled = false;
   private pause: NodeJS.Timeout | undefined;
   private sweeper: NodeJS.Timeout | undefined;
@@ -166,7 +171,7 @@ export class Dispatcher<Answer> {
     const { request, items } = this.work.requestOf(taken);
     if (items.length === 0) return;
     const now = wholeMilliseconds();
-    const batch: Batch = { to: this.members.target(), items, bytes: 0, sentAt: now, isGivenUp: false };
+    const batch: Batch = { to: this.target(), items, bytes: 0, sentAt: now, isGivenUp: false };
     // At least as long as anyone waits: a large answer may take its time, and the news of another leader ends it earlier.
     let left = 1;
     for (const item of items) {
@@ -180,6 +185,7 @@ export class Dispatcher<Answer> {
     // Asks of one timeout share a timer, so there are few of them.
     const timeout = 2 ** Math.ceil(Math.log2(left));
     void this.members.ask(batch.to, request, timeout).then((outcome) => {
+      this.silent.delete(batch.to);
       if (outcome.kind !== 'replied') {
         if (isUnsendable(outcome.error)) return this.unsendable(batch, outcome.error);
         return this.missed(batch, outcome.error, outcome.kind === 'unknown', null);
@@ -193,6 +199,13 @@ export class Dispatcher<Answer> {
       if (reply.kind === 'outcome-unknown') return this.missed(batch, reply, true, reply.leader);
       this.answered(batch, reply);
     });
+  }
+
+  private target(): NodeId {
+    const first = this.members.target();
+    if (!this.silent.has(first)) return first;
+    const others = this.members.ids.filter((id) => !this.silent.has(id));
+    return others.length === 0 ? first : (others[this.turn++ % others.length] as NodeId);
   }
 
   private answered(batch: Batch, reply: RaftReply): void {
@@ -235,8 +248,9 @@ export class Dispatcher<Answer> {
     for (const item of batch.items) if (reasonIn(item.last) !== 'disk-failed') item.last = last;
     this.goAgain(batch.items, isUnsure);
     // One that leads is asked at once; else it takes a moment until there is one.
-    if (this.members.leader !== null && this.members.leader !== batch.to) return this.schedule();
-    if (this.members.leader === null) this.members.look();
+    const next = this.members.leader;
+    if (next !== null && next !== batch.to && !this.silent.has(next)) return this.schedule();
+    if (next === null) this.members.look();
     this.wait();
   }
 
@@ -283,13 +297,24 @@ export class Dispatcher<Answer> {
     for (const item of this.all()) if (!item.isSettled && item.deadline < now) this.end(item, undefined);
     // While nothing may be sent nobody else takes them away.
     this.waiting = unsettled(this.waiting);
-    for (const batch of [...this.underWay])
-      if (now - batch.sentAt >= SILENCE_MILLISECONDS && !this.isWaitedFor(batch))
-        this.missed(batch, SILENT, true, null);
+    for (const batch of [...this.underWay]) {
+      if (now - batch.sentAt < SILENCE_MILLISECONDS) continue;
+      if (this.work.isForAnyMember === true && unsettled(batch.items).length > 0) this.passOver(batch);
+      else if (!this.isWaitedFor(batch)) this.missed(batch, SILENT, true, null);
+    }
     if (!this.isIdle) return;
     clearInterval(this.sweeper);
     this.sweeper = undefined;
   };
+
+  /** It goes to another too, and the first answer counts. Who leads is not forgotten by that: it may only be slow. */
+  private passOver(batch: Batch): void {
+    this.silent.add(batch.to);
+    if (this.members.ids.every((id) => this.silent.has(id))) return;
+    this.giveUp(batch);
+    this.goAgain(batch.items, true);
+    this.schedule();
+  }
 
   /** Who leads is waited for, as long as anybody waits. Another would have said at once that it does not lead. */
   private isWaitedFor({ to, items }: Batch): boolean {

@@ -31,6 +31,7 @@ export class Reader {
         return true;
       },
       hasEffects: false,
+      isForAnyMember: consistency === 'stale',
     });
   }
 
