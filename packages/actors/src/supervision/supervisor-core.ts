@@ -108,6 +108,6 @@ export function backoffDelay(backoff: Backoff, attempt: number, choose: Choose):
   // The power grows to Infinity, and none of that is NaN.
   if (backoff.min === 0) return 0;
   const full = Math.min(backoff.max, backoff.min * backoff.factor ** (attempt - 1));
-  if (full === 0 || backoff.jitter === 0) return full;
+  if (backoff.jitter === 0) return full;
   return full * (1 - (backoff.jitter * choose('backoff', JITTER_STEPS)) / JITTER_STEPS);
 }
