@@ -27,7 +27,7 @@ import { type DeferredReply, deferReply } from './deferred-reply.ts';
 import type { CoreSettings, CoreStart, CoreStatus, CoreSubscriber } from './define-core.ts';
 import { GroupCommit } from './group-commit.ts';
 import { MachineWork } from './machine-work.ts';
-import { PeerLinks } from './peer-links.ts';
+import { type LinkEvents, PeerLinks } from './peer-links.ts';
 import { RequestQueue } from './request-queue.ts';
 
 /** Asks that a core may leave unanswered at once. One more is refused. */
@@ -95,14 +95,12 @@ export class CoreProcess<S extends CoreShape> {
         ? machine?.create(start.options)
         : machine?.restore?.(record.machine as never, start.options);
     this.waiting = new RequestQueue(ctx, record?.requests);
-    this.links = new PeerLinks(
-      ctx,
-      start.group,
-      this.self,
-      () => this.later(ADMIT),
-      settings.startsAlone ? (member) => this.ended(member) : undefined,
-      record?.peers,
-    );
+    const events: LinkEvents = {
+      hasRoomAgain: () => this.later(ADMIT),
+      lookedFor: (member) => this.later({ what: 'release', member }),
+      ended: settings.startsAlone ? (member) => this.ended(member) : undefined,
+    };
+    this.links = new PeerLinks(ctx, start.group, this.self, events, record?.peers);
     const atClose = (work: () => void): void => ctx.cell.kernel.dispatcher.close.add(ctx.cell, work);
     this.commit = new GroupCommit(
       atClose,
@@ -173,6 +171,8 @@ export class CoreProcess<S extends CoreShape> {
         return this.driver.applied(this.now(), step.token, step.result as S['Result']);
       case 'admit':
         return this.admit();
+      case 'release':
+        return this.links.release(step.member);
       case 'request':
         return this.driver.request(this.now(), null, step.request);
       case 'take':

@@ -21,6 +21,8 @@ export type CoreStep<S extends CoreShape> =
   | { readonly what: 'applied'; readonly token: S['Token']; readonly result: unknown }
   /** There is room again on the way to other members. */
   | { readonly what: 'admit' }
+  /** A member that was sent to has been looked for. */
+  | { readonly what: 'release'; readonly member: NodeId }
   /** What the core is asked for by its settings: nobody waits for a reply. */
   | { readonly what: 'request'; readonly request: S['Request'] }
   | MachineStep<Committed<S>>;

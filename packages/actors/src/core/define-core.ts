@@ -28,7 +28,7 @@ export interface CoreSettings<S extends CoreShape> {
   readonly machine?: Machine<S>;
   /**
    * The core starts although others have not been found: for protocols that tolerate members which are down. What it sends
-   * to one that is not found is lost, and one that was stopped for good is looked for anew. Nor does one that takes no messages keep it
+   * to one that is not there is lost, and one that was stopped for good is looked for anew. Nor does one that takes no messages keep it
    * from taking requests: how much it sends to such a one is the core's own to bound.
    */
   readonly startsAlone: boolean;

@@ -1,16 +1,16 @@
 import { nodeId } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
-import { LINK_WAITING_MAX, PeerLinks } from './peer-links.ts';
+import { LINK_HELD_MAX, LINK_WAITING_MAX, PeerLinks } from './peer-links.ts';
 
-const [self, peer] = [nodeId('a'), nodeId('b')];
+const [self, peer, newcomer, stranger] = [nodeId('a'), nodeId('b'), nodeId('c'), nodeId('stranger')];
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 /** Links over a lane that has room, or not. */
 async function start() {
-  const lane = { hasRoom: true, frames: 0, resume: (): void => {} };
+  const lane = { hasRoom: true, frames: [] as unknown[], resume: (): void => {} };
   const transport = {
-    send: () => {
-      lane.frames++;
+    send: (...frame: unknown[]) => {
+      lane.frames.push((frame[7] as { message: unknown }).message);
       return lane.hasRoom;
     },
     onRoom: (_node: number, resume: () => void) => {
@@ -21,13 +21,23 @@ async function start() {
   const ctx = {
     self: { id: 3 },
     cell: {
-      kernel: { host: { transport }, names: { find: async () => away }, nodes: { all: ['n0', 'n1'], life: () => 0 } },
+      kernel: {
+        host: { transport },
+        names: { find: async (name: string) => (name === 'g/stranger' ? undefined : away) },
+        nodes: { all: ['n0', 'n1'], life: () => 0 },
+        timers: { after: () => {} },
+      },
     },
   };
   let resumed = 0;
-  const links = new PeerLinks(ctx as never, 'g', self, () => resumed++);
+  const lookedFor: unknown[] = [];
+  const links = new PeerLinks(ctx as never, 'g', self, {
+    hasRoomAgain: () => resumed++,
+    lookedFor: (member) => lookedFor.push(member),
+    ended: undefined,
+  });
   await new Promise<void>((found) => links.findAll([self, peer], found));
-  return { links, lane, resumed: () => resumed };
+  return { links, lane, lookedFor, resumed: () => resumed };
 }
 
 describe('the links of a member', () => {
@@ -38,7 +48,7 @@ describe('the links of a member', () => {
     lane.hasRoom = false;
     links.send(peer, 'm');
     links.send(peer, 'm');
-    expect({ full: links.isFull, frames: lane.frames, resumed: resumed() }).toEqual({
+    expect({ full: links.isFull, frames: lane.frames.length, resumed: resumed() }).toEqual({
       full: true,
       frames: 3,
       resumed: 0,
@@ -51,7 +61,7 @@ describe('the links of a member', () => {
     const { links, lane } = await start();
     lane.hasRoom = false;
     for (let i = 0; i < LINK_WAITING_MAX + 5; i++) links.send(peer, 'm');
-    expect({ frames: lane.frames, sent: links.sent, lost: links.lost }).toEqual({
+    expect({ frames: lane.frames.length, sent: links.sent, lost: links.lost }).toEqual({
       frames: LINK_WAITING_MAX,
       sent: LINK_WAITING_MAX + 5,
       lost: 5,
@@ -70,13 +80,11 @@ describe('the links of a member', () => {
     };
     const ctx = { self: {}, cell: { kernel }, monitor: (ref: unknown) => watched.push(ref) };
     const ended: unknown[] = [];
-    const links = new PeerLinks(
-      ctx as never,
-      'g',
-      self,
-      () => {},
-      (member) => ended.push(member),
-    );
+    const links = new PeerLinks(ctx as never, 'g', self, {
+      hasRoomAgain: () => {},
+      lookedFor: () => {},
+      ended: (member) => ended.push(member),
+    });
     links.findAll([self, peer], () => {});
     life.ofAway++;
     await settle();
@@ -86,11 +94,27 @@ describe('the links of a member', () => {
     expect({ ended, watched }).toEqual({ ended: [peer], watched: [away] });
   });
 
-  it('count what is sent to one that has not been found', async () => {
-    const { links } = await start();
-    links.send(nodeId('stranger'), 'm');
-    expect({ sent: links.sent, lost: links.lost }).toEqual({ sent: 1, lost: 1 });
+  it('hold what is sent to one that is first looked for, up to a bound, and keep its order', async () => {
+    const { links, lane, lookedFor } = await start();
+    const first = Array.from({ length: LINK_HELD_MAX }, (_, at) => at);
+    for (const message of [...first, 'too much']) links.send(newcomer, message);
     await settle();
-    links.close();
+    expect({ frames: lane.frames, lookedFor, lost: links.lost }).toEqual({
+      frames: [],
+      lookedFor: [newcomer],
+      lost: 1,
+    });
+    links.send(newcomer, 'later');
+    links.release(newcomer);
+    expect(lane.frames).toEqual([...first, 'later']);
+  });
+
+  it('count what is sent to one that is not there, and hold no more for it', async () => {
+    const { links, lookedFor } = await start();
+    links.send(stranger, 'm');
+    await settle();
+    links.release(stranger);
+    links.send(stranger, 'm');
+    expect({ sent: links.sent, lost: links.lost, lookedFor }).toEqual({ sent: 2, lost: 2, lookedFor: [stranger] });
   });
 });

@@ -3,7 +3,7 @@
  * or two that send to one another would both wait: so a full lane does not pause the member, as it does other actors.
  * Instead a member that needs all others takes no new requests until there is room: most of its messages come from those.
  *
- * Nothing is lost on the way to a live peer but beyond `LINK_WAITING_MAX`: such sends are dropped and counted.
+ * Nothing is lost on the way to a live peer but beyond `LINK_WAITING_MAX`, or `LINK_HELD_MAX`: such sends are dropped and counted.
  */
 
 import type { NodeId } from '@troupe/protocol';
@@ -14,6 +14,17 @@ import { PeerTable } from './peer-table.ts';
 
 /** Messages of one member that may wait for room on the way to one node. */
 export const LINK_WAITING_MAX = 65_536;
+/** Messages that may wait for one peer while it is first looked for. */
+export const LINK_HELD_MAX = 256;
+
+/** What links tell their member, from outside any handler. */
+export interface LinkEvents {
+  hasRoomAgain(): void;
+  /** What is held for this one can be let go: by `release`. */
+  lookedFor(member: NodeId): void;
+  /** Where peers are watched: one has ended. */
+  readonly ended: ((member: NodeId) => void) | undefined;
+}
 
 /** What members say to one another; the core knows its own messages. */
 interface PeerProtocol {
@@ -23,31 +34,29 @@ interface PeerProtocol {
 export class PeerLinks {
   /** Messages of the core, to itself too. */
   sent = 0;
-  /** Of those, the ones that found no way: to a peer that has not been found, or beyond the bound. */
+  /** Of those, the ones that found no way: to a peer that is not there, or beyond a bound. */
   lost = 0;
   private readonly ctx: Context;
   private readonly self: NodeId;
   private readonly table: PeerTable;
-  private readonly hasRoomAgain: () => void;
+  private readonly events: LinkEvents;
   /** By node: how many were sent since its lane was found full. */
   private readonly waiting = new Map<number, number>();
+  /** By peer: what was sent while it is first looked for. */
+  private readonly held = new Map<NodeId, unknown[]>();
 
-  /**
-   * @param ended where peers are watched: told when one has ended
-   * @param known those that have been found already
-   */
+  /** @param known those that have been found already */
   constructor(
     ctx: Context,
     group: string,
     self: NodeId,
-    hasRoomAgain: () => void,
-    ended?: (member: NodeId) => void,
+    events: LinkEvents,
     known?: ReadonlyMap<NodeId, Ref<unknown>>,
   ) {
     this.ctx = ctx;
     this.self = self;
-    this.table = new PeerTable(ctx, group, self, ended, known);
-    this.hasRoomAgain = hasRoomAgain;
+    this.table = new PeerTable(ctx, group, self, events.ended, known);
+    this.events = events;
   }
 
   /** The way to some peer is full. */
@@ -71,17 +80,47 @@ export class PeerLinks {
 
   send(to: NodeId, message: unknown): void {
     this.sent++;
-    const ref = this.table.find(to) as Ref<PeerProtocol> | undefined;
-    // One that is not known yet is looked for meanwhile; what is sent until then is lost, as a link may.
-    if (ref === undefined) this.lost++;
-    else if ((ref as unknown as ActorRef).nodeIndex === this.ctx.cell.kernel.index)
-      ref.tell.message({ from: this.self, message });
-    else this.sendAway(ref, { from: this.self, message });
+    const ref = this.table.find(to);
+    if (ref === undefined) return this.hold(to, message);
+    if (this.held.size > 0) this.release(to);
+    this.sendTo(ref as Ref<PeerProtocol>, message);
+  }
+
+  /** What was held for a peer is sent; or lost, where that was not there. */
+  release(to: NodeId): void {
+    const held = this.held.get(to);
+    if (held === undefined) return;
+    this.held.delete(to);
+    const ref = this.table.refs.get(to);
+    if (ref === undefined) this.lost += held.length;
+    else for (const message of held) this.sendTo(ref as Ref<PeerProtocol>, message);
   }
 
   close(): void {
     this.table.close();
     this.waiting.clear();
+    this.held.clear();
+  }
+
+  /**
+   * 1. n4 has joined, and has heard of the leader alone; 2. it stands for election, and its requests are lost; 3. at its next try the
+   * votes for it are. For one that was looked for in vain nothing is kept: it is down.
+   */
+  private hold(to: NodeId, message: unknown): void {
+    const look = this.table.firstLook(to);
+    const held = this.held.get(to);
+    if (look === undefined || held?.length === LINK_HELD_MAX) this.lost++;
+    else if (held !== undefined) held.push(message);
+    else {
+      this.held.set(to, [message]);
+      void look.then(() => this.events.lookedFor(to));
+    }
+  }
+
+  private sendTo(ref: Ref<PeerProtocol>, message: unknown): void {
+    const envelope = { from: this.self, message };
+    if ((ref as unknown as ActorRef).nodeIndex === this.ctx.cell.kernel.index) ref.tell.message(envelope);
+    else this.sendAway(ref, envelope);
   }
 
   private sendAway(ref: Ref<PeerProtocol>, envelope: unknown): void {
@@ -101,7 +140,7 @@ export class PeerLinks {
       this.waiting.set(nodeIndex, 1);
       transport.onRoom(nodeIndex, () => {
         this.waiting.delete(nodeIndex);
-        if (this.waiting.size === 0) this.hasRoomAgain();
+        if (this.waiting.size === 0) this.events.hasRoomAgain();
       });
     }
   }

@@ -24,6 +24,8 @@ interface Search {
   timer: Timer | undefined;
   /** What `timer` was set to. */
   wait: number;
+  /** Undefined once it is over. */
+  firstLook: Promise<void> | undefined;
 }
 
 export class PeerTable {
@@ -71,6 +73,11 @@ export class PeerTable {
     return ref;
   }
 
+  /** Of one that is not known, and may well be there: it ends when that has been found out. */
+  firstLook(id: NodeId): Promise<void> | undefined {
+    return this.searches.get(id)?.firstLook;
+  }
+
   /** It has stopped for good. Another that comes under its name is looked for from now on, not only once it is sent to. */
   forget(gone: Ref<unknown>): void {
     for (const [id, ref] of this.refs) {
@@ -93,28 +100,29 @@ export class PeerTable {
       if (this.searches.size < SEARCHES_MAX) this.search(id, () => {});
     } else if (search.wait > RETRY && search.timer !== undefined) {
       this.ctx.cell.kernel.timers.cancel(search.timer);
-      this.look(id, search, RETRY);
+      void this.look(id, search, RETRY);
     }
   }
 
   private search(id: NodeId, found: () => void): void {
-    const search = { found, timer: undefined, wait: RETRY };
+    const search: Search = { found, timer: undefined, wait: RETRY, firstLook: undefined };
     this.searches.set(id, search);
-    this.look(id, search, RETRY);
+    search.firstLook = this.look(id, search, RETRY);
   }
 
-  private look(id: NodeId, search: Search, wait: number): void {
+  private look(id: NodeId, search: Search, wait: number): Promise<void> {
     search.timer = undefined;
     search.wait = wait;
     const again = () => {
+      search.firstLook = undefined;
       if (this.isClosed) return;
       const next = Math.min(RETRY_GROWTH * wait, RETRY_MAX);
-      search.timer = this.ctx.cell.kernel.timers.after(wait, () => this.look(id, search, next));
+      search.timer = this.ctx.cell.kernel.timers.after(wait, () => void this.look(id, search, next));
     };
     const { names, nodes } = this.ctx.cell.kernel;
     const lives = nodes.all.map((_, node) => nodes.life(node));
     // Not the context's: what a core looks for is nothing that a snapshot has to wait for.
-    names.find(memberName(this.group, id)).then((ref) => {
+    return names.find(memberName(this.group, id)).then((ref) => {
       // 1. It is found, and its node ends; 2. the news of that, and of the node's next life, overtakes the answer; 3. a monitor would
       // watch whoever comes in its place, and its end would never be told.
       if (ref === undefined || nodes.life(ref.nodeIndex) !== lives[ref.nodeIndex]) {

@@ -110,6 +110,14 @@ describe('a vote', () => {
     expect((await handle.join('b', { node: 'main' })).voters).toEqual(['a', 'b']);
   });
 
+  it('is asked for, and given, at the first try between members that have never heard of one another', async () => {
+    for (const member of ['b', 'c', 'd']) await handle.join(member, { node: 'main' });
+    const termOf = async (member: string) => ((await handle.status()).get(nodeId(member)) as RaftStatus).term;
+    const before = await termOf('a');
+    expect(await handle.transferLeadership('d', WAIT)).toBe('d');
+    expect(await termOf('d')).toBe(before + 1);
+  });
+
   it('is given to anybody where that is forced', async () => {
     const given = new AbortController();
     const { signal } = given;
