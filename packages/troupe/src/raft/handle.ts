@@ -2,15 +2,13 @@
  * A handle to a running cluster. Requests go to whoever leads, and go again until they are answered or their time is over;
  * commands are applied once, whatever happens on the way. It ends what it has started.
  */
-import { memberName, type OwnedRef, optionInvalid, type RefOf, type Subscription, type System } from '@troupe/actors';
+import { optionInvalid, type RefOf, type Subscription, type System } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import {
   type Configuration,
   type LogIndex,
-  type LogPosition,
   type MembershipChange,
   membersOf,
-  type NodeChange,
   type RaftReply,
   type RaftRequest,
   type RaftStatus,
@@ -18,26 +16,20 @@ import {
   type Term,
 } from '@troupe/raft';
 import { BackupFile } from './backup.ts';
-import { Asker, pause } from './client/asker.ts';
+import { Asker } from './client/asker.ts';
 import { copyFrom } from './client/copier.ts';
-import {
-  committedBefore,
-  confirmedWithout,
-  mustBeFitToVote,
-  mustLeaveQuorum,
-  votesGivenBy,
-} from './client/fit-to-vote.ts';
 import { type FollowOptions, follow } from './client/follower.ts';
 import { listensNoMore, type RaftEvent, type RaftListener } from './client/listener.ts';
-import { type MemberRef, Members } from './client/members.ts';
+import { Members } from './client/members.ts';
 import { Proposer } from './client/proposer.ts';
 import { answerOf, Reader } from './client/reader.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './client/request-options.ts';
 import { raftError } from './errors.ts';
+import { type ChangeOptions, type JoinOptions, Membership } from './membership.ts';
+import { type Cluster, Roster } from './roster.ts';
 
 const STATUS_MILLISECONDS = 1_000;
 const CONSISTENCIES: readonly ReadConsistency[] = ['read-index', 'lease', 'stale'];
-const JOIN_AS = ['voter', 'learner', 'witness'] as const;
 
 export interface ReadOptions extends RequestOptions {
   /** Default `read-index`. */
@@ -46,51 +38,18 @@ export interface ReadOptions extends RequestOptions {
   readonly node?: string;
 }
 
-export interface ChangeOptions extends RequestOptions {
-  /**
-   * Gives a vote also to one that this handle does not run, or that lacks what is committed, and leaves voters of whom too few are
-   * heard: the quorum may be lost by it.
-   */
-  readonly force?: boolean;
-}
-
-export interface JoinOptions extends RequestOptions {
-  /** Of the system. Default: that of the member's name. */
-  readonly node?: string;
-  /** Default `voter`. */
-  readonly as?: (typeof JOIN_AS)[number];
-}
-
-/** What a handle needs to start members, and to end all. */
-export interface Cluster {
-  readonly system: System;
-  readonly name: string;
-  /** Of one that joins; none where members are in memory. */
-  readonly makeStore: (id: NodeId, joinedAfter: LogPosition) => Promise<void>;
-  readonly startMember: (id: NodeId, systemNode: string, joinedAfter?: LogPosition) => Promise<OwnedRef<never>>;
-  readonly listener: OwnedRef<never>;
-  readonly listenerId: number;
-  readonly commandBytesMax: number;
-  readonly sessionLifetime: number;
-  readonly tickMilliseconds: number;
-  /** By how much a spare may be behind. */
-  readonly thriftyMilliseconds: number;
-}
-
 export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposable {
   readonly cluster: string;
   private readonly parts: Cluster;
   private readonly closing = new AbortController();
   private readonly members = new Members(this.closing.signal);
-  /** Those that end with it. */
-  private readonly owned = new Map<NodeId, OwnedRef<never>>();
-  /** Those that run, and are yet to be added. */
-  private readonly joining = new Set<NodeId>();
+  /** @internal */
+  readonly roster: Roster;
+  private readonly membership: Membership;
   private readonly proposer: Proposer;
   private readonly asker = new Asker(this.members);
   private readonly readers = new Map<ReadConsistency, Reader>();
   private readonly watchers = new Set<(event: RaftEvent) => void>();
-  private readonly nodesUp: Subscription;
   private ending: Promise<void> | undefined;
 
   /** @internal */
@@ -98,13 +57,8 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     this.parts = parts;
     this.cluster = parts.name;
     this.proposer = new Proposer(this.members, parts);
-    // What a member was spawned with has another listener, if it was not by this handle.
-    this.nodesUp = parts.system.onEvent(({ type, node }) => {
-      if (type !== 'node-up') return;
-      for (const id of this.members.ids)
-        if (this.members.ref(id).node === node && this.owned.get(id) !== this.members.find(id)) this.listenTo(id);
-    });
-    this.members.onLeader((leader) => this.meet([leader]));
+    this.roster = new Roster(parts, this.members);
+    this.membership = new Membership(this.roster, this.members, this.asker);
     handlesOf(parts.system).add(this);
   }
 
@@ -190,9 +144,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     for (const id of goneFrom(statuses, this.leader)) {
       statuses.delete(id);
       // It may have come again meanwhile.
-      if (this.members.find(id) !== refs.get(id)) continue;
-      this.owned.delete(id);
-      this.members.delete(id);
+      if (this.members.find(id) === refs.get(id)) this.roster.forget(id);
     }
     return statuses;
   }
@@ -218,7 +170,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.changeMembership', options, ['force']);
-    return await this.change(change, options, false);
+    return await this.membership.change(change, options, false);
   }
 
   /**
@@ -268,30 +220,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    */
   async join(member: string, options: JoinOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.join', options, ['node', 'as']);
-    const { node = member, as = 'voter', ...its } = options;
-    if (!JOIN_AS.includes(as)) throw optionInvalid('as', `one of ${JOIN_AS.join(', ')}`, as);
-    this.members.mustBeOpen();
-    const id = nodeId(member);
-    if ((await this.running(id)) !== undefined)
-      throw raftError(
-        'TROUPE_RAFT_INVALID_CHANGE',
-        `Expected a member that does not run yet, got ${id}, which does. handle.changeMembership changes what it takes part in.`,
-        { node: id },
-      );
-    const committed = await committedBefore(this.members, id, its);
-    await this.parts.makeStore(id, committed);
-    await this.start(id, node, committed);
-    let added: Configuration;
-    this.joining.add(id);
-    try {
-      added = await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, its);
-    } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN')) await this.stop(id);
-      throw error;
-    } finally {
-      this.joining.delete(id);
-    }
-    return as === 'voter' ? await this.changeNode({ kind: 'add-voter', node: id }, its) : added;
+    return await this.membership.join(member, options);
   }
 
   /**
@@ -302,63 +231,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    */
   async remove(member: string, options: RequestOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.remove', options);
-    const id = nodeId(member);
-    const configuration = await this.changeNode({ kind: 'remove', node: id }, options).catch((error: unknown) =>
-      this.leftAlready(id, error, options),
-    );
-    await this.stop(id);
-    return configuration;
-  }
-
-  /** The configuration without one that runs here, where its removal was refused as that of no member. @throws (rejects) else the refusal */
-  private async leftAlready(id: NodeId, refusal: unknown, options: RequestOptions): Promise<Configuration> {
-    const ref = this.members.find(id);
-    if (!isTroupeError(refusal, 'TROUPE_RAFT_INVALID_CHANGE') || ref === undefined || this.joining.has(id))
-      throw refusal;
-    // Who has refused may lead no more, and not know that it was added.
-    const { configuration } = await confirmedWithout(this.members, id, options).catch((error: unknown) => {
-      throw isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE') ? refusal : error;
-    });
-    // It may have been ended meanwhile, and another of that name started.
-    if (this.members.find(id) !== ref) throw refusal;
-    return configuration;
-  }
-
-  /** Wanted whatever else changes: it waits for that. */
-  private changeNode(change: NodeChange, options: RequestOptions): Promise<Configuration> {
-    return this.change({ kind: 'simple', change }, options, true);
-  }
-
-  private async change(
-    change: MembershipChange,
-    { force = false, ...options }: ChangeOptions,
-    waits: boolean,
-  ): Promise<Configuration> {
-    const { timeout = TIMEOUT_DEFAULT } = options;
-    const deadline = performance.now() + timeout;
-    const left = (): RequestOptions => ({ ...options, timeout: Math.max(0, deadline - performance.now()) });
-    this.members.mustBeOpen();
-    for (let busy: unknown; ; await pause()) {
-      try {
-        const request: RaftRequest = force ? { kind: 'change-membership', change } : await this.checked(change, left);
-        const reply = await this.asker.leader(request, left());
-        return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
-      } catch (error) {
-        if (waits && isTroupeError(error, 'TROUPE_RAFT_CHANGE_IN_PROGRESS')) busy = error;
-        // Its time has gone by waiting, and none was left to ask who leads.
-        else if (isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && this.leader !== null) throw busy ?? error;
-        else throw error;
-      }
-    }
-  }
-
-  /**
-   * For the voters alone that it was checked with. 1. n4 is down, and n2 and n3 are removed at once; 2. each would leave two of three
-   * that live; 3. the second is made after the first, and leaves n1 and n4.
-   */
-  private async checked(change: MembershipChange, left: () => RequestOptions): Promise<RaftRequest> {
-    for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
-    return { kind: 'change-membership', change, ifVoters: await mustLeaveQuorum(this.members, change, left()) };
+    return await this.membership.remove(nodeId(member), options);
   }
 
   /**
@@ -387,56 +260,11 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     await this.close();
   }
 
-  /** @internal */
-  async start(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
-    const ref = await this.parts.startMember(id, systemNode, joinedAfter);
-    this.owned.set(id, ref);
-    this.members.add(id, ref as unknown as MemberRef);
-  }
-
-  /** @internal One that runs already, and goes on when this handle is closed. */
-  adopt(id: NodeId, ref: MemberRef): void {
-    this.members.add(id, ref);
-    this.listenTo(id);
-  }
-
-  /**
-   * They may have joined by another handle, also in the place of one of that name that has ended. Who leads is not enough to go by:
-   * 1. another handle replaces all members, one by one; 2. the last that this one knows is removed, and hears of no leader any more.
-   */
-  private meet(ids: readonly NodeId[]): void {
-    for (const id of ids)
-      this.running(id).then(
-        (ref) => {
-          if (ref !== undefined && this.ending === undefined && ref !== this.members.find(id)) this.adopt(id, ref);
-        },
-        () => {},
-      );
-  }
-
-  /** Another handle may have started it, or ended it. */
-  private running(id: NodeId): Promise<MemberRef | undefined> {
-    return this.parts.system.whereis<MemberRef>(memberName(this.cluster, id));
-  }
-
-  private listenTo(id: NodeId): void {
-    this.members.ref(id).tell.subscribe(this.parts.listener as never);
-  }
-
-  private async stop(id: NodeId): Promise<void> {
-    // One that was lost may never have run here.
-    const ref = (this.members.find(id) ?? (await this.running(id))) as OwnedRef<unknown> | undefined;
-    this.owned.delete(id);
-    await ref?.[Symbol.asyncDispose]();
-    // Not before. 1. It is forgotten; 2. a follower says that it leads, as it did; 3. it is found, which has not ended yet, and is kept.
-    this.members.delete(id);
-  }
-
   /** @internal @returns what watchers threw */
   told(event: RaftEvent): readonly unknown[] {
     const { indication } = event;
     if (indication.kind === 'leader-changed') this.members.heard(indication.leader, indication.term as Term);
-    if (indication.kind === 'configuration-changed') this.meet(membersOf(indication.configuration));
+    if (indication.kind === 'configuration-changed') this.roster.meet(membersOf(indication.configuration));
     const thrown: unknown[] = [];
     for (const tell of this.watchers) {
       try {
@@ -481,10 +309,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     await this.proposer.close(closed());
     for (const reader of this.readers.values()) reader.close(closed());
     listensNoMore(this.parts.listenerId);
-    this.nodesUp();
-    // Spares get what has gathered, and have as long again to write it: after an end in order any one store should do for `recover`.
-    if (this.owned.size > 0 && this.parts.thriftyMilliseconds > 0) await pause(2 * this.parts.thriftyMilliseconds);
-    await Promise.all([...this.owned.values(), this.parts.listener].map((ref) => ref[Symbol.asyncDispose]()));
+    await this.roster.end();
   }
 }
 

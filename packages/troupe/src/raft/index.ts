@@ -7,7 +7,7 @@ export type { RaftEvent } from './client/listener.ts';
 export type { RequestOptions } from './client/request-options.ts';
 export { defineRaft, type RaftDefinition, type RaftSettings } from './define-raft.ts';
 export { RAFT_HOST_ERRORS, type RaftErrorCode } from './errors.ts';
-export type { ChangeOptions, JoinOptions, RaftHandle, ReadOptions } from './handle.ts';
+export type { RaftHandle, ReadOptions } from './handle.ts';
 export {
   type KeyRange,
   type KeyValueHandle,
@@ -15,6 +15,7 @@ export {
   type PutOptions,
   type WatchOptions,
 } from './key-value-store.ts';
+export type { ChangeOptions, JoinOptions } from './membership.ts';
 export {
   type InspectOptions,
   inspectGroups,

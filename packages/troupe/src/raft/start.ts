@@ -48,7 +48,7 @@ export async function start<Command, Query, Result, Answer>(
   const started = await handleOf();
   try {
     // All are waited for: one that is still being spawned when another fails would be left alive.
-    const spawned = await Promise.allSettled([...placed].map(([self, node]) => started.start(self, node)));
+    const spawned = await Promise.allSettled([...placed].map(([self, node]) => started.roster.start(self, node)));
     for (const outcome of spawned) if (outcome.status === 'rejected') throw withOption(outcome.reason, cluster);
     const first = await Promise.all(members.map((self) => started.started(self)));
     const statuses = first.flatMap((one) => ('status' in one ? [one.status] : []));
@@ -92,7 +92,7 @@ export async function attach<Command, Query, Result, Answer>(
     if (isRef(ref) && ref.interface.key !== key)
       throw optionInvalid('machine', `what ${ref} runs, ${ref.interface.key}`, key);
   const handle = await handleOf();
-  for (const [at, id] of members.entries()) handle.adopt(id, found[at] as MemberRef);
+  for (const [at, id] of members.entries()) handle.roster.adopt(id, found[at] as MemberRef);
   return handle;
 }
 

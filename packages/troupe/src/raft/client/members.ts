@@ -50,6 +50,10 @@ export class Members {
     this.closing.throwIfAborted();
   }
 
+  get isOpen(): boolean {
+    return !this.closing.aborted;
+  }
+
   get leader(): NodeId | null {
     return this.leaderKnown;
   }
