@@ -15,7 +15,7 @@ const PART = '.part';
 
 /** Names of the volumes in a directory, whoever has them open; none where there is no such directory. */
 export function volumesIn(directory: string): readonly string[] {
-  if (!existsSync(directory)) return [];
+  if (!existsSync(directory) || !statSync(directory).isDirectory()) return [];
   return readdirSync(directory).filter((name) => !name.endsWith(PART) && existsSync(dataFile(join(directory, name))));
 }
 
@@ -51,7 +51,8 @@ export async function place(
       : code === 'EBUSY'
         ? mountPoint(path, error)
         : saidOf(path, source, directory, await diskError(error, path, directory));
-    await rm(directory, { recursive: true, force: true });
+    // What has kept it from being made may keep it from being looked for.
+    await rm(directory, { recursive: true, force: true }).catch(() => {});
     throw refusal;
   }
 }
