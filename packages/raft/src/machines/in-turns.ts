@@ -2,6 +2,7 @@
  * A machine with a large state gives it, and takes it back, in turns: by a generator that yields where others of its thread may
  * go on. One that does not is asked at once.
  */
+import { assertOption } from '@troupe/protocol';
 import type { StateMachine } from '../machine.ts';
 import { malformed } from './plain-bytes.ts';
 import { disclose, enclose } from './plain-parts.ts';
@@ -15,18 +16,33 @@ type Snapshots<State> = Pick<
   'snapshot' | 'restore' | 'snapshotInTurns' | 'restoreInTurns'
 >;
 
-/** Of the state as it is at the first `next`. */
+/** Of the state as it is at the first `next`. @throws TROUPE_CORE_OPTIONS where the machine gives anything but bytes */
 export function* snapshotInTurns<State>(
   machine: Snapshots<State>,
   state: State,
 ): Generator<void, readonly Uint8Array[], void> {
-  return machine.snapshotInTurns === undefined ? [machine.snapshot(state)] : yield* machine.snapshotInTurns(state);
+  if (machine.snapshotInTurns !== undefined) return (yield* machine.snapshotInTurns(state)).map(mustBeBytes);
+  // Copied: they may be a view of the state, to which more is applied before they are joined with others.
+  return [new Uint8Array(mustBeBytes(machine.snapshot(state)))];
+}
+
+/** Of a text, or of other numbers, something else would be kept in the place of the log. */
+function mustBeBytes(given: Uint8Array): Uint8Array {
+  assertOption(
+    given instanceof Uint8Array,
+    "a machine's snapshot to be a Uint8Array",
+    Object.prototype.toString.call(given),
+  );
+  return given;
 }
 
 /** @throws as `restore` */
 export function* restoreInTurns<State>(machine: Snapshots<State>, data: Uint8Array): Generator<void, State, void> {
+  if (machine.restoreInTurns !== undefined) return yield* machine.restoreInTurns(data);
   // Bytes of its own, and aligned: it may make numbers of them in place.
-  return machine.restoreInTurns === undefined ? machine.restore(data.slice()) : yield* machine.restoreInTurns(data);
+  const state = machine.restore(new Uint8Array(data));
+  assertOption(!(state instanceof Promise), "a machine's restore to give its state at once", 'a promise');
+  return state;
 }
 
 /** What does both in turns can do it at once. */

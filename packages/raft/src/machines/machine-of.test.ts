@@ -1,6 +1,7 @@
 import { ticks } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../entry.ts';
+import { snapshotsAround } from './in-turns.ts';
 import { keyValue } from './key-value.ts';
 import { machineOf } from './machine-of.ts';
 
@@ -27,6 +28,39 @@ describe('a state machine as a member runs it', () => {
     expect(run(get)).toMatchObject({ kind: 'answered', answers: [{ entry: { value: 4 } }] });
     expect(run({ kind: 'restore', data: snapshot.data })).toEqual({ kind: 'restored' });
     expect(run(get)).toMatchObject({ kind: 'answered', answers: [{ entry: { value: 1 } }] });
+  });
+
+  /** Its log snapshot is its state, and no copy. */
+  const counter = {
+    create: (): Uint8Array => new Uint8Array(1),
+    apply: (state: Uint8Array) => state.fill((state[0] as number) + 1),
+    query: (state: Uint8Array) => state[0],
+    snapshot: (state: Uint8Array) => state,
+    restore: (data: Uint8Array) => data,
+  };
+
+  it('keeps out of a log snapshot what is applied while it is being taken', () => {
+    const muchBeforeIt = snapshotsAround(
+      counter,
+      'much',
+      (state: Uint8Array) => [[new Uint8Array(1 << 20)], state] as const,
+      (_, state) => state,
+    );
+    const run = machineOf({ ...counter, ...muchBeforeIt });
+    expect(run({ kind: 'snapshot', goesOn: false })).toEqual({ kind: 'snapshot', data: null });
+    run({ kind: 'apply', commands: [put(1, 'a')] });
+    const { data } = run({ kind: 'snapshot', goesOn: true }) as { data: Uint8Array };
+    run({ kind: 'restore', data });
+    expect(run(get)).toEqual({ kind: 'answered', answers: [0] });
+  });
+
+  it('takes nothing but bytes for a log snapshot, and no promise for a state', () => {
+    for (const given of ['{}', new Float64Array(1), Promise.resolve(new Uint8Array(1))]) {
+      const run = machineOf({ ...counter, snapshot: () => given as never });
+      expect(() => run({ kind: 'snapshot', goesOn: false })).toThrow('snapshot to be a Uint8Array');
+    }
+    const run = machineOf({ ...counter, restore: (data) => Promise.resolve(data) as never });
+    expect(() => run({ kind: 'restore', data: new Uint8Array(1) })).toThrow('restore to give its state at once');
   });
 
   it('gives an answer that is of one state, whatever is applied before it is sent', () => {

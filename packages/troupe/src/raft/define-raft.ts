@@ -2,7 +2,7 @@
  * A replicated machine as a definition that every thread can load: `defineRaft(import.meta, 'Store', keyValue())`, exported
  * from the top level of a module, since a machine is code and code can't cross threads.
  */
-import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly } from '@troupe/actors';
+import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { assertOption, type Ticks } from '@troupe/protocol';
 import {
   type MachineCopy,
@@ -58,6 +58,10 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   settings: Partial<RaftSettings> = {},
 ): RaftDefinition<Command, Query, Result, Answer> {
+  mustBeObject('the machine of defineRaft', machine);
+  // Some are first called once the log is long.
+  for (const method of ['create', 'apply', 'query', 'snapshot', 'restore'] as const)
+    if (typeof machine[method] !== 'function') throw optionInvalid(`machine.${method}`, 'a function', machine[method]);
   mustBeObject('the settings of defineRaft', settings);
   mustHaveOnly('defineRaft', settings, ['tickMilliseconds', 'raft', 'sessions', 'openVolume']);
   const { tickMilliseconds = 1, raft = {}, sessions = {}, openVolume } = settings;

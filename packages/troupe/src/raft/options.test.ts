@@ -1,5 +1,5 @@
 import type { System } from '@troupe/actors';
-import type { KeyValueCommand } from '@troupe/raft';
+import { type KeyValueCommand, keyValue } from '@troupe/raft';
 import { MemoryDisk } from '@troupe/storage';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createSystem } from '../create-system.ts';
@@ -118,6 +118,13 @@ describe('a cluster', () => {
 
   it('is not defined with a setting that there is not', () => {
     for (const wrong of [{ snapshotEntries: 1 }, { raft: { snapshotEntry: 1 } }, { sessions: { lifetime: 1 } }])
-      expect(() => defineRaft(import.meta, 'Misspelt', {} as never, wrong as never)).toThrow('among');
+      expect(() => defineRaft(import.meta, 'Misspelt', keyValue(), wrong as never)).toThrow('among');
+  });
+});
+
+describe('a machine', () => {
+  it('is refused where it lacks what would be missed only once its log is long', () => {
+    const forgetful = { create: () => null, apply: () => null, query: () => null, restore: () => null };
+    expect(() => defineRaft(import.meta, 'Forgetful', forgetful as never)).toThrow('machine.snapshot');
   });
 });
