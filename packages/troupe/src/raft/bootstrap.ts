@@ -2,6 +2,7 @@
  * The beginning of a cluster on disk: an act of its own, done once. It makes the members' stores and says in each who the
  * first voters are. A start then finds them; it never makes any.
  */
+import { randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
@@ -18,6 +19,7 @@ import { type Volume, volumesIn } from '@troupe/storage';
 import type { Backup } from './backup.ts';
 import { raftError } from './errors.ts';
 import { mustBeMembers, mustBeName } from './member-options.ts';
+import { writeOrigin } from './store/origin.ts';
 import { inVolume, type OpenVolume, openPlace, type Place, placeOf } from './store/places.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
 import { useAlone } from './store/sole-use.ts';
@@ -110,12 +112,13 @@ export async function makeStores(
   machine?: string,
 ): Promise<void> {
   // Others than the default may mean anything by a path.
-  if (open === undefined && !('index' in begins) && begins.length > 0)
-    for (const { path } of places) mustBeFirst(dirname(path));
+  const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomUUID() : undefined;
+  if (origin !== undefined) for (const { path } of places) mustBeFirst(dirname(path));
   const made: { readonly place: Place; readonly volume: Volume }[] = [];
   try {
     for (const place of places) made.push({ place, volume: await openPlace(place, true, open) });
     for (const { place, volume } of made) {
+      if (origin !== undefined) await writeOrigin(place, origin);
       const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
       if (machine !== undefined) store.runs({ version: machine, isAccepted: false });
       await writeFirst(store, place, begins, records);

@@ -537,6 +537,33 @@ describe('a cluster on disk', () => {
     await expect(onDisk()).rejects.toMatchObject({ code: expect.stringMatching(/TROUPE_STORAGE_(TRUNCATED|CORRUPT)/) });
   });
 
+  it('refuses the store of another cluster of the same name, also where that has joined it', async () => {
+    const other = join(directory, 'other');
+    await bootstrap({ cluster: 'Store', nodes, directory });
+    await bootstrap({ cluster: 'Store', nodes: ['a', 'b'], directory: other });
+    {
+      await using handle = await onDisk(other, 'Store', { a: 'main', b: 'main' });
+      await handle.join('c', { node: 'main' });
+    }
+    for (const member of ['c', 'b']) {
+      await rm(join(directory, member), { recursive: true });
+      await rename(join(other, member), join(directory, member));
+      await expect(onDisk()).rejects.toMatchObject({
+        code: 'TROUPE_RAFT_FOREIGN_STORE',
+        data: { groups: member === 'c' ? [['a', 'b'], ['c']] : [['a'], ['b', 'c']] },
+      });
+    }
+  });
+
+  it('is not begun in a file, or below one', async () => {
+    const file = join(directory, 'file');
+    await writeFile(file, '');
+    for (const each of [file, join(file, 'below')])
+      await expect(bootstrap({ cluster: 'Store', nodes, directory: each })).rejects.toMatchObject({
+        code: 'TROUPE_STORAGE_FAILED',
+      });
+  });
+
   it('does not start a member again whose store has gone, and goes on with the others', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     {

@@ -10,6 +10,7 @@ import type { RaftDefinition } from './define-raft.ts';
 import { raftError } from './errors.ts';
 import { RaftHandle } from './handle.ts';
 import { mustBeMembers, mustBeName } from './member-options.ts';
+import { commonOrigin, writeOrigin } from './store/origin.ts';
 import { placeOf } from './store/places.ts';
 
 /** In the memory of each member's thread, which ends with it; or in volumes below a directory. */
@@ -118,6 +119,10 @@ function prepared<Command, Query, Result, Answer>(
     machine.settings.raft ?? {};
   /** Without members yet. */
   const handleOf = async (): Promise<RaftHandle<Command, Query, Result, Answer>> => {
+    const { openVolume } = machine.settings;
+    // Others than the default may mean anything by a path.
+    const origin =
+      openVolume === undefined ? await commonOrigin(members.flatMap((self) => place(self) ?? [])) : undefined;
     let handle: RaftHandle<Command, Query, Result, Answer> | undefined;
     const listenerId = listening((event) => handle?.told(event) ?? []);
     const listener = await system.spawn(RaftListener, listenerId, { node: 'main' });
@@ -132,7 +137,9 @@ function prepared<Command, Query, Result, Answer>(
       thriftyMilliseconds: thriftyTicks * machine.settings.tickMilliseconds,
       async makeStore(self, joinedAfter) {
         const its = place(self);
-        if (its !== null) await makeJoining(its, joinedAfter, machine.settings.openVolume);
+        if (its === null) return;
+        await makeJoining(its, joinedAfter, openVolume);
+        if (origin !== undefined) await writeOrigin(its, origin);
       },
       async startMember(self, node, joinedAfter) {
         const begins = joinedAfter === undefined ? { nodes: members } : { nodes: [], joinedAfter };
