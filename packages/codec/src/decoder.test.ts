@@ -131,6 +131,17 @@ describe('bytes that are no frame', () => {
     }
   });
 
+  test('are guarded against without loss to a frame whose first far index follows key 4095', () => {
+    const entries = Array.from({ length: 1_500 }, (_, at) => [5 * at, at]);
+    for (const prototype of [Object.prototype, null]) {
+      const sent = Object.assign(Object.create(prototype) as object, Object.fromEntries(entries));
+      const frame = new Encoder({ inspector }).encode(sent);
+      const arrived = new Decoder().decode(frame, 0, frame.length) as Record<number, number>;
+      expect(arrived[4_095]).toBe(819);
+      expect(Object.entries(arrived)).toEqual(Object.entries(sent));
+    }
+  });
+
   test('can not make a decoder keep long texts, nor forget the names of others’ errors', () => {
     const text = (length: number) => [Token.Str32, ...u32(length), ...Array(length).fill(0x61)];
     expect(accepts(new Decoder(), Uint8Array.from([Token.FixExt1, Ext.Record, 0x40, 0x91, ...text(128), 0]))).toBe(

@@ -230,10 +230,12 @@ export function holes(length: number): unknown[] {
   return array;
 }
 
-/** Of an object without elements: V8 keeps those to come in a dictionary, and else makes room for all up to the last. */
+/** V8 keeps the elements to come in a dictionary, and else makes room for all up to the last. Those that it has stay. */
 export function sparse<T extends object>(object: T, length = 0): T {
   // Assigning far past the end does that; assigning an array's `length` would allocate them.
   const last = Math.max(length, FAR) - 1;
+  // That index has been assigned: it is data, and has done to the object what it can.
+  if (Object.hasOwn(object, last)) return object;
   Reflect.set(object, last, undefined);
   Reflect.deleteProperty(object, last);
   return object;
