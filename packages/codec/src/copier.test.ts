@@ -182,6 +182,41 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(Object.hasOwn(send(new ByGetter('m')) as Error, 'name')).toBe(false);
   });
 
+  test('keeps the message, code and cause that its class gives it', () => {
+    class ByGetter extends Error {
+      readonly #code = 'E_GETTER';
+      get code(): string {
+        return this.#code;
+      }
+      override get message(): string {
+        return 'computed';
+      }
+    }
+    const arrived = send(new ByGetter()) as ByGetter;
+    expect([arrived.message, arrived.code, Object.keys(arrived)]).toEqual(['computed', 'E_GETTER', []]);
+
+    class ByPrototype extends Error {}
+    Object.assign(ByPrototype.prototype, { message: 'usual', code: 7, cause: { why: 1 } });
+    const usual = send(new ByPrototype()) as ByGetter;
+    expect([usual.message, usual.code, usual.cause]).toEqual(['usual', 7, { why: 1 }]);
+    expect((send(new ByPrototype('own')) as Error).message).toBe('own');
+  });
+
+  test('leaves a method called `cause` to its class', () => {
+    class Chained extends Error {}
+    Object.assign(Chained.prototype, { cause: () => undefined });
+    expect(send(new Chained('m'))).not.toHaveProperty('cause');
+  });
+
+  test('is refused where its class throws for its code', () => {
+    class Broken extends Error {
+      get code(): string {
+        throw new Error('broken');
+      }
+    }
+    expect(() => send(new Broken('m'))).toThrow(/at value\.code, got an accessor that throws/);
+  });
+
   test('arrives also where nobody may set how deep stacks are', () => {
     const before = Object.getOwnPropertyDescriptor(Error, 'stackTraceLimit') as PropertyDescriptor;
     Object.defineProperty(Error, 'stackTraceLimit', { writable: false });

@@ -41,6 +41,8 @@ const BASES: ReadonlyMap<string, ErrorClass> = new Map<string, ErrorClass>([
 ]);
 const baseNames = new Map<object, string>([...BASES].map(([name, { prototype }]) => [prototype, name]));
 
+const INHERITED_KEYS = ['message', 'code', 'cause'] as const;
+
 /** Classes made for the user's own; of more the oldest are made anew, should their errors come again. */
 const CLASSES_MAX = 1024;
 const NAME_LENGTH_MAX = 256;
@@ -61,6 +63,8 @@ export function takeErrorApart(error: Error): ErrorParts {
     const value = 'value' in descriptor ? (descriptor.value as unknown) : read(error, key);
     properties.push({ key, enumerable: descriptor.enumerable === true, value });
   }
+  // A DOMException is made with its message, and has its code by its name.
+  if (base !== 'DOMException') properties.push(...inheritedProperties(error, base));
   return {
     className: className(prototype).slice(0, NAME_LENGTH_MAX),
     base,
@@ -70,11 +74,21 @@ export function takeErrorApart(error: Error): ErrorParts {
   };
 }
 
+/** What its class gives it, by property or by getter, arrives as its own: the class stays behind. So do its methods. */
+function inheritedProperties(error: Error, base: string): ErrorProperty[] {
+  const builtin = errorBase(base).prototype as object;
+  return INHERITED_KEYS.filter((key) => !Object.hasOwn(error, key))
+    .map((key) => ({ key, enumerable: false, value: read(error, key) }))
+    .filter(({ key, value }) => typeof value !== 'function' && value !== Reflect.get(builtin, key));
+}
+
 function read(error: Error, key: string): unknown {
+  const get = (): unknown => Reflect.get(error, key);
   try {
-    return Reflect.get(error, key);
+    return get();
   } catch (thrown) {
-    throw brokenGetter(thrown, error) ?? thrown;
+    // Only own getters are looked for, and this one may be inherited.
+    throw brokenGetter(thrown, Object.defineProperty({}, key, { get })) ?? thrown;
   }
 }
 
