@@ -172,6 +172,17 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect((send(arrived) as Error).constructor).toBe(arrived.constructor);
   });
 
+  test("of Node's, whose class passes for the builtin, arrives as the builtin", () => {
+    let error: unknown;
+    try {
+      Buffer.alloc(-1);
+    } catch (thrown) {
+      error = thrown;
+    }
+    const arrived = send(error) as RangeError & { code: string };
+    expect([arrived.constructor, arrived.code]).toEqual([RangeError, 'ERR_OUT_OF_RANGE']);
+  });
+
   test('keeps the name that its class gives it', () => {
     class ByGetter extends Error {
       override get name(): string {

@@ -66,7 +66,8 @@ export function takeErrorApart(error: Error): ErrorParts {
   // A DOMException is made with its message, and has its code by its name.
   if (base !== 'DOMException') properties.push(...inheritedProperties(error, base));
   return {
-    className: className(prototype).slice(0, NAME_LENGTH_MAX),
+    // Node's errors with a code have a getter for `constructor`, which gives the builtin.
+    className: className(prototype, base).slice(0, NAME_LENGTH_MAX),
     base,
     name: base === 'DOMException' ? error.name : inherited === BASES.get(base)?.prototype.name ? undefined : inherited,
     message: base === 'DOMException' ? error.message : '',

@@ -137,10 +137,10 @@ function isGenerator(value: object): boolean {
 }
 
 /** The class that a prototype belongs to, without running user code. */
-export function className(prototype: object | null): string {
+export function className(prototype: object | null, nameless = '(anonymous)'): string {
   const owner = prototype === null ? undefined : ownData(prototype, 'constructor');
   const name = typeof owner === 'function' ? ownData(owner, 'name') : undefined;
-  return typeof name === 'string' && name !== '' ? name : '(anonymous)';
+  return typeof name === 'string' && name !== '' ? name : nameless;
 }
 
 /** An own data property's value; undefined for an accessor. */
