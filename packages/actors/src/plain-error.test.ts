@@ -12,6 +12,14 @@ describe('the bones of an error', () => {
     expect('unsent' in bones).toBe(false);
   });
 
+  it('are those of any object that has a message or a code', () => {
+    const bones = plainError({ code: 'E_X', message: 'plain', f() {} });
+    expect([bones.name, bones.message, { ...bones }]).toEqual(['Error', 'plain', { code: 'E_X' }]);
+    expect(plainError({ name: 'Late', message: 'm', cause: 'text' })).toMatchObject({ name: 'Late', cause: 'text' });
+    expect(plainError({ code: 7, toString: () => 'seven' })).toMatchObject({ code: 7, message: 'seven' });
+    expect(plainError(['a', 'b']).message).toBe('a,b');
+  });
+
   it('say why the error could not be sent whole', () => {
     const bones = plainError(new Error('outer', { cause: () => 1 }), new Error('a function at error.cause'));
     expect(bones).toMatchObject({ message: 'outer', unsent: 'a function at error.cause' });

@@ -13,9 +13,9 @@ export function plainError(thrown: unknown, refused?: unknown): Error {
 
 function bonesOf(thrown: unknown, causes: number): Error {
   try {
-    if (!(thrown instanceof Error)) return new Error(String(thrown));
-    const { name, message, stack, cause } = thrown;
-    const code = (thrown as { code?: unknown }).code;
+    if (typeof thrown !== 'object' || thrown === null) return new Error(String(thrown));
+    // Not only of an Error: `throw { code, message }` is told by the same.
+    const { name = 'Error', message = thrown, stack, code, cause } = thrown as Record<string, unknown>;
     const bones = Object.assign(
       new Error(String(message)),
       typeof code === 'string' || typeof code === 'number' ? { code } : {},
