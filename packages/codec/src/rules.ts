@@ -3,7 +3,7 @@
  * thread may be sent across threads. They look only at the object in hand; the walkers go down.
  *
  * Attributes are no part of a value: a frozen object arrives thawed, and an enumerable accessor arrives as the data that it
- * returned when it was read, once.
+ * returned when it was last read: a value that is walked anew has its accessors read anew.
  */
 
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
