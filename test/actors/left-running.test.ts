@@ -1,7 +1,7 @@
 /** What an actor has left running, and what it does after its last answer. */
 import { describe, expect, it } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
-import { Court, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor } from './fixtures/steward.ts';
+import { Court, Dozer, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor } from './fixtures/steward.ts';
 import { Streamer } from './fixtures/streamer.ts';
 import { Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
@@ -148,6 +148,21 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       await stage.system.stop(steward);
       await stage.until(() => stage.warnings.includes('what an ended incarnation had left running failed'));
       expect(stage.events.filter(({ type }) => type === 'node-down')).toEqual([]);
+    });
+
+    it('may stop, or fail, while it sleeps so, and its node goes on', async () => {
+      if (!stage.isThreaded) return;
+      const dozer = await stage.system.spawn(Dozer, undefined, { node: stage.here });
+      const down = () => stage.events.filter(({ type }) => type === 'node-down');
+      const failed = () =>
+        stage.warnings.filter((text) => text === 'what an ended incarnation had left running failed').length;
+      for (const [before, end] of [() => dozer.tell.crash(), () => stage.system.stop(dozer)].entries()) {
+        dozer.tell.doze();
+        expect(await dozer.ask.woken()).toBe(0);
+        await end();
+        await stage.until(() => failed() + down().length > before);
+        expect(down()).toEqual([]);
+      }
     });
 
     it('may have been started again, or have stopped, when that fails: then nobody does', async () => {

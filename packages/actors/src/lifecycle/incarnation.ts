@@ -313,14 +313,22 @@ export class Incarnation {
     const { cell, controller, lasting } = this;
     const isWaiting = (cell.flags & Flag.Suspended) !== 0;
     if (!isWaiting && controller === undefined && lasting === undefined) return;
-    const reason = stopping(cell);
+    const reason = this.stopping();
     if (isWaiting) {
       cell.kernel.probes.cancelStopping(cell, this.question, reason);
       this.endWaits(reason);
     }
     // Last: what its listeners ask for has the time to shut down, too.
     this.abortSignal(controller, reason);
-    this.abortSignal(lasting, reason);
+    // A reason of its own: the other may go to who has asked, and is then known as that one's.
+    if (lasting?.signal.aborted === false) this.abortSignal(lasting, this.stopping());
+  }
+
+  /** What is left running fails with it, where nobody awaits that: a sleep of a synchronous handler is in no scope that tells whose. */
+  private stopping(): Error {
+    const reason = actorError('TROUPE_STOPPED', `${this.cell} is stopping.`);
+    this.cell.kernel.current.blame(this, reason);
+    return reason;
   }
 
   /** @internal What listens to a signal of this incarnation does so in its name, whoever makes it abort. */
@@ -407,7 +415,7 @@ export class Incarnation {
   /** Aborted where it is asked for too late. */
   private signalOf(controller: AbortController, answering: Question | undefined): AbortSignal {
     if (answering?.settled) controller.abort(cancelled(this.cell));
-    else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) controller.abort(stopping(this.cell));
+    else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) controller.abort(this.stopping());
     return controller.signal;
   }
 
@@ -434,4 +442,3 @@ export class Incarnation {
 
 const cancelled = (cell: Cell): Error =>
   actorError('TROUPE_ASK_CANCELLED', `What ${cell} was answering is no longer waited for.`);
-const stopping = (cell: Cell): Error => actorError('TROUPE_STOPPED', `${cell} is stopping.`);
