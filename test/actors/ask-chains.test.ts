@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Door } from './fixtures/door.ts';
 import { Abandoning } from './fixtures/relative.ts';
-import { Tardy } from './fixtures/tardy.ts';
+import { Impatient, Overdue, Tardy } from './fixtures/tardy.ts';
 import { Caller, type CallerRef, Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
 
@@ -145,6 +145,32 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(await caller.ask.isKept(worker)).toBe(true);
       expect(await worker.ask.sum()).toBe(0);
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
+    });
+
+    describe('that its asker is late to notice', () => {
+      const timeout = 1_000;
+      /** Keeps the program's thread, once the handler has begun, until the time is over. */
+      const oversleep = async (): Promise<void> => {
+        await stage.lines(1);
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeout + 100);
+      };
+      const overdue = () => stage.system.spawn(Overdue, stage.journal, { node: stage.there });
+      const worker = () => stage.system.spawn(Worker, undefined, { node: stage.there });
+
+      it('does not end what the handler has asked for after it, to clean up', async () => {
+        const [of, slow, by] = [await overdue(), await worker(), await worker()];
+        const asked = of.ask.cleanUp({ slow, by }, { timeout }).catch(() => {});
+        await oversleep();
+        await asked;
+        expect(await stage.lines(2)).toEqual(['begun', 'slept']);
+      });
+
+      it('makes no circle of that, where it is asked of the asker', async () => {
+        const impatient = await stage.system.spawn(Impatient, undefined, { node: 'main' });
+        impatient.tell.begin({ of: await overdue(), slow: await worker(), timeout });
+        await oversleep();
+        expect(await stage.lines(2)).toEqual(['begun', 'slept']);
+      });
     });
 
     it('is none for what is told', async () => {

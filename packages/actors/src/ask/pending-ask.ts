@@ -112,6 +112,8 @@ export class PendingAsk implements Question {
     const { target, kindName } = this;
     // It fell due only because the ask that its asker is answering did.
     const isInherited = this.deadline !== 0 && this.parent?.deadline === this.deadline;
+    // Or else: 1. this one fails; 2. the handler asks for more, to clean up; 3. the cancel comes from another node, and ends that.
+    if (isInherited) this.parent?.fallDue?.();
     describeWait(this.kernel, target, ({ text, data }) => {
       if (this.settled) return;
       (this.kernel.stats[Stat.AsksTimedOut] as number)++;
@@ -259,6 +261,11 @@ export class RemoteQuestion implements Question {
     this.kernel.exported(this.target)?.record();
     this.done();
     this.serving?.abort(reason);
+  }
+
+  /** Nothing is answered after this: its asker times out by itself. */
+  fallDue(): void {
+    if (!this.isOver) this.cancel(actorError('TROUPE_ASK_CANCELLED', 'The time of the asker is over.'));
   }
 
   private done(): void {

@@ -16,6 +16,8 @@ export interface Question {
   /** Checks and copies the value. @throws TROUPE_VALUE_REFUSED */
   reply(value: unknown): void;
   fail(error: unknown): void;
+  /** Its handler is about to learn that the time is over: one from another node ends now, without waiting for the cancel. */
+  fallDue?(): void;
   /** The ask itself where the asker is on this node; else undefined. */
   readonly local: PendingAsk | undefined;
   /** Who waits behind it on other nodes, nearest first. */

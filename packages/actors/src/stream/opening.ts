@@ -79,6 +79,10 @@ export class Opening implements Question {
   fail(error: unknown): void {
     this.asked.fail(error);
   }
+
+  fallDue(): void {
+    this.asked.fallDue?.();
+  }
 }
 
 /** What can't even be looked at, such as a proxy whose traps throw, is none. */
