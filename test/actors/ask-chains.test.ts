@@ -165,7 +165,14 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
         expect(await stage.lines(2)).toEqual(['begun', 'slept']);
       });
 
-      it('makes no circle of that, where it is asked of the asker', async () => {
+      it('is a time-out, and not what a handler gives that has broken off for its signal', async () => {
+        const [of, other] = [await overdue(), await worker()];
+        const asked = of.ask.poll(other, { timeout }).catch(({ code }: { code: string }) => code);
+        await oversleep();
+        expect(await asked).toBe('TROUPE_ASK_TIMEOUT');
+      });
+
+      it('makes no circle of what cleans up, where it is asked of the asker', async () => {
         const impatient = await stage.system.spawn(Impatient, undefined, { node: 'main' });
         impatient.tell.begin({ of: await overdue(), slow: await worker(), timeout });
         await oversleep();

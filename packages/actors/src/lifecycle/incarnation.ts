@@ -414,8 +414,11 @@ export class Incarnation {
 
   /** Aborted where it is asked for too late. */
   private signalOf(controller: AbortController, answering: Question | undefined): AbortSignal {
-    if (answering?.settled) controller.abort(cancelled(this.cell));
-    else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) controller.abort(this.stopping());
+    if (answering?.settled) {
+      // Or else: 1. an ask of another node is late; 2. the handler breaks off; 3. its asker takes what it gives for the answer.
+      answering.fallDue?.();
+      controller.abort(cancelled(this.cell));
+    } else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) controller.abort(this.stopping());
     return controller.signal;
   }
 
