@@ -1,7 +1,7 @@
 /** What an actor has left running, and what it does after its last answer. */
 import { describe, expect, it } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
-import { Court, Dozer, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor } from './fixtures/steward.ts';
+import { Court, Dozer, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor, Waiter } from './fixtures/steward.ts';
 import { Streamer } from './fixtures/streamer.ts';
 import { Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
@@ -128,6 +128,16 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
         await stage.until(() => failed().length > before);
       }
       expect(failed()).toEqual([`${forgetful}`, `${forgetful}`]);
+    });
+
+    it('fails for an ask that times out, and not the actor whose wait has ended with it', async () => {
+      if (!stage.isThreaded) return;
+      const spawn = () => stage.system.spawn(Waiter, undefined, { node: stage.here });
+      const [forgetful, other] = [await spawn(), await spawn()];
+      const failed = () => stage.events.flatMap((event) => (event.type === 'failed' ? [`${event.actor}`] : []));
+      forgetful.tell.forget(other);
+      await stage.until(() => failed().length > 0);
+      expect(failed()).toEqual([`${forgetful}`]);
     });
 
     it('fails for what its init has asked, and neither its node nor who has spawned it does', async () => {

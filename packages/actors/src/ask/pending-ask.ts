@@ -2,7 +2,7 @@
  * An ask from this node: the asker's promise, and for an actor on this node also the question that it answers.
  */
 
-import { isTroupeError } from '@troupe/protocol';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
 import type { Cell } from '../cell.ts';
 import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
@@ -174,16 +174,19 @@ export class PendingAsk implements Question {
   }
 
   /** Ends the ask on both sides. */
-  abandon(error: Error): void {
+  abandon(error: TroupeError): void {
     this.giveUp(error);
     this.cancelThere();
   }
 
   /** Ends it on this node: for the asker, and for a handler here. */
-  private giveUp(error: Error): void {
+  private giveUp(error: TroupeError): void {
     const { serving } = this;
     this.fail(error);
-    serving?.abort(error);
+    if (serving === undefined) return;
+    // An error of its own, as on another node: by the error it is known who has left a failure unawaited.
+    const { code, message, data, cause } = error;
+    serving.abort(new TroupeError(code, message, cause === undefined ? { data } : { data, cause }));
   }
 
   /** Tells another node that nobody waits for its answer. */
