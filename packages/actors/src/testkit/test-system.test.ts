@@ -39,6 +39,19 @@ const ListenerActor = defineActor(import.meta, 'Listener', {
   },
 });
 
+const Pacing = defineActor(import.meta, 'Pacing', {
+  init: () => ({}),
+  on: {
+    async ring(_state, { to, times }: { to: Ref<Listener>; times: number }) {
+      for (let n = 0; n < times; n++) {
+        await to.room();
+        to.tell.rang(n);
+      }
+      return times;
+    },
+  },
+});
+
 describe('a system under virtual time', () => {
   it('moves its clock by a number alone: a text would be put behind it', async () => {
     await using system = testSystem();
@@ -161,6 +174,14 @@ describe('a system under virtual time', () => {
     await expect(system.settle()).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
     await forever[Symbol.asyncDispose]();
     await system[Symbol.asyncDispose]();
+  });
+
+  it('comes to rest where an actor awaits room in a small mailbox many times', async () => {
+    await using system = testSystem();
+    const to = await system.spawn(ListenerActor, undefined, { mailbox: { capacity: 4 } });
+    const rung = (await system.spawn(Pacing)).ask.ring({ to, times: 2_000 });
+    await system.settle();
+    expect(await rung).toBe(2_000);
   });
 
   it('keeps its log for reading', async () => {

@@ -25,8 +25,10 @@ export interface LogEntry {
 const START: Milliseconds = 1_000_000;
 /** 2024-01-01T00:00:00Z, for wall clocks. */
 const EPOCH: Milliseconds = 1_704_067_200_000;
-/** Rounds of the event loop that a system may take to come to rest. */
-const ROUNDS_MAX = 200;
+/** Messages that a system may take to come to rest. */
+const MESSAGES_MAX = 2_000_000;
+/** And rounds of the event loop: who awaits room takes one for each mailbox that it fills, however small. */
+const ROUNDS_MAX = 50_000;
 /** Log entries kept; older ones are let go. */
 const LOGS_MAX = 10_000;
 
@@ -59,6 +61,10 @@ export class VirtualHost implements Host {
   readonly inspector = valueInspector(util);
   readonly log: Logger;
   readonly transport = nowhere;
+  readonly witness = (): void => {
+    this.messages++;
+  };
+  private messages = 0;
   private time: Milliseconds = START;
   private readonly alarms: VirtualAlarm[] = [];
   private readonly loop = new EventLoop();
@@ -97,7 +103,8 @@ export class VirtualHost implements Host {
 
   /** Resolves when no message can be handled before the clock moves. @throws (rejects) TROUPE_TEST_RESTLESS */
   async settle(): Promise<void> {
-    for (let rounds = 0; rounds < ROUNDS_MAX; rounds++) {
+    const first = this.messages;
+    for (let rounds = 0; rounds < ROUNDS_MAX && this.messages - first < MESSAGES_MAX; rounds++) {
       const before = this.turnsTaken;
       // Whatever microtasks there are, and those that they make, are done within one round.
       await this.round();
@@ -105,7 +112,7 @@ export class VirtualHost implements Host {
     }
     throw actorError(
       'TROUPE_TEST_RESTLESS',
-      `Expected the system to come to rest, got messages without end (${ROUNDS_MAX} rounds of the event loop). Let actors that send to one another for ever wait for a timer in between.`,
+      `Expected the system to come to rest, got messages without end (${this.messages - first} so far). Let actors that send to one another for ever wait for a timer in between.`,
     );
   }
 
