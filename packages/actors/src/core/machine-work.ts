@@ -105,7 +105,13 @@ export class MachineWork<Command> {
   private beginNext(): boolean {
     const { waiting = [] } = this;
     if (this.work !== undefined || this.begun === waiting.length) return false;
-    this.begin(waiting[this.begun++] as Command);
+    const command = waiting[this.begun++] as Command;
+    // Under load it may never catch up. By halves, so that no more are moved than were begun.
+    if (2 * this.begun >= waiting.length) {
+      this.waiting = waiting.slice(this.begun);
+      this.begun = 0;
+    }
+    this.begin(command);
     return true;
   }
 

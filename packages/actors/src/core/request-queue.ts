@@ -57,7 +57,8 @@ export class RequestQueue<Request> {
   take(): Waiting<Request> | undefined {
     while (this.head < this.waiting.length) {
       const next = this.waiting[this.head++];
-      if (this.head === this.waiting.length) this.clear();
+      // Under load it never runs empty. By halves, so that no more are moved than were taken.
+      if (2 * this.head >= this.waiting.length) this.dropTaken();
       if (next?.reply?.settled !== true) return next;
     }
     return undefined;
@@ -69,11 +70,12 @@ export class RequestQueue<Request> {
       if (reply === undefined) this.giveUp(request, 'stopped');
       else fail(reply);
     }
-    this.clear();
+    this.waiting = [];
+    this.head = 0;
   }
 
-  private clear(): void {
-    this.waiting = [];
+  private dropTaken(): void {
+    this.waiting = this.waiting.slice(this.head);
     this.head = 0;
   }
 
