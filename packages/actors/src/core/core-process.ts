@@ -23,7 +23,7 @@ import type { Timer } from '../timers.ts';
 import type { Surviving } from './core-member.ts';
 import type { Committed, CoreStep, ProcessRecord, StepOfLife } from './core-record.ts';
 import type { CoreStorage } from './core-storage.ts';
-import { type DeferredReply, deferReply } from './deferred-reply.ts';
+import { type DeferredReply, deferReply, replyOrFail } from './deferred-reply.ts';
 import type { CoreSettings, CoreStart, CoreStatus, CoreSubscriber } from './define-core.ts';
 import { GroupCommit } from './group-commit.ts';
 import { MachineWork } from './machine-work.ts';
@@ -379,12 +379,7 @@ export class CoreProcess<S extends CoreShape> {
       // In the place of the reply: one that comes just after its time would be taken still.
       if (request !== undefined) return this.later({ what: 'request', request });
     }
-    try {
-      reply?.reply(value);
-    } catch (error) {
-      // Refused by the encoder. That is between the core and who asked: others need it to go on.
-      reply?.fail(error);
-    }
+    replyOrFail(reply, value);
   }
 
   private tellOf(indication: S['Indication'], subscriber: Ref<CoreSubscriber<S>>): void {

@@ -87,7 +87,7 @@ export type Bell = Shape<{
   Timer: 'ring';
   Token: 'started';
   Record: number;
-  Request: 'wait' | 'ring' | 'fail' | 'function' | 'stranger';
+  Request: 'wait' | 'ring' | 'fail' | 'function' | 'stranger' | 'spoil';
   Reply: { readonly rung: number } | (() => void);
   Indication: { readonly restarted: boolean; readonly incarnation: number };
 }>;
@@ -111,6 +111,7 @@ const bell: Core<Bell> = {
         if (event.request === 'ring') out.setTimer('ring', ticks(state.pause));
         if (event.request === 'function' && event.id !== null) out.reply(event.id, () => {});
         if (event.request === 'stranger') out.send('nobody' as NodeId, 'ring');
+        if (event.request === 'spoil') Object.assign(state, { spoiled: () => {} });
         assert(event.request !== 'fail', 'no order to fail');
         break;
       case 'message':

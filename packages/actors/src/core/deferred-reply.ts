@@ -15,3 +15,12 @@ export function deferReply(ctx: Context): DeferredReply | undefined {
   if (question !== undefined) cell.flags |= Flag.Deferred;
   return question;
 }
+
+/** What the encoder refuses fails the ask, and not the member: others need it to go on. */
+export function replyOrFail(reply: DeferredReply | undefined, value: unknown): void {
+  try {
+    reply?.reply(value);
+  } catch (error) {
+    reply?.fail(error);
+  }
+}

@@ -379,6 +379,17 @@ describe('a core as actors', () => {
     expect(await waiting).toBeDefined();
   });
 
+  it('tells the asker where its status can not be sent, and goes on', async () => {
+    await using system = testSystem();
+    const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
+    const waiting = member(group, a).ask.request('spoil');
+    await system.settle();
+    await expect(member(group, a).ask.status()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED' });
+    member(group, a).tell.request('ring');
+    await system.advance(100);
+    expect(await waiting).toMatchObject({ rung: expect.any(Number) });
+  });
+
   it('refuses more open asks than its bound', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, {

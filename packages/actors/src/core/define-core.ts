@@ -8,6 +8,7 @@
 
 import type { Core, CoreShape, IsTied, NodeId, RepliesOf } from '@troupe/protocol';
 import type { ActorType } from '../actor-type.ts';
+import type { Context } from '../context.ts';
 import { type Definition, defineActor } from '../definition.ts';
 import { actorError } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
@@ -15,6 +16,7 @@ import { described, mustBeObject, mustHaveOnly, optionInvalid } from '../option.
 import type { Ref, TiedKind } from '../ref.ts';
 import { CoreMembers } from './core-members.ts';
 import type { CoreStorage } from './core-storage.ts';
+import { deferReply, replyOrFail } from './deferred-reply.ts';
 
 /** Cores that run as actors know themselves and their group. */
 export type GroupShape = CoreShape & { Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] } };
@@ -178,7 +180,9 @@ export function defineCore<S extends GroupShape>(
       unsubscribe(state, subscriber: Ref<CoreSubscriber<S>>) {
         members.of(state)?.unsubscribe(subscriber);
       },
-      status: (state) => members.of(state)?.process?.status ?? NO_STATUS,
+      status(state, _none: undefined, ctx) {
+        replyOrFail(deferReply(ctx as unknown as Context), members.of(state)?.process?.status ?? NO_STATUS);
+      },
     },
     hooks: {
       started: (state, ctx) => members.started(state, ctx),
