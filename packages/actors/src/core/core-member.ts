@@ -5,9 +5,10 @@
 
 import { type Core, type CoreShape, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Context } from '../context.ts';
+import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { actorError, Refusal } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
-import { stash } from '../mailbox/stash.ts';
+import { stash, unstashAll } from '../mailbox/stash.ts';
 import type { ActorRef, Ref } from '../ref.ts';
 import { CoreProcess } from './core-process.ts';
 import type { ProcessRecord, StepOfLife } from './core-record.ts';
@@ -50,6 +51,11 @@ export class CoreMember<S extends GroupShape> {
   private readonly ctx: Context;
   private readonly own: Surviving<S>;
   private readonly storage: CoreStorage<S>;
+  /**
+   * It waits for its storage, and what it is told waits with it: 1. its peers find it by its name, and start; 2. they send to it,
+   * and count on links that lose nothing. Not where it starts alone: such a core bears losses, and has no use for what is stale.
+   */
+  private keepsTold = false;
   private isClosed = false;
 
   constructor(core: Core<S>, settings: CoreSettings<S>, state: CoreActorState<S>, ctx: Context, own: Surviving<S>) {
@@ -74,8 +80,10 @@ export class CoreMember<S extends GroupShape> {
     if (isFirst && wasHere && core.fold !== undefined && storage.lifetime === 'thread') own.isLost = true;
     if (own.isLost) return this.refuse(recordsLost(ctx), 'a member of a group is not started again');
     await loadStorage(ctx, storage, {
-      waits: (failure) =>
-        this.refuse(failure, 'a member of a group waits for its storage, which is in use or full, and tries again'),
+      waits: (failure) => {
+        this.refuse(failure, 'a member of a group waits for its storage, which is in use or full, and tries again');
+        this.keepsTold = !this.settings.startsAlone;
+      },
       failed: (failure) => this.refuse(failure, 'a member of a group is not started: its storage can not be loaded'),
       loaded: (durable) => this.begin(durable, wasHere),
     });
@@ -88,7 +96,7 @@ export class CoreMember<S extends GroupShape> {
   }
 
   message(envelope: { readonly from: NodeId; readonly message: S['Message'] }): void {
-    if (typeof envelope !== 'object' || envelope === null || this.refusal !== undefined) return;
+    if (typeof envelope !== 'object' || envelope === null || (this.refusal !== undefined && !this.keepsTold)) return;
     const { process } = this;
     if (process?.isReady === true) process.message(envelope.from, envelope.message);
     else this.defer('message', envelope);
@@ -97,7 +105,10 @@ export class CoreMember<S extends GroupShape> {
   /** @throws TROUPE_REFUSED where it takes no part, or too many wait, or an ask is nested too deep */
   request(request: S['Request']): void {
     const { process, refusal } = this;
-    if (refusal !== undefined) throw refusedBy(refusal);
+    if (refusal !== undefined) {
+      if (this.ctx.question !== undefined) throw refusedBy(refusal);
+      if (!this.keepsTold) return this.giveUp('request', request, 'stopped');
+    }
     if (isTooDeep(request))
       return this.turnAway(
         'request',
@@ -178,6 +189,9 @@ export class CoreMember<S extends GroupShape> {
     this.ctx.log.error({ err: refusal }, event);
     this.process?.end(refusal);
     this.process = undefined;
+    // What was put aside is turned away like all that follows.
+    this.keepsTold = false;
+    unstashAll(this.ctx.cell);
   }
 
   /** Puts the message aside, up to a bound. */
@@ -193,9 +207,13 @@ export class CoreMember<S extends GroupShape> {
 
   /** What is beyond a bound: whoever asks is told so; what was told goes to the dead letters. @throws TROUPE_REFUSED */
   private turnAway(kind: 'message' | 'request', payload: unknown, why: string): void {
-    const { cell, question } = this.ctx;
-    if (question !== undefined) throw new Refusal(why);
-    cell.kernel.deadLetters.add(cell.ref as ActorRef, cell.type.interface.kinds.indexOf(kind), payload, 'overflow');
+    if (this.ctx.question !== undefined) throw new Refusal(why);
+    this.giveUp(kind, payload, 'overflow');
+  }
+
+  private giveUp(kind: 'message' | 'request', payload: unknown, reason: DeadLetterReason): void {
+    const { cell } = this.ctx;
+    cell.kernel.deadLetters.add(cell.ref as ActorRef, cell.type.interface.kinds.indexOf(kind), payload, reason);
   }
 }
 

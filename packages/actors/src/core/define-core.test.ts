@@ -390,6 +390,34 @@ describe('a core as actors', () => {
     expect(await waiting).toMatchObject({ rung: expect.any(Number) });
   });
 
+  it('keeps what it is told while it waits for its storage', async () => {
+    await using system = testSystem();
+    used.times = 3;
+    const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
+    member(group, a).tell.message({ from: b, message: 'ring' });
+    member(group, a).tell.request('stranger');
+    await system.advance(10_000);
+    expect(await member(group, a).ask.status()).toMatchObject({ ready: true, received: 1, sent: 1 });
+  });
+
+  it('keeps nothing once it has given its storage up: requests that it was told are dead letters', async () => {
+    await using system = testSystem();
+    const dead: unknown[] = [];
+    system.deadLetters.subscribe(({ payload, reason }) => void dead.push([payload, reason]));
+    used.times = Number.POSITIVE_INFINITY;
+    const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
+    member(group, a).tell.message({ from: b, message: 'ring' });
+    member(group, a).tell.request('ring');
+    await system.advance(100_000);
+    member(group, a).tell.request('wait');
+    await system.advance(1_000);
+    expect(dead).toEqual([
+      ['ring', 'stopped'],
+      ['wait', 'stopped'],
+    ]);
+    for (const { stashed } of system.counters().values()) expect(stashed).toBe(0);
+  });
+
   it('refuses more open asks than its bound', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, {
