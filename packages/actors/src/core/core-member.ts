@@ -10,7 +10,7 @@ import { actorError, Refusal } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import { stash, unstashAll } from '../mailbox/stash.ts';
 import type { ActorRef, Ref } from '../ref.ts';
-import { CoreProcess } from './core-process.ts';
+import { asFailure, CoreProcess } from './core-process.ts';
 import type { ProcessRecord, StepOfLife } from './core-record.ts';
 import type { CoreStorage, MemoryStorage } from './core-storage.ts';
 import type { CoreActorState, CoreSettings, CoreStart, CoreSubscriber, GroupShape } from './define-core.ts';
@@ -150,7 +150,11 @@ export class CoreMember<S extends GroupShape> {
   }
 
   step(step: StepOfLife<S>): void {
-    this.process?.run(step);
+    try {
+      this.process?.run(step);
+    } catch (error) {
+      throw asFailure(error);
+    }
   }
 
   async stopped(): Promise<void> {
@@ -166,7 +170,7 @@ export class CoreMember<S extends GroupShape> {
     try {
       this.run(durable).begin(this.state.start.options.nodes, wasHere || durable !== undefined);
     } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw error;
+      if (!isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw asFailure(error);
       this.refuse(error, 'a member of a group is not started: its core refuses its options');
     }
   }

@@ -206,7 +206,11 @@ export class CoreProcess<S extends CoreShape> {
 
   message(from: NodeId, message: S['Message']): void {
     this.received++;
-    this.driver.message(this.now(), from, message);
+    try {
+      this.driver.message(this.now(), from, message);
+    } catch (error) {
+      throw asFailure(error);
+    }
   }
 
   /** An ask stays open until the core replies. @throws TROUPE_REFUSED where too many are open, or wait */
@@ -237,7 +241,11 @@ export class CoreProcess<S extends CoreShape> {
   private take(reply: DeferredReply | undefined, request: S['Request']): void {
     const id = this.own.nextRequest++;
     if (reply !== undefined) this.open.add({ correlation: id, reply });
-    this.driver.request(this.now(), reply === undefined ? null : id, request);
+    try {
+      this.driver.request(this.now(), reply === undefined ? null : id, request);
+    } catch (error) {
+      throw asFailure(error);
+    }
   }
 
   get status(): CoreStatus<S> {
@@ -414,6 +422,17 @@ export class CoreProcess<S extends CoreShape> {
     const later: StepOfLife<S> = { life: this.life, step };
     cell.signalBehind(Signal.CoreStep, later);
   }
+}
+
+/** What a core or its machine throws ends the incarnation. After a refusal the actor would go on, with a step that is half done. */
+export function asFailure(thrown: unknown): unknown {
+  if (!isTroupeError(thrown, 'TROUPE_REFUSED')) return thrown;
+  return actorError(
+    'TROUPE_DEFINITION_INVALID',
+    `Expected a core and a machine that refuse by a reply or a result, got one that threw a refusal: ${thrown.message}`,
+    undefined,
+    thrown,
+  );
 }
 
 /** Whether this incarnation follows another: on this node, or on the same node before its thread was restarted. */

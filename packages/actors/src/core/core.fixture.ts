@@ -13,6 +13,7 @@ import {
 } from '@troupe/protocol';
 import { type Chatter, chatter } from '@troupe/protocol/testing';
 import { defineActor } from '../definition.ts';
+import { Refusal } from '../errors.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { defineCore } from './define-core.ts';
 
@@ -87,7 +88,7 @@ export type Bell = Shape<{
   Timer: 'ring';
   Token: 'started';
   Record: number;
-  Request: 'wait' | 'ring' | 'fail' | 'function' | 'stranger' | 'spoil';
+  Request: 'wait' | 'ring' | 'fail' | 'function' | 'stranger' | 'spoil' | 'refuse';
   Reply: { readonly rung: number } | (() => void);
   Indication: { readonly restarted: boolean; readonly incarnation: number };
 }>;
@@ -112,6 +113,7 @@ const bell: Core<Bell> = {
         if (event.request === 'function' && event.id !== null) out.reply(event.id, () => {});
         if (event.request === 'stranger') out.send('nobody' as NodeId, 'ring');
         if (event.request === 'spoil') Object.assign(state, { spoiled: () => {} });
+        if (event.request === 'refuse') throw new Refusal('No.');
         assert(event.request !== 'fail', 'no order to fail');
         break;
       case 'message':

@@ -1,6 +1,7 @@
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { describe, expect, it, vi } from 'vitest';
 import type { Cell } from '../cell.ts';
+import { Refusal } from '../errors.ts';
 import type { ActorRef } from '../ref.ts';
 import { type TestSystem, testSystem } from '../testkit/index.ts';
 import {
@@ -416,6 +417,30 @@ describe('a core as actors', () => {
       ['wait', 'stopped'],
     ]);
     for (const { stashed } of system.counters().values()) expect(stashed).toBe(0);
+  });
+
+  it('fails where its core throws a refusal, and serves the next in a new incarnation', async () => {
+    await using system = testSystem();
+    const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
+    await system.settle();
+    await expect(member(group, a).ask.request('refuse')).rejects.toMatchObject({ code: 'TROUPE_DEFINITION_INVALID' });
+    const next = member(group, a).ask.request('ring');
+    await system.advance(1_000);
+    expect(await next).toMatchObject({ rung: expect.any(Number) });
+  });
+
+  it('fails where its machine throws a refusal', async () => {
+    await using system = testSystem();
+    const group = await spawnGroup(system, LongNode, { group: 'g', members: { a: {} }, options: {} });
+    long.step = () => {
+      throw new Refusal('No.');
+    };
+    member(group, a).tell.request(chat);
+    await system.advance(1_000);
+    long.step = () => {};
+    expect(system.logs.filter(({ level }) => level === 'error').map(({ fields }) => fields['err'])).toMatchObject([
+      { code: 'TROUPE_DEFINITION_INVALID', message: expect.stringContaining('No.') },
+    ]);
   });
 
   it('refuses more open asks than its bound', async () => {
