@@ -75,7 +75,6 @@ export class CoreMember<S extends GroupShape> {
     const { state, ctx, own, storage, core } = this;
     const { start } = state;
     checkName(start, ctx);
-    if (start.subscriber !== undefined) own.subscribers.add(start.subscriber);
     for (const subscriber of own.subscribers) ctx.monitor(subscriber as Ref<unknown>);
     if (isFirst && wasHere && core.fold !== undefined && storage.lifetime === 'thread') own.isLost = true;
     if (own.isLost) return this.refuse(recordsLost(ctx), 'a member of a group is not started again');

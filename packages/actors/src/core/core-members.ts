@@ -31,11 +31,12 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
 
   started(state: CoreActorState<S>, ctx: Context): Promise<void> {
     const { extra } = ctx.cell;
+    const { subscriber } = state.start;
     const known = this.surviving.get(extra);
     const wasHere = isRevived(ctx, known !== undefined);
     const own: Surviving<S> = known ?? {
       memory: this.memoryOn(ctx.cell.kernel),
-      subscribers: new Set(),
+      subscribers: new Set(subscriber === undefined ? [] : [subscriber]),
       lives: 0,
       nextRequest: firstRequest(ctx.cell.kernel),
       ahead: 0 as Ticks,

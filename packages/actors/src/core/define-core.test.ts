@@ -443,6 +443,23 @@ describe('a core as actors', () => {
     ]);
   });
 
+  it('tells the subscriber of its group nothing more once that has unsubscribed, also after a restart', async () => {
+    await using system = testSystem();
+    const { subscriber, told } = await listen(system);
+    const group = await spawnGroup(system, BellNode, {
+      group: 'g',
+      members: { a: {} },
+      options: { pause: 1 },
+      subscriber,
+    });
+    await system.settle();
+    member(group, a).tell.unsubscribe(subscriber);
+    member(group, a).tell.request('fail');
+    await system.advance(1_000);
+    expect(await member(group, a).ask.status()).toMatchObject({ state: { incarnation: 1 } });
+    expect(await told()).toEqual(['a {"restarted":false,"incarnation":0}']);
+  });
+
   it('refuses more open asks than its bound', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, {
