@@ -9,7 +9,8 @@ import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { actorError, Refusal } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import { stash, unstashAll } from '../mailbox/stash.ts';
-import type { ActorRef, Ref } from '../ref.ts';
+import { type ActorRef, mustBeRef, type Ref } from '../ref.ts';
+import { kindIndex } from '../send.ts';
 import { asFailure, CoreProcess } from './core-process.ts';
 import type { ProcessRecord, StepOfLife } from './core-record.ts';
 import type { CoreStorage, MemoryStorage } from './core-storage.ts';
@@ -75,7 +76,10 @@ export class CoreMember<S extends GroupShape> {
     const { state, ctx, own, storage, core } = this;
     const { start } = state;
     checkName(start, ctx);
-    for (const subscriber of own.subscribers) ctx.monitor(subscriber as Ref<unknown>);
+    for (const subscriber of own.subscribers) {
+      if (this.whyDeaf(subscriber) === undefined) ctx.monitor(subscriber as Ref<unknown>);
+      else own.subscribers.delete(subscriber);
+    }
     if (isFirst && wasHere && core.fold !== undefined && storage.lifetime === 'thread') own.isLost = true;
     if (own.isLost) return this.refuse(recordsLost(ctx), 'a member of a group is not started again');
     await loadStorage(ctx, storage, {
@@ -118,7 +122,10 @@ export class CoreMember<S extends GroupShape> {
     else this.defer('request', request);
   }
 
+  /** @throws TROUPE_REFUSED where it takes no indications */
   subscribe(subscriber: Ref<CoreSubscriber<S>>): void {
+    const deaf = this.whyDeaf(subscriber);
+    if (deaf !== undefined) throw refusedBy(deaf);
     this.ctx.monitor(subscriber as Ref<unknown>);
     this.own.subscribers.add(subscriber);
   }
@@ -135,6 +142,18 @@ export class CoreMember<S extends GroupShape> {
     if (mayComeBack && this.own.subscribers.has(subscriber)) void this.monitorAgain(subscriber);
     else this.own.subscribers.delete(subscriber);
     this.process?.gone(ref);
+  }
+
+  /** Each indication to such a one would fail the member. It is logged: most who subscribe do not ask. */
+  private whyDeaf(subscriber: Ref<CoreSubscriber<S>>): Error | undefined {
+    const ref = mustBeRef(subscriber, this.ctx.cell.kernel);
+    try {
+      kindIndex(ref, 'tell', 'indication');
+      return undefined;
+    } catch (error) {
+      this.ctx.log.error({ err: error }, 'a member of a group refuses a subscriber that takes no indications');
+      return error as Error;
+    }
   }
 
   /** The next life of its node says whether it has come back. */

@@ -460,6 +460,24 @@ describe('a core as actors', () => {
     expect(await told()).toEqual(['a {"restarted":false,"incarnation":0}']);
   });
 
+  it('refuses a subscriber that takes no indications, however it comes, and goes on', async () => {
+    await using system = testSystem();
+    const of = { members: { a: {} }, options: {} };
+    const deaf = member(await spawnGroup(system, ChatterNode, { ...of, group: 'deaf' }), a) as never;
+    await expect(spawnGroup(system, ChatterNode, { ...of, group: 'g', subscriber: deaf })).rejects.toMatchObject({
+      code: 'TROUPE_UNKNOWN_HANDLER',
+    });
+    const start = { group: 'g', options: { self: a, nodes: [a] }, subscriber: deaf };
+    const ref = await system.spawn(ChatterNode, start, { name: 'g/a' });
+    await expect(ref.ask.subscribe(deaf)).rejects.toMatchObject({
+      code: 'TROUPE_REFUSED',
+      data: { code: 'TROUPE_UNKNOWN_HANDLER' },
+    });
+    ref.tell.subscribe(deaf);
+    expect(await ref.ask.request(chat)).toEqual({ kind: 'chatted', count: 1 });
+    expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(3);
+  });
+
   it('refuses more open asks than its bound', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, {

@@ -3,7 +3,8 @@
 import type { NodeId } from '@troupe/protocol';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
-import type { OwnedRef, Ref } from '../ref.ts';
+import { isRef, type OwnedRef, type Ref } from '../ref.ts';
+import { kindIndex } from '../send.ts';
 import type { CoreDefinition, CoreProtocol, CoreStart, CoreSubscriber, GroupShape } from './define-core.ts';
 import { memberName } from './peer-table.ts';
 
@@ -27,7 +28,7 @@ const GROUP: { readonly [K in keyof Required<GroupOptions<GroupShape>>]: true } 
 /**
  * Spawns every member of a group, or none. Members find one another by themselves.
  *
- * @throws (rejects) as `spawn` does
+ * @throws (rejects) as `spawn` does; TROUPE_UNKNOWN_HANDLER for a subscriber that takes no indications
  */
 export async function spawnGroup<S extends GroupShape>(
   spawner: {
@@ -45,6 +46,7 @@ export async function spawnGroup<S extends GroupShape>(
   const { group, members, options, subscriber } = of;
   if (typeof group !== 'string' || group === '') throw optionInvalid('group', 'a non-empty string', group);
   mustBeObject('the members of a group', members);
+  if (isRef(subscriber)) kindIndex(subscriber, 'tell', 'indication');
   const nodes = Object.keys(members) as NodeId[];
   const spawned = nodes.map(async (self) => {
     const start = { group, options: { ...options, self, nodes }, ...(subscriber && { subscriber }) } as CoreStart<S>;
