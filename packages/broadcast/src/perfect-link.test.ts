@@ -217,6 +217,7 @@ describe('the perfect link', () => {
     for (const options of [
       { self, nodes: [peer] },
       { self, nodes: [self], retransmitTicks: 0 as Ticks },
+      { self, nodes: [self], retransmitTicks: 2.5 as Ticks },
     ]) {
       expect(() => link.init(options, undefined)).toThrow(
         expect.toSatisfy((error) => isTroupeError(error, 'TROUPE_CORE_OPTIONS')),

@@ -102,7 +102,11 @@ const core: Core<PerfectLink<unknown>> = {
   name: 'perfect-link',
   init(options, durable) {
     const { retransmitTicks = RETRANSMIT_TICKS } = options;
-    assertOption(retransmitTicks >= 1, 'retransmitTicks from 1 up', retransmitTicks);
+    assertOption(
+      Number.isSafeInteger(retransmitTicks) && retransmitTicks >= 1,
+      'retransmitTicks in whole ticks from 1 up',
+      retransmitTicks,
+    );
     const peers = new Map<NodeId, Peer<unknown>>();
     for (const id of sortedGroup(options)) peers.set(id, createPeer());
     return {
