@@ -110,6 +110,8 @@ describe(`the perfect link over links that lose, repeat and reorder, ${SEEDS} se
 describe('the perfect link', () => {
   const [self, peer] = [nodeId('a'), nodeId('b')];
   const now = 1 as Ticks;
+  const timeout = { kind: 'timeout', now, timer: 'retransmit' } as const;
+  const echo = (sequence: number) => ({ kind: 'echo', incarnation: 0, sequence });
   function start() {
     const state = link.init({ self, nodes: [peer, self] }, undefined);
     const out = new EffectRecorder<Link>();
@@ -148,12 +150,27 @@ describe('the perfect link', () => {
   });
 
   it('retransmits the oldest first, a bounded number at a time', () => {
-    const { send, step } = started();
+    const { send, step, receive } = started();
     for (let i = 0; i < RETRANSMIT_BATCH + 10; i++) send(`${i}`);
-    const again = step({ kind: 'timeout', now, timer: 'retransmit' }).flatMap((effect) =>
+    step(timeout);
+    const again = receive(echo(0)).flatMap((effect) =>
       effect.kind === 'send' && effect.message.kind === 'data' ? [effect.message.sequence] : [],
     );
     expect(again).toEqual(Array.from({ length: RETRANSMIT_BATCH }, (_, i) => i));
+  });
+
+  it('sends no copies while the way is slow, and one of what a probe has overtaken', () => {
+    const { send, step, receive } = started();
+    send('slow');
+    send('lost');
+    const probe = [{ kind: 'send', message: { kind: 'probe', sequence: 0 } }, { kind: 'set-timer' }];
+    expect(step(timeout)).toMatchObject(probe);
+    send('behind the probe');
+    expect(step(timeout)).toMatchObject(probe);
+    receive({ kind: 'acknowledge', incarnation: 0, sequence: 0 });
+    expect(receive(echo(0))).toMatchObject([{ kind: 'send', message: { kind: 'data', message: 'lost' } }]);
+    expect(receive(echo(0))).toEqual([]);
+    expect(receive(echo(1))).toMatchObject([{ kind: 'ignore' }]);
   });
 
   it('keeps what a full window cannot take until there is room, and drops and counts what goes beyond the bound', () => {
@@ -170,7 +187,8 @@ describe('the perfect link', () => {
     expect(acknowledge(0)).toEqual([WINDOW_MAX, WINDOW_MAX + 1]);
     for (let i = 3; i < WINDOW_MAX + 2; i++) expect(acknowledge(i)).toEqual([]);
     // All that was sent has come but one, and no more than that is sent again.
-    expect(step({ kind: 'timeout', now, timer: 'retransmit' })).toHaveLength(2);
+    step(timeout);
+    expect(receive(echo(0))).toHaveLength(1);
   });
 
   it('sends nothing more to a peer that was too far behind, in the crash-stop model', () => {

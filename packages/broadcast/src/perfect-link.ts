@@ -6,6 +6,9 @@
  * bounded by `UNACKNOWLEDGED_MAX`; and it outlives crashes in this sense, that a durable incarnation number keeps a restarted
  * node from being taken for its former self. What was unacknowledged at the crash is lost, and what was delivered may
  * come again to a receiver that itself restarted.
+ *
+ * A timeout sends a probe, and no copies: what is unacknowledged still when that has been echoed is taken for lost. Otherwise: 1. the
+ * way is full, and acknowledgements are late; 2. copies make it fuller; 3. they crowd out all else. (As RACK-TLP, RFC 8985.)
  */
 import {
   assertOption,
@@ -29,11 +32,11 @@ export const WINDOW_MAX = 32_768;
  * looks like a slow one, and must not fill the memory.
  */
 export const UNACKNOWLEDGED_MAX = 262_144;
-/** Messages sent again to one peer at one timeout, the oldest first. */
+/** Messages sent again to one peer at one echo, the oldest first. */
 export const RETRANSMIT_BATCH = 64;
 
 export interface PerfectLinkOptions extends GroupOptions {
-  /** How long to wait for an acknowledgement; default `RETRANSMIT_TICKS`. */
+  /** How long to wait for an acknowledgement, and between probes; default `RETRANSMIT_TICKS`. */
   readonly retransmitTicks?: Ticks;
 }
 export const RETRANSMIT_TICKS: Ticks = ticks(10);
@@ -56,13 +59,19 @@ export type PerfectLinkMessage<M> =
       readonly base: number;
       readonly message: M;
     }
-  | { readonly kind: 'acknowledge'; readonly incarnation: number; readonly sequence: number };
+  | { readonly kind: 'acknowledge'; readonly incarnation: number; readonly sequence: number }
+  /** Probes have a sequence of their own. An echo says what its probe has said. */
+  | { readonly kind: 'probe' | 'echo'; readonly incarnation: number; readonly sequence: number };
 
 interface Peer<M> {
   nextSequence: number;
   /** The oldest that is unacknowledged, or the next. */
   base: number;
   readonly unacknowledged: Map<number, M>;
+  /** The sequence of the probe whose echo is waited for, or of the next. */
+  probe: number;
+  /** Those below had been sent before that probe first was; null until then. */
+  probedBelow: number | null;
   /** It was too far behind, in the crash-stop model. */
   givenUp: boolean;
   /** The sender's incarnation that `delivered` is about. */
@@ -155,6 +164,8 @@ function createPeer(): Peer<unknown> {
     nextSequence: 0,
     base: 0,
     unacknowledged: new Map(),
+    probe: 0,
+    probedBelow: null,
     givenUp: false,
     incarnation: 0,
     delivered: createSequenceSet(),
@@ -198,6 +209,14 @@ function onMessage(state: PerfectLinkState<unknown>, event: MessageEvent<Perfect
       if (message.incarnation === state.incarnation) onAcknowledge(state, from, peer, message.sequence, out);
       else out.ignore('an acknowledgement for an earlier incarnation');
       break;
+    case 'probe':
+      out.send(from, { kind: 'echo', incarnation: message.incarnation, sequence: message.sequence });
+      break;
+    case 'echo':
+      // A slow way has the same probe several times: the first echo counts.
+      if (message.incarnation === state.incarnation && message.sequence === peer.probe)
+        sendAgain(state, from, peer, out);
+      break;
     default:
       message satisfies never;
       out.ignore('a message of an unknown kind');
@@ -232,16 +251,23 @@ function onRetransmit(state: PerfectLinkState<unknown>, out: Out): void {
     out.persist('incarnation', state.incarnation);
   }
   for (const [to, peer] of state.peers) {
-    if (state.write === 'durable') sendAgain(state, to, peer, out);
-    if (peer.unacknowledged.size > 0) arm(state, out);
+    if (peer.unacknowledged.size === 0) continue;
+    if (state.write === 'durable') {
+      peer.probedBelow ??= Math.min(peer.nextSequence, peer.base + WINDOW_MAX);
+      out.send(to, { kind: 'probe', incarnation: state.incarnation, sequence: peer.probe });
+    }
+    arm(state, out);
   }
 }
 
 function sendAgain({ incarnation }: PerfectLinkState<unknown>, to: NodeId, peer: Peer<unknown>, out: Out): void {
-  const { base, unacknowledged } = peer;
+  const { base, unacknowledged, probedBelow } = peer;
+  if (probedBelow === null) return out.ignore('the echo of a probe that was not sent');
+  peer.probe++;
+  peer.probedBelow = null;
   let budget = RETRANSMIT_BATCH;
   for (const [sequence, message] of unacknowledged) {
-    if (budget-- === 0 || sequence >= base + WINDOW_MAX) return;
+    if (budget-- === 0 || sequence >= probedBelow) return;
     out.send(to, { kind: 'data', incarnation, sequence, base, message });
   }
 }
