@@ -3,7 +3,17 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Ref, System } from 'troupe';
 import { describe, expect, it } from 'vitest';
-import { type FloodBooks, type FloodProtocol, openBooks, Sink, Source, send, sendExit } from './fixtures/flood.ts';
+import {
+  Drummer,
+  type FloodBooks,
+  type FloodProtocol,
+  openBooks,
+  Runner,
+  Sink,
+  Source,
+  send,
+  sendExit,
+} from './fixtures/flood.ts';
 import { running } from './running.ts';
 
 /** Milliseconds that a drain waits under a flood that never ends. */
@@ -96,4 +106,26 @@ describe('every message is accounted for where the system ends in a flood', () =
       expect(difference(system, found)).toBe(0);
     });
   }
+});
+
+describe('a drain', () => {
+  it('waits for what passes to and fro between nodes, each of which is quiet whenever it answers', async () => {
+    await using run = await running({ nodes: 2 });
+    const { system } = run;
+    const first = await system.spawn(Runner, undefined, { node: 'n1' });
+    const second = await system.spawn(Runner, undefined, { node: 'n2' });
+    first.tell.pass({ to: second, left: 100 });
+    await system.drain(60_000);
+    const handled = ['n1', 'n2'].map((node) => system.counters().get(node)?.ended);
+    expect([handled, dead(system)]).toEqual([[50, 50], 0]);
+  });
+
+  it('does not wait for timers that beat, nor for what they tell other nodes', async () => {
+    await using run = await running({ nodes: 2 });
+    const { system } = run;
+    const to = await system.spawn(Drummer, { period: 1 }, { node: 'n1' });
+    for (const node of ['main', 'n2']) await system.spawn(Drummer, { period: 50, to }, { node });
+    await system.drain(20_000);
+    expect(run.log.filter(({ text }) => text?.includes('not all is handled'))).toEqual([]);
+  });
 });

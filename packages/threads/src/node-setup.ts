@@ -53,7 +53,8 @@ export interface NodeAdmin {
   connect(node: number, port: MessagePort, life: number): void;
   inherit(heirlooms: readonly Heirloom[]): void;
   disconnect(node: number, reason: string, isFinal: boolean): void;
-  isQuiet(): boolean;
+  /** How many frames it has written to other nodes; undefined where it is not quiet. */
+  writtenIfQuiet(): number | undefined;
   /** All that was sent from here or to here has been read, and what came to nothing is on the home node's list. */
   isRead(): boolean;
   /** Ends what runs on it. */

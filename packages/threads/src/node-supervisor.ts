@@ -23,7 +23,7 @@ import type PQueue from 'p-queue';
 import { threadError } from './errors.ts';
 import { CALL_TIMEOUT, type NodeEnd, NodeLife } from './node-life.ts';
 import type { NodePolicy } from './node-options.ts';
-import type { NodePort } from './node-setup.ts';
+import type { NodeAdmin, NodePort } from './node-setup.ts';
 import { Doorbell, VACANT } from './ring/index.ts';
 import { RingRegistry } from './ring-registry.ts';
 import type { RingTransport } from './ring-transport.ts';
@@ -106,16 +106,50 @@ export class NodeSupervisor {
     return new Map(this.nodes.map(({ policy, record, stats }) => [policy.name, record.counters(statsBlock(stats))]));
   }
 
-  /** Do all nodes say so? None does that is being restarted, or that takes longer than `limit` to say. */
-  async agree(what: 'isQuiet' | 'isRead', limit: number): Promise<boolean> {
+  /**
+   * Was there a moment at which no node, main included, had anything to do, and nothing was on its way? Each answers at a moment
+   * of its own: 1. n1 is quiet, and says so; 2. n2 tells it something, which it reads; 3. n2 is quiet, and says so. Hence all are
+   * asked twice, and none may have written to another in between. The second round follows at once, and what stays on a node
+   * does not count: timers that beat leave room for both.
+   *
+   * @paper Mattern: Algorithms for distributed termination detection (1987)
+   */
+  async isQuiet(limit: number): Promise<boolean> {
+    const until = performance.now() + limit;
+    const before = await this.writtenIfQuiet(limit);
+    if (before === undefined) return false;
+    const after = await this.writtenIfQuiet(Math.max(0, until - performance.now()));
+    return after?.every((frames, node) => frames === before[node]) ?? false;
+  }
+
+  /** Has all been read that was sent from or to any node? */
+  async isRead(limit: number): Promise<boolean> {
+    return (await this.askAll('isRead', (admin) => admin.isRead(), true, limit)).every(Boolean);
+  }
+
+  /** By node; undefined where one is not quiet. */
+  private async writtenIfQuiet(limit: number): Promise<readonly unknown[] | undefined> {
+    const { kernel, transport } = this.setup;
+    if (!kernel.isQuiet || !transport.isQuiet) return undefined;
+    const written = [
+      transport.written,
+      ...(await this.askAll('writtenIfQuiet', (admin) => admin.writtenIfQuiet(), 0, limit)),
+    ];
+    return written.includes(undefined) ? undefined : written;
+  }
+
+  /** Undefined for a node that is being restarted, or that takes longer than `limit` to say; `ofGone` for one that stays down. */
+  private askAll<T>(
+    what: string,
+    ask: (admin: Comlink.Remote<NodeAdmin>) => Promise<T>,
+    ofGone: T,
+    limit: number,
+  ): Promise<(T | undefined)[]> {
     // Without end, it would be none that a timer can count.
     const time = Math.min(limit, CALL_TIMEOUT);
-    const answers = await Promise.all(
-      this.nodes.map(({ life, isGone }) =>
-        life === undefined ? isGone : life.call(what, (admin) => admin[what](), time).catch(() => false),
-      ),
+    return Promise.all(
+      this.nodes.map(({ life, isGone }) => (isGone ? ofGone : life?.call(what, ask, time).catch(() => undefined))),
     );
-    return answers.every(Boolean);
   }
 
   /** Ends a node's thread, as a crash would: it is restarted. */

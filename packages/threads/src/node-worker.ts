@@ -59,7 +59,7 @@ const admin: NodeAdmin = {
     if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
     kernel.nodeDown(node, reason, isFinal);
   },
-  isQuiet: () => kernel.isQuiet && transport.isQuiet,
+  writtenIfQuiet: () => (kernel.isQuiet && transport.isQuiet ? transport.written : undefined),
   isRead: () => {
     kernel.deadLetters.sendHome();
     transport.flush();

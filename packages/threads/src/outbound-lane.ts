@@ -101,6 +101,11 @@ export class OutboundLane {
     return this.hasRoom && (this.memory === undefined || readLedger(this.memory).unread === 0);
   }
 
+  /** Frames written into its ring; wraps at 2^32. */
+  get written(): number {
+    return this.writer?.counters.frames ?? 0;
+  }
+
   onRoom(resume: () => void): void {
     this.backlog.onRoom(resume);
   }

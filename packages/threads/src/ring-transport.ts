@@ -225,6 +225,13 @@ export class RingTransport implements Transport {
     );
   }
 
+  /** Frames written to the nodes that are up: a number to compare with an earlier one. */
+  get written(): number {
+    let frames = 0;
+    for (const peer of this.peers) for (const lane of peer?.lanes ?? []) frames += lane.written;
+    return frames;
+  }
+
   /** @returns how many messages of nodes that have ended nobody has read, and now nobody will */
   close(): number {
     this.flush();

@@ -65,7 +65,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     close: async () => {
       await supervisor.halt();
       // All actors have stopped: what is read now is a dead letter, with its content, and what is not is only counted.
-      await quiet(async (left) => transport.isQuiet && (await supervisor.agree('isRead', left)), READ_TIMEOUT);
+      await quiet(async (left) => transport.isQuiet && (await supervisor.isRead(left)), READ_TIMEOUT);
       await Promise.all([supervisor.close(), compute.close()]);
       const unread = transport.close();
       if (unread > 0) kernel.deadLetters.count('lost-with-node', unread);
@@ -78,8 +78,8 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
       supervisor.setRef(isRef);
     },
     counters: () => supervisor.counters(),
-    quiet: (timeout) =>
-      quiet(async (left) => kernel.isQuiet && transport.isQuiet && (await supervisor.agree('isQuiet', left)), timeout),
+    // One look has asked all nodes twice.
+    quiet: (timeout) => quiet((left) => supervisor.isQuiet(left), timeout, 1),
     kill: (name, orderedBy) => supervisor.kill(name, orderedBy),
   };
   const system = new System(kernel, systemHost, options);
