@@ -8,6 +8,7 @@ import { defineActorSimulation, runActors, tameChooser } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { hand, Relay } from './fixtures/relay.ts';
 import { cleaned, House } from './fixtures/steward.ts';
+import { Scout } from './fixtures/tree.ts';
 import { Worker } from './fixtures/worker.ts';
 import { SILENT } from './hosts.ts';
 
@@ -20,8 +21,9 @@ interface Stand {
 type Scenario = (stand: Stand) => Promise<unknown>;
 type Redeliver = NonNullable<NodeOptions['redeliver']>;
 
-async function onThreads(scenario: Scenario, redeliver: Redeliver): Promise<unknown> {
-  await using system = await createSystem({ nodes: [{ name: 'n1', redeliver }], logger: SILENT, handleSigterm: false });
+async function onThreads(scenario: Scenario, redeliver: Redeliver, count = 1): Promise<unknown> {
+  const nodes = Array.from({ length: count }, (_, at) => ({ name: `n${at + 1}`, redeliver }));
+  await using system = await createSystem({ nodes, logger: SILENT, handleSigterm: false });
   const sleep = (milliseconds: number) => new Promise<void>((resolve) => setTimeout(resolve, milliseconds));
   const hang = async (node: string, milliseconds: number) => {
     const worker = await system.spawn(Worker, undefined, { node });
@@ -32,12 +34,12 @@ async function onThreads(scenario: Scenario, redeliver: Redeliver): Promise<unkn
   return await scenario({ system, sleep, hang });
 }
 
-async function simulated(scenario: Scenario, redeliver: Redeliver): Promise<unknown> {
+async function simulated(scenario: Scenario, redeliver: Redeliver, nodes = 1): Promise<unknown> {
   let told: unknown;
   const { end } = hand;
   const simulation = defineActorSimulation({
     name: 'scenario',
-    nodes: 1,
+    nodes,
     options: { redeliver },
     faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
     run: async (system, { sleep, pause, crash }) => {
@@ -54,12 +56,12 @@ async function simulated(scenario: Scenario, redeliver: Redeliver): Promise<unkn
 const sum = (system: System, counter: keyof Counters): number =>
   [...system.counters().values()].reduce((total, counters) => total + counters[counter], 0);
 
-function same(title: string, redeliver: Redeliver, scenario: Scenario, expected: unknown): void {
+function same(title: string, redeliver: Redeliver, scenario: Scenario, expected: unknown, nodes = 1): void {
   it.each([
     ['on threads', onThreads],
     ['simulated', simulated],
   ])(`${title}, ${redeliver}, %s`, async (_host, run) => {
-    expect(await run(scenario, redeliver)).toEqual(expected);
+    expect(await run(scenario, redeliver, nodes)).toEqual(expected);
   });
 }
 
@@ -90,6 +92,17 @@ describe('a node that ends', () => {
   };
   const refused = ['TROUPE_NODE_DOWN', 'TROUPE_NODE_UNKNOWN'];
   same('is back at once, five times', 'none', oftenKilled, [[0, 0, 0, 0, 0, 'stays down'], refused]);
+
+  const goneBefore: Scenario = async ({ system }) => {
+    const scout = await system.spawn(Scout, undefined, { node: 'n2' });
+    for (const node of ['n1', 'n1', 'n1', 'n1', 'n1', 'n1', 'n2']) {
+      await system.kill(node);
+      await system.whenUp(node).catch(() => {});
+    }
+    return await scout.ask.tryOn('n1');
+  };
+  const gone = { node: 'n1', isGone: true, reason: 'it was killed by order of the program' };
+  same('for good is known as that to a node that is restarted later', 'none', goneBefore, gone, 2);
 
   const lastWords: Scenario = async ({ system, sleep }) => {
     const keeper = await system.spawn(Relay, undefined, { node: 'main' });

@@ -21,6 +21,7 @@ function life(): NodeLife {
     blamesWaiting: false,
     firstId: 1,
     ports: [],
+    gone: [],
     heirlooms: [],
   } as const;
   const log = jsonLogger('fatal', () => {});

@@ -27,6 +27,8 @@ export interface NodeSetup {
   readonly firstId: number;
   /** To the nodes that are up. */
   readonly ports: readonly NodePort[];
+  /** The nodes that stay down, and why each has ended. */
+  readonly gone: readonly { readonly node: number; readonly reason: string }[];
   /** Rings of nodes that have ended, which an earlier life of this node had not read to the end. */
   readonly heirlooms: readonly Heirloom[];
   /** Log records and rings made, to main. */

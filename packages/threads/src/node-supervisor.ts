@@ -245,6 +245,7 @@ export class NodeSupervisor {
         blamesWaiting: node.blamesWaiting,
         firstId: node.record.firstId,
         ports,
+        gone: kernel.nodes.gone(),
         heirlooms,
       },
       kernel.host.log,

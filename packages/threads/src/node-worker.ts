@@ -35,6 +35,7 @@ const kernel = new Kernel(nodeHost(causality?.over(transport) ?? transport, log)
 transport.start(kernel);
 transport.inherit(setup.heirlooms);
 for (const { node, port, life } of setup.ports) connect(node, port, life);
+for (const { node, reason } of setup.gone) kernel.nodeDown(node, reason, true);
 kernel.observers.add((event) => {
   if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
 });

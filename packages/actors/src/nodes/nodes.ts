@@ -46,6 +46,13 @@ export class Nodes {
     return this.states[index] === 'gone';
   }
 
+  /** Those that will not be restarted, and why each has ended: a life that begins later has not heard of it. */
+  gone(): { readonly node: number; readonly reason: string }[] {
+    return this.reasons.flatMap((reason, node) =>
+      reason !== undefined && this.isGone(node) ? [{ node, reason }] : [],
+    );
+  }
+
   /** Why it was down last, if it was. */
   reason(index: number): string | undefined {
     return this.reasons[index];

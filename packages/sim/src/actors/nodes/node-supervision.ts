@@ -289,6 +289,7 @@ export class NodeSupervision {
     const heirlooms = this.heirlooms(node, host);
     main.connect(host);
     const known = [main, ...others.map(({ life }) => life as SimHost)];
+    const gone = main.kernel.nodes.gone();
     for (const other of others)
       this.notify(other, `a new life of ${node.name}`, (there) => {
         there.connect(host);
@@ -310,6 +311,7 @@ export class NodeSupervision {
             host.connect(other);
             host.kernel.nodeUp(other.index);
           }
+          for (const { node, reason } of gone) host.kernel.nodeDown(node, reason, true);
           cluster.goesOn(host);
         });
         this.onMain(`${node.name} is ready`, () => {
