@@ -2,7 +2,7 @@ import { createSystem, defineActor, type System } from 'troupe';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
 import { Streamer } from './fixtures/streamer.ts';
-import { Leaf } from './fixtures/tree.ts';
+import { Leaf, OneForOne } from './fixtures/tree.ts';
 import { Caller, Stuck, Worker } from './fixtures/worker.ts';
 import { onEveryHost, SILENT } from './hosts.ts';
 
@@ -221,6 +221,18 @@ it.each(['actor', 'system'] as const)('draining bounds the stop of an %s that ha
   void (stopped === 'actor' ? system.stop(untidy) : system[Symbol.asyncDispose]());
   await system.drain(50);
   expect((await system.whenEnded).kind).toBe('shutdown');
+});
+
+it('a drain ends an actor of the calling thread whose supervisor on another node has not come to it in time', async () => {
+  const system = await createSystem({ nodes: 1, logger: SILENT, handleSigterm: false });
+  const journal = await system.spawn(Journal, undefined, { node: 'main' });
+  const top = await system.spawn(OneForOne, journal, { node: 'n1' });
+  const guest = await top.ask.start({ id: 'guest', node: 'main' });
+  const younger = await top.ask.start({ id: 'younger', options: { shutdown: 'infinity' } });
+  younger.tell.hang();
+  await younger.ask.serve(undefined, { timeout: 50 }).catch(() => {});
+  await system.drain(50);
+  await expect(guest.ask.serve()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
 });
 
 it('any number of systems listen to SIGTERM as one', async () => {

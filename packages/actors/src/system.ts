@@ -305,6 +305,9 @@ export class System implements AsyncDisposable {
     this.host.setRef(true);
     if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined)
       await this.kernel.lifecycle.stop(this.root);
+    // Their supervisors have not stopped them: the nodes of these have ended, or hang, or were not waited for any longer.
+    const guests = this.kernel.guests.toArray() as Cell[];
+    if (guests.length > 0) await Promise.all(guests.toReversed().map((guest) => this.kernel.lifecycle.stop(guest)));
     await this.host.close();
     this.kernel.close();
   }

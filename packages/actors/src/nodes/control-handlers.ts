@@ -6,6 +6,7 @@ import { findType } from '../find-type.ts';
 import type { Kernel } from '../kernel.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
 import type { ControlHandlers, MessageOf } from './control.ts';
+import { systemStopped } from './nodes.ts';
 import { HOME, REPLY } from './wire.ts';
 
 export function controlHandlers(kernel: Kernel): ControlHandlers {
@@ -122,6 +123,8 @@ async function spawnHere(kernel: Kernel, from: number, message: MessageOf<'spawn
   try {
     // 1. The order comes; 2. its node ends while the module is loaded: 3. nobody would ever stop what is started now.
     if (life !== kernel.nodes.life(from)) throw kernel.control.nodeDown(from);
+    // Nor where the system ends, and has stopped what others had started here.
+    if (kernel.root.hasEnded) throw systemStopped();
     const cell = kernel.lifecycle.start(new RemoteParent(kernel, from, message.parent), {
       type,
       argument,

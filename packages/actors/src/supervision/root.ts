@@ -31,6 +31,10 @@ export class Root {
     return this.cell;
   }
 
+  get hasEnded(): boolean {
+    return this.cell !== undefined && this.onEnded === undefined;
+  }
+
   /** Tells of it once. */
   ended(reason: StopReason): void {
     const { onEnded } = this;
