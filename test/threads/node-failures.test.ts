@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import workerThreads, { type Worker } from 'node:worker_threads';
 import { build } from 'rolldown';
+import type { RefOf } from 'troupe';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Journal } from '../actors/fixtures/journal.ts';
-import { Any, Leaf, OneForAll } from '../actors/fixtures/tree.ts';
+import { Any, Crowd, Leaf, OneForAll } from '../actors/fixtures/tree.ts';
 import { until } from '../until.ts';
 import { hash } from './fixtures/tasks.ts';
 import { Teller, Victim } from './fixtures/victims.ts';
@@ -333,4 +334,14 @@ describe('nodes that end together, or again', () => {
     await using run = await running({ nodes: 1 });
     expect(await settled(run.system.kill('n9'))).toBe('TROUPE_NODE_UNKNOWN');
   });
+});
+
+it('the end of a node ends a child of its actor elsewhere that has more children than a call takes arguments', async () => {
+  await using run = await running({ nodes: 1 });
+  const { system } = run;
+  const top = await system.spawn(Crowd, undefined, { node: 'n1' });
+  const wide = (await top.ask.branch('main')) as RefOf<typeof Crowd>;
+  await wide.ask.grow(150_000, { timeout: 60_000 });
+  await system.kill('n1');
+  expect(system.counters().get('main')?.stopped).toBe(150_001);
 });

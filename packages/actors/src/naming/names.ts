@@ -146,7 +146,8 @@ export class Names {
       }
       this.forgone.add(child);
       this.forget(child);
-      children.push(...(child.more?.children?.toArray() ?? []));
+      // One by one: they may be more than a call takes arguments.
+      for (const below of child.more?.children?.toArray() ?? []) children.push(below);
     }
   }
 
