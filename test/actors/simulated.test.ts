@@ -7,7 +7,7 @@ import { type Counters, createSystem, defineTopic, move, type NodeOptions, type 
 import { defineActorSimulation, runActors, tameChooser } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { hand, Relay } from './fixtures/relay.ts';
-import { cleaned, House } from './fixtures/steward.ts';
+import { cleaned, House, Landlord } from './fixtures/steward.ts';
 import { Scout } from './fixtures/tree.ts';
 import { Worker } from './fixtures/worker.ts';
 import { SILENT } from './hosts.ts';
@@ -150,3 +150,24 @@ it('a supervisor on another node is waited for as long as its children may take 
   }, 'none');
   expect(cleaned).toHaveLength(2);
 });
+
+it.each([
+  ['within its time', 5_000, 1],
+  ['too late for it', 10, 0],
+])(
+  'the name of a child that starts elsewhere while its supervisor ends, %s, is free for the next',
+  async (_when, shutdown, ended) => {
+    cleaned.length = 0;
+    const told = await simulated(async ({ system, sleep, hang }) => {
+      const first = await system.spawn(Landlord, undefined, { node: 'main', shutdown });
+      const next = await system.spawn(Landlord, undefined, { node: 'main' });
+      await hang('n1', 100);
+      first.tell.admit();
+      await sleep(10);
+      await system.stop(first);
+      await sleep(200);
+      return [cleaned.length, await next.ask.admit()];
+    }, 'none');
+    expect(told).toEqual([ended, 'started']);
+  },
+);

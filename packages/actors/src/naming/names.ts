@@ -159,7 +159,7 @@ export class Names {
   }
 
   /** The name of a child elsewhere, and those of all that it started: its node may have no time to hear of it just now. */
-  private forgo(ref: ActorRef): void {
+  forgo(ref: ActorRef): void {
     const { departures, index } = this.kernel;
     const { id, name, nodeIndex: node } = ref;
     if (name !== undefined && index === HOME) this.forgoFrom(name, ref, HOME);

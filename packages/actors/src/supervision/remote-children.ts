@@ -66,8 +66,14 @@ export class RemoteChildren {
       try {
         mustStillRun(parent, ctx);
       } catch (error) {
-        // Where its node has ended, so has the child.
-        kernel.control.call(node, { op: 'child-discard', id, reason: SHUTDOWN }).catch(() => {});
+        // 1. The order is sent; 2. the supervisor is told to end; 3. the child starts, and has its name; 4. the next incarnation
+        // starts it again, and must not meet it. An end that still waits for a handler has yet to stop the children: this one too.
+        if (parent.isBusy && ctx?.revoked === false) this.adopt(parent, node, id, type, order, life);
+        else if (life === kernel.nodes.life(node)) {
+          kernel.names.forgo(kernel.refs.remote(node, id, type.interface, order.name));
+          // Where its node ends, so does the child.
+          kernel.control.call(node, { op: 'child-discard', id, reason: SHUTDOWN }).catch(() => {});
+        }
         throw error;
       }
       return this.adopt(parent, node, id, type, order, life) as unknown as OwnedRef<unknown>;
