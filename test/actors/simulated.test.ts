@@ -171,3 +171,14 @@ it.each([
     expect(told).toEqual([ended, 'started']);
   },
 );
+
+it('draining bounds a stop on another node that had begun, too', async () => {
+  const first = await simulated(async ({ system, sleep }) => {
+    const house = await system.spawn(House, undefined, { node: 'n1' });
+    await house.ask.take();
+    void system[Symbol.asyncDispose]();
+    await sleep(100);
+    return await Promise.race([system.drain(100).then(() => 'drained'), sleep(1_000).then(() => 'a second')]);
+  }, 'none');
+  expect(first).toBe('drained');
+});

@@ -21,16 +21,12 @@ import { KILLED, type StopReason } from './reason.ts';
 export class Ending {
   private readonly kernel: Kernel;
   private readonly steps = new Steps();
-  /** Of each work that has a time to end: measures that anew. */
-  private readonly limits = new Set<() => void>();
+  /** @see Lifecycle.limits */
+  private readonly limits: Set<() => void>;
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: Kernel, limits: Set<() => void>) {
     this.kernel = kernel;
-  }
-
-  /** The system is to end sooner than was known: so is what is being stopped already. */
-  hurry(): void {
-    for (const measure of this.limits) measure();
+    this.limits = limits;
   }
 
   /** Ends the incarnation: afterwards the cell is Failed, to be revived or finished. */

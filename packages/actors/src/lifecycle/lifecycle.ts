@@ -37,6 +37,8 @@ export interface StartSpec {
 const FAILURE_LENGTH_MAX = 500;
 
 export class Lifecycle {
+  /** Of each wait for an end that has its time, here or on another node: measures that anew. */
+  readonly limits = new Set<() => void>();
   private readonly kernel: Kernel;
   private readonly ending: Ending;
   private serial: number;
@@ -44,13 +46,13 @@ export class Lifecycle {
   constructor(kernel: Kernel, firstSerial: number) {
     this.kernel = kernel;
     this.serial = firstSerial - 1;
-    this.ending = new Ending(kernel);
+    this.ending = new Ending(kernel, this.limits);
   }
 
   /** All actors are to have ended by then, also those that are being stopped already. */
   endBy(time: Milliseconds): void {
     this.kernel.endsBy = Math.min(this.kernel.endsBy, time);
-    this.ending.hurry();
+    for (const measure of this.limits) measure();
   }
 
   /** Makes and starts an actor on this node. @throws TROUPE_INIT_FAILED */

@@ -83,12 +83,16 @@ export class RemoteChild implements Child {
   private whileItsNodeAnswers(done: () => void): () => void {
     const { kernel, ref } = this;
     const { timers } = kernel;
+    const { limits } = kernel.lifecycle;
     let isOver = false;
     let isHeard = true;
+    let since = timers.now();
+    let timer: Timer | undefined;
     const once = (): void => {
       if (isOver) return;
       isOver = true;
       timers.cancel(timer);
+      limits.delete(measure);
       done();
     };
     const look = (): void => {
@@ -98,14 +102,19 @@ export class RemoteChild implements Child {
           isHeard = true;
         };
         kernel.control.call(ref.nodeIndex, { op: 'answer-me' }).then(hear, () => {});
-        timer = wait();
+        since = timers.now();
+        measure();
       } else {
         kernel.host.log.warn({ actor: ref.toString() }, 'an actor on another node did not stop in time');
         once();
       }
     };
-    const wait = (): Timer => timers.after(Math.min(SILENCE_MAX, Math.max(0, kernel.endsBy - timers.now())), look);
-    let timer = wait();
+    const measure = (): void => {
+      timers.cancel(timer);
+      timer = timers.set(Math.max(timers.now(), Math.min(since + SILENCE_MAX, kernel.endsBy)), look);
+    };
+    limits.add(measure);
+    measure();
     return once;
   }
 
