@@ -131,31 +131,32 @@ export class RemoteChild implements Child {
     let life = 0;
     this.isReviving = true;
     this.endedEarly = undefined;
+    const order = async (): Promise<void> => {
+      if (this.discarded !== undefined) return done();
+      life = kernel.nodes.life(node);
+      const message: ControlMessage = this.isLost
+        ? { ...this.order, id: this.ref.id, reason }
+        : { op: 'child-revive', id: this.ref.id, reason };
+      this.isOrdered = this.isLost;
+      await kernel.control.call(node, message);
+      // The answer may be its node's last word.
+      if (life !== kernel.nodes.life(node)) throw kernel.control.nodeDown(node);
+      // Its restarted node has told of a start only.
+      if (this.isLost) kernel.observers.tell({ type: 'restarted', actor: this.ref, reason });
+      kernel.remoteChildren.found(this);
+      // Stopped while it started.
+      if (this.discarded === undefined) this.hasEnded = false;
+      else this.request({ op: 'child-discard', id: this.ref.id, reason: this.discarded }, () => this.tellGone());
+      this.isReviving = false;
+      this.isOrdered = false;
+      done();
+      const reasonAgain = this.endedEarly;
+      if (reasonAgain !== undefined && this.ended(reasonAgain))
+        kernel.supervisorOf(this.parent).onEnd(this, reasonAgain);
+    };
     kernel.nodes
       .whenUp(node)
-      .then(async () => {
-        if (this.discarded !== undefined) return done();
-        life = kernel.nodes.life(node);
-        const message: ControlMessage = this.isLost
-          ? { ...this.order, id: this.ref.id, reason }
-          : { op: 'child-revive', id: this.ref.id, reason };
-        this.isOrdered = this.isLost;
-        await kernel.control.call(node, message);
-        // The answer may be its node's last word.
-        if (life !== kernel.nodes.life(node)) throw kernel.control.nodeDown(node);
-        // Its restarted node has told of a start only.
-        if (this.isLost) kernel.observers.tell({ type: 'restarted', actor: this.ref, reason });
-        kernel.remoteChildren.found(this);
-        // Stopped while it started.
-        if (this.discarded === undefined) this.hasEnded = false;
-        else this.request({ op: 'child-discard', id: this.ref.id, reason: this.discarded }, () => this.tellGone());
-        this.isReviving = false;
-        this.isOrdered = false;
-        done();
-        const reasonAgain = this.endedEarly;
-        if (reasonAgain !== undefined && this.ended(reasonAgain))
-          kernel.supervisorOf(this.parent).onEnd(this, reasonAgain);
-      })
+      .then(() => kernel.remoteChildren.inTurn(node, order))
       .catch((error) => {
         this.isReviving = false;
         this.isOrdered = false;

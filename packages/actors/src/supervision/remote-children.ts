@@ -19,6 +19,9 @@ import { RemoteChild } from './remote-child.ts';
 /** Ends kept for spawns under way: of more, the oldest are let go of. */
 const EARLY_MAX = 1_024;
 
+/** Restarts ordered on one node and not answered yet, well below the requests that a node takes: more wait for their turn. */
+const RESTARTS_OPEN_MAX = 16_384;
+
 /** All children of this node's actors that live on other nodes. */
 export class RemoteChildren {
   private readonly kernel: Kernel;
@@ -26,6 +29,8 @@ export class RemoteChildren {
   /** By node: those that ended with it, and were neither started again nor given up. */
   private readonly lost = new SetsByKey<number, RemoteChild>();
   private readonly onNoneLost: { readonly node: number; readonly resolve: () => void }[] = [];
+  /** By node: how many restarts have their turn, and those that wait for it. */
+  private readonly restarts: { open: number; readonly waiting: (() => void)[] }[] = [];
   private spawning = 0;
   /** Ends that arrived while spawns were under way: perhaps before the one that they belong to had returned here. */
   private readonly early = new Map<string, { readonly isGone: boolean; readonly reason: StopReason }>();
@@ -122,6 +127,24 @@ export class RemoteChildren {
       kernel.supervisorOf(parent).onNodeEnd([child], { kind: 'killed', error: kernel.control.nodeDown(node) });
     }
     return ref;
+  }
+
+  /** Orders a restart, now or in its turn: a node that comes back may have had more children than it takes requests. */
+  inTurn(node: number, order: () => Promise<void>): Promise<void> {
+    const restarts = (this.restarts[node] ??= { open: 0, waiting: [] });
+    const half = RESTARTS_OPEN_MAX / 2;
+    return new Promise((resolve, reject) => {
+      const over = (): void => {
+        // Many at once: to take one off a long list takes as long.
+        if (--restarts.open <= half) for (const next of restarts.waiting.splice(0, half)) next();
+      };
+      const begin = (): void => {
+        restarts.open++;
+        order().then(resolve, reject).finally(over);
+      };
+      if (restarts.open < RESTARTS_OPEN_MAX && restarts.waiting.length === 0) begin();
+      else restarts.waiting.push(begin);
+    });
   }
 
   /** A child that was lost is started again. */

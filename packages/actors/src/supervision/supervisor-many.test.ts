@@ -110,3 +110,22 @@ describe('ends and starts, however many', () => {
     await system[Symbol.asyncDispose]();
   });
 });
+
+it('restarts on one node are ordered in their order, and never as many at once as the node refuses', async () => {
+  await using system = testSystem();
+  const { remoteChildren } = system.kernel;
+  const begun: number[] = [];
+  let open = 0;
+  let most = 0;
+  const order = async (n: number): Promise<void> => {
+    begun.push(n);
+    most = Math.max(most, ++open);
+    await undefined;
+    open--;
+    // One that fails gives its turn back too.
+    if (n % 2 === 0) throw 'refused';
+  };
+  await Promise.allSettled(Array.from({ length: 70_000 }, (_, n) => remoteChildren.inTurn(1, () => order(n))));
+  expect([begun.length, begun.every((n, at) => n === at)]).toEqual([70_000, true]);
+  expect(most).toBeLessThan(65_536);
+});
