@@ -175,6 +175,16 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       }
     });
 
+    it('fails for such a sleep that ends with the ask that it answers, and its node goes on', async () => {
+      if (!stage.isThreaded) return;
+      const spawn = () => stage.system.spawn(Dozer, undefined, { node: stage.here });
+      const [asker, dozer] = [await spawn(), await spawn()];
+      const ends = () => stage.events.filter(({ type }) => type === 'failed' || type === 'node-down');
+      asker.tell.rouse(dozer);
+      await stage.until(() => ends().length > 0);
+      expect(ends().map((event) => (event.type === 'failed' ? `${event.actor}` : event.type))).toEqual([`${dozer}`]);
+    });
+
     it('may have been started again, or have stopped, when that fails: then nobody does', async () => {
       if (!stage.isThreaded) return;
       const { steward } = await start({ restart: 'permanent' });

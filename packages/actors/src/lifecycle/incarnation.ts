@@ -301,6 +301,8 @@ export class Incarnation {
     const { cell, question } = this;
     // Who listens to the signal is called at once.
     cell.record();
+    // As that of a stop: a sleep that it ends may be in no scope that tells whose.
+    cell.kernel.current.blame(this, reason);
     this.abortSignal(this.controller, reason);
     if (question !== undefined) cell.kernel.probes.cancelBehind(cell, question);
   }
