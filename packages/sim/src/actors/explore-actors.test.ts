@@ -113,7 +113,7 @@ describe('the explorer of actors', () => {
     const reports = [];
     for (const budget of faults) reports.push(await exploreActors(keeping('keep', budget)));
     expect(reports.map(({ verdict }) => verdict)).toEqual(['holds', 'holds', 'holds', 'holds']);
-    expect(reports.map(({ runs }) => runs)).toEqual([1, 56, 29, 186]);
+    expect(reports.map(({ runs }) => runs)).toEqual([1, 56, 27, 157]);
   });
 
   it('finds that what a node said last ends with it, though the message that made it say so comes again', async () => {
