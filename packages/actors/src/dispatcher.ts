@@ -17,7 +17,7 @@ import { Suspension } from './lifecycle/incarnation.ts';
 import type { Held } from './mailbox/held.ts';
 import { MessageQueue, Taken } from './mailbox/message-queue.ts';
 import { readable } from './plain-error.ts';
-import { RunQueue } from './run-queue.ts';
+import { Queue } from './queue.ts';
 import { Stat } from './stats.ts';
 import { isAsyncIterable, streamAsked } from './stream/opening.ts';
 import { TurnClose } from './turn-close.ts';
@@ -38,7 +38,8 @@ const QUICK_MS = 0.1;
 
 export class Dispatcher {
   declare private readonly kernel: Kernel;
-  private readonly queue = new RunQueue();
+  /** The run queue: the actors that have something to do, in the order of their turns. */
+  private readonly queue = new Queue<Cell>();
   declare readonly close: TurnClose;
   /** The message whose handler runs, until its first await. */
   taken = new Taken();

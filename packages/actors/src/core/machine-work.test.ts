@@ -74,21 +74,6 @@ it('a machine lets others have their turn while it is at many commands, such as 
   expect(done).toEqual(Array.from({ length: 100 }, (_, at) => at + 1));
 });
 
-it('a machine that stays behind lets go of the commands that it has done', async () => {
-  const { work, done, turns, turn } = machine();
-  for (let command = 0; command < 10; command++) work.add(-1);
-  for (let round = 0; round < 200; round++) {
-    work.add(-1);
-    await Promise.resolve();
-    for (let waiting = turns.length; waiting > 0; waiting--) turn();
-  }
-  const behind = work.behind?.length ?? 0;
-  expect(behind).toBeGreaterThan(0);
-  expect((work as unknown as { waiting: unknown[] }).waiting.length).toBeLessThanOrEqual(2 * behind);
-  while (turns.length > 0) turn();
-  expect(done.filter((each) => each === -1)).toHaveLength(210);
-});
-
 it('a machine that is behind catches up, though more comes in each turn than one turn is long', async () => {
   const { work, done, turns, turn } = machine();
   work.add(-20);

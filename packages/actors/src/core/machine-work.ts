@@ -6,6 +6,7 @@
  * in turns too.
  */
 import type { Milliseconds } from '../host.ts';
+import { Queue } from '../queue.ts';
 
 /** Others have their turn after so long. Milliseconds. */
 const TURN_MS = 1;
@@ -31,9 +32,8 @@ export class MachineWork<Command> {
   private gathered: Command[] = [];
   /** What takes long, and is under way. */
   private work: Generator<void, void, void> | undefined = undefined;
-  /** Those behind it, of which so many have been begun; undefined while the machine is not behind. */
-  private waiting: Command[] | undefined = undefined;
-  private begun = 0;
+  /** Those behind it; undefined while the machine is not behind. */
+  private waiting: Queue<Command> | undefined = undefined;
   /** What `work` does. */
   private current: Command | undefined = undefined;
 
@@ -54,13 +54,13 @@ export class MachineWork<Command> {
   /** Those that a step is on its way for. What is under way stands first, and is begun again by who goes on from here. */
   get behind(): readonly Command[] | undefined {
     const { waiting, work, current } = this;
-    const rest = waiting?.slice(this.begun);
+    const rest = waiting?.toArray();
     return work === undefined ? rest : [current as Command, ...(rest ?? [])];
   }
 
   /** Where another was: a step is on its way. */
   goOnFrom(behind: readonly Command[] | undefined): void {
-    this.waiting = behind === undefined ? undefined : [...behind];
+    this.waiting = behind === undefined ? undefined : Queue.from(behind);
   }
 
   private release(): void {
@@ -81,8 +81,7 @@ export class MachineWork<Command> {
       }
       this.begin(command);
       if (this.work === undefined && (at === commands.length - 1 || this.host.now() < until)) continue;
-      this.waiting = commands.slice(at + 1);
-      this.begun = 0;
+      this.waiting = Queue.from(commands.slice(at + 1));
       return this.host.later(GO_ON);
     }
   }
@@ -103,15 +102,9 @@ export class MachineWork<Command> {
 
   /** False where something is under way, or nothing waits. */
   private beginNext(): boolean {
-    const { waiting = [] } = this;
-    if (this.work !== undefined || this.begun === waiting.length) return false;
-    const command = waiting[this.begun++] as Command;
-    // Under load it may never catch up. By halves, so that no more are moved than were begun.
-    if (2 * this.begun >= waiting.length) {
-      this.waiting = waiting.slice(this.begun);
-      this.begun = 0;
-    }
-    this.begin(command);
+    const { waiting } = this;
+    if (this.work !== undefined || waiting === undefined || waiting.size === 0) return false;
+    this.begin(waiting.shift());
     return true;
   }
 

@@ -36,16 +36,6 @@ describe('requests that wait', () => {
     expect(queue.deferred).toBe(3);
   });
 
-  it('are let go of once they are taken, though others wait all the time', () => {
-    const { queue } = start();
-    for (let i = 0; i < 10; i++) queue.add(`${i}`);
-    for (let i = 0; i < 1_000; i++) {
-      queue.add(`${i + 10}`);
-      expect(queue.take()?.request).toBe(`${i}`);
-    }
-    expect((queue as unknown as { waiting: unknown[] }).waiting.length).toBeLessThanOrEqual(20);
-  });
-
   it('are refused beyond the bound, or go to the dead letters', () => {
     const { queue, ctx, dead, asked } = start();
     for (let i = 0; i < WAITING_REQUESTS_MAX; i++) queue.add('r');

@@ -5,6 +5,7 @@
 
 import type { Context } from '../context.ts';
 import { Refusal } from '../errors.ts';
+import { Queue } from '../queue.ts';
 import type { ActorRef } from '../ref.ts';
 import { type DeferredReply, deferReply } from './deferred-reply.ts';
 
@@ -20,23 +21,21 @@ export class RequestQueue<Request> {
   /** How many have had to wait. */
   deferred = 0;
   private readonly ctx: Context;
-  private waiting: Waiting<Request>[];
-  private head = 0;
+  private readonly waiting: Queue<Waiting<Request>>;
 
   /** @param requests that wait already, and nobody for their replies */
   constructor(ctx: Context, requests: readonly Request[] = []) {
     this.ctx = ctx;
-    this.waiting = requests.map((request) => ({ reply: undefined, request }));
+    this.waiting = Queue.from<Waiting<Request>>(requests.map((request) => ({ reply: undefined, request })));
   }
 
   get size(): number {
-    return this.waiting.length - this.head;
+    return this.waiting.size;
   }
 
   /** Oldest first; without those whose askers have given up. */
   get requests(): Request[] {
-    const { waiting, head } = this;
-    return waiting.slice(head).flatMap(({ reply, request }) => (reply?.settled === true ? [] : [request]));
+    return this.waiting.toArray().flatMap(({ reply, request }) => (reply?.settled === true ? [] : [request]));
   }
 
   /** Takes the request that is being handled. @throws TROUPE_REFUSED to one who asks, beyond the bound */
@@ -55,28 +54,20 @@ export class RequestQueue<Request> {
 
   /** The oldest whose asker has not given up. */
   take(): Waiting<Request> | undefined {
-    while (this.head < this.waiting.length) {
-      const next = this.waiting[this.head++];
-      // Under load it never runs empty. By halves, so that no more are moved than were taken.
-      if (2 * this.head >= this.waiting.length) this.dropTaken();
-      if (next?.reply?.settled !== true) return next;
+    while (this.waiting.size > 0) {
+      const next = this.waiting.shift();
+      if (next.reply?.settled !== true) return next;
     }
     return undefined;
   }
 
   /** The incarnation ends: those who ask are told so by `fail`. */
   end(fail: (reply: DeferredReply) => void): void {
-    for (const { reply, request } of this.waiting.slice(this.head)) {
+    while (this.waiting.size > 0) {
+      const { reply, request } = this.waiting.shift();
       if (reply === undefined) this.giveUp(request, 'stopped');
       else fail(reply);
     }
-    this.waiting = [];
-    this.head = 0;
-  }
-
-  private dropTaken(): void {
-    this.waiting = this.waiting.slice(this.head);
-    this.head = 0;
   }
 
   private giveUp(request: Request, reason: 'overflow' | 'stopped'): void {

@@ -12,6 +12,7 @@ import { mustStillRun } from '../lifecycle/spawning.ts';
 import { offerKey } from '../naming/receptionist.ts';
 import { SetsByKey } from '../naming/sets-by-key.ts';
 import type { MessageOf } from '../nodes/control.ts';
+import { Queue } from '../queue.ts';
 import type { ActorRef, OwnedRef } from '../ref.ts';
 import type { ChildPolicy } from './policy.ts';
 import { RemoteChild } from './remote-child.ts';
@@ -30,7 +31,7 @@ export class RemoteChildren {
   private readonly lost = new SetsByKey<number, RemoteChild>();
   private readonly onNoneLost: { readonly node: number; readonly resolve: () => void }[] = [];
   /** By node: how many restarts have their turn, and those that wait for it. */
-  private readonly restarts: { open: number; readonly waiting: (() => void)[] }[] = [];
+  private readonly restarts: { open: number; readonly waiting: Queue<() => void> }[] = [];
   private spawning = 0;
   /** Ends that arrived while spawns were under way: perhaps before the one that they belong to had returned here. */
   private readonly early = new Map<string, { readonly isGone: boolean; readonly reason: StopReason }>();
@@ -131,18 +132,17 @@ export class RemoteChildren {
 
   /** Orders a restart, now or in its turn: a node that comes back may have had more children than it takes requests. */
   inTurn(node: number, order: () => Promise<void>): Promise<void> {
-    const restarts = (this.restarts[node] ??= { open: 0, waiting: [] });
-    const half = RESTARTS_OPEN_MAX / 2;
+    const restarts = (this.restarts[node] ??= { open: 0, waiting: new Queue() });
     return new Promise((resolve, reject) => {
       const over = (): void => {
-        // Many at once: to take one off a long list takes as long.
-        if (--restarts.open <= half) for (const next of restarts.waiting.splice(0, half)) next();
+        restarts.open--;
+        if (restarts.waiting.size > 0) restarts.waiting.shift()();
       };
       const begin = (): void => {
         restarts.open++;
         order().then(resolve, reject).finally(over);
       };
-      if (restarts.open < RESTARTS_OPEN_MAX && restarts.waiting.length === 0) begin();
+      if (restarts.open < RESTARTS_OPEN_MAX) begin();
       else restarts.waiting.push(begin);
     });
   }
