@@ -2,7 +2,7 @@
  * A machine with a large state gives it, and takes it back, in turns: by a generator that yields where others of its thread may
  * go on. One that does not is asked at once.
  */
-import { assertOption } from '@troupe/protocol';
+import { TroupeError } from '@troupe/protocol';
 import type { StateMachine } from '../machine.ts';
 import { malformed } from './plain-bytes.ts';
 import { disclose, enclose } from './plain-parts.ts';
@@ -16,7 +16,7 @@ type Snapshots<State> = Pick<
   'snapshot' | 'restore' | 'snapshotInTurns' | 'restoreInTurns'
 >;
 
-/** Of the state as it is at the first `next`. @throws TROUPE_CORE_OPTIONS where the machine gives anything but bytes */
+/** Of the state as it is at the first `next`. @throws TROUPE_RAFT_MACHINE_INVALID where the machine gives anything but bytes */
 export function* snapshotInTurns<State>(
   machine: Snapshots<State>,
   state: State,
@@ -28,20 +28,24 @@ export function* snapshotInTurns<State>(
 
 /** Of a text, or of other numbers, something else would be kept in the place of the log. */
 function mustBeBytes(given: Uint8Array): Uint8Array {
-  assertOption(
-    given instanceof Uint8Array,
-    "a machine's snapshot to be a Uint8Array",
-    Object.prototype.toString.call(given),
-  );
-  return given;
+  if (given instanceof Uint8Array) return given;
+  throw invalid('snapshot to be a Uint8Array', given, 'Encode the state as bytes, and return them at once');
 }
 
-/** @throws as `restore` */
+function invalid(expected: string, given: unknown, advice: string): TroupeError {
+  const got = Object.prototype.toString.call(given).slice('[object '.length, -1);
+  return new TroupeError('TROUPE_RAFT_MACHINE_INVALID', `Expected a machine's ${expected}, got: ${got}. ${advice}.`, {
+    data: { expected, got },
+  });
+}
+
+/** @throws as `restore`; TROUPE_RAFT_MACHINE_INVALID where that gives a promise */
 export function* restoreInTurns<State>(machine: Snapshots<State>, data: Uint8Array): Generator<void, State, void> {
   if (machine.restoreInTurns !== undefined) return yield* machine.restoreInTurns(data);
   // Bytes of its own, and aligned: it may make numbers of them in place.
   const state = machine.restore(new Uint8Array(data));
-  assertOption(!(state instanceof Promise), "a machine's restore to give its state at once", 'a promise');
+  if (state instanceof Promise)
+    throw invalid('restore to give its state at once', state, 'Make it synchronous; a large state has restoreInTurns');
   return state;
 }
 

@@ -60,7 +60,12 @@ describe('a state machine as a member runs it', () => {
       expect(() => run({ kind: 'snapshot', goesOn: false })).toThrow('snapshot to be a Uint8Array');
     }
     const run = machineOf({ ...counter, restore: (data) => Promise.resolve(data) as never });
-    expect(() => run({ kind: 'restore', data: new Uint8Array(1) })).toThrow('restore to give its state at once');
+    expect(() => run({ kind: 'restore', data: new Uint8Array(1) })).toThrow(
+      expect.objectContaining({
+        code: 'TROUPE_RAFT_MACHINE_INVALID',
+        message: expect.stringContaining('restore to give its state at once, got: Promise'),
+      }),
+    );
   });
 
   it('gives an answer that is of one state, whatever is applied before it is sent', () => {
