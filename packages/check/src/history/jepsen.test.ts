@@ -52,6 +52,12 @@ test('EDN, one map an event or all in a vector, and the log say the same', () =>
   expect(brief(readHistory(`\uFEFF${LOG}`))).toEqual(CAS);
 });
 
+test('lines of a log may end as on Windows, the last one or not', () => {
+  const text = LOG.replaceAll('\n', '\r\n');
+  expect(brief(readHistory(text))).toEqual(CAS);
+  expect(brief(readHistory(`${text}INFO  jepsen.util - :nemesis\t:info\t:stop\tnil`))).toEqual(CAS);
+});
+
 test('a failed cas can be taken for a mismatch that the client saw', () => {
   const [, cas] = readHistory(LOG, { failedCas: 'mismatch' }).operations;
   expect(cas).toMatchObject({ outcome: 'ok', output: false });

@@ -54,7 +54,7 @@ export function readJepsenEdn(text: string, options: JepsenOptions = {}): Histor
 export function readJepsenLog(text: string, options: JepsenOptions = {}): History {
   const recorder = new HistoryRecorder();
   let found = false;
-  for (const [index, content] of text.split('\n').entries()) {
+  for (const [index, content] of text.split(/\r?\n/).entries()) {
     const rest = LOG_LINE.exec(content)?.[1];
     if (rest === undefined) continue;
     found = true;
