@@ -1,4 +1,4 @@
-import { type Core, type NodeId, type Shape, sortedIds, type Ticks } from '@troupe/protocol';
+import { type Core, fingerprint, type NodeId, nodeId, type Shape, sortedIds, type Ticks } from '@troupe/protocol';
 import { chatter } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
 import { defineSimulation, type Exploration } from '../simulation.ts';
@@ -143,6 +143,12 @@ describe('symmetry', () => {
     const [full, reduced] = [explore(asked), explore(asked, { symmetry: true })];
     expect([full.verdict, reduced.verdict]).toEqual(['violated', 'violated']);
     expect(reduced.violation?.trace.steps.length).toBe(full.violation?.trace.steps.length);
+  });
+
+  it('leaves nothing out where a duplicate is one more than there may be copies', () => {
+    const exploration = { nodes: 3, copies: 1, duplicates: 1 };
+    const words = () => ['a', 'b'];
+    expect(whatIsHeard(words, exploration, true)).toEqual(whatIsHeard(words, exploration, false));
   });
 
   it('refuses a list of ids that changes', () => {
@@ -410,6 +416,37 @@ type Writing = Shape<{
   Record: string;
   Request: string;
 }>;
+
+type Telling = Shape<{ Options: NodeId; State: { readonly self: NodeId; heard: unknown[] }; Message: unknown }>;
+
+/** All that the others may have heard, whichever of them it was, where the first tells each some words. */
+function whatIsHeard(
+  words: (choose: () => number) => readonly unknown[],
+  bounds: Exploration<Telling>,
+  symmetry: boolean,
+): Set<string> {
+  const others = [nodeId('n2'), nodeId('n3')];
+  const core: Core<Telling> = {
+    name: 'telling',
+    init: (self) => ({ self, heard: [] }),
+    step: (state, event, out) => {
+      if (event.kind === 'message') state.heard.push(event.message);
+      if (event.kind !== 'start' || others.includes(state.self)) return;
+      for (const node of others) for (const word of words(() => out.choose('word', 3))) out.send(node, word);
+    },
+  };
+  const seen = new Set<string>();
+  const simulation = defineSimulation<Telling>({
+    name: 'telling',
+    core,
+    nodes: 3,
+    options: (self) => self,
+    always: { noted: ({ nodes }) => seen.add(`${nodes.map(({ state }) => fingerprint(state.heard)).sort()}`).size > 0 },
+    exploration: { ...bounds, symmetry: () => others },
+  });
+  explore(simulation, { symmetry });
+  return seen;
+}
 
 function fromTwo(nodes: readonly NodeId[]) {
   return nodes.slice(0, 2).map((node) => ({ node, request: { kind: 'flood' } as const }));

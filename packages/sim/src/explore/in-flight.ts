@@ -36,7 +36,7 @@ export class InFlight {
     this.#fifo = fifo;
     this.#copies = copies;
     this.batch([]);
-    this.#flight([]);
+    this.of([]);
   }
 
   envelope(number: number): Envelope {
@@ -73,7 +73,7 @@ export class InFlight {
     const { without, envelopes } = this.#flights.at(flight);
     let left = without.get(envelope);
     if (left === undefined) {
-      left = this.#flight(envelopes.toSpliced(envelopes.indexOf(envelope), 1));
+      left = this.of(envelopes.toSpliced(envelopes.indexOf(envelope), 1));
       without.set(envelope, left);
     }
     return left;
@@ -82,7 +82,7 @@ export class InFlight {
   /** One more of an envelope that is under way, right behind it. */
   repeated(flight: number, envelope: number): number {
     const { envelopes } = this.#flights.at(flight);
-    return this.#flight(envelopes.toSpliced(envelopes.indexOf(envelope), 0, envelope));
+    return this.of(envelopes.toSpliced(envelopes.indexOf(envelope), 0, envelope));
   }
 
   with(flight: number, batch: number): number {
@@ -90,22 +90,23 @@ export class InFlight {
     const { withBatch } = this.#flights.at(flight);
     let more = withBatch.get(batch);
     if (more === undefined) {
-      more = this.of(this.#batches.at(batch), this.#flights.at(flight).envelopes);
+      more = this.#joined(this.#batches.at(batch), this.#flights.at(flight).envelopes);
       withBatch.set(batch, more);
     }
     return more;
   }
 
   /** Those that are under way, and these behind them; of equal ones no more than there may be. */
-  of(added: readonly number[], envelopes: readonly number[] = []): number {
+  #joined(added: readonly number[], envelopes: readonly number[]): number {
     const all = [...envelopes];
     for (const envelope of added) {
       if (all.filter((other) => other === envelope).length < this.#copies) all.push(envelope);
     }
-    return this.#flight(all);
+    return this.of(all);
   }
 
-  #flight(unsorted: readonly number[]): number {
+  /** Exactly these: with duplicates they may be more than the copies that can be sent. */
+  of(unsorted: readonly number[]): number {
     const order = (envelope: number): number => (this.#fifo ? this.envelope(envelope).channel : envelope);
     const envelopes = unsorted.toSorted((a, b) => order(a) - order(b));
     return this.#flights.number(envelopes.join(), () => ({
