@@ -13,3 +13,8 @@ it.each<[string, unknown]>([
 it('a node may be given by its name alone', () => {
   expect(nodeOptions(['front', { name: 'back' }]).map(({ name }) => name)).toEqual(['front', 'back']);
 });
+
+it('an option of a node that is undefined has its default', () => {
+  const left = { restarts: undefined, restartPeriod: undefined, hangTimeout: undefined, redeliver: undefined };
+  expect(nodeOptions([{ name: 'n1', ...left }] as never)).toEqual(nodeOptions(1));
+});

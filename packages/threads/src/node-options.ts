@@ -77,7 +77,14 @@ export function ringBytesOption(bytes: number = RING_BYTES_DEFAULT): number {
 function policy(options: NodeOptions): NodePolicy {
   mustBeObject('each of nodes that is no name', options);
   mustHaveOnly('a node', options, ['name', 'resourceLimits', ...Object.keys(NODE_DEFAULTS)]);
-  const { name, resourceLimits, restarts, restartPeriod, hangTimeout, redeliver } = { ...NODE_DEFAULTS, ...options };
+  const {
+    name,
+    resourceLimits,
+    restarts = NODE_DEFAULTS.restarts,
+    restartPeriod = NODE_DEFAULTS.restartPeriod,
+    hangTimeout = NODE_DEFAULTS.hangTimeout,
+    redeliver = NODE_DEFAULTS.redeliver,
+  } = options;
   if (typeof name !== 'string' || !/^[\w.-]{1,64}$/.test(name))
     throw optionInvalid('the name of a node', 'up to 64 letters, digits, dots, dashes or underscores', name);
   const backoff = backoffPolicy(options.backoff, NODE_BACKOFF, `the backoff of node ${name}`);
