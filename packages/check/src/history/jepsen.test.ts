@@ -103,3 +103,13 @@ test('a format that there is not is refused', () => {
     expect.objectContaining({ code: 'TROUPE_CHECK_OPTIONS' }),
   );
 });
+
+test('clients that have names are not left out with the nemesis, for a history of nothing', () => {
+  const named = '{:process "c1" :type :invoke :f :read} {:process "c1" :type :ok :f :read :value 7}';
+  expect(() => readHistory(named)).toThrow(/whose :process is a number, got only such as "c1"/);
+});
+
+test('a completion is one of what was invoked', () => {
+  const other = '{:process 0 :type :invoke :f :write :value 1} {:process 0 :type :ok :f :read :value 7}';
+  expect(() => readHistory(other)).toThrow(/:f to be :write, as it was invoked, got "read"/);
+});

@@ -30,7 +30,7 @@ const LOG_LINE = /(?:^|\s)jepsen\.util(?:\s+-|:)?\s+((?:\d+|:\S+)\s+:.*)$/;
 
 /** @throws TROUPE_HISTORY_MALFORMED */
 export function readJepsenEdn(text: string, options: JepsenOptions = {}): History {
-  const recorder = new HistoryRecorder();
+  const events = new Events(options);
   const reader = new EdnReader(text);
   if (reader.atEnd()) throw malformed(1, 'events', 'an empty file');
   const isSequence = reader.take('[', '(');
@@ -44,15 +44,15 @@ export function readJepsenEdn(text: string, options: JepsenOptions = {}): Histor
     const value = reader.value();
     if (typeof value !== 'object' || value === null || Array.isArray(value))
       throw malformed(line, 'a map', told(value));
-    record(recorder, value as Fields, line, options);
+    events.add(value as Fields, line);
   }
   if (!reader.atEnd()) throw malformed(reader.line, 'the end after the last event', 'more');
-  return recorder.history();
+  return events.history();
 }
 
 /** @throws TROUPE_HISTORY_MALFORMED */
 export function readJepsenLog(text: string, options: JepsenOptions = {}): History {
-  const recorder = new HistoryRecorder();
+  const events = new Events(options);
   let found = false;
   for (const [index, content] of text.split(/\r?\n/).entries()) {
     const rest = LOG_LINE.exec(content)?.[1];
@@ -61,22 +61,52 @@ export function readJepsenLog(text: string, options: JepsenOptions = {}): Histor
     const line = index + 1;
     const reader = new EdnReader(rest, line);
     const [process, type, f, value] = [0, 1, 2, 3].map(() => reader.value());
-    record(recorder, { process, type, f, value }, line, options);
+    events.add({ process, type, f, value }, line);
   }
   if (!found) throw malformed(1, 'a line as "INFO jepsen.util - 0 :invoke :read nil"', 'none');
-  return recorder.history();
+  return events.history();
 }
 
-function record(recorder: HistoryRecorder, fields: Fields, line: number, options: JepsenOptions): void {
-  const { process, type, f } = fields;
-  if (typeof type !== 'string' || !TYPES.includes(type))
-    throw malformed(line, `:type to be one of :${TYPES.join(', :')}`, told(type));
-  // Clients are numbered; anything else is the nemesis, or a thread of its kind.
-  if (typeof process === 'string') return;
-  if (typeof process !== 'number') throw malformed(line, ':process to be a number', told(process));
-  if (typeof f !== 'string') throw malformed(line, ':f to be a keyword', told(f));
-  const { key, value } = keyAndValue(fields, line, options);
-  recordLine(recorder, eventOf(type, process, { f, ...(key === undefined ? {} : { key }), value }, options), line);
+class Events {
+  readonly #recorder = new HistoryRecorder();
+  readonly #options: JepsenOptions;
+  /** By client: what it has invoked last. */
+  readonly #invoked = new Map<number, string>();
+  #leftOut: { readonly process: string; readonly line: number } | undefined;
+
+  constructor(options: JepsenOptions) {
+    this.#options = options;
+  }
+
+  add(fields: Fields, line: number): void {
+    const { process, type, f } = fields;
+    if (typeof type !== 'string' || !TYPES.includes(type))
+      throw malformed(line, `:type to be one of :${TYPES.join(', :')}`, told(type));
+    // Clients are numbered; anything else is the nemesis, or a thread of its kind.
+    if (typeof process === 'string') {
+      this.#leftOut ??= { process, line };
+      return;
+    }
+    if (typeof process !== 'number') throw malformed(line, ':process to be a number', told(process));
+    if (typeof f !== 'string') throw malformed(line, ':f to be a keyword', told(f));
+    const { key, value } = keyAndValue(fields, line, this.#options);
+    const call = { f, ...(key === undefined ? {} : { key }), value };
+    recordLine(this.#recorder, eventOf(type, process, call, this.#options), line);
+    const invoked = this.#invoked.get(process);
+    if (type === 'invoke') this.#invoked.set(process, f);
+    else if (f !== invoked) throw malformed(line, `:f to be :${invoked}, as it was invoked`, told(f));
+  }
+
+  history(): History {
+    // Where clients have names, nothing is left of them, and nothing is always linearizable.
+    if (this.#invoked.size === 0 && this.#leftOut !== undefined)
+      throw malformed(
+        this.#leftOut.line,
+        'clients, whose :process is a number',
+        `only such as ${told(this.#leftOut.process)}`,
+      );
+    return this.#recorder.history();
+  }
 }
 
 function eventOf(type: string, process: number, call: Call, { failedCas }: JepsenOptions): HistoryEvent {
