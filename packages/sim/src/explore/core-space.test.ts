@@ -119,6 +119,17 @@ describe('the states of cores', () => {
   });
 });
 
+it('does not decide what is demanded at the end, where a timer never ends', () => {
+  const core: Core<Shape<{ State: object; Timer: 'beat' }>> = {
+    name: 'beating',
+    init: () => ({}),
+    step: (_state, _event, out) => out.setTimer('beat', 5 as Ticks),
+  };
+  const never = { name: 'beating', core, nodes: 1, options: () => undefined, finally: { never: () => false } };
+  const { undecided } = explore(defineSimulation({ ...never, exploration: { nodes: 1 } }));
+  expect(Object.keys(undecided)).toEqual(['never']);
+});
+
 describe('symmetry', () => {
   it('leaves one state of each class of states that differ by names alone', () => {
     const two = {
@@ -149,6 +160,11 @@ describe('symmetry', () => {
     const exploration = { nodes: 3, copies: 1, duplicates: 1 };
     const words = () => ['a', 'b'];
     expect(whatIsHeard(words, exploration, true)).toEqual(whatIsHeard(words, exploration, false));
+  });
+
+  it('tells buffers apart by what they hold', () => {
+    const words = (choose: () => number) => [Uint8Array.of(choose()).buffer];
+    expect(whatIsHeard(words, { nodes: 3 }, true)).toEqual(whatIsHeard(words, { nodes: 3 }, false));
   });
 
   it('refuses a list of ids that changes', () => {

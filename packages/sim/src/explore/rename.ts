@@ -12,6 +12,7 @@ export type FixedLists = ReadonlyMap<string, string>;
 export function rename(value: unknown, names: Names, fixed?: FixedLists, path = ''): unknown {
   if (typeof value === 'string') return names.get(value) ?? value;
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  if (value instanceof ArrayBuffer) return value;
   const inside = (part: unknown, at: string | number): unknown =>
     rename(part, names, fixed, fixed === undefined ? path : `${path}/${at}`);
   if (Array.isArray(value)) {

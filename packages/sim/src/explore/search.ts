@@ -17,6 +17,7 @@ const CHECK_EVERY = 16_384;
 const PROGRESS_MILLISECONDS = 1_000;
 /** A search of fewer states costs nothing. */
 const STALE_STATES_MIN = 2_000;
+const NO_END = 'it is asked where nothing happens any more, and no such state was met';
 
 /** They say all that there is to say. */
 const PLAIN: ReadonlySet<string> = new Set([
@@ -91,6 +92,8 @@ class Search {
     const undecided: Record<string, string> = {};
     this.#listUndecided('always', this.#space.properties.always.keys(), undecided);
     this.#listUndecided('sometimes', this.#awaited.keys(), undecided);
+    if (this.#violation === undefined && this.#terminals === 0)
+      for (const property of this.#space.properties.finally.keys()) undecided[property] = NO_END;
     if (this.#violation === undefined) this.#judgeEventually(undecided);
     return this.#report(undecided);
   }
