@@ -13,6 +13,13 @@ onEveryHost('links and monitors', {}, (stage) => {
       ({ code }) => code === 'TROUPE_DEAD_REF',
     );
 
+  it.each(['link', 'monitor'] as const)('no message overtakes a %s that was set before it', async (tie) => {
+    const watching = await watcher();
+    for (let round = 0; round < 200; round++) await watching.ask.tieAndCrash({ to: await relative(), tie });
+    const heard = `w: ${tie === 'link' ? 'exit' : 'down'}, error r crashed`;
+    expect(new Set(await stage.lines(200))).toEqual(new Set([heard]));
+  });
+
   describe('a monitor', () => {
     it('is told once when the other has stopped, with the reason', async () => {
       const watching = await watcher();

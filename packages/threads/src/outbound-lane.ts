@@ -48,6 +48,8 @@ export class OutboundLane {
   declare readonly lane: Lane;
   /** Its memory outlives the reader's thread. */
   declare readonly redelivers: boolean;
+  /** The lane that this one's reader stays behind: it must know that ring first. */
+  ahead: OutboundLane | undefined = undefined;
   declare private readonly setup: LaneSetup;
   private writer: RingWriter | undefined = undefined;
   private memory: RingMemory | undefined = undefined;
@@ -116,6 +118,7 @@ export class OutboundLane {
     this.outOfBand?.close();
     this.outOfBand = undefined;
     this.port = undefined;
+    this.ahead = undefined;
   }
 
   /** The next life of its reader takes over what is in the ring. */
@@ -188,7 +191,8 @@ export class OutboundLane {
   }
 
   private announce(outOfBand: MessagePort, survives: RingMade['survives']): void {
-    const { id, lane, node, life } = this;
+    const { id, lane, node, life, ahead } = this;
+    if (ahead !== undefined && ahead.writer === undefined) ahead.open();
     const memory = this.memory as RingMemory;
     const made = { id, lane, memory, outOfBand, survives } satisfies RingMade;
     if (this.port === undefined) outOfBand.close();

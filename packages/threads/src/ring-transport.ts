@@ -2,7 +2,8 @@
  * Frames between nodes over rings in shared memory: two lanes for each ordered pair of nodes, made at first use.
  *
  * The data lane carries tells and asks; replies and control have a lane of their own, so that neither waits behind a full
- * mailbox. The port of a pair of nodes carries two things only: the memory of a ring that was made, and wake-ups.
+ * mailbox; and no message overtakes what was published there before it, such as a link to the actor that it ends. The port of
+ * a pair of nodes carries two things only: the memory of a ring that was made, and wake-ups.
  *
  * When a node ends, the other side of each of its rings settles the account. What it had published is still handled, before
  * anything of its next life. What it wrote and did not publish, or did not read, is lost and counted; but a lane into a node
@@ -146,6 +147,7 @@ export class RingTransport implements Transport {
     const lanes = [data ?? this.newLane(node, DATA, port, life), this.newLane(node, REPLY, port, life)] as const;
     const peer: Peer = { node, port, lanes, inbound: [], made: new Set(), early: [] };
     this.peers[node] = peer;
+    lanes[DATA].ahead = lanes[REPLY];
     this.doorbell(node).wake = () => port.postMessage(0);
     port.on('message', (message: unknown) => {
       if (typeof message === 'object' && message !== null) this.accept(peer, message);
@@ -307,6 +309,8 @@ export class RingTransport implements Transport {
     if (inbound === undefined) return;
     inbound.onResume = () => this.pump.resume(inbound.reader);
     peer.inbound.push(inbound);
+    const readerOf = (lane: Lane) => peer.inbound.find(({ made }) => made.lane === lane)?.reader;
+    readerOf(DATA)?.stayBehind(readerOf(REPLY));
     this.pump.add(inbound.reader, inbound.sink);
   }
 
@@ -354,6 +358,7 @@ export class RingTransport implements Transport {
     for (const inbound of inbounds) {
       if (inbound === undefined) continue;
       inbound.isLegacy = true;
+      inbound.reader.stayBehind(undefined);
       // What kernels say is read at once, whatever holds up the messages: its next life would be taken for who has said it.
       if (inbound.made.lane === REPLY) legacy.unshift(inbound);
       else legacy.push(inbound);

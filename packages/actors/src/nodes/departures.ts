@@ -12,7 +12,7 @@ import type { Kernel } from '../kernel.ts';
 import { plainError } from '../plain-error.ts';
 import type { Marker } from '../snapshot/snapshot-control.ts';
 import { Stat } from '../stats.ts';
-import type { ControlMessage } from './control.ts';
+import type { ControlMessage, MessageOf } from './control.ts';
 import { systemStopped } from './nodes.ts';
 import { type Address, FrameType, ITEM, NEWS, NOBODY } from './wire.ts';
 
@@ -42,6 +42,12 @@ export class Departures {
       if (bare === undefined) throw refused;
       transport.send(node, FrameType.Control, kind, 0, 0, 0, 0, bare, undefined);
     }
+  }
+
+  /** Sets a link or a monitor. Published at once: a message that is sent next, along the other lane, may end its actor. */
+  tie(node: number, message: MessageOf<'link' | 'monitor'>): void {
+    this.control(node, message);
+    this.kernel.host.transport.flush();
   }
 
   /** Along both lanes. @throws TROUPE_NODE_BUSY */

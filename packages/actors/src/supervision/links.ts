@@ -39,7 +39,7 @@ export class Links {
       if (!this.kernel.isUp(node)) return this.exit(cell, other, this.kernel.nodes.endOf(node));
       if (this.abroad.add(other, cell)) this.quota.add(node);
       this.kernel.refs.exportId(cell);
-      this.kernel.departures.control(node, { op: 'link', from: cell.ref, id });
+      this.kernel.departures.tie(node, { op: 'link', from: cell.ref, id });
     } else if ((other.cell.flags & Flag.Stopped) !== 0) this.exit(cell, other, KILLED);
     else {
       other.cell.record();

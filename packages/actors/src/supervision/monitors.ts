@@ -42,7 +42,7 @@ export class Monitors {
       const { nodeIndex: node, id } = target;
       if (!this.kernel.isUp(node)) return this.tellDown(watcher, target, this.kernel.nodes.endOf(node));
       this.abroad.add(target, watcher);
-      this.kernel.departures.control(node, { op: 'monitor', watcher: this.kernel.refs.exportId(watcher), id });
+      this.kernel.departures.tie(node, { op: 'monitor', watcher: this.kernel.refs.exportId(watcher), id });
     } else if ((target.cell.flags & Flag.Stopped) !== 0) this.tellDown(watcher, target, NORMAL);
     else
       (target.cell.extra.watchers ??= new Map()).set(

@@ -78,6 +78,9 @@ export class RingReader {
   #survivorsEnd: number | undefined;
   #read: number;
   #publishedHead: number;
+  #ahead: RingReader | undefined;
+  /** A tail of this ring that waits until the one ahead is read so far. */
+  #awaited: { readonly tail: number; readonly ahead: number } | undefined;
   #parked: Parked | undefined;
   #blocked = false;
   #draining = false;
@@ -170,7 +173,7 @@ export class RingReader {
     try {
       if (this.#parked !== undefined) this.#offerAgain(this.#parked, sink);
       while (this.#spillSurvivors.length > 0 && !this.#blocked && this.#moved < max) this.#nextSpilled(sink);
-      const tail = this.#publishedTail();
+      const tail = this.#tailBehind(this.#ahead);
       while (this.#read !== tail && !this.#blocked && this.#moved < max) this.#next(tail, sink);
       if (this.#inDoubt && this.#read === tail && this.#parked === undefined) this.#reconcile();
     } finally {
@@ -179,6 +182,14 @@ export class RingReader {
       this.#publish();
     }
     return this.#moved + this.#paddings;
+  }
+
+  /**
+   * No frame of this ring is offered before what its writer had published earlier in that one, as long as that is not blocked.
+   * Whoever drains this one drains that, too.
+   */
+  stayBehind(ahead: RingReader | undefined): void {
+    this.#ahead = ahead;
   }
 
   /** The target of the frame that was left has room: it is offered again first. */
@@ -249,6 +260,20 @@ export class RingReader {
     const placeholdersMax = Math.floor((this.#size + holding.spill.view.bytes.length) / frames.PLACEHOLDER_BYTES);
     this.#outOfBand?.expectSurvivors(parts, 2 * placeholdersMax);
     return this.#spillSurvivors.length + inRing;
+  }
+
+  /** How far it may read. Its own tail is loaded first: what was published ahead before that is then seen, too. */
+  #tailBehind(ahead: RingReader | undefined): number {
+    const tail = this.#publishedTail();
+    if (ahead === undefined || !ahead.seemsReady || !ahead.isReady) {
+      this.#awaited = undefined;
+      return tail;
+    }
+    // Not until that one is empty, which under a flood it never is.
+    const awaited = (this.#awaited ??= { tail, ahead: ahead.#publishedTail() });
+    if (((awaited.ahead - ahead.#read) | 0) > 0) return this.#read;
+    this.#awaited = undefined;
+    return awaited.tail;
   }
 
   #next(tail: number, sink: frames.FrameSink): void {

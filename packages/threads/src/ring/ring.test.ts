@@ -443,3 +443,37 @@ it('refuses also an empty message that a getter sends while its value is written
   new RingReader(memory, new Decoder(), { writerDoorbell: bell }).drain(10, sink);
   expect(sink).toMatchObject({ payloads: ['before', 'after'], refusals: [] });
 });
+
+describe('a ring that stays behind another', () => {
+  function pair() {
+    const [behind, ahead] = [ends(), ends()];
+    behind.reader.stayBehind(ahead.reader);
+    const say = ({ writer }: Ends, word: string): void => {
+      tell(writer, word);
+      writer.flush();
+    };
+    say(ahead, 'link');
+    say(behind, 'crash');
+    return { behind, ahead, say };
+  }
+
+  it('waits for what was published there before, and not for what comes after', () => {
+    const { behind, ahead, say } = pair();
+    expect(behind.reader.drain(10, behind.sink)).toBe(0);
+    say(ahead, 'second link');
+    say(behind, 'second crash');
+    ahead.reader.drain(1, ahead.sink);
+    behind.reader.drain(10, behind.sink);
+    expect(behind.sink.payloads).toEqual(['crash']);
+    ahead.reader.drain(1, ahead.sink);
+    behind.reader.drain(10, behind.sink);
+    expect(behind.sink.payloads).toEqual(['crash', 'second crash']);
+  });
+
+  it('does not wait for one that is blocked', () => {
+    const { behind, ahead } = pair();
+    ahead.sink.verdict = () => LEAVE;
+    ahead.reader.drain(1, ahead.sink);
+    expect(behind.reader.drain(10, behind.sink)).toBe(1);
+  });
+});
