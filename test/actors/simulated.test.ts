@@ -4,10 +4,10 @@
  */
 
 import { type Counters, createSystem, defineTopic, move, type NodeOptions, type System } from 'troupe';
-import { defineActorSimulation, runActors, tameChooser } from 'troupe/sim';
+import { defineActorSimulation, RandomChooser, runActors, tameChooser } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { hand, Relay } from './fixtures/relay.ts';
-import { cleaned, House, Landlord } from './fixtures/steward.ts';
+import { cleaned, Estate, House, Impatient, Landlord } from './fixtures/steward.ts';
 import { Scout } from './fixtures/tree.ts';
 import { Worker } from './fixtures/worker.ts';
 import { SILENT } from './hosts.ts';
@@ -34,7 +34,7 @@ async function onThreads(scenario: Scenario, redeliver: Redeliver, count = 1): P
   return await scenario({ system, sleep, hang });
 }
 
-async function simulated(scenario: Scenario, redeliver: Redeliver, nodes = 1): Promise<unknown> {
+async function simulated(scenario: Scenario, redeliver: Redeliver, nodes = 1, chooser = tameChooser): Promise<unknown> {
   let told: unknown;
   const { end } = hand;
   const simulation = defineActorSimulation({
@@ -47,7 +47,7 @@ async function simulated(scenario: Scenario, redeliver: Redeliver, nodes = 1): P
       told = await scenario({ system, sleep, hang: async (node, milliseconds) => pause(node, milliseconds) });
     },
   });
-  const { violation } = await runActors(simulation, tameChooser);
+  const { violation } = await runActors(simulation, chooser);
   hand.end = end;
   expect(violation).toBeUndefined();
   return told;
@@ -181,4 +181,29 @@ it('draining bounds a stop on another node that had begun, too', async () => {
     return await Promise.race([system.drain(100).then(() => 'drained'), sleep(1_000).then(() => 'a second')]);
   }, 'none');
   expect(first).toBe('drained');
+});
+
+it('a restarted supervisor does not meet, under its name, a child whose start the last incarnation had ordered', async () => {
+  const scenario: Scenario = async ({ system }) => {
+    const supervisor = await system.spawn(Impatient, undefined, { node: 'main' });
+    supervisor.tell.admitAndFail();
+    return await supervisor.ask.admit().catch(({ code }) => code);
+  };
+  const told = new Set<unknown>();
+  for (let seed = 0; seed < 50; seed++) told.add(await simulated(scenario, 'none', 1, new RandomChooser(seed)));
+  expect([...told]).toEqual(['n1/tenant']);
+});
+
+it('the name of a child elsewhere that is being stopped is free once the node of a supervisor above has ended', async () => {
+  const scenario: Scenario = async ({ system, sleep }) => {
+    const estate = await system.spawn(Estate, undefined, { node: 'n2' });
+    const first = await estate.ask.found();
+    await first.ask.admit();
+    first.tell.crash();
+    await sleep(100);
+    await system.kill('n2');
+    await system.whenUp('n2');
+    return await (await estate.ask.found()).ask.admit();
+  };
+  expect(await simulated(scenario, 'none', 2)).toBe('started');
 });

@@ -146,6 +146,7 @@ export class Names {
       }
       this.forgone.add(child);
       this.forget(child);
+      for (const ref of this.kernel.remoteChildren.leaving.of(child)) this.forgo(ref);
       // One by one: they may be more than a call takes arguments.
       for (const below of child.more?.children?.toArray() ?? []) children.push(below);
     }

@@ -69,7 +69,12 @@ export class RemoteChild implements Child {
       this.kernel.monitors.refIsDead(this.ref, reason);
       if (!this.isOrdered) return done();
     }
-    const once = this.whileItsNodeAnswers(done);
+    const { leaving } = this.kernel.remoteChildren;
+    leaving.add(this.parent, this.ref);
+    const once = this.whileItsNodeAnswers(() => {
+      leaving.delete(this.parent, this.ref);
+      done();
+    });
     if (this.isLost) this.whenGone.push(once);
     else this.request({ op: 'child-discard', id: this.ref.id, reason }, once);
   }

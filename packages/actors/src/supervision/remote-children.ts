@@ -29,10 +29,14 @@ export class RemoteChildren {
   private readonly byNode = new Map<number, Map<number, RemoteChild>>();
   /** By node: those that ended with it, and were neither started again nor given up. */
   private readonly lost = new SetsByKey<number, RemoteChild>();
+  /** By supervisor: those that it has no more, but whose stop is under way. They have their names still. */
+  readonly leaving = new SetsByKey<Cell, ActorRef>();
   private readonly onNoneLost: { readonly node: number; readonly resolve: () => void }[] = [];
   /** By node: how many restarts have their turn, and those that wait for it. */
   private readonly restarts: { open: number; readonly waiting: Queue<() => void> }[] = [];
   private spawning = 0;
+  /** By the name that it is to have: who has ordered a start that is under way, and when that is over. */
+  private readonly named = new Map<string, { readonly by: Context | undefined; readonly over: Promise<void> }>();
   /** Ends that arrived while spawns were under way: perhaps before the one that they belong to had returned here. */
   private readonly early = new Map<string, { readonly isGone: boolean; readonly reason: StopReason }>();
 
@@ -63,10 +67,12 @@ export class RemoteChildren {
       reason: undefined,
     };
     const { ctx } = parent;
-    const end = await this.turnOn(node, parent, ctx);
+    const end = await this.turnOn(node, parent, ctx, order.name);
+    let over: (() => void) | undefined;
     this.spawning++;
     try {
       mustStillRun(parent, ctx);
+      if (order.name !== undefined) over = this.noteNamed(order.name, ctx);
       const life = kernel.nodes.life(node);
       const id = (await kernel.control.call(node, order)) as number;
       try {
@@ -84,17 +90,32 @@ export class RemoteChildren {
       }
       return this.adopt(parent, node, id, type, order, life) as unknown as OwnedRef<unknown>;
     } finally {
+      over?.();
       end();
       if (--this.spawning === 0) this.early.clear();
     }
   }
 
+  /** @returns what is to be called when that start is over */
+  private noteNamed(name: string, by: Context | undefined): () => void {
+    const { promise: over, resolve } = Promise.withResolvers<void>();
+    this.named.set(name, { by, over });
+    return () => {
+      if (this.named.get(name)?.over === over) this.named.delete(name);
+      resolve();
+    };
+  }
+
   /** The supervisor's turn, while the node is up: one that is down holds up nothing else. @returns what gives the turn back */
-  private async turnOn(node: number, parent: Cell, ctx: Context | undefined): Promise<() => void> {
+  private async turnOn(node: number, parent: Cell, ctx: Context | undefined, name?: string): Promise<() => void> {
     for (;;) {
       await this.kernel.nodes.whenUp(node);
       mustStillRun(parent, ctx);
       const end = await this.kernel.supervisorOf(parent).turn();
+      // 1. A start is ordered; 2. its incarnation ends without waiting for it; 3. the next orders it again, and would meet that
+      // child, whose name is given up only when its start is answered.
+      const earlier = name === undefined ? undefined : this.named.get(name);
+      if (earlier?.by?.revoked) await earlier.over;
       if (this.kernel.isUp(node)) return end;
       end();
     }
