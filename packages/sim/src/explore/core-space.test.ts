@@ -125,7 +125,7 @@ it('does not decide what is demanded at the end, where a timer never ends', () =
     init: () => ({}),
     step: (_state, _event, out) => out.setTimer('beat', 5 as Ticks),
   };
-  const never = { name: 'beating', core, nodes: 1, options: () => undefined, finally: { never: () => false } };
+  const never = { name: 'beating', core, nodes: 1, options: () => ({}), finally: { never: () => false } };
   const { undecided } = explore(defineSimulation({ ...never, exploration: { nodes: 1 } }));
   expect(Object.keys(undecided)).toEqual(['never']);
 });
