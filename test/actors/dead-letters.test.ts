@@ -1,8 +1,8 @@
-import { type DeadLetter, share } from 'troupe';
+import { createSystem, type DeadLetter, move, share } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { Streamer } from './fixtures/streamer.ts';
 import { Caller, Worker } from './fixtures/worker.ts';
-import { onEveryHost } from './hosts.ts';
+import { onEveryHost, SILENT } from './hosts.ts';
 
 onEveryHost('dead letters', {}, (stage) => {
   const letters = () => stage.system.deadLetters;
@@ -231,4 +231,17 @@ onEveryHost('large dead letters', {}, (stage) => {
     );
     expect(listed()).toEqual([]);
   });
+});
+
+it('what is told to a node that is down is checked and copied as ever, and so replayed as it was told', async () => {
+  await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0 }], logger: SILENT });
+  const gone = await system.spawn(Worker, undefined, { node: 'n1' });
+  const next = await system.spawn(Worker, undefined, { node: 'main' });
+  await system.kill('n1');
+  for (const item = { n: 0 }; item.n < 2; item.n++) gone.tell.put(item);
+  const buffer = new ArrayBuffer(8);
+  gone.tell.put(move(buffer));
+  expect(system.deadLetters.replay(undefined, next)).toBe(3);
+  expect(await next.ask.items()).toEqual([{ n: 0 }, { n: 1 }, new ArrayBuffer(8)]);
+  expect(() => gone.tell.put((() => {}) as never)).toThrow(expect.objectContaining({ code: 'TROUPE_VALUE_REFUSED' }));
 });

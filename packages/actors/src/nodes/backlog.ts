@@ -3,6 +3,7 @@
  * way is, a ring or a simulated lane, is the host's matter; what may wait for it, and what becomes of that, is the same.
  */
 
+import { share } from '@troupe/codec';
 import { nodeBusy } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
@@ -117,7 +118,8 @@ export class Backlog {
   }
 
   private undelivered({ type, kind, target, correlation, payload }: WaitingFrame, refused?: unknown): void {
-    const value = type === FrameType.Tell ? this.withoutMarks(payload) : payload;
+    // Not to be copied once more: nobody is here at whom a refusal could be thrown.
+    const value = type === FrameType.Tell ? share(this.withoutMarks(payload)) : payload;
     this.kernel.departures.undelivered(this.node, type, kind, target, correlation, value, refused);
   }
 

@@ -101,7 +101,11 @@ export class Departures {
     return chain;
   }
 
-  /** A frame that never got to its node. */
+  /**
+   * A frame that never got to its node. A tell's payload may still be its sender's own: the dead letter has a copy.
+   *
+   * @throws TROUPE_VALUE_REFUSED
+   */
   undelivered(
     node: number,
     type: number,
@@ -116,7 +120,7 @@ export class Departures {
       // A snapshot's marker: its taker hears of the node's end.
       if (target === NOBODY) return;
       const reason = refused === undefined ? 'node-down' : 'malformed';
-      kernel.deadLetters.add(kernel.refs.known(node, target), kind, payload, reason);
+      kernel.deadLetters.add(kernel.refs.known(node, target), kind, kernel.copy(payload, 'payload'), reason);
     } else if (type === FrameType.Ask) this.pending.get(correlation)?.fail(refused ?? kernel.control.nodeDown(node));
     else if (refused !== undefined && type === FrameType.Reply) this.failure(node, correlation, refused);
     else if (refused !== undefined)
