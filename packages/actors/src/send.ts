@@ -47,7 +47,7 @@ function isPrimitive(value: unknown): boolean {
 function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   const { kernel, nodeIndex } = ref;
   const ctx = kernel.running === undefined ? kernel.current.acrossAwait() : undefined;
-  if (ctx?.revoked) return kernel.current.dropRevoked(ctx, ref, kind, payload);
+  if (ctx?.revoked) return kernel.current.dropRevoked(ctx, ref, kind, kernel.copy(payload, 'payload'));
   const sender = kernel.running ?? ctx?.cell;
   if (nodeIndex === kernel.index) return tellAbsent(ref, kind, kernel.copy(payload, 'payload'), sender);
   const { transport } = kernel.host;

@@ -15,6 +15,13 @@ const Slow = defineActor(import.meta, 'Slow', {
     seen: (state) => state.seen,
     awaitRoom: (_state, at: Ref<unknown>) => at.room(),
     nap: (_state, milliseconds: number, ctx) => ctx.sleep(milliseconds),
+    async countLate(_state, to: Ref<{ see(count: { n: number }): void }>, ctx) {
+      void ctx.sleep(1_000).catch(() => {
+        setImmediate(() => {
+          for (const count = { n: 0 }; count.n < 2; count.n++) to.tell.see(count);
+        });
+      });
+    },
   },
 });
 const SEE = (Slow as unknown as ActorType).interface.kinds.indexOf('see');
@@ -43,6 +50,16 @@ async function stage() {
     },
   };
 }
+
+it('what an ended incarnation tells another node is a dead letter with the payload as it was then', async () => {
+  await using on = await stage();
+  const { kernel, slow, system } = on;
+  await slow.ask.countLate(kernel.refs.remote(1, 9, (slow as unknown as ActorRef).interface, undefined) as never);
+  await system.stop(slow);
+  await expect
+    .poll(() => system.deadLetters.list())
+    .toMatchObject([0, 1].map((n) => ({ reason: 'revoked', payload: { n } })));
+});
 
 it('a wait for room on another node ends on both once nobody awaits it', async () => {
   await using on = await stage();
