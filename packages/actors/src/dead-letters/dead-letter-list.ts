@@ -56,7 +56,7 @@ export class DeadLetterList {
   replay(select: (letter: DeadLetter) => boolean, to: Ref<unknown> | undefined): number {
     const heir = to === undefined ? undefined : mustBeRef(to, this.kernel, 'who gets the letters');
     const kindFor = ({ kind, kindIndex }: Kept): number => (heir === undefined ? kindIndex : toldKind(heir, kind));
-    const chosen = new Set(this.all().filter((letter) => kindFor(letter) >= 0 && select(letter)));
+    const chosen = new Set(this.all().filter((letter) => kindFor(letter) >= 0 && hasPayload(letter) && select(letter)));
     for (const letters of this.byNode.values()) letters.keep((letter) => !chosen.has(letter));
     for (const letter of chosen)
       this.kernel.tellAgain(heir ?? (letter.target as unknown as ActorRef), kindFor(letter), letter.payload);
@@ -120,6 +120,9 @@ export class DeadLetterList {
     return this.fedBack <= FED_BACK_MAX;
   }
 }
+
+/** Of what could not be read only the target and the kind are known. */
+const hasPayload = ({ reason, payload }: DeadLetter): boolean => reason !== 'malformed' || payload !== undefined;
 
 /** -1 where the actor can't be told of it. */
 function toldKind({ interface: { kinds, streams } }: ActorRef, name: string): number {

@@ -39,7 +39,7 @@ export class DeadLetterView {
 
   /**
    * Sends letters of the list again, to their old target or to the one given, and takes them off the list. Those for which that
-   * one has no handler stay.
+   * one has no handler stay, and so do `malformed` ones whose payload is not known.
    *
    * @returns how many were sent
    * @throws TROUPE_OPTION_INVALID

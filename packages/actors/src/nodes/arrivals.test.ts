@@ -61,6 +61,15 @@ it('what an ended incarnation tells another node is a dead letter with the paylo
     .toMatchObject([0, 1].map((n) => ({ reason: 'revoked', payload: { n } })));
 });
 
+it('a tell that could not be read is not replayed: nobody has sent what its dead letter has', async () => {
+  await using on = await stage();
+  const { kernel, slow, system } = on;
+  kernel.arrivals.refused(1, FrameType.Tell, SEE, (slow as unknown as ActorRef).id, 0, 'malformed', undefined);
+  expect(system.deadLetters.replay()).toBe(0);
+  expect(await slow.ask.seen()).toEqual([]);
+  expect(system.deadLetters.list()).toMatchObject([{ reason: 'malformed', kind: 'see' }]);
+});
+
 it('a wait for room on another node ends on both once nobody awaits it', async () => {
   await using on = await stage();
   const { kernel, slow, system } = on;
