@@ -85,6 +85,14 @@ onEveryHost('routers', {}, (stage) => {
       await stage.system.stop(member);
     });
 
+    it('by broadcast refuses the options of an ask that a ref refuses', async () => {
+      const router = stage.system.router(await members(stage, 1), 'broadcast');
+      for (const options of [5_000, null, { signal: new AbortController() }])
+        await expect(router.ask.id(undefined, options as never)).rejects.toMatchObject({
+          code: 'TROUPE_OPTION_INVALID',
+        });
+    });
+
     it('opens a stream of one of its actors', async () => {
       const router = stage.system.router(await members(stage, 1), 'round-robin');
       expect(await router.stream.items().next()).toEqual({ done: false, value: 'm0' });

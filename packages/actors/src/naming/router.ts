@@ -5,6 +5,7 @@
  * offer a definition or a key. It is no data: give others the refs, or let them make a router of their own.
  */
 
+import { checkAskOptions } from '../ask/options.ts';
 import { Flag } from '../cell.ts';
 import type { AnyDefinition } from '../definition.ts';
 import { actorError } from '../errors.ts';
@@ -251,8 +252,11 @@ class RouterTable {
   private async askAll(kind: string, payload: unknown, options: AskOptions | undefined): Promise<unknown> {
     const alive = this.alive();
     if (alive.length === 0) throw this.none(kind);
+    if (options !== undefined) checkAskOptions(options);
+    const own = options?.signal;
+    if (own !== undefined && !(own instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', own);
     const others = new AbortController();
-    const signal = options?.signal === undefined ? others.signal : AbortSignal.any([options.signal, others.signal]);
+    const signal = own === undefined ? others.signal : AbortSignal.any([own, others.signal]);
     // One that does not know the kind has failed, too: the others are asked all the same.
     const answers = alive.map(async ({ ref }) =>
       ask(ref, kindIndex(ref, 'ask', kind), payload, { ...options, signal }),
