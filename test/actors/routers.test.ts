@@ -93,6 +93,15 @@ onEveryHost('routers', {}, (stage) => {
         });
     });
 
+    it('by broadcast fails as the last one does: who asked for an answer that is given up does not fail', async () => {
+      const stranger = await stage.system.spawn(Worker, undefined, { node: stage.here });
+      const asker = await stage.system.spawn(Member, 'asker', { node: stage.here });
+      const all = [stranger as never, ...(await members(stage, 1))];
+      asker.tell.handle('kept');
+      await expect(asker.ask.askAll(all, { timeout: 100 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
+      expect(await asker.ask.handled()).toEqual(['kept']);
+    });
+
     it('opens a stream of one of its actors', async () => {
       const router = stage.system.router(await members(stage, 1), 'round-robin');
       expect(await router.stream.items().next()).toEqual({ done: false, value: 'm0' });

@@ -44,7 +44,7 @@ export interface ConsistentHashing {
 /**
  * - `round-robin`: one after the other. - `random`: any. - `smallest-mailbox`: the one with the fewest messages waiting:
  *   exact for actors of this node; for others what they last said, and what was sent since. - `broadcast`: all of them;
- *   an ask resolves with the first answer, and cancels the others.
+ *   an ask resolves with the first answer, and cancels the others; where all fail, it does as the last.
  */
 export type Routing = 'round-robin' | 'random' | 'smallest-mailbox' | 'broadcast' | ConsistentHashing;
 
@@ -261,11 +261,13 @@ class RouterTable {
     const answers = alive.map(async ({ ref }) =>
       ask(ref, kindIndex(ref, 'ask', kind), payload, { ...options, signal }),
     );
+    const failures: unknown[] = [];
+    for (const answer of answers) answer.catch((error) => failures.push(error));
     try {
       return await Promise.any(answers);
-    } catch (errors) {
-      // All have failed: the first is as good as any.
-      throw (errors as AggregateError).errors[0];
+    } catch {
+      // The last has ended the wait. If that was a time-out or a cancel, an earlier one would be taken for a failure of who asks.
+      throw failures.at(-1);
     } finally {
       others.abort(actorError('TROUPE_ASK_CANCELLED', 'Another routee has answered.'));
     }
