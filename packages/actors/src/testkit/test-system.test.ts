@@ -176,6 +176,12 @@ describe('a system under virtual time', () => {
     await system[Symbol.asyncDispose]();
   });
 
+  it('says so when timers without delay never let the clock move', async () => {
+    await using system = testSystem();
+    (await system.spawn(Forever)).tell.poll();
+    await expect(system.advance(1)).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
+  });
+
   it('comes to rest where an actor awaits room in a small mailbox many times', async () => {
     await using system = testSystem();
     const to = await system.spawn(ListenerActor, undefined, { mailbox: { capacity: 4 } });
@@ -205,6 +211,9 @@ const Forever = defineActor(import.meta, 'Forever', {
   on: {
     again(_state, _none: undefined, ctx) {
       ctx.self.tell.again();
+    },
+    async poll(_state, _none: undefined, ctx) {
+      for (;;) await ctx.sleep(0);
     },
   },
 });

@@ -29,6 +29,8 @@ const EPOCH: Milliseconds = 1_704_067_200_000;
 const MESSAGES_MAX = 2_000_000;
 /** And rounds of the event loop: who awaits room takes one for each mailbox that it fills, however small. */
 const ROUNDS_MAX = 50_000;
+/** Timers that may follow one another without the clock moving: real time would pass meanwhile, and this does not. */
+const STEPS_IN_PLACE_MAX = 50_000;
 /** Log entries kept; older ones are let go. */
 const LOGS_MAX = 10_000;
 
@@ -70,6 +72,7 @@ export class VirtualHost implements Host {
   private readonly loop = new EventLoop();
   private turnsWaiting = 0;
   private turnsTaken = 0;
+  private stepsInPlace = 0;
 
   constructor(seed: number) {
     this.choose = seeded(seed);
@@ -116,11 +119,19 @@ export class VirtualHost implements Host {
     );
   }
 
-  /** Moves the clock to the next timer, if that is due by `until`, and lets the system come to rest. */
+  /** Moves the clock to the next timer, if that is due by `until`, and lets the system come to rest. @throws (rejects) TROUPE_TEST_RESTLESS */
   async step(until: Milliseconds): Promise<boolean> {
     const at = this.nextAlarm;
     // Who waits without end waits for what is still to come.
     if (at > until || at === Number.POSITIVE_INFINITY) return false;
+    this.stepsInPlace = at > this.time ? 0 : this.stepsInPlace + 1;
+    if (this.stepsInPlace > STEPS_IN_PLACE_MAX) {
+      this.stepsInPlace = 0;
+      throw actorError(
+        'TROUPE_TEST_RESTLESS',
+        `Expected the clock to move, got ${STEPS_IN_PLACE_MAX} timers without delay, one after the other. Let what sleeps in a loop, or sets a timer again and again, wait for 1 ms or more.`,
+      );
+    }
     this.time = Math.max(this.time, at);
     for (const alarm of this.alarms) {
       if (alarm.at > at) continue;
