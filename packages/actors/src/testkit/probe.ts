@@ -14,7 +14,7 @@ import type { Milliseconds } from '../host.ts';
 import type { Interface } from '../interface.ts';
 import { asType } from '../lifecycle/spawning.ts';
 import { stash } from '../mailbox/stash.ts';
-import { mustHaveOnly } from '../option.ts';
+import { mustHaveOnly, optionInvalid } from '../option.ts';
 import type { OwnedRef, Ref } from '../ref.ts';
 import type { System } from '../system.ts';
 import type { VirtualHost } from './virtual-host.ts';
@@ -145,7 +145,9 @@ export class Probe<P> {
     since = this.world.clock.now(),
   ): Promise<void> {
     if (options !== undefined) mustHaveOnly('an expectation', options, ['within']);
-    const until = since + (options?.within ?? 0);
+    const within = options?.within ?? 0;
+    if (typeof within !== 'number' || !(within >= 0)) throw optionInvalid('within', '0 ms or more', within);
+    const until = since + within;
     await this.world.settle();
     while (!isThere() && (await this.world.step(until)));
     if (!isThere()) await this.world.advance(Math.max(0, until - this.world.clock.now()));

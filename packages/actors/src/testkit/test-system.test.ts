@@ -282,6 +282,14 @@ describe('a probe', () => {
     await expect(probe.fish('rang', 9, { within: 100 })).rejects.toMatchObject(unmet);
   });
 
+  it('refuses a time that is none, before it moves the clock', async () => {
+    await using system = testSystem();
+    const probe = await system.probe(ListenerActor);
+    (await system.spawn(Alarm, probe.ref)).tell.set(500);
+    for (const within of [Number.NaN, '5' as never, -1])
+      await expect(probe.expect('rang', 1, { within })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
+  });
+
   it('moves the clock as far as it is allowed to', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
