@@ -4,7 +4,7 @@
  * A test reads messages in their order: `expect` takes the next, `fish` the next that matches, `expectNone` wants none.
  */
 
-import { isDeepStrictEqual } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import { ActorType } from '../actor-type.ts';
 import type { Question } from '../ask/question.ts';
 import type { Context } from '../context.ts';
@@ -191,10 +191,5 @@ const describe = (kind: string, match: unknown): string =>
 
 const shown = (received: Received<never>): string => `'${String(received.kind)}' with ${text(received.payload)}`;
 
-function text(value: unknown): string {
-  try {
-    return typeof value === 'bigint' ? `${value}n` : (JSON.stringify(value) ?? String(value));
-  } catch {
-    return String(value);
-  }
-}
+const text = (value: unknown): string =>
+  inspect(value, { depth: null, compact: true, breakLength: Number.POSITIVE_INFINITY });

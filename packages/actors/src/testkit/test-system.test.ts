@@ -266,6 +266,13 @@ describe('a probe', () => {
     await expect(probe.expectNone()).rejects.toMatchObject(unmet);
   });
 
+  it('shows what differs, also where JSON would not', async () => {
+    await using system = testSystem();
+    const probe = await system.probe(ListenerActor);
+    probe.ref.tell.rang(new Map([['a', 1n]]) as never);
+    await expect(probe.expect('rang', new Map([['a', 2n]]) as never)).rejects.toThrow(/'a' => 2n.*'a' => 1n/);
+  });
+
   it('fishes for a message, and lets those before it go', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
