@@ -221,7 +221,10 @@ export class Context extends Incarnation {
     return cancelTimer(this.live, name);
   }
 
-  /** Puts the message being handled aside; it counts as not handled, and an ask stays open. */
+  /**
+   * Puts the message being handled aside; it counts as not handled, and an ask stays open. Not in an `async *` handler, whose
+   * stream is open before it begins: one that returns an async iterable can put that off.
+   */
   stash(): void {
     stash(this.live);
   }
