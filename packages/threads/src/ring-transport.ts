@@ -22,7 +22,7 @@ import {
   type Redelivery,
   type Transport,
 } from '@troupe/actors';
-import { Decoder } from '@troupe/codec';
+import { Decoder, share } from '@troupe/codec';
 import { InboundLane } from './inbound-lane.ts';
 import { type LaneSetup, OutboundLane, type RingMade } from './outbound-lane.ts';
 import { Doorbell, FlushQueue, PortReceiver, Pump, type RingMemory, RingReader, TAKEN } from './ring/index.ts';
@@ -201,7 +201,8 @@ export class RingTransport implements Transport {
     reader.recover();
     reader.drain(Number.MAX_SAFE_INTEGER, {
       frame: (type, kind, target, _sender, correlation, _deadline, payload) => {
-        if (type === FrameType.Tell) kernel.departures.undelivered(node, type, kind, target, correlation, payload);
+        if (type === FrameType.Tell)
+          kernel.departures.undelivered(node, type, kind, target, correlation, share(payload));
         return TAKEN;
       },
       refused: (reason, type, kind, target, _sender, correlation, error) => {
