@@ -359,6 +359,7 @@ describe('requests that can not be meant', () => {
       { kind: 'unknown' },
       { kind: 'propose', commands: [] },
       { kind: 'propose', commands: [{ data: 'x', bytes: 0 }] },
+      { kind: 'propose', commands: [{ data: { due: new Date(0) }, bytes: 8 }] },
       { kind: 'read', queries: 'all', consistency: 'stale' },
       { kind: 'read', queries: [1], consistency: 'guess' },
       { kind: 'read', queries: [1], consistency: 'stale', tellsNext: 1 },

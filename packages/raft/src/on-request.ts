@@ -3,6 +3,7 @@ import { type RequestId, unreachable } from '@troupe/protocol';
 import { onTakeSnapshot } from './compaction.ts';
 import { onChangeMembership } from './configuration-change.ts';
 import { onMemberEnded } from './election.ts';
+import { plainSize } from './machines/plain-data.ts';
 import { onPropose } from './propose.ts';
 import { onRead } from './reads.ts';
 import { refuse } from './refusal.ts';
@@ -43,6 +44,9 @@ function objectionTo(request: RaftRequest): string | undefined {
         // What counts nothing has no bound; and a witness's copy of a command is told by its having no size.
         const isSized = Number.isSafeInteger(command?.bytes) && command.bytes > 0;
         if (!isSized) return `commands with a size in whole bytes from 1 up, got ${show(command?.bytes)}`;
+        // It would stand in the log of every member, whose disks refuse it at each try.
+        if (plainSize(command.data) === null)
+          return 'commands that are plain data, got one that is not (a Date, a class instance, a cycle)';
       }
       return undefined;
     case 'read':
