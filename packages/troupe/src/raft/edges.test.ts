@@ -11,10 +11,12 @@ import { MemoryDisk, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createSystem } from '../create-system.ts';
 import { bootstrap, makeStores } from './bootstrap.ts';
+import type { MemberRef } from './client/members.ts';
 import { defineRaft } from './define-raft.ts';
 import { STEADY, startLed } from './fixtures/led.ts';
 import { OnMemoryDisk, Stateless, Store } from './fixtures/store.ts';
 import { KeyValueStore } from './key-value-store.ts';
+import { raftMember } from './member.ts';
 import { inspectStore, recover } from './recover.ts';
 import { attach, start } from './start.ts';
 import { diskStorage } from './store/disk-storage.ts';
@@ -128,6 +130,26 @@ it('a log snapshot that is asked for has all that is committed, though an older 
   isHeld = false;
   expect(await older).toBeLessThan(commitIndex);
   expect(await newer).toBe(commitIndex);
+});
+
+describe('a log snapshot that is asked for', () => {
+  it('fails where its member does not catch up in time, rather than lack what is committed', async () => {
+    await using handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });
+    await handle.propose({ kind: 'put', key: 'k', value: 1 });
+    await handle.read({ kind: 'leases' }, { node: 'c' });
+    const { step } = raftMember;
+    using _cutOff = vi.spyOn(raftMember, 'step').mockImplementation((state, event, out) => {
+      if (event.kind !== 'message' || state.settings.self !== 'c') step(state, event, out);
+    });
+    await handle.propose({ kind: 'put', key: 'k', value: 2 });
+    await expect(handle.takeSnapshot('c', { timeout: 200 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
+  });
+
+  it('is of what its member has, where nobody leads', async () => {
+    await using handle = await start(system, { machine: Store, nodes: three, storage: 'memory' });
+    for (const id of ['b', 'c']) await system.stop((await system.whereis(`Store/${id}`)) as MemberRef);
+    expect(await handle.takeSnapshot('a', { timeout: 1_000 })).toBe(0);
+  });
 });
 
 describe('a handle', () => {

@@ -193,15 +193,25 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return leader;
   }
 
-  /** Has a member take a log snapshot, and drop the entries before it: of all that is committed, where somebody leads. @returns up to where */
+  /**
+   * Has a member take a log snapshot, and drop the entries before it: of all that is committed, where it hears of a leader within
+   * half of the time. It fails where the member does not catch up with that one.
+   *
+   * @returns up to where
+   */
   async takeSnapshot(node: string, options: RequestOptions = {}): Promise<LogIndex> {
     checkRequestOptions('handle.takeSnapshot', options);
     const { timeout = TIMEOUT_DEFAULT } = options;
+    const deadline = performance.now() + timeout;
     // One that has just come back has applied nothing of its log yet; when it can answer a read, it has.
     const hasApplied: RaftRequest = { kind: 'read', queries: [], consistency: 'read-index' };
-    const read = await this.asker.one(nodeId(node), hasApplied, { ...options, timeout: timeout / 2 }).catch(() => {});
+    const read = await this.asker.one(nodeId(node), hasApplied, options, timeout / 2).catch((error: unknown) => {
+      // A witness answers no read, and has no machine to be behind.
+      if (!isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && !isTroupeError(error, 'TROUPE_RAFT_ROLE')) throw error;
+    });
     const take = async (): Promise<LogIndex> => {
-      const reply = await this.asker.one(nodeId(node), { kind: 'take-snapshot' }, options);
+      const left = Math.max(0, deadline - performance.now());
+      const reply = await this.asker.one(nodeId(node), { kind: 'take-snapshot' }, { ...options, timeout: left });
       return (reply as Extract<RaftReply, { kind: 'snapshot-taken' }>).lastIncludedIndex;
     };
     const taken = await take();

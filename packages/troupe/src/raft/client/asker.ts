@@ -30,13 +30,20 @@ export class Asker {
     this.members = members;
   }
 
-  /** What has no effect is asked again while nobody leads. @throws (rejects) TROUPE_RAFT_CLOSED, TROUPE_RAFT_MEMBER_UNKNOWN; what became of asking it */
+  /**
+   * What has no effect is asked again while nobody leads.
+   *
+   * @param patience for how long, of all its time @units milliseconds
+   * @throws (rejects) TROUPE_RAFT_CLOSED, TROUPE_RAFT_MEMBER_UNKNOWN; what became of asking it
+   */
   async one(
     id: NodeId,
     request: RaftRequest,
     { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
+    patience = timeout,
   ): Promise<RaftReply> {
-    const deadline = performance.now() + timeout;
+    const begin = performance.now();
+    const deadline = begin + timeout;
     for (let left = timeout; ; left = deadline - performance.now()) {
       this.members.mustBeOpen();
       this.members.ref(id);
@@ -46,7 +53,7 @@ export class Asker {
       const { reply } = outcome;
       if (reply.kind !== 'refused') return reply;
       const mayGoAgain = request.kind === 'read' && reply.reason === 'not-leader';
-      if (!mayGoAgain || performance.now() + PAUSE_MILLISECONDS >= deadline) throw finalRefusalError(reply, id);
+      if (!mayGoAgain || performance.now() + PAUSE_MILLISECONDS >= begin + patience) throw finalRefusalError(reply, id);
       await pause();
     }
   }
