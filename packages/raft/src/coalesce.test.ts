@@ -116,8 +116,11 @@ describe('coalesce', () => {
     }
   });
 
-  it('gathers for no longer than an interval of its groups, where none is said', () => {
-    const net = network(coalesce(keyed(raft)), 3, 2, { electionTimeoutTicks: 20 as Ticks, heartbeatTicks: 4 as Ticks });
+  it.each([
+    { electionTimeoutTicks: 20 as Ticks, heartbeatTicks: 4 as Ticks },
+    { electionTimeoutTicks: 60 as Ticks, heartbeatTicks: 40 as Ticks },
+  ])('gathers for no longer than its groups can wait, where nothing is said: %o', (ticks) => {
+    const net = network(coalesce(keyed(raft)), 3, 2, ticks);
     net.run(600);
     const term = () => net.state(n1).groups.instances.get('g0')?.state.durable.term;
     const elected = term();

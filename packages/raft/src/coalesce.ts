@@ -18,14 +18,17 @@ import {
   type RequestId,
   type Ticks,
 } from '@troupe/protocol';
-import { RAFT_DEFAULTS } from './options.ts';
+import { RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 import type { Raft } from './state.ts';
 
 /** Messages of one batch; more make another. */
 export const BATCH_MAX = 4_096;
 
 export interface CoalesceOptions {
-  /** How long a heartbeat may wait for others: at most the interval between heartbeats, and as long by default. @units ticks */
+  /**
+   * How long a heartbeat may wait for others: at most the interval between heartbeats, and half of what that leaves of an election
+   * timeout; as long by default. @units ticks
+   */
   readonly gatherTicks: Ticks;
 }
 
@@ -58,9 +61,7 @@ export function coalesce(groups: Core<Groups>, { gatherTicks }: Partial<Coalesce
       } else if (event.kind === 'timeout' && event.timer === 'gather') {
         release(state, out);
       } else if (isHeartbeatTimeout(event)) {
-        // Waiting for longer than its followers do, it would cost each leader its office.
-        const { heartbeatTicks = RAFT_DEFAULTS.heartbeatTicks } = state.groups.options;
-        const wait = Math.min(gatherTicks ?? heartbeatTicks, heartbeatTicks) as Ticks;
+        const wait = Math.min(gatherTicks ?? Number.POSITIVE_INFINITY, gatherTicksMax(state.groups.options)) as Ticks;
         const port = new Gathering(out, (to, message) => gather(state, to, message, wait, out));
         groups.step(state.groups, event as Event<Groups>, port);
       } else {
@@ -69,6 +70,17 @@ export function coalesce(groups: Core<Groups>, { gatherTicks }: Partial<Coalesce
     },
     ...(groups.fold !== undefined && { fold: groups.fold.bind(groups) }),
   };
+}
+
+/**
+ * 1. A heartbeat leaves at once, as the last of a batch; 2. the next, an interval later, is the first of another, and waits; 3. where
+ * the two add up to an election timeout, that costs the leader its office.
+ */
+function gatherTicksMax({
+  heartbeatTicks = RAFT_DEFAULTS.heartbeatTicks,
+  electionTimeoutTicks = RAFT_DEFAULTS.electionTimeoutTicks,
+}: RaftOptions): number {
+  return Math.min(heartbeatTicks, Math.ceil((electionTimeoutTicks - heartbeatTicks) / 2));
 }
 
 function isBatch(message: Coalesced['Message'] | null): message is Batch {
