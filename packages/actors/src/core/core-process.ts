@@ -219,7 +219,7 @@ export class CoreProcess<S extends CoreShape> {
       this.waiting.add(request);
       return;
     }
-    if (this.ctx.question !== undefined) this.makeRoom();
+    if (this.ctx.question !== undefined && !this.makeRoom()) throw tooManyOpen();
     this.take(deferReply(this.ctx), request);
   }
 
@@ -233,7 +233,8 @@ export class CoreProcess<S extends CoreShape> {
     for (let taken = 0; taken < ADMITTED_AT_ONCE && !this.isHeldUp; taken++) {
       const next = this.waiting.take();
       if (next === undefined) return;
-      this.take(next.reply, next.request);
+      if (next.reply === undefined || this.makeRoom()) this.take(next.reply, next.request);
+      else next.reply.fail(tooManyOpen());
     }
     if (!this.isHeldUp) this.later(ADMIT);
   }
@@ -403,16 +404,16 @@ export class CoreProcess<S extends CoreShape> {
     }
   }
 
-  private makeRoom(): void {
-    if (this.open.size < OPEN_REQUESTS_MAX) return;
+  /** For one more ask. False where there is none. */
+  private makeRoom(): boolean {
+    if (this.open.size < OPEN_REQUESTS_MAX) return true;
     // Some may have been given up by their askers: looked for once a tick, since it takes a walk over all.
     const now = this.now();
     if (now > this.sweptAt) {
       this.sweptAt = now;
       for (const { correlation, reply } of this.open.values()) if (reply.settled) this.open.delete(correlation);
-      if (this.open.size < OPEN_REQUESTS_MAX) return;
     }
-    throw new Refusal(`Expected at most ${OPEN_REQUESTS_MAX} requests without a reply, got one more.`);
+    return this.open.size < OPEN_REQUESTS_MAX;
   }
 
   /** Runs as a message of the actor, whatever room its mailbox has; not after this incarnation. */
@@ -422,6 +423,10 @@ export class CoreProcess<S extends CoreShape> {
     const later: StepOfLife<S> = { life: this.life, step };
     cell.signalBehind(Signal.CoreStep, later);
   }
+}
+
+function tooManyOpen(): Refusal {
+  return new Refusal(`Expected at most ${OPEN_REQUESTS_MAX} requests without a reply, got one more.`);
 }
 
 /** What a core or its machine throws ends the incarnation. After a refusal the actor would go on, with a step that is half done. */

@@ -22,6 +22,7 @@ import {
 } from './core.fixture.ts';
 import { OPEN_REQUESTS_MAX } from './core-process.ts';
 import { defineCore } from './define-core.ts';
+import { type LinkEvents, PeerLinks } from './peer-links.ts';
 import { PeerTable } from './peer-table.ts';
 import { spawnGroup } from './spawn-group.ts';
 
@@ -500,6 +501,27 @@ describe('a core as actors', () => {
     const again = ref.ask.request('wait');
     await system.advance(10);
     expect(await again).toMatchObject({ rung: expect.any(Number) });
+  });
+
+  it('keeps that bound for asks that have waited for room on the way to others', async () => {
+    await using system = testSystem();
+    const group = await spawnGroup(system, BellNode, {
+      group: 'g',
+      members: { a: { mailbox: { capacity: 2 * OPEN_REQUESTS_MAX } } },
+      options: { pause: 1 },
+    });
+    const ref = member(group, a);
+    for (let i = 1; i < OPEN_REQUESTS_MAX; i++) ref.ask.request('wait').catch(() => {});
+    await system.settle();
+    const isFull = vi.spyOn(PeerLinks.prototype, 'isFull', 'get').mockReturnValue(true);
+    const waited = Promise.allSettled([ref.ask.request('wait'), ref.ask.request('wait')]);
+    ref.tell.request('ring');
+    await system.settle();
+    const { events } = isFull.mock.contexts[0] as { events: LinkEvents };
+    isFull.mockRestore();
+    events.hasRoomAgain();
+    await system.advance(10);
+    expect(await waited).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'TROUPE_REFUSED' } }]);
   });
 
   it('leaves no timer behind when it stops', async () => {
