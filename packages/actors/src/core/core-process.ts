@@ -32,6 +32,8 @@ import { RequestQueue } from './request-queue.ts';
 
 /** Asks that a core may leave unanswered at once. One more is refused. */
 export const OPEN_REQUESTS_MAX = 16_384;
+/** From one walk over so many to the next: each takes some milliseconds. @units milliseconds */
+const SWEEP_MILLISECONDS = 100;
 /** Requests that have waited which are taken in one step. */
 const ADMITTED_AT_ONCE = 64;
 
@@ -64,7 +66,7 @@ export class CoreProcess<S extends CoreShape> {
   private readonly own: Surviving<S>;
   private isRestarted = false;
   private received = 0;
-  private sweptAt = -1;
+  private sweptAt = Number.NEGATIVE_INFINITY;
   private isOver = false;
   private isStorageFailing = false;
 
@@ -407,9 +409,9 @@ export class CoreProcess<S extends CoreShape> {
   /** For one more ask. False where there is none. */
   private makeRoom(): boolean {
     if (this.open.size < OPEN_REQUESTS_MAX) return true;
-    // Some may have been given up by their askers: looked for once a tick, since it takes a walk over all.
-    const now = this.now();
-    if (now > this.sweptAt) {
+    // Some may have been given up by their askers: looked for now and then, since it takes a walk over all.
+    const now = this.ctx.now();
+    if (now >= this.sweptAt + SWEEP_MILLISECONDS) {
       this.sweptAt = now;
       for (const { correlation, reply } of this.open.values()) if (reply.settled) this.open.delete(correlation);
     }

@@ -1,5 +1,6 @@
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { describe, expect, it, vi } from 'vitest';
+import { InFlight } from '../ask/in-flight.ts';
 import type { Cell } from '../cell.ts';
 import { Refusal } from '../errors.ts';
 import type { ActorRef } from '../ref.ts';
@@ -492,6 +493,11 @@ describe('a core as actors', () => {
     );
     await system.settle();
     await expect(ref.ask.request('wait')).rejects.toMatchObject({ code: 'TROUPE_REFUSED' });
+    // A walk over all takes longer than a tick: it is not made for each that is refused.
+    using walks = vi.spyOn(InFlight.prototype, 'values');
+    await system.advance(10);
+    await expect(ref.ask.request('wait')).rejects.toMatchObject({ code: 'TROUPE_REFUSED' });
+    expect(walks.mock.calls.length).toBe(0);
     // One that wants no answer needs no place.
     ref.tell.request('wait');
     await system.advance(1_000);
