@@ -12,6 +12,9 @@ import type { Step } from './state.ts';
 import { statusOf } from './status.ts';
 import { onTransferLeadership } from './transfer.ts';
 
+/** So much of a command is looked through: what shares its parts may be small, and have no end to a walk. */
+const WALKED_BYTES_MAX = 1 << 26;
+
 export function onRequest(step: Step, id: RequestId | null, request: RaftRequest): void {
   const objection = objectionTo(request);
   if (objection !== undefined) return refuse(step, id, 'malformed-request', objection);
@@ -45,7 +48,7 @@ function objectionTo(request: RaftRequest): string | undefined {
         const isSized = Number.isSafeInteger(command?.bytes) && command.bytes > 0;
         if (!isSized) return `commands with a size in whole bytes from 1 up, got ${show(command?.bytes)}`;
         // It would stand in the log of every member, whose disks refuse it at each try.
-        if (plainSize(command.data) === null)
+        if (plainSize(command.data, WALKED_BYTES_MAX) === null)
           return 'commands that are plain data, got one that is not (a Date, a class instance, a cycle)';
       }
       return undefined;
