@@ -24,6 +24,8 @@ interface Hidden {
   readonly env: Record<string, Method>;
   backup(path: string): Promise<void>;
   readerList(): string;
+  /** What `close` waits for. */
+  _endWrites: Method | undefined;
 }
 
 /** The addon itself, which its types leave out, too. */
@@ -32,6 +34,8 @@ interface Addon {
 }
 
 const READ_ONLY = 0x20000;
+/** What the write thread says while all is well. Anything else is the number of an error. */
+const PROGRESS: ReadonlySet<unknown> = new Set([0, 1, 2]);
 /** What fcntl says of a lock that another process has. */
 const TAKEN: ReadonlySet<unknown> = new Set([constants.errno.EAGAIN, constants.errno.EACCES]);
 
@@ -43,6 +47,8 @@ export class Environment {
   private readonly database: Database;
   private readonly guard: ThreadGuard;
   private readonly addon: Addon['nativeAddon'];
+  /** The commit that lmdb-js has said nothing of yet. */
+  private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
     if (!existsSync(join(path, LOCK_FILE))) makeLockFile(path);
@@ -74,13 +80,14 @@ export class Environment {
     this.guard = guard;
     this.addon = addon;
     this.guardTasks();
+    this.watchWriting();
   }
 
   get(key: Buffer): Buffer | undefined {
     return guarded(this.guard, () => this.database.getBinary(key as never));
   }
 
-  /** Commits what `write` puts and removes, where the version of a record is this one. Resolves, durable, to whether it is. */
+  /** Commits what `write` puts and removes, where the version of a record is this one. Resolves, durable, to whether it is. One at a time. */
   commitIf(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
     const { database } = this;
     // Each operation fails with its transaction, which says so itself.
@@ -89,7 +96,10 @@ export class Environment {
       put: (each, record) => void database.put(each as never, record).catch(ignore),
       remove: (each) => void database.remove(each as never).catch(ignore),
     };
-    return guarded(this.guard, () => database.ifVersion(key as never, version, () => write(out)));
+    const told = guarded(this.guard, () => database.ifVersion(key as never, version, () => write(out)));
+    const commit = (this.committing = Promise.withResolvers());
+    told.finally(() => (this.committing = undefined)).then(commit.resolve, commit.reject);
+    return commit.promise;
   }
 
   /** Works under LMDB's lock of writers, which holds across threads and processes. Durable when it returns. */
@@ -157,6 +167,27 @@ export class Environment {
       const value: Method = (...args) => guarded(guard, () => method.apply(env, args));
       if (name !== 'constructor') Object.defineProperty(env, name, { value, writable: true, configurable: true });
     }
+  }
+
+  /**
+   * Where LMDB can't even begin a transaction, lmdb-js logs that and never settles the commit. `close` would wait for that commit,
+   * and then hold up the thread for good: the write thread has kept a mutex of the addon, which `resumeWriting` lets go of.
+   */
+  private watchWriting(): void {
+    const { hidden } = this;
+    const start = hidden.env['startWriting'] as Method;
+    const giveUp = (commit: Environment['committing'], status: unknown): void => {
+      if (commit === undefined || commit !== this.committing) return;
+      hidden._endWrites = undefined;
+      hidden.env['resumeWriting']?.();
+      commit.reject(new Error(`LMDB could not begin a transaction (error ${status})`));
+    };
+    hidden.env['startWriting'] = (address, tell) =>
+      start(address, (status: unknown) => {
+        // Any other failure it has told by then.
+        if (!PROGRESS.has(status)) setImmediate(giveUp, this.committing, status);
+        return (tell as Method)(status);
+      });
   }
 }
 

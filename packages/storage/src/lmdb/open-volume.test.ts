@@ -123,6 +123,22 @@ describe('an LMDB volume', () => {
     await volume.close();
   });
 
+  // The last process to close it, as that one takes itself for, destroys the mutexes in the lock file.
+  it.skipIf(process.platform !== 'linux')('fails a sync, and closes, where LMDB begins no transaction', async () => {
+    const path = await written(20);
+    const volume = await openVolume({ path, owner: OWNER });
+    readFileSync(join(path, 'lock.mdb'));
+    const opener = new URL('./open-volume.ts', import.meta.url);
+    const visit = `await (await (await import('${opener}')).openVolume(${JSON.stringify({ path, owner: OWNER })})).close()`;
+    expect(spawnSync(process.execPath, ['--input-type=module', '--eval', visit]).status).toBe(0);
+    const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
+    onTestFinished(() => logged.mockRestore());
+    volume.open('log').write({ values: { term: bytes('2') } });
+    await expect(volume.sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+    await volume.close();
+    expect(await contentOf(path)).toMatchObject({ term: '1' });
+  });
+
   // In containers most processes are number 1.
   it.skipIf(!hasOwnIds())(
     'is refused at once while a process of the same id has it, in another container',
