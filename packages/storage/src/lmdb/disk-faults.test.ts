@@ -90,6 +90,19 @@ describe('an LMDB volume whose disk refuses', () => {
     await expectEntries(path, 4);
   });
 
+  it('fails the next sync where its lock file was removed, and loses nothing by that', async () => {
+    const path = await made(join(root, 'lock-removed'));
+    const volume = await openVolume({ path, owner: OWNER });
+    await (volume as LmdbVolume).prepare();
+    const store = volume.open('log');
+    store.write({ append: { from: 1, entries: [1, 2, 3].map(entry) } });
+    await volume.sync();
+    rmSync(join(path, 'lock.mdb'));
+    store.write({ values: { term: entry(1) } });
+    await expect(volume.sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+    await expectEntries(path, 3);
+  });
+
   it.skipIf(!isMounted)('is not made at a mount point, and says so (needs mount)', async () => {
     await expect(openVolume({ path: small, owner: OWNER, create: true })).rejects.toThrow('got a mount point');
   });

@@ -39,7 +39,6 @@ const PROGRESS: ReadonlySet<unknown> = new Set([0, 1, 2]);
 /** What fcntl says of a lock that another process has. */
 const TAKEN: ReadonlySet<unknown> = new Set([constants.errno.EAGAIN, constants.errno.EACCES]);
 
-const LOCK_FILE = 'lock.mdb';
 /** Room for LMDB's mutexes and for some 250 readers. */
 const LOCK_BYTES = 16 * 1024;
 
@@ -51,7 +50,7 @@ export class Environment {
   private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
-    if (!existsSync(join(path, LOCK_FILE))) makeLockFile(path);
+    if (!existsSync(lockFile(path))) makeLockFile(path);
     const guard = threadGuard();
     const lmdb = await guardedToItsEnd(guard, () => import('lmdb'));
     const { open, nativeAddon } = lmdb as typeof lmdb & Addon;
@@ -191,6 +190,10 @@ export class Environment {
   }
 }
 
+export function lockFile(path: string): string {
+  return join(path, 'lock.mdb');
+}
+
 /**
  * LMDB would make this file of a hole, map it, and write into the map: on a full disk the process ends with SIGBUS. It
  * appears with all its bytes, since another thread may open it at once; and they are durable, or a loss of power leaves a hole.
@@ -199,7 +202,7 @@ function makeLockFile(path: string): void {
   const part = join(path, `.${randomUUID()}.part`);
   try {
     writeFileSync(part, Buffer.alloc(LOCK_BYTES), { flush: true });
-    linkSync(part, join(path, LOCK_FILE));
+    linkSync(part, lockFile(path));
   } catch (error) {
     if ((error as { code?: string }).code !== 'EEXIST') throw error;
   } finally {

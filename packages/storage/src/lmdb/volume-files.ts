@@ -8,6 +8,7 @@
 
 import { existsSync, type Stats, statSync } from 'node:fs';
 import { JOURNAL_FILES, journalPath } from '../journal/journal.ts';
+import { lockFile } from './environment.ts';
 import { dataFile } from './read-volume.ts';
 
 /** Changes within so long may be given the same time: by the kernel's clock, and by a file system of whole seconds. @units milliseconds */
@@ -19,15 +20,16 @@ export type Missing = 'nothing' | 'journal' | 'data';
 export class VolumeFiles {
   private readonly path: string;
   private readonly journals: readonly string[];
-  /** The file of LMDB, whatever is at its path by now. */
-  private readonly inode: number | undefined;
+  /** The files of LMDB, whatever is at their paths by now. Beside a new lock file another process would write, too. */
+  private readonly inodes: readonly (readonly [file: string, inode: number | undefined])[];
   /** The directory as it was when nothing was missing. */
   private whole: Stats | undefined;
 
   constructor(path: string, epoch: number) {
     this.path = path;
     this.journals = JOURNAL_FILES.map((file) => journalPath(path, epoch, file));
-    this.inode = statSync(dataFile(path), { throwIfNoEntry: false })?.ino;
+    const files = [dataFile(path), lockFile(path)];
+    this.inodes = files.map((file) => [file, statSync(file, { throwIfNoEntry: false })?.ino]);
   }
 
   missing(hasJournal: boolean): Missing {
@@ -36,7 +38,7 @@ export class VolumeFiles {
       const directory = statSync(path);
       if (directory.ino === whole?.ino && directory.ctimeMs === whole.ctimeMs) return 'nothing';
       const isSettled = Date.now() - directory.ctimeMs > (directory.ctimeMs % 1_000 === 0 ? COARSE_GRAIN : GRAIN);
-      if (statSync(dataFile(path)).ino !== this.inode) return 'data';
+      if (this.inodes.some(([file, inode]) => statSync(file).ino !== inode)) return 'data';
       if (hasJournal && !this.journals.every((file) => existsSync(file))) return 'journal';
       if (isSettled) this.whole = directory;
       return 'nothing';
