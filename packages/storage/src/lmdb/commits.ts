@@ -82,10 +82,10 @@ export class Commits {
     this.batches = [];
     try {
       this.checkFailure();
-      if (++this.flushes === FLUSHES_BEFORE_JOURNAL) void this.prepare();
       const appended = this.append(batches, last);
       // While the disk is at work.
       const missing = this.files.missing(this.journal !== undefined);
+      if (++this.flushes === FLUSHES_BEFORE_JOURNAL && missing === 'nothing') void this.prepare();
       if (!(await appended)) await this.checkpointInstead();
       if (missing === 'journal') await this.leaveJournal();
       if (missing !== 'nothing') throw this.failed(misplaced(this.parts.path));
@@ -123,7 +123,8 @@ export class Commits {
     if (this.failure !== undefined) return;
     try {
       if (this.isNamed) await this.checkpoint();
-      removeJournals(this.parts.path, this.parts.epoch + 1);
+      // Another volume may have come to its path.
+      if (this.files.missing(false) === 'nothing') removeJournals(this.parts.path, this.parts.epoch + 1);
     } catch {
       // It stands in for what LMDB has not.
     }

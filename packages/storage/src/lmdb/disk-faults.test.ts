@@ -103,6 +103,30 @@ describe('an LMDB volume whose disk refuses', () => {
     await expectEntries(path, 3);
   });
 
+  it('leaves the journal of another volume alone that has come to its path', async () => {
+    // At the eighth sync it makes a journal, and removes what it can't make.
+    for (const syncs of [7, 20]) {
+      const path = await made(join(root, `replaced-${syncs}`));
+      const volume = await openVolume({ path, owner: OWNER });
+      const store = volume.open('log');
+      const sync = async () => {
+        store.write({ values: { term: entry(1) } });
+        await volume.sync();
+      };
+      for (let each = 0; each < syncs; each++) await sync();
+      const other = await openVolume({ path: await made(`${path}-other`), owner: OWNER });
+      await (other as LmdbVolume).prepare();
+      if (syncs === 20) await (volume as LmdbVolume).prepare();
+      renameSync(path, `${path}-moved`);
+      renameSync(`${path}-other`, path);
+      const files = readdirSync(path);
+      if (syncs === 7) await expect(sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+      await volume.close();
+      expect.soft(readdirSync(path), `after ${syncs} syncs`).toEqual(files);
+      await other.close();
+    }
+  });
+
   it.skipIf(!isMounted)('is not made at a mount point, and says so (needs mount)', async () => {
     await expect(openVolume({ path: small, owner: OWNER, create: true })).rejects.toThrow('got a mount point');
   });
