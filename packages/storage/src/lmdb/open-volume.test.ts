@@ -110,6 +110,14 @@ describe('an LMDB volume', () => {
     await expect(restoreVolume({ backup: path, path: freshPath(), owner: OWNER })).rejects.toMatchObject(refusal);
   });
 
+  it('says in its own words that its file opens and can not be read, as a directory', async () => {
+    const path = freshPath();
+    mkdirSync(join(path, 'data.mdb', 'within'), { recursive: true });
+    const refusal = { code: 'TROUPE_STORAGE_FAILED', message: expect.stringContaining('EISDIR'), data: { path } };
+    await expect(openVolume({ path, owner: OWNER })).rejects.toMatchObject(refusal);
+    await expect(restoreVolume({ backup: path, path: freshPath(), owner: OWNER })).rejects.toMatchObject(refusal);
+  });
+
   it('is refused while another process has it, and free once that was killed', async () => {
     const path = await written(20);
     const other = await holding(path);

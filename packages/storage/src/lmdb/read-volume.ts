@@ -11,7 +11,7 @@ import { diskFailed, volumeMissing } from '../volume-errors.ts';
 import type { Environment } from './environment.ts';
 import { corrupt, damaged, loadStores, type VolumeContent } from './load-stores.ts';
 import type { ReadContent } from './log-state.ts';
-import { PageFile } from './page-file.ts';
+import { PageDamage, PageFile } from './page-file.ts';
 import { unseal } from './record.ts';
 
 export interface ReadVolume extends VolumeContent {
@@ -89,6 +89,6 @@ function openPages(path: string): { readonly pages: PageFile; close(): void } {
     return { pages: new PageFile(file, fstatSync(file).size), close };
   } catch (error) {
     close();
-    throw damaged(path, error);
+    throw error instanceof PageDamage ? damaged(path, error) : diskFailed(path, error);
   }
 }
