@@ -19,3 +19,7 @@ it('tells a broken disk from a full one also where that removes nothing any more
   expect(await hadNoRoom({ code: 5 }, path, 0)).toBe(false);
   expect(rm).toHaveBeenCalled();
 });
+
+it('takes a quota that is used up for a full disk, though Node has no name for that', async () => {
+  expect(await hadNoRoom({ code: 'Unknown system error -122', errno: -122 }, tmpdir(), 0)).toBe(true);
+});

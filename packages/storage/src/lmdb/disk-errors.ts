@@ -16,8 +16,9 @@ const MARGIN_BYTES = 1024 * 1024;
 const PIECE_BYTES = 1024 * 1024;
 
 function isFull(error: unknown): boolean {
-  const { code, message } = error as { code?: unknown; message?: unknown };
-  return FULL.has(code) || (code === undefined && message === NO_ROOM);
+  const { code, errno, message } = error as { code?: unknown; errno?: unknown; message?: unknown };
+  // Node has no name for EDQUOT.
+  return FULL.has(code) || FULL.has(errno) || (code === undefined && message === NO_ROOM);
 }
 
 /**

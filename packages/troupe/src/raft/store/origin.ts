@@ -3,24 +3,33 @@
  * one to the other; 3. its entries have the same indices and terms as theirs, and other commands: nobody ever notices. So each beginning of
  * a cluster draws an id, its origin, which all its stores have, in a file of its own: a start reads that before any member runs.
  */
-import { readFile, writeFile } from 'node:fs/promises';
+import { open, readFile, writeFile } from 'node:fs/promises';
+import { constants } from 'node:os';
 import { join } from 'node:path';
 import { TroupeError } from '@troupe/protocol';
 import { raftError } from '../errors.ts';
 import type { Place } from './places.ts';
+
+/** By number: Node has no name for a quota that is used up. */
+const FULL: ReadonlySet<unknown> = new Set([-constants.errno.ENOSPC, -constants.errno.EDQUOT, -constants.errno.EFBIG]);
 
 const fileOf = ({ path }: Place): string => join(path, 'origin');
 
 /** @throws (rejects) TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED */
 export async function writeOrigin(place: Place, origin: string): Promise<void> {
   const path = fileOf(place);
-  await writeFile(path, origin, { flush: true }).catch((cause: NodeJS.ErrnoException) => {
-    const code = cause.code === 'ENOSPC' ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED';
+  try {
+    await writeFile(path, origin, { flush: true });
+    await using directory = await open(place.path);
+    await directory.sync();
+  } catch (error) {
+    const cause = error as NodeJS.ErrnoException;
+    const code = FULL.has(cause.errno) ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED';
     throw new TroupeError(code, `Expected to write ${path}, got ${cause.message}. See to the disk, and try again.`, {
       data: { path },
       cause,
     });
-  });
+  }
 }
 
 /**

@@ -1,0 +1,43 @@
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { constants, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { getSystemErrorName } from 'node:util';
+import { nodeId } from '@troupe/protocol';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { writeOrigin } from './origin.ts';
+import type { Place } from './places.ts';
+
+describe('the origin of a store', () => {
+  let place: Place;
+  beforeEach(() => {
+    place = { path: fs.mkdtempSync(join(tmpdir(), 'troupe-origin-')), cluster: 'c', self: nodeId('a') };
+  });
+  afterEach(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+    fs.rmSync(place.path, { recursive: true });
+  });
+
+  it.each([
+    ['ENOSPC', 'TROUPE_STORAGE_FULL'],
+    ['EDQUOT', 'TROUPE_STORAGE_FULL'],
+    ['EFBIG', 'TROUPE_STORAGE_FULL'],
+    ['EIO', 'TROUPE_STORAGE_FAILED'],
+  ] as const)('is refused, where its disk says %s, with %s', async (name, code) => {
+    const errno = -constants.errno[name];
+    vi.spyOn(fs.promises, 'writeFile').mockRejectedValue({ errno, code: getSystemErrorName(errno) });
+    syncBuiltinESMExports();
+    await expect(writeOrigin(place, 'id')).rejects.toMatchObject({ code });
+  });
+
+  it('is not written before its name is durable', async () => {
+    const directory = await fs.promises.open(place.path);
+    const sync = vi.spyOn(directory, 'sync');
+    const open = vi.spyOn(fs.promises, 'open').mockResolvedValue(directory);
+    syncBuiltinESMExports();
+    await writeOrigin(place, 'id');
+    expect(open).toHaveBeenCalledWith(place.path);
+    expect(sync).toHaveBeenCalled();
+  });
+});
