@@ -555,6 +555,18 @@ describe('a cluster on disk', () => {
     }
   });
 
+  it('says whose a store is that has come from a cluster of another name', async () => {
+    const other = join(directory, 'other');
+    await bootstrap({ cluster: 'Store', nodes, directory });
+    await bootstrap({ cluster: 'Other', nodes, directory: other });
+    await rm(join(directory, 'b'), { recursive: true });
+    await rename(join(other, 'b'), join(directory, 'b'));
+    await expect(onDisk()).rejects.toMatchObject({
+      code: 'TROUPE_RAFT_FOREIGN_STORE',
+      data: { expected: 'Store/b', got: 'Other/b' },
+    });
+  });
+
   it('is not begun in a file, or below one', async () => {
     const file = join(directory, 'file');
     await writeFile(file, '');

@@ -6,9 +6,9 @@
 import { open, readFile, writeFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { TroupeError } from '@troupe/protocol';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { raftError } from '../errors.ts';
-import type { Place } from './places.ts';
+import { inVolume, type Place } from './places.ts';
 
 /** By number: Node has no name for a quota that is used up. */
 const FULL: ReadonlySet<unknown> = new Set([-constants.errno.ENOSPC, -constants.errno.EDQUOT, -constants.errno.EFBIG]);
@@ -44,6 +44,11 @@ export async function commonOrigin(places: readonly Place[]): Promise<string | u
     if (origin !== '') members.set(origin, [...(members.get(origin) ?? []), place.self]);
   }
   if (members.size <= 1) return [...members.keys()][0];
+  // One of another name says more by its owner.
+  for (const place of places)
+    await inVolume(place, undefined, () => {}).catch((error: unknown) => {
+      if (isTroupeError(error, 'TROUPE_RAFT_FOREIGN_STORE')) throw error;
+    });
   const groups = [...members.values()];
   throw raftError(
     'TROUPE_RAFT_FOREIGN_STORE',
