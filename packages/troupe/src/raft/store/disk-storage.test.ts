@@ -75,6 +75,21 @@ describe('the storage of a member whose disk fails now and then', () => {
     await expect(storage.append([entry(1)])).rejects.toBe(locked);
   });
 
+  it('knows its machine also where the first sync has failed', async () => {
+    let fault: SyncFault | undefined;
+    const memory = new MemoryDisk({ onSync: () => fault });
+    const openVolume: OpenVolume = ({ path, ...options }) => memory.open(path, options);
+    await bootstrap({ cluster: 'c', nodes: ['a'], directory: 'disks', openVolume });
+    const storage = diskStorage(place, openVolume, { version: '1', isAccepted: false });
+    await storage.load();
+    fault = 'failed';
+    await expect(storage.append([entry(1)])).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+    fault = undefined;
+    await storage.append([entry(1)]);
+    const other = diskStorage(place, openVolume, { version: '2', isAccepted: false });
+    await expect(other.load()).rejects.toMatchObject({ code: 'TROUPE_RAFT_OTHER_MACHINE' });
+  });
+
   it('says of a load that it found no room, and loads once there is some', async () => {
     let isFull = true;
     const memory = new MemoryDisk();

@@ -46,14 +46,18 @@ export function diskStorage(
   open: OpenVolume | undefined,
   machine?: MachineMark,
 ): CoreStorage<RaftMember> {
+  let isLoaded = false;
   return volumeStorage(place, open, (volume) => {
     const records = new RaftStore(memberStore(volume));
+    // Opened anew: what the load wrote may have gone with the sync that failed.
+    if (isLoaded && machine !== undefined) records.runs(machine);
     return {
       load() {
         const durable = records.load();
         const { cluster, self } = durable;
         if (cluster === place.cluster && self === place.self) {
           if (machine !== undefined) records.runs(machine);
+          isLoaded = true;
           return durable;
         }
         throw raftError(
