@@ -9,7 +9,8 @@
  *   No batch survives in part.
  * - So does a failed sync, or any other end of a volume. What an opening finds is durable: it was written anew where the disk may
  *   not have had it, for of what a disk has refused once, a later sync says nothing.
- * - Bytes given to `write`, and bytes that reads return, are not to be changed by anybody.
+ * - A batch given to `write` is kept, not copied: neither it, nor its arrays and records, nor its bytes are to be changed by anybody.
+ *   Nor are bytes that reads return.
  */
 
 /** One file or environment with one sync. Batches of all its stores become durable together. */
