@@ -1,5 +1,7 @@
 import { createSystem, type DeadLetter, move, share } from 'troupe';
 import { describe, expect, it } from 'vitest';
+import { until } from '../until.ts';
+import { Journal } from './fixtures/journal.ts';
 import { Streamer } from './fixtures/streamer.ts';
 import { Caller, Worker } from './fixtures/worker.ts';
 import { onEveryHost, SILENT } from './hosts.ts';
@@ -245,3 +247,27 @@ it('what is told to a node that is down is checked and copied as ever, and so re
   expect(await next.ask.items()).toEqual([{ n: 0 }, { n: 1 }, new ArrayBuffer(8)]);
   expect(() => gone.tell.put((() => {}) as never)).toThrow(expect.objectContaining({ code: 'TROUPE_VALUE_REFUSED' }));
 });
+
+it.each(['none', 'unbegun'] as const)(
+  'a letter to a node that stays down has its sender, with redeliver: %s',
+  async (redeliver) => {
+    await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0, redeliver }, 'n2'], logger: SILENT });
+    const journal = await system.spawn(Journal, undefined, { node: 'main' });
+    const gone = await system.spawn(Worker, journal, { node: 'n1' });
+    const caller = await system.spawn(Caller, undefined, { node: 'n2' });
+    const letters = () =>
+      system.deadLetters.list().map(({ payload, reason, sender }) => [payload, reason, `${sender}`]);
+    const expected = [['after', 'node-down', `${caller}`]];
+    if (redeliver === 'unbegun') {
+      gone.tell.waitForAbort();
+      await until(async () => (await journal.ask.lines()).length === 1);
+      await caller.ask.tellOne({ to: gone, item: 'before' });
+      expected.unshift(['before', 'node-down', `${caller}`]);
+    }
+    await system.kill('n1');
+    await expect(caller.ask.askSum(gone)).rejects.toMatchObject({ code: 'TROUPE_NODE_DOWN' });
+    await caller.ask.tellOne({ to: gone, item: 'after' });
+    await until(() => letters().length === expected.length);
+    expect(letters()).toEqual(expected);
+  },
+);

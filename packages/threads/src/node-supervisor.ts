@@ -333,9 +333,9 @@ export class NodeSupervisor {
         life.notify('inherit', (admin) => admin.inherit(heirlooms));
         continue;
       }
-      for (const { id, memory } of heirlooms) {
+      for (const { id, from, memory } of heirlooms) {
         this.rings.settled(index, id);
-        this.setup.transport.giveUpRing(index, memory);
+        this.setup.transport.giveUpRing(from, index, memory);
       }
     }
   }

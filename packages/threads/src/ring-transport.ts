@@ -126,7 +126,7 @@ export class RingTransport implements Transport {
   ): boolean {
     const lane = this.peers[node]?.lanes[laneOf(type)] ?? this.laneThatWaits(node, type);
     if (lane !== undefined) return lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
-    this.kernel.departures.undelivered(node, type, kind, target, correlation, payload);
+    this.kernel.departures.undelivered(this.options.index, node, type, kind, target, sender, correlation, payload);
     return true;
   }
 
@@ -192,7 +192,7 @@ export class RingTransport implements Transport {
    * What is in a ring that nobody will read goes to the dead letters, to be read and replayed. Not the asks: they have failed
    * with their node, and where another node wrote them, their numbers are those of other asks here.
    */
-  giveUpRing(node: number, memory: RingMemory, outOfBand?: MessagePort): void {
+  giveUpRing(from: number, node: number, memory: RingMemory, outOfBand?: MessagePort): void {
     const { kernel } = this;
     const reader = new RingReader(memory, new Decoder({ references: kernel.refs }), {
       writerDoorbell: this.doorbell(this.options.index),
@@ -200,9 +200,9 @@ export class RingTransport implements Transport {
     });
     reader.recover();
     reader.drain(Number.MAX_SAFE_INTEGER, {
-      frame: (type, kind, target, _sender, correlation, _deadline, payload) => {
+      frame: (type, kind, target, sender, correlation, _deadline, payload) => {
         if (type === FrameType.Tell)
-          kernel.departures.undelivered(node, type, kind, target, correlation, share(payload));
+          kernel.departures.undelivered(from, node, type, kind, target, sender, correlation, share(payload));
         return TAKEN;
       },
       refused: (reason, type, kind, target, _sender, correlation, error) => {
@@ -406,7 +406,7 @@ export class RingTransport implements Transport {
   /** The node will not be restarted. */
   private giveUp(lane: OutboundLane): void {
     const ring = lane.takeBack();
-    if (ring !== undefined) this.giveUpRing(lane.node, ring.memory, ring.outOfBand);
+    if (ring !== undefined) this.giveUpRing(this.options.index, lane.node, ring.memory, ring.outOfBand);
     lane.close();
   }
 }

@@ -15,7 +15,7 @@ import type { Held } from '../mailbox/held.ts';
 import { Stat } from '../stats.ts';
 import { Opening, opensStream } from '../stream/opening.ts';
 import { chainFrom } from './control-check.ts';
-import { FrameType, NOBODY, Verdict } from './wire.ts';
+import { FrameType, NOBODY, packedSender, Verdict } from './wire.ts';
 
 /**
  * What this node takes although mailboxes are full, where the rule is to block: so that one slow actor does not hold up the
@@ -362,7 +362,7 @@ export class Arrivals {
     if (sender !== this.lastSender || from !== this.lastFrom) {
       this.lastSender = sender;
       this.lastFrom = from;
-      this.lastOrigin = sender === 0 ? undefined : from * 2 ** 32 + sender;
+      this.lastOrigin = packedSender(from, sender);
     }
     return this.lastOrigin;
   }

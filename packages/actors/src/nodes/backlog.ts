@@ -117,10 +117,11 @@ export class Backlog {
     this.resume();
   }
 
-  private undelivered({ type, kind, target, correlation, payload }: WaitingFrame, refused?: unknown): void {
+  private undelivered({ type, kind, target, sender, correlation, payload }: WaitingFrame, refused?: unknown): void {
     // Not to be copied once more: nobody is here at whom a refusal could be thrown.
     const value = type === FrameType.Tell ? share(this.withoutMarks(payload)) : payload;
-    this.kernel.departures.undelivered(this.node, type, kind, target, correlation, value, refused);
+    const { departures, index } = this.kernel;
+    departures.undelivered(index, this.node, type, kind, target, sender, correlation, value, refused);
   }
 
   /** A dead letter shows what would have arrived. */

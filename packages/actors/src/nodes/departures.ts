@@ -14,7 +14,7 @@ import type { Marker } from '../snapshot/snapshot-control.ts';
 import { Stat } from '../stats.ts';
 import type { ControlMessage, MessageOf } from './control.ts';
 import { systemStopped } from './nodes.ts';
-import { type Address, FrameType, ITEM, NEWS, NOBODY } from './wire.ts';
+import { type Address, FrameType, ITEM, NEWS, NOBODY, packedSender } from './wire.ts';
 
 /** 32 bits on the wire. */
 const CORRELATION_MAX = 0xffff_fffe;
@@ -102,15 +102,18 @@ export class Departures {
   }
 
   /**
-   * A frame that never got to its node. A tell's payload may still be its sender's own: the dead letter has a copy.
+   * A frame that never got to its node, `from` this one or one that has ended. A tell's payload may still be its sender's own:
+   * the dead letter has a copy.
    *
    * @throws TROUPE_VALUE_REFUSED
    */
   undelivered(
+    from: number,
     node: number,
     type: number,
     kind: number,
     target: number,
+    sender: number,
     correlation: number,
     payload: unknown,
     refused?: unknown,
@@ -120,7 +123,8 @@ export class Departures {
       // A snapshot's marker: its taker hears of the node's end.
       if (target === NOBODY) return;
       const reason = refused === undefined ? 'node-down' : 'malformed';
-      kernel.deadLetters.add(kernel.refs.known(node, target), kind, kernel.copy(payload, 'payload'), reason);
+      const copy = kernel.copy(payload, 'payload');
+      kernel.deadLetters.add(kernel.refs.known(node, target), kind, copy, reason, packedSender(from, sender));
     } else if (type === FrameType.Ask) this.pending.get(correlation)?.fail(refused ?? kernel.control.nodeDown(node));
     else if (refused !== undefined && type === FrameType.Reply) this.failure(node, correlation, refused);
     else if (refused !== undefined)

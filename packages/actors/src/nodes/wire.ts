@@ -43,6 +43,10 @@ export const ID_MAX = 0xffff_fffe;
 /** In the place of an actor's id: it is the node itself. */
 export const NOBODY = 0;
 
+/** Who sent a frame, as a packed address; undefined: nobody that is an actor. */
+export const packedSender = (node: number, id: number): number | undefined =>
+  id === NOBODY ? undefined : node * 2 ** 32 + id;
+
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 export const isId = (value: unknown): value is number => isCount(value) && value > 0 && value <= ID_MAX;
 export const isAddress = (value: unknown): value is Address =>

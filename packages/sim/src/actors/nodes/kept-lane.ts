@@ -59,8 +59,8 @@ export class KeptLane extends Lane {
     for (const frame of this.frames.splice(0)) {
       this.weigh(frame.bytes, -1);
       if (frame.isLost || frame.type !== FrameType.Tell) continue;
-      const { type, kind, target, correlation, payload } = this.decode(frame);
-      departures.undelivered(this.to.index, type, kind, target, correlation, payload);
+      const { type, kind, target, sender, correlation, payload } = this.decode(frame);
+      departures.undelivered(this.from.index, this.to.index, type, kind, target, sender, correlation, payload);
     }
     if (this.from.isAlive) this.backlog.giveBack();
   }

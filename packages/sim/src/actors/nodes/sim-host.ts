@@ -128,7 +128,7 @@ export class SimHost implements Host {
         cluster.mustBeWithin(this);
         const lane = this.peers[node]?.lanes[laneOf(type)] ?? this.laneThatWaits(node, type);
         if (lane !== undefined) return lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
-        this.kernel.departures.undelivered(node, type, kind, target, correlation, payload);
+        this.kernel.departures.undelivered(index, node, type, kind, target, sender, correlation, payload);
         return true;
       },
       flush: () => {
