@@ -94,6 +94,16 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(stage.count('deadOverflow')).toBe(before);
     });
 
+    it.runIf(stage.isThreaded)('to another node lists as malformed what was shared, and can not be sent', async () => {
+      const gone = await stage.system.spawn(Worker, undefined, { node: 'main' });
+      const next = await stage.system.spawn(Worker, undefined, { node: stage.there });
+      const item = { later: () => 6 };
+      await stage.system.stop(gone);
+      gone.tell.put(share(item));
+      letters().replay(({ payload }) => payload === item, next);
+      expect(letters().list().at(-1)).toMatchObject({ payload: item, reason: 'malformed' });
+    });
+
     it('sends chosen letters again, to another actor, and takes them off the list', async () => {
       letters().replay();
       const [old, next] = [

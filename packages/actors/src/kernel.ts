@@ -211,10 +211,10 @@ export class Kernel {
     try {
       tell(target, kind, payload);
     } catch (refused) {
-      // What can't be copied came here by `share`, and goes on so.
-      if (target.cell !== undefined && isTroupeError(refused, 'TROUPE_VALUE_REFUSED'))
-        return this.tellAgain(target, kind, share(payload));
-      this.deadLetters.add(target, kind, payload, 'overflow');
+      if (!isTroupeError(refused, 'TROUPE_VALUE_REFUSED')) this.deadLetters.add(target, kind, payload, 'overflow');
+      // What can't be copied came here by `share`, and goes on so; but not to another node.
+      else if (target.cell !== undefined) this.tellAgain(target, kind, share(payload));
+      else this.deadLetters.add(target, kind, payload, 'malformed');
     }
   }
 

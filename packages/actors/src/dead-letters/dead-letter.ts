@@ -16,7 +16,7 @@ export type DeadLetterReason =
   | 'lost-with-node'
   /** It ended its node twice. */
   | 'quarantined'
-  /** It came from another node and could not be understood. */
+  /** It came from another node and could not be understood; or it was shared, and could not go to one. */
   | 'malformed'
   /** Sent by an incarnation that had been revoked. */
   | 'revoked';
