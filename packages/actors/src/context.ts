@@ -187,6 +187,7 @@ export class Context extends Incarnation {
     cell.kernel.links.link(cell, mustBeRef(ref, cell.kernel));
   }
 
+  /** An `exit` that has come already, while a handler was under way, is still heard. */
   unlink(ref: AnyRef): void {
     const cell = this.live;
     cell.kernel.links.unlink(cell, mustBeRef(ref, cell.kernel));
@@ -198,6 +199,7 @@ export class Context extends Incarnation {
     cell.kernel.monitors.monitor(cell, mustBeRef(ref, cell.kernel));
   }
 
+  /** A `down` that has come already, while a handler was under way, is still heard. */
   demonitor(ref: AnyRef): void {
     const cell = this.live;
     cell.kernel.monitors.demonitor(cell, mustBeRef(ref, cell.kernel));
@@ -254,7 +256,7 @@ export class Context extends Incarnation {
     return this.waitFor(this.cell.kernel.names.find(name) as Promise<R | undefined>);
   }
 
-  /** From now on others find this actor by its definition, or by a key, until it stops. Default: its definition. */
+  /** Others find this actor by its definition (the default), or by a key, until it stops: on a worker, after a moment. */
   offer(what: { readonly key: string } | string = this.cell.type): void {
     this.live.kernel.receptionist.offer(this.cell, offerKey(what));
   }

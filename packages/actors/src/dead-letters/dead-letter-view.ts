@@ -18,8 +18,8 @@ export class DeadLetterView {
   }
 
   /**
-   * The newest 1,000 of each node, oldest first. Those of other nodes are here after a moment, at the latest when a call to
-   * their node resolves that was made after them, as `stop`. They stay when their node ends.
+   * The newest 1,000 of each node, oldest first. Those of other nodes are here after a moment, at the latest when a `stop`
+   * or a `spawn` on their node resolves that was made after them; an ask does not wait for them. They stay when their node ends.
    */
   list(): readonly DeadLetter[] {
     return this.letters.all();

@@ -1,8 +1,8 @@
 /**
  * Topics: what is published reaches every subscriber on every node that has room, in order for each publisher.
  *
- * It goes to other nodes ahead of messages, and nothing holds it up there: where a mailbox is full by the rule `block`, its
- * publisher is paused if it is on the same node, and else that subscriber misses it, which is a dead letter.
+ * It goes to other nodes beside messages, in no order with them, and nothing holds it up there: where a mailbox is full by the
+ * rule `block`, its publisher is paused if it is on the same node, and else that subscriber misses it, which is a dead letter.
  */
 
 import type { Cell } from '../cell.ts';
