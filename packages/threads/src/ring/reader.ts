@@ -269,11 +269,11 @@ export class RingReader {
       this.#awaited = undefined;
       return tail;
     }
+    // Kept until all of it is read: else each drain, however short, would wait for all that the other holds by then.
+    if (this.#awaited?.tail === this.#read) this.#awaited = undefined;
     // Not until that one is empty, which under a flood it never is.
     const awaited = (this.#awaited ??= { tail, ahead: ahead.#publishedTail() });
-    if (((awaited.ahead - ahead.#read) | 0) > 0) return this.#read;
-    this.#awaited = undefined;
-    return awaited.tail;
+    return ((awaited.ahead - ahead.#read) | 0) > 0 ? this.#read : awaited.tail;
   }
 
   #next(tail: number, sink: frames.FrameSink): void {

@@ -470,6 +470,18 @@ describe('a ring that stays behind another', () => {
     expect(behind.sink.payloads).toEqual(['crash', 'second crash']);
   });
 
+  it('waits once for all that it had by then, however little is drained at a time', () => {
+    const { behind, ahead, say } = pair();
+    say(behind, 'second crash');
+    behind.reader.drain(1, behind.sink);
+    for (let turn = 0; turn < 2; turn++) {
+      for (const word of ['news', 'news']) say(ahead, word);
+      ahead.reader.drain(1, ahead.sink);
+      behind.reader.drain(1, behind.sink);
+    }
+    expect(behind.sink.payloads).toEqual(['crash', 'second crash']);
+  });
+
   it('does not wait for one that is blocked', () => {
     const { behind, ahead } = pair();
     ahead.sink.verdict = () => LEAVE;
