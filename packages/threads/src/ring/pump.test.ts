@@ -90,6 +90,21 @@ class Node {
 }
 
 describe('a pump', () => {
+  it('hands over in one turn what has come on a ring and on the one that it stays behind', () => {
+    const node = new Node();
+    const [behind, ahead] = [node.ring(), node.ring()];
+    behind.reader.stayBehind(ahead.reader);
+    const turns: number[][] = [];
+    node.scheduler.arrived = () => turns.push([behind.sink.payloads.length, ahead.sink.payloads.length]);
+    for (const { reader, sink, send } of [behind, ahead]) {
+      node.pump.add(reader, sink);
+      send(1);
+    }
+    node.pump.start();
+    node.scheduler.runAll();
+    expect(turns).toEqual([[1, 1]]);
+  });
+
   it('tells before frames are handed over and after, once a turn, with the time where it has polled', () => {
     const node = new Node({ spinMicrosMax: 1_000 });
     const { reader, sink, send } = node.ring();

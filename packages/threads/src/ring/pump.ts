@@ -284,6 +284,7 @@ export class Pump {
     const count = inbound.length;
     if (count === 0) return 0;
     let moved = 0;
+    let behind: Inbound[] | undefined;
     let index = this.#first < count ? this.#first : 0;
     this.#first = index + 1;
     for (let i = 0; i < count; i++) {
@@ -293,10 +294,14 @@ export class Pump {
           this.#arriving = true;
           this.#scheduler.arriving?.(now);
         }
-        moved += reader.drain(this.#framesPerRing, sink);
+        const frames = reader.drain(this.#framesPerRing, sink);
+        if (frames === 0) (behind ??= []).push(inbound[index]!);
+        moved += frames;
       }
       if (++index === count) index = 0;
     }
+    // What waited for another ring comes in this turn still: else an answer, or an actor's end, is acted on before what it had told.
+    if (behind !== undefined) for (const { reader, sink } of behind) moved += reader.drain(this.#framesPerRing, sink);
     return moved;
   }
 
