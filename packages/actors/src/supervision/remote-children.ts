@@ -35,7 +35,7 @@ export class RemoteChildren {
   /** By node: how many restarts have their turn, and those that wait for it. */
   private readonly restarts: { open: number; readonly waiting: Queue<() => void> }[] = [];
   private spawning = 0;
-  /** By the name that it is to have: who has ordered a start that is under way, and when that is over. */
+  /** By node and the name that it is to have: who has ordered a start that is under way, and when that is over. */
   private readonly named = new Map<string, { readonly by: Context | undefined; readonly over: Promise<void> }>();
   /** Ends that arrived while spawns were under way: perhaps before the one that they belong to had returned here. */
   private readonly early = new Map<string, { readonly isGone: boolean; readonly reason: StopReason }>();
@@ -67,12 +67,13 @@ export class RemoteChildren {
       reason: undefined,
     };
     const { ctx } = parent;
-    const end = await this.turnOn(node, parent, ctx, order.name);
+    const named = order.name === undefined ? undefined : `${node}/${order.name}`;
+    const end = await this.turnOn(node, parent, ctx, named);
     let over: (() => void) | undefined;
     this.spawning++;
     try {
       mustStillRun(parent, ctx);
-      if (order.name !== undefined) over = this.noteNamed(order.name, ctx);
+      if (named !== undefined) over = this.noteNamed(named, ctx);
       const life = kernel.nodes.life(node);
       const id = (await kernel.control.call(node, order)) as number;
       try {
@@ -97,24 +98,24 @@ export class RemoteChildren {
   }
 
   /** @returns what is to be called when that start is over */
-  private noteNamed(name: string, by: Context | undefined): () => void {
+  private noteNamed(key: string, by: Context | undefined): () => void {
     const { promise: over, resolve } = Promise.withResolvers<void>();
-    this.named.set(name, { by, over });
+    this.named.set(key, { by, over });
     return () => {
-      if (this.named.get(name)?.over === over) this.named.delete(name);
+      if (this.named.get(key)?.over === over) this.named.delete(key);
       resolve();
     };
   }
 
   /** The supervisor's turn, while the node is up: one that is down holds up nothing else. @returns what gives the turn back */
-  private async turnOn(node: number, parent: Cell, ctx: Context | undefined, name?: string): Promise<() => void> {
+  private async turnOn(node: number, parent: Cell, ctx: Context | undefined, named?: string): Promise<() => void> {
     for (;;) {
       await this.kernel.nodes.whenUp(node);
       mustStillRun(parent, ctx);
       const end = await this.kernel.supervisorOf(parent).turn();
       // 1. A start is ordered; 2. its incarnation ends without waiting for it; 3. the next orders it again, and would meet that
-      // child, whose name is given up only when its start is answered.
-      const earlier = name === undefined ? undefined : this.named.get(name);
+      // child, whose name is given up only when its start is answered. One on another node is not waited for: that node may hang.
+      const earlier = named === undefined ? undefined : this.named.get(named);
       if (earlier?.by?.revoked) await earlier.over;
       if (this.kernel.isUp(node)) return end;
       end();
