@@ -88,6 +88,15 @@ describe('plain data as bytes', () => {
     expect(plainToBytes(copied)).toEqual(before);
   });
 
+  it.each([
+    ['a list with holes', Object.assign(new Array(3), { 1: 'a' })],
+    ['a record without a prototype', Object.groupBy(['a', '__proto__'], (key) => key)],
+  ])('is copied as it comes back from bytes: %s', (_, value) => {
+    const [copy, restored] = [plainCopy(value)?.copy, plainFromBytes(plainToBytes(value))];
+    expect(copy).toStrictEqual(restored);
+    expect(Object.getPrototypeOf(copy)).toBe(Object.getPrototypeOf(restored));
+  });
+
   it('comes back from bytes within others, whose class slices as Buffer does, and shares nothing with them', () => {
     class Sharing extends Uint8Array {
       override slice(start?: number, end?: number): Uint8Array<ArrayBuffer> {

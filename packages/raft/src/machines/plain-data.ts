@@ -123,8 +123,9 @@ function copyOf(value: unknown, depth: number): unknown {
 function copyOfObject(value: object, depth: number): object {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
   // First: most results are a few fields of text and numbers.
-  if (isRecord(value)) {
-    const copy = { ...value };
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === null) {
+    const copy: Record<string, unknown> = prototype === null ? Object.assign(Object.create(null), value) : { ...value };
     for (const key in copy) {
       const item = copy[key];
       if (typeof item !== 'string' && typeof item !== 'number') copy[key] = copyOf(item, depth + 1);
@@ -132,7 +133,8 @@ function copyOfObject(value: object, depth: number): object {
     return copy;
   }
   const part = (item: unknown): unknown => copyOf(item, depth + 1);
-  if (Array.isArray(value)) return value.map(part);
+  // Holes are filled, as by bytes: else a member that was restored would have another list than the others.
+  if (Array.isArray(value)) return [...value].map(part);
   if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [part(key), part(item)]));
   if (value instanceof Set) return new Set(Array.from(value, part));
   if (value instanceof ArrayBuffer) return value.slice(0);
