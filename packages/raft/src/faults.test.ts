@@ -369,6 +369,10 @@ describe('requests that can not be meant', () => {
     ];
     for (const request of malformed) expect(reasonOf(request)).toEqual(['malformed-request']);
     expect(reasonOf({ kind: 'propose', commands: [{ data: 'x', bytes: 101 }] })).toEqual(['command-too-large']);
+    let doubled: unknown = 0;
+    for (let level = 0; level < 40; level++) doubled = [doubled, doubled];
+    for (const data of ['x'.repeat(200), doubled, new Array(2 ** 32 - 1)])
+      expect(reasonOf({ kind: 'propose', commands: [{ data, bytes: 8 }] })).toEqual(['command-too-large']);
     expect(reasonOf({ kind: 'propose', commands: [{ data: 'x', bytes: 100 }] })).toEqual([]);
     expect(reasonOf({ kind: 'propose', commands: [{ data: 'x', bytes: 100 }] })).toEqual(['too-many-outstanding']);
     expect(reasonOf({ kind: 'change-membership', change: { kind: 'unknown' } })).toEqual(['invalid-change']);

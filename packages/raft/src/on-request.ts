@@ -3,7 +3,6 @@ import { type RequestId, unreachable } from '@troupe/protocol';
 import { onTakeSnapshot } from './compaction.ts';
 import { onChangeMembership } from './configuration-change.ts';
 import { onMemberEnded } from './election.ts';
-import { plainSize } from './machines/plain-data.ts';
 import { onPropose } from './propose.ts';
 import { onRead } from './reads.ts';
 import { refuse } from './refusal.ts';
@@ -11,9 +10,6 @@ import type { RaftRequest } from './requests.ts';
 import type { Step } from './state.ts';
 import { statusOf } from './status.ts';
 import { onTransferLeadership } from './transfer.ts';
-
-/** So much of a command is looked through: what shares its parts may be small, and have no end to a walk. */
-const WALKED_BYTES_MAX = 1 << 26;
 
 export function onRequest(step: Step, id: RequestId | null, request: RaftRequest): void {
   const objection = objectionTo(request);
@@ -47,9 +43,6 @@ function objectionTo(request: RaftRequest): string | undefined {
         // What counts nothing has no bound; and a witness's copy of a command is told by its having no size.
         const isSized = Number.isSafeInteger(command?.bytes) && command.bytes > 0;
         if (!isSized) return `commands with a size in whole bytes from 1 up, got ${show(command?.bytes)}`;
-        // It would stand in the log of every member, whose disks refuse it at each try.
-        if (plainSize(command.data, WALKED_BYTES_MAX) === null)
-          return 'commands that are plain data, got one that is not (a Date, a class instance, a cycle)';
       }
       return undefined;
     case 'read':

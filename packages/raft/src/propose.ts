@@ -1,13 +1,16 @@
 /** Commands into the leader's log. */
 import type { RequestId } from '@troupe/protocol';
-import type { Entry, LogIndex } from './entry.ts';
+import { ENTRY_BYTES, type Entry, type LogIndex } from './entry.ts';
 import { lastIndexOf, lastTimeOf } from './log.ts';
+import { plainSize } from './machines/plain-data.ts';
 import { isLeaving } from './members.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
 import { appendOwn, logTime } from './replication.ts';
 import type { Proposal } from './requests.ts';
 import type { Step } from './state.ts';
 import { replicateProposed } from './thrift.ts';
+
+const PLAIN_COMMANDS = 'commands that are plain data, got one that is not (a Date, a class instance, a cycle)';
 
 /** All of the commands are appended, or none. */
 export function onPropose(step: Step, id: RequestId | null, commands: readonly Proposal[]): void {
@@ -20,17 +23,18 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
   }
   const { term, log } = durable;
   const { commandBytesMax, uncommittedBytesMax } = settings;
+  // With room for what `plainSize` counts beside the bytes of a block.
+  const sizeMax = commandBytesMax + ENTRY_BYTES;
   const time = logTime(step, leadership);
   const entries: Entry[] = [];
   let bytesInAll = 0;
   for (const { data, bytes } of commands) {
-    if (bytes > commandBytesMax) {
-      return refuse(
-        step,
-        id,
-        'command-too-large',
-        `a command of at most ${commandBytesMax} bytes, got one of ${bytes}`,
-      );
+    // What no disk takes would stand in the log of every member, and be refused at each try: so `bytes` is not believed.
+    const size = plainSize(data, sizeMax);
+    if (size === null) return refuse(step, id, 'malformed-request', PLAIN_COMMANDS);
+    if (bytes > commandBytesMax || size > sizeMax) {
+      const got = bytes > commandBytesMax ? bytes : `${size} or more`;
+      return refuse(step, id, 'command-too-large', `a command of at most ${commandBytesMax} bytes, got one of ${got}`);
     }
     bytesInAll += bytes;
     entries.push({ kind: 'command', term, time, bytes, data });

@@ -31,7 +31,10 @@ export type RaftRequest =
 export interface Proposal {
   /** Plain data. */
   readonly data: unknown;
-  /** Its size, for bounds; how it is measured is the proposer's matter. */
+  /**
+   * Its size, for bounds; how it is measured is the proposer's matter, but messages and log snapshots go by it: it must be about
+   * right. Against `commandBytesMax` the data is measured too, by `plainSize`.
+   */
   readonly bytes: number;
 }
 

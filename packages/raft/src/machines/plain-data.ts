@@ -59,7 +59,11 @@ function sizeWithParts(value: object, depth: number, before: number, most: numbe
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
   let size = before;
   if (Array.isArray(value) || value instanceof Set)
-    for (const item of value) size = sizeWith(item, depth + 1, size, most);
+    for (const item of value) {
+      // A list of holes is sent in a few bytes, however long it is.
+      if (size > most) break;
+      size = sizeWith(item, depth + 1, size, most);
+    }
   else if (value instanceof Map)
     for (const [key, item] of value) size = sizeWith(item, depth + 1, sizeWith(key, depth + 1, size, most), most);
   else if (value instanceof ArrayBuffer) size += value.byteLength;
