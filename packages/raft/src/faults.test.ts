@@ -1,6 +1,7 @@
 import { type Effect, EffectRecorder, type Event, nodeId, type Ticks } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import type { Entry, LogIndex, Term } from './entry.ts';
+import { plainFromBytes, plainToBytes } from './machines/plain-bytes.ts';
 import { configurationOf } from './membership.ts';
 import type { RaftMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
@@ -343,6 +344,18 @@ describe('options that can not be meant', () => {
     ['a heartbeat that comes too late', { heartbeatTicks: 101 as Ticks }],
   ])('are refused: %s', (_, options) => {
     expect(() => new Member(options)).toThrow(expect.objectContaining({ code: 'TROUPE_CORE_OPTIONS' }));
+  });
+});
+
+describe('a command in the log', () => {
+  it('is what a disk gives back of it, so that a member that was started again applies the same', () => {
+    const leader = new Member();
+    leader.lead();
+    const data = { text: Buffer.from('hi'), list: new Array(2), part: new Uint8Array(100).subarray(1, 3) };
+    leader.take({ kind: 'request', id: 1 as never, request: { kind: 'propose', commands: [{ data, bytes: 8 }] } });
+    const logged = leader.state.durable.log.entries.at(-1)?.data as typeof data;
+    expect(logged).toStrictEqual(plainFromBytes(plainToBytes(data)));
+    expect(logged.part.buffer.byteLength).toBe(2);
   });
 });
 

@@ -2,7 +2,7 @@
 import type { RequestId } from '@troupe/protocol';
 import { ENTRY_BYTES, type Entry, type LogIndex } from './entry.ts';
 import { lastIndexOf, lastTimeOf } from './log.ts';
-import { plainSize } from './machines/plain-data.ts';
+import { plainCopy, plainSize } from './machines/plain-data.ts';
 import { isLeaving } from './members.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
 import { appendOwn, logTime } from './replication.ts';
@@ -37,7 +37,7 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
       return refuse(step, id, 'command-too-large', `a command of at most ${commandBytesMax} bytes, got one of ${got}`);
     }
     bytesInAll += bytes;
-    entries.push({ kind: 'command', term, time, bytes, data });
+    entries.push({ kind: 'command', term, time, bytes, data: asStored(data) });
   }
   // What others have committed may still wait for this member's own disk. What is too much by itself may go alone.
   const waitingBytes = Math.max(leadership.uncommittedBytes, volatile.disk.appendingBytes);
@@ -50,4 +50,9 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
   appendOwn(step, leadership, entries);
   if (id !== null) leadership.proposals.push({ id, first, last: lastIndexOf(log) });
   replicateProposed(step, leadership, bytesInAll, pause);
+}
+
+/** 1. A command holds a Buffer; 2. a member is started again, and reads an Uint8Array; 3. its machine does otherwise than the others. */
+function asStored(data: unknown): unknown {
+  return typeof data !== 'object' || data instanceof ArrayBuffer ? data : plainCopy(data)?.copy;
 }

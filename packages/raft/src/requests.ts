@@ -29,7 +29,7 @@ export type RaftRequest =
   | { readonly kind: 'status' };
 
 export interface Proposal {
-  /** Plain data. */
+  /** Plain data. It is applied as a disk gives it back: a Buffer as an `Uint8Array`, a hole in a list as undefined. */
   readonly data: unknown;
   /**
    * Its size, for bounds; how it is measured is the proposer's matter, but messages and log snapshots go by it: it must be about
