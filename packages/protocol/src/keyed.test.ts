@@ -273,11 +273,22 @@ describe('keyed', () => {
     expect(out.take()).toEqual([{ kind: 'ignore', reason: 'a message for a key that is retired' }]);
   });
 
-  it('refuses to retire keys that have no numbers: a defect of the layer above', () => {
-    const { step } = start();
-    expect(() => step({ kind: 'request', now, id: 1, request: { kind: 'retire', below: 2 } })).toThrow(
-      expect.toSatisfy((error) => isTroupeError(error, 'TROUPE_INVARIANT')),
-    );
+  it.each([
+    [false, 2],
+    [true, 1.5],
+    [true, Number.NaN],
+  ])('retires nothing, and says so, without numbers for keys and floor: numbered %s, below %s', (numbered, below) => {
+    const { chat, step, state } = start({ numbered });
+    chat('0', 'w');
+    expect(step({ kind: 'request', now, id: 2, request: { kind: 'retire', below } })).toEqual([
+      { kind: 'ignore', reason: 'a retirement without numbered keys, or without a whole number' },
+      { kind: 'reply', id: 2, reply: { kind: 'retired', below: 0 } },
+    ]);
+    expect([...state.instances.keys()]).toEqual(['0']);
+  });
+
+  it.each([[undefined], [['a']]])('has no room for a key that is no string: %j', (key) => {
+    expect(start().chat(key as never, 'w')).toMatchObject([{ kind: 'reply', reply: { kind: 'too-many-instances' } }]);
   });
 
   it('refuses a bound that is none', () => {

@@ -224,7 +224,12 @@ class KeyedCore implements AnyCore {
     const { id, now, request } = event;
     if (request.kind === 'retire') {
       const { below } = request;
-      assert(this.#options.numbered && Number.isSafeInteger(below), 'keys that are numbered, to be retired', { below });
+      // No assertion: it may come from anyone, and would end the instances of all keys.
+      if (!this.#options.numbered || !Number.isSafeInteger(below)) {
+        out.ignore('a retirement without numbered keys, or without a whole number');
+        out.reply(id, { kind: 'retired', below: state.floor });
+        return;
+      }
       if (below > state.floor) {
         state.floor = below;
         for (const key of state.instances.keys()) if (Number(key) < below) this.#delete(state, key, out);
@@ -303,7 +308,7 @@ class KeyedCore implements AnyCore {
 
   #hasRoom({ instances, floor }: KeyedState, key: string): boolean {
     const { numbered, instancesMax } = this.#options;
-    if (!numbered) return instances.size < instancesMax && key.length <= KEY_LENGTH_MAX;
+    if (!numbered) return instances.size < instancesMax && typeof key === 'string' && key.length <= KEY_LENGTH_MAX;
     const number = Number(key);
     // One key has one spelling: an instance met under two names would be two.
     return Number.isSafeInteger(number) && String(number) === key && number >= floor && number - floor < instancesMax;
