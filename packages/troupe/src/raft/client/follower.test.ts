@@ -1,6 +1,6 @@
 import { nodeId } from '@troupe/protocol';
 import type { LogIndex } from '@troupe/raft';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { follow } from './follower.ts';
 import type { RaftEvent } from './listener.ts';
 import type { Members } from './members.ts';
@@ -26,4 +26,28 @@ it('hears no more of a member after its signal, also where nobody asks for more'
   ending.abort();
   tell?.({ node: a, indication: { kind: 'applied', index: 1 as LogIndex } });
   expect(end).toHaveBeenCalledOnce();
+});
+
+it('gets the answers of a query that takes longer than a member may be silent', async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const takes = 1_200;
+  const ask = vi.fn(async (_node: unknown, _request: unknown, timeout: number) => {
+    await new Promise((resolve) => setTimeout(resolve, Math.min(takes, timeout)));
+    if (timeout < takes) return { kind: 'unknown', error: new Error('too late') };
+    return { kind: 'replied', reply: { kind: 'read', answers: [1] } };
+  });
+  const members = { ids: [nodeId('a')], mustBeOpen() {}, ask } as unknown as Members;
+  const watch = () => Object.assign(() => {}, { [Symbol.dispose]() {} });
+  const answers = follow(
+    { members, watch },
+    () => null,
+    (answer) => answer,
+    {},
+  );
+  const two = Promise.allSettled([answers.next(), answers.next()]);
+  await vi.runAllTimersAsync();
+  expect(await two).toMatchObject([{ value: { value: 1 } }, { value: { value: 1 } }]);
+  // The first alone was given up.
+  expect(ask).toHaveBeenCalledTimes(3);
 });

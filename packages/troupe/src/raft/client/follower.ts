@@ -12,7 +12,7 @@ import type { RaftEvent } from './listener.ts';
 import { isUnsendable, type Members, type Outcome } from './members.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
-/** A member that says nothing for so long is asked; one that does not answer in as much, is given up for another. @units milliseconds */
+/** A member that says nothing for so long is asked; one that does not answer in as much, at first, is given up for another. @units milliseconds */
 const SILENCE_MILLISECONDS = 1_000;
 const PAUSE_MILLISECONDS = 10;
 
@@ -39,6 +39,7 @@ export async function* follow<Query, Answer>(
   // Whoever has ended it need not ask for more: then nothing else would end the subscription.
   using subscription = watch((event) => (isOver() ? subscription() : news.take(event)));
   let place = 0;
+  let patience = SILENCE_MILLISECONDS;
   let silentSince: number | undefined;
   let consistency: ReadConsistency = 'stale';
   while (!isOver()) {
@@ -46,8 +47,11 @@ export async function* follow<Query, Answer>(
     const { ids } = members;
     const node = ids[place % ids.length];
     news.from(node);
-    const outcome = await askOf(members, node, query(), consistency, signal);
+    const askedAt = performance.now();
+    const outcome = await askOf(members, node, query(), consistency, patience, signal);
     if (isOver()) return;
+    // It may be the query that is slow, at every member: the next has twice as long as this has taken.
+    patience = Math.max(SILENCE_MILLISECONDS, 2 * (performance.now() - askedAt));
     consistency = 'stale';
     if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
       silentSince = undefined;
@@ -58,7 +62,9 @@ export async function* follow<Query, Answer>(
     }
     if (outcome.kind !== 'replied' && isUnsendable(outcome.error)) throw outcome.error;
     silentSince ??= performance.now();
-    if (performance.now() - silentSince >= timeout) throw nobody(outcome);
+    const left = silentSince + timeout - performance.now();
+    if (left <= 0) throw nobody(outcome);
+    patience = Math.min(patience, Math.max(SILENCE_MILLISECONDS, left));
     place++;
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MILLISECONDS));
   }
@@ -69,11 +75,12 @@ async function askOf(
   node: NodeId | undefined,
   query: unknown,
   consistency: ReadConsistency,
+  timeout: number,
   signal: AbortSignal | undefined,
 ): Promise<Outcome> {
   if (node === undefined) return { kind: 'unreached', error: new Error('there is no member') };
   const queries = [{ kind: 'ask', query }];
-  return members.ask(node, { kind: 'read', queries, consistency, tellsNext: true }, SILENCE_MILLISECONDS, signal);
+  return members.ask(node, { kind: 'read', queries, consistency, tellsNext: true }, timeout, signal);
 }
 
 /** Those after which a member has more to tell, or refuses. Another leader: this one may have ended. */
