@@ -98,7 +98,8 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED, TROUPE_RAFT_OVERLOADED,
    * TROUPE_RAFT_QUERY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_NO_LEASE, TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_CLOSED;
-   * TROUPE_VALUE_REFUSED, TROUPE_FRAME_TOO_LARGE of an answer that can't be sent
+   * TROUPE_VALUE_REFUSED, TROUPE_FRAME_TOO_LARGE of an answer that can't be sent; with `node`, what became of asking that one:
+   * TROUPE_ASK_TIMEOUT, TROUPE_NODE_DOWN, TROUPE_DEAD_REF, TROUPE_RAFT_ROLE
    */
   async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
     checkRequestOptions('handle.read', options, ['consistency', 'node']);
