@@ -15,7 +15,7 @@ export interface LogPosition {
 
 /**
  * One entry. All kinds have the same keys in the same order. `bytes` is what counts against bounds: the size that the
- * proposer gave, and a fixed one for entries of the protocol itself.
+ * proposer gave or the leader found, and a fixed one for entries of the protocol itself.
  */
 export type Entry = CommandEntry | ConfigurationEntry | NoOpEntry;
 

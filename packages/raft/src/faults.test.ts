@@ -1,6 +1,6 @@
 import { type Effect, EffectRecorder, type Event, nodeId, type Ticks } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
-import type { Entry, LogIndex, Term } from './entry.ts';
+import { type Entry, type LogIndex, type Term, weightOf } from './entry.ts';
 import { plainFromBytes, plainToBytes } from './machines/plain-bytes.ts';
 import { configurationOf } from './membership.ts';
 import type { RaftMessage } from './messages.ts';
@@ -356,6 +356,14 @@ describe('a command in the log', () => {
     const logged = leader.state.durable.log.entries.at(-1)?.data as typeof data;
     expect(logged).toStrictEqual(plainFromBytes(plainToBytes(data)));
     expect(logged.part.buffer.byteLength).toBe(2);
+  });
+
+  it('counts for what it takes, where its proposer says less', () => {
+    const leader = new Member();
+    leader.lead();
+    const commands = [{ data: new Uint8Array(1 << 20), bytes: 8 }];
+    leader.take({ kind: 'request', id: 1 as never, request: { kind: 'propose', commands } });
+    expect(weightOf(leader.state.durable.log.entries.at(-1) as Entry)).toBeGreaterThan(1 << 20);
   });
 });
 

@@ -23,17 +23,16 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
   }
   const { term, log } = durable;
   const { commandBytesMax, uncommittedBytesMax } = settings;
-  // With room for what `plainSize` counts beside the bytes of a block.
-  const sizeMax = commandBytesMax + ENTRY_BYTES;
   const time = logTime(step, leadership);
   const entries: Entry[] = [];
   let bytesInAll = 0;
-  for (const { data, bytes } of commands) {
-    // What no disk takes would stand in the log of every member, and be refused at each try: so `bytes` is not believed.
-    const size = plainSize(data, sizeMax);
+  for (const { data, bytes: said } of commands) {
+    // What no disk or no message takes would stand in the log, and be refused at each try: so the proposer is not believed.
+    const size = plainSize(data, commandBytesMax + ENTRY_BYTES);
     if (size === null) return refuse(step, id, 'malformed-request', PLAIN_COMMANDS);
-    if (bytes > commandBytesMax || size > sizeMax) {
-      const got = bytes > commandBytesMax ? bytes : `${size} or more`;
+    const bytes = Math.max(said, size - ENTRY_BYTES);
+    if (bytes > commandBytesMax) {
+      const got = bytes === said ? bytes : `${bytes} or more`;
       return refuse(step, id, 'command-too-large', `a command of at most ${commandBytesMax} bytes, got one of ${got}`);
     }
     bytesInAll += bytes;

@@ -31,10 +31,7 @@ export type RaftRequest =
 export interface Proposal {
   /** Plain data. It is applied as a disk gives it back: a Buffer as an `Uint8Array`, a hole in a list as undefined. */
   readonly data: unknown;
-  /**
-   * Its size, for bounds; how it is measured is the proposer's matter, but messages and log snapshots go by it: it must be about
-   * right. Against `commandBytesMax` the data is measured too, by `plainSize`.
-   */
+  /** Its size, for bounds. Where `plainSize` finds more than this and what an entry counts for besides, that holds. */
   readonly bytes: number;
 }
 
