@@ -381,6 +381,11 @@ describe('requests that can not be meant', () => {
       { kind: 'propose', commands: [] },
       { kind: 'propose', commands: [{ data: 'x', bytes: 0 }] },
       { kind: 'propose', commands: [{ data: { due: new Date(0) }, bytes: 8 }] },
+      {
+        kind: 'change-membership',
+        change: { kind: 'simple', change: { kind: 'add-learner', node: 'n'.repeat(70_000) } },
+      },
+      { kind: 'change-membership', change: { kind: 'joint', changes: new Array(1), autoLeave: true } },
       { kind: 'read', queries: 'all', consistency: 'stale' },
       { kind: 'read', queries: [1], consistency: 'guess' },
       { kind: 'read', queries: [1], consistency: 'stale', tellsNext: 1 },

@@ -69,7 +69,9 @@ function objectionTo(request: RaftRequest): string | undefined {
 }
 
 const A_CHANGE =
-  "a change such as { kind: 'simple', change: { kind: 'add-voter', node: 'n4' } }, or { kind: 'joint', changes: […], autoLeave: true }";
+  "a change such as { kind: 'simple', change: { kind: 'add-voter', node: 'n4' } }, or { kind: 'joint', changes: […], autoLeave: true }, with ids of at most 256 characters";
+/** A configuration is one value of a store, which has a bound: what is beyond would be committed, and end every member. */
+const NODE_LENGTH_MAX = 256;
 const CONSISTENCIES: readonly unknown[] = ['read-index', 'lease', 'stale'];
 
 /** The rest is for `changeConfiguration` to say. */
@@ -77,8 +79,13 @@ function isChange(change: unknown): boolean {
   const { kind, change: one, changes, autoLeave } = (change ?? {}) as Record<string, unknown>;
   if (kind === 'simple') return isNodeChange(one);
   // It goes into the log as it is, and peers take no entry for one that lacks it.
-  if (kind === 'joint') return Array.isArray(changes) && changes.every(isNodeChange) && typeof autoLeave === 'boolean';
+  if (kind === 'joint') return areNodeChanges(changes) && typeof autoLeave === 'boolean';
   return typeof kind === 'string';
+}
+
+/** Not by `every`, which passes over holes. */
+function areNodeChanges(changes: unknown): boolean {
+  return Array.isArray(changes) && changes.findIndex((change) => !isNodeChange(change)) === -1;
 }
 
 function isNodeChange(change: unknown): boolean {
@@ -86,7 +93,7 @@ function isNodeChange(change: unknown): boolean {
 }
 
 function isNode(value: unknown): boolean {
-  return typeof value === 'string' && value.length > 0;
+  return typeof value === 'string' && value.length > 0 && value.length <= NODE_LENGTH_MAX;
 }
 
 function isFilled(value: unknown): boolean {
