@@ -68,10 +68,9 @@ function objectionTo(request: RaftRequest): string | undefined {
   }
 }
 
-const A_CHANGE =
-  "a change such as { kind: 'simple', change: { kind: 'add-voter', node: 'n4' } }, or { kind: 'joint', changes: […], autoLeave: true }, with ids of at most 256 characters";
 /** A configuration is one value of a store, which has a bound: what is beyond would be committed, and end every member. */
 const NODE_LENGTH_MAX = 256;
+const A_CHANGE = `a change such as { kind: 'simple', change: { kind: 'add-voter', node: 'n4' } }, or { kind: 'joint', changes: […], autoLeave: true }, with ids of at most ${NODE_LENGTH_MAX} characters`;
 const CONSISTENCIES: readonly unknown[] = ['read-index', 'lease', 'stale'];
 
 /** The rest is for `changeConfiguration` to say. */

@@ -480,14 +480,19 @@ describe('a core as actors', () => {
     expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(3);
   });
 
-  it('refuses more open asks than its bound', async () => {
-    await using system = testSystem();
+  /** Its mailbox takes more asks than its core may leave open. */
+  async function roomyBell(system: ReturnType<typeof testSystem>) {
     const group = await spawnGroup(system, BellNode, {
       group: 'g',
       members: { a: { mailbox: { capacity: 2 * OPEN_REQUESTS_MAX } } },
       options: { pause: 1 },
     });
-    const ref = member(group, a);
+    return member(group, a);
+  }
+
+  it('refuses more open asks than its bound', async () => {
+    await using system = testSystem();
+    const ref = await roomyBell(system);
     const open = Array.from({ length: OPEN_REQUESTS_MAX }, () =>
       ref.ask.request('wait', { timeout: 1_000 }).catch(() => 'timed out'),
     );
@@ -511,12 +516,7 @@ describe('a core as actors', () => {
 
   it('keeps that bound for asks that have waited for room on the way to others', async () => {
     await using system = testSystem();
-    const group = await spawnGroup(system, BellNode, {
-      group: 'g',
-      members: { a: { mailbox: { capacity: 2 * OPEN_REQUESTS_MAX } } },
-      options: { pause: 1 },
-    });
-    const ref = member(group, a);
+    const ref = await roomyBell(system);
     for (let i = 1; i < OPEN_REQUESTS_MAX; i++) ref.ask.request('wait').catch(() => {});
     await system.settle();
     const isFull = vi.spyOn(PeerLinks.prototype, 'isFull', 'get').mockReturnValue(true);
