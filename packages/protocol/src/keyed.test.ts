@@ -287,8 +287,19 @@ describe('keyed', () => {
     expect([...state.instances.keys()]).toEqual(['0']);
   });
 
-  it.each([[undefined], [['a']]])('has no room for a key that is no string: %j', (key) => {
-    expect(start().chat(key as never, 'w')).toMatchObject([{ kind: 'reply', reply: { kind: 'too-many-instances' } }]);
+  it.each([
+    null,
+    undefined,
+    { kind: 'request' },
+    { kind: 'request', key: ['a'] },
+    { kind: 'request', key: Object.create(null) },
+    { kind: 'remove', key: 7 },
+  ])('has no instance for a request without a string for a key: %j', (request) => {
+    for (const numbered of [false, true])
+      expect(start({ numbered }).step({ kind: 'request', now, id: 1, request: request as never })).toMatchObject([
+        { kind: 'ignore', reason: 'a request without a valid key' },
+        { kind: 'reply', reply: { kind: 'too-many-instances' } },
+      ]);
   });
 
   it('refuses a bound that is none', () => {

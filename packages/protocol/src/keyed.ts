@@ -222,7 +222,7 @@ class KeyedCore implements AnyCore {
 
   #onRequest(state: KeyedState, event: RequestEvent<KeyedRequest<unknown>>, out: Effects<AnyShape>): void {
     const { id, now, request } = event;
-    if (request.kind === 'retire') {
+    if (request?.kind === 'retire') {
       const { below } = request;
       // No assertion: it may come from anyone, and would end the instances of all keys.
       if (!this.#options.numbered || !Number.isSafeInteger(below)) {
@@ -238,7 +238,13 @@ class KeyedCore implements AnyCore {
       out.reply(id, { kind: 'retired', below });
       return;
     }
-    const { key } = request;
+    const key = request?.key;
+    const { instancesMax } = this.#options;
+    if (typeof key !== 'string') {
+      out.ignore('a request without a valid key');
+      out.reply(id, { kind: 'too-many-instances', key, instancesMax });
+      return;
+    }
     if (request.kind === 'remove') {
       this.#remove(state, key, out);
       out.reply(id, { kind: 'removed', key });
@@ -246,7 +252,6 @@ class KeyedCore implements AnyCore {
     }
     const instance = this.#demand(state, key, now, out);
     if (instance === undefined) {
-      const { instancesMax } = this.#options;
       if (this.#isRetired(state, key)) out.reply(id, { kind: 'retired', below: state.floor });
       else out.reply(id, { kind: 'too-many-instances', key, instancesMax });
       return;
@@ -308,7 +313,7 @@ class KeyedCore implements AnyCore {
 
   #hasRoom({ instances, floor }: KeyedState, key: string): boolean {
     const { numbered, instancesMax } = this.#options;
-    if (!numbered) return instances.size < instancesMax && typeof key === 'string' && key.length <= KEY_LENGTH_MAX;
+    if (!numbered) return instances.size < instancesMax && key.length <= KEY_LENGTH_MAX;
     const number = Number(key);
     // One key has one spelling: an instance met under two names would be two.
     return Number.isSafeInteger(number) && String(number) === key && number >= floor && number - floor < instancesMax;
