@@ -386,6 +386,7 @@ describe('requests that can not be meant', () => {
         change: { kind: 'simple', change: { kind: 'add-learner', node: 'n'.repeat(70_000) } },
       },
       { kind: 'change-membership', change: { kind: 'joint', changes: new Array(1), autoLeave: true } },
+      { kind: 'change-membership', change: { kind: 'leave-joint' }, ifVoters: new Array(1) },
       { kind: 'read', queries: 'all', consistency: 'stale' },
       { kind: 'read', queries: [1], consistency: 'guess' },
       { kind: 'read', queries: [1], consistency: 'stale', tellsNext: 1 },

@@ -46,13 +46,13 @@ function objectionTo(request: RaftRequest): string | undefined {
       }
       return undefined;
     case 'read':
-      if (!Array.isArray(request.queries)) return `a list of queries, got ${show(request.queries)}`;
+      if (!isList(request.queries)) return `a list of queries without holes, got ${show(request.queries)}`;
       if (!CONSISTENCIES.includes(request.consistency))
         return `a consistency of ${CONSISTENCIES.join(', ')}, got ${show(request.consistency)}`;
       if (request.tellsNext === undefined || typeof request.tellsNext === 'boolean') return undefined;
       return `tellsNext as a boolean, got ${show(request.tellsNext)}`;
     case 'change-membership':
-      if (request.ifVoters !== undefined && !(Array.isArray(request.ifVoters) && request.ifVoters.every(isNode)))
+      if (request.ifVoters !== undefined && !isList(request.ifVoters, isNode))
         return `ifVoters as ids of nodes, got ${show(request.ifVoters)}`;
       return isChange(request.change) ? undefined : `${A_CHANGE}, got ${show(request.change)}`;
     case 'transfer-leadership':
@@ -78,13 +78,15 @@ function isChange(change: unknown): boolean {
   const { kind, change: one, changes, autoLeave } = (change ?? {}) as Record<string, unknown>;
   if (kind === 'simple') return isNodeChange(one);
   // It goes into the log as it is, and peers take no entry for one that lacks it.
-  if (kind === 'joint') return areNodeChanges(changes) && typeof autoLeave === 'boolean';
+  if (kind === 'joint') return isList(changes, isNodeChange) && typeof autoLeave === 'boolean';
   return typeof kind === 'string';
 }
 
-/** Not by `every`, which passes over holes. */
-function areNodeChanges(changes: unknown): boolean {
-  return Array.isArray(changes) && changes.findIndex((change) => !isNodeChange(change)) === -1;
+/** Without holes, which `every` and `flatMap` pass over. */
+function isList(value: unknown, isItem?: (item: unknown) => boolean): boolean {
+  if (!Array.isArray(value)) return false;
+  for (let at = 0; at < value.length; at++) if (!(at in value) || isItem?.(value[at]) === false) return false;
+  return true;
 }
 
 function isNodeChange(change: unknown): boolean {

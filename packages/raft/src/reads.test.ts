@@ -3,6 +3,19 @@ import { A, B, C, Group } from './by-hand.fixture.ts';
 import type { NodeChange } from './entry.ts';
 import type { RaftMessage } from './messages.ts';
 
+describe('reads that share a round', () => {
+  it('get each its own answers: a list of queries with a hole is refused', () => {
+    const group = new Group([A, B, C]);
+    const leader = group.elect(A);
+    leader.read();
+    const holed = leader.request({ kind: 'read', queries: new Array(1), consistency: 'read-index' });
+    const behind = leader.request({ kind: 'read', queries: [undefined], consistency: 'read-index' });
+    group.deliver();
+    expect(leader.reply(behind, 'read').answers).toEqual([[]]);
+    expect(leader.reply(holed, 'refused').reason).toBe('malformed-request');
+  });
+});
+
 describe('a read of a member that does not lead', () => {
   it('is answered also where a round of heartbeats takes longer than the member waits before it asks again', () => {
     const group = new Group([A, B, C]);
