@@ -381,10 +381,6 @@ describe('requests that can not be meant', () => {
       { kind: 'propose', commands: [] },
       { kind: 'propose', commands: [{ data: 'x', bytes: 0 }] },
       { kind: 'propose', commands: [{ data: { due: new Date(0) }, bytes: 8 }] },
-      {
-        kind: 'change-membership',
-        change: { kind: 'simple', change: { kind: 'add-learner', node: 'n'.repeat(70_000) } },
-      },
       { kind: 'change-membership', change: { kind: 'joint', changes: new Array(1), autoLeave: true } },
       { kind: 'change-membership', change: { kind: 'leave-joint' }, ifVoters: new Array(1) },
       { kind: 'read', queries: 'all', consistency: 'stale' },
@@ -404,6 +400,7 @@ describe('requests that can not be meant', () => {
     expect(reasonOf({ kind: 'propose', commands: [{ data: 'x', bytes: 100 }] })).toEqual(['too-many-outstanding']);
     expect(reasonOf({ kind: 'change-membership', change: { kind: 'unknown' } })).toEqual(['invalid-change']);
     expect(reasonOf({ kind: 'read', queries: [1], consistency: 'lease' })).toEqual(['no-lease']);
-    expect(reasonOf({ kind: 'transfer-leadership', to: 'n9' })).toEqual(['not-for-this-role']);
+    for (const to of ['n9', 'n'.repeat(300)])
+      expect(reasonOf({ kind: 'transfer-leadership', to })).toEqual(['not-for-this-role']);
   });
 });

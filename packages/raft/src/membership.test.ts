@@ -252,6 +252,10 @@ describe('a change of configuration', () => {
     );
     const full = configurationOf(Array.from({ length: 1_024 }, (_, index) => nodeId(`n${index}`)));
     expect(refusal(full, simple('add-learner', 'one more'))).toBe('Expected at most 1024 members, got 1025.');
+    const long = configurationOf(Array.from({ length: 500 }, (_, index) => nodeId(`${index}`.padEnd(70, '.'))));
+    const joint: MembershipChange = { kind: 'joint', changes: twice.slice(0, 1), autoLeave: true };
+    expect(refusal(long, joint)).toContain('a configuration of at most 64512 bytes');
+    expect(refusal(three, simple('add-learner', '語'.repeat(30_000)))).toContain('at most 64512 bytes');
     expect(refusal(three, { kind: 'swap' } as never)).toContain('got swap.');
     expect(refusal(three, simple('promote' as never, 'a'))).toContain('got promote.');
   });

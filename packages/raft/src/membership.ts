@@ -12,7 +12,11 @@
 import { type NodeId, sortedIds } from '@troupe/protocol';
 import { majorityOf } from '@troupe/quorum';
 import type { Configuration, MembershipChange, NodeChange } from './entry.ts';
+import { plainToBytes } from './machines/plain-bytes.ts';
 import { MEMBERS_MAX } from './message-check.ts';
+
+/** It is part of one value of a store, of 64 KiB: a larger one would be committed, and end every member. @units bytes */
+const CONFIGURATION_BYTES_MAX = 63 * 1_024;
 
 export type ChangedConfiguration = { readonly ok: Configuration } | { readonly refused: string };
 
@@ -83,6 +87,9 @@ function changeVoters(
   // Of more members no peer takes word.
   const count = membersOf(changed).length;
   if (count > MEMBERS_MAX) return refused(`at most ${MEMBERS_MAX} members`, String(count));
+  const { length } = plainToBytes(changed);
+  if (length > CONFIGURATION_BYTES_MAX)
+    return refused(`a configuration of at most ${CONFIGURATION_BYTES_MAX} bytes`, String(length), 'Use shorter ids.');
   return objectionToVoters(changed) ?? { ok: changed };
 }
 

@@ -68,9 +68,8 @@ function objectionTo(request: RaftRequest): string | undefined {
   }
 }
 
-/** A configuration is one value of a store, which has a bound: what is beyond would be committed, and end every member. */
-const NODE_LENGTH_MAX = 256;
-const A_CHANGE = `a change such as { kind: 'simple', change: { kind: 'add-voter', node: 'n4' } }, or { kind: 'joint', changes: […], autoLeave: true }, with ids of at most ${NODE_LENGTH_MAX} characters`;
+const A_CHANGE =
+  "a change such as { kind: 'simple', change: { kind: 'add-voter', node: 'n4' } }, or { kind: 'joint', changes: […], autoLeave: true }";
 const CONSISTENCIES: readonly unknown[] = ['read-index', 'lease', 'stale'];
 
 /** The rest is for `changeConfiguration` to say. */
@@ -94,7 +93,7 @@ function isNodeChange(change: unknown): boolean {
 }
 
 function isNode(value: unknown): boolean {
-  return typeof value === 'string' && value.length > 0 && value.length <= NODE_LENGTH_MAX;
+  return typeof value === 'string' && value.length > 0;
 }
 
 function isFilled(value: unknown): boolean {
