@@ -358,6 +358,14 @@ describe('a command in the log', () => {
     expect(logged.part.buffer.byteLength).toBe(2);
   });
 
+  it('is one of no more than 64 MiB that were proposed together', () => {
+    const leader = new Member();
+    leader.lead();
+    const commands = new Array(9).fill({ data: new ArrayBuffer(8_000_000), bytes: 8 });
+    const effects = leader.take({ kind: 'request', id: 1 as never, request: { kind: 'propose', commands } });
+    expect(replies(effects)).toMatchObject([{ kind: 'refused', reason: 'command-too-large' }]);
+  });
+
   it('counts for what it takes, where its proposer says less', () => {
     const leader = new Member();
     leader.lead();

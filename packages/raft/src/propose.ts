@@ -10,6 +10,8 @@ import type { Proposal } from './requests.ts';
 import type { Step } from './state.ts';
 import { replicateProposed } from './thrift.ts';
 
+/** The entries of one, which are copied and written in one step. @units bytes */
+const PROPOSAL_BYTES_MAX = 1 << 26;
 const PLAIN_COMMANDS = 'commands that are plain data, got one that is not (a Date, a class instance, a cycle)';
 
 /** All of the commands are appended, or none. */
@@ -36,6 +38,8 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
       return refuse(step, id, 'command-too-large', `a command of at most ${commandBytesMax} bytes, got one of ${got}`);
     }
     bytesInAll += bytes;
+    if (bytesInAll + commands.length * ENTRY_BYTES > PROPOSAL_BYTES_MAX)
+      return refuse(step, id, 'command-too-large', `commands of at most ${PROPOSAL_BYTES_MAX} bytes in all, got more`);
     entries.push({ kind: 'command', term, time, bytes, data: asStored(data) });
   }
   // What others have committed may still wait for this member's own disk. What is too much by itself may go alone.
