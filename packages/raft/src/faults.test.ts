@@ -340,6 +340,7 @@ describe('options that can not be meant', () => {
   it.each([
     ['a message of more entries than a peer takes', { appendEntriesMax: 65_537 }],
     ['more members than a peer takes', { nodes: Array.from({ length: 1_025 }, (_, index) => nodeId(`n${index}`)) }],
+    ['a command that no volume takes', { commandBytesMax: 2 ** 26 - 1_023 }],
     ['leases without what they rest on', { leaseReads: { driftPerMillionMax: 0 }, checkQuorum: false }],
     ['a heartbeat that comes too late', { heartbeatTicks: 101 as Ticks }],
   ])('are refused: %s', (_, options) => {
@@ -362,6 +363,14 @@ describe('a command in the log', () => {
     const leader = new Member();
     leader.lead();
     const commands = new Array(9).fill({ data: new ArrayBuffer(8_000_000), bytes: 8 });
+    const effects = leader.take({ kind: 'request', id: 1 as never, request: { kind: 'propose', commands } });
+    expect(replies(effects)).toMatchObject([{ kind: 'refused', reason: 'command-too-large' }]);
+  });
+
+  it('is none whose text takes more bytes than an entry of a volume', () => {
+    const leader = new Member({ commandBytesMax: 1 << 25 });
+    leader.lead();
+    const commands = [{ data: '語'.repeat(23_000_000), bytes: 8 }];
     const effects = leader.take({ kind: 'request', id: 1 as never, request: { kind: 'propose', commands } });
     expect(replies(effects)).toMatchObject([{ kind: 'refused', reason: 'command-too-large' }]);
   });

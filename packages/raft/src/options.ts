@@ -29,7 +29,7 @@ export interface RaftOptions {
    * whose election timeouts must be as long as this member's. @paper Ongaro's thesis §6.4.1
    */
   readonly leaseReads?: { readonly driftPerMillionMax: number } | null;
-  /** One command. On threads at most 1 KiB less than 64 MiB, which is the largest entry of a volume. @units bytes */
+  /** One command. At most 1 KiB less than 64 MiB, which is the largest entry of a volume. @units bytes */
   readonly commandBytesMax?: number;
   /** Entries of one message. @units bytes; a single larger entry goes alone */
   readonly appendBytesMax?: number;
@@ -56,6 +56,9 @@ export interface RaftOptions {
   /** One chunk of a log snapshot. @units bytes */
   readonly snapshotChunkBytes?: number;
 }
+
+/** Of `commandBytesMax`. @units bytes */
+export const COMMAND_BYTES_MAX: number = 2 ** 26 - 1_024;
 
 export const RAFT_DEFAULTS = {
   electionTimeoutTicks: 150 as Ticks,

@@ -2,8 +2,10 @@
 import type { RequestId } from '@troupe/protocol';
 import { ENTRY_BYTES, type Entry, type LogIndex } from './entry.ts';
 import { lastIndexOf, lastTimeOf } from './log.ts';
+import { plainToBytes } from './machines/plain-bytes.ts';
 import { plainCopy, plainSize } from './machines/plain-data.ts';
 import { isLeaving } from './members.ts';
+import { COMMAND_BYTES_MAX } from './options.ts';
 import { refuse, refuseForDisk } from './refusal.ts';
 import { appendOwn, logTime } from './replication.ts';
 import type { Proposal } from './requests.ts';
@@ -30,7 +32,7 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
   let bytesInAll = 0;
   for (const { data, bytes: said } of commands) {
     // What no disk or no message takes would stand in the log, and be refused at each try: so the proposer is not believed.
-    const size = plainSize(data, commandBytesMax + ENTRY_BYTES);
+    const size = sizeOf(data, commandBytesMax + ENTRY_BYTES);
     if (size === null) return refuse(step, id, 'malformed-request', PLAIN_COMMANDS);
     const bytes = Math.max(said, size - ENTRY_BYTES);
     if (bytes > commandBytesMax) {
@@ -53,6 +55,13 @@ export function onPropose(step: Step, id: RequestId | null, commands: readonly P
   appendOwn(step, leadership, entries);
   if (id !== null) leadership.proposals.push({ id, first, last: lastIndexOf(log) });
   replicateProposed(step, leadership, bytesInAll, pause);
+}
+
+/** `plainSize` counts characters, of which each may take three bytes: what might be too much for a disk so is written out. */
+function sizeOf(data: unknown, most: number): number | null {
+  const size = plainSize(data, most);
+  if (size === null || size > most || 3 * size <= COMMAND_BYTES_MAX || data instanceof ArrayBuffer) return size;
+  return Math.max(size, plainToBytes(data).length);
 }
 
 /** 1. A command holds a Buffer; 2. a member is started again, and reads an Uint8Array; 3. its machine does otherwise than the others. */

@@ -3,7 +3,7 @@ import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Configuration } from './entry.ts';
 import { configurationOf } from './membership.ts';
 import { MEMBERS_MAX, MESSAGE_ENTRIES_MAX } from './message-check.ts';
-import { RAFT_DEFAULTS, type RaftOptions } from './options.ts';
+import { COMMAND_BYTES_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 import type { Window } from './progress.ts';
 
 export interface Settings {
@@ -51,6 +51,11 @@ export function settingsOf(options: RaftOptions): Settings {
   for (const name of NATURAL) {
     assertOption(isWhole(given[name], 0), `options.${name} to be a whole number from 0 up`, given[name]);
   }
+  assertOption(
+    given.commandBytesMax <= COMMAND_BYTES_MAX,
+    `options.commandBytesMax to be at most ${COMMAND_BYTES_MAX}`,
+    given.commandBytesMax,
+  );
   // A peer takes a message with more for none.
   assertOption(
     given.appendEntriesMax <= MESSAGE_ENTRIES_MAX,
