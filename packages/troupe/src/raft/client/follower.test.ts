@@ -28,16 +28,21 @@ it('hears no more of a member after its signal, also where nobody asks for more'
   expect(end).toHaveBeenCalledOnce();
 });
 
-it('gets the answers of a query that takes longer than a member may be silent', async () => {
+it.each([
+  // The first alone is given up.
+  { ids: ['a'], asks: 3 },
+  { ids: ['a', 'down'], asks: 4 },
+])('gets the answers of a query that takes longer than a member may be silent: $ids', async ({ ids, asks }) => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const takes = 1_200;
-  const ask = vi.fn(async (_node: unknown, _request: unknown, timeout: number) => {
+  const ask = vi.fn(async (node: string, _request: unknown, timeout: number) => {
+    if (node === 'down') return { kind: 'unreached', error: new Error('down') };
     await new Promise((resolve) => setTimeout(resolve, Math.min(takes, timeout)));
     if (timeout < takes) return { kind: 'unknown', error: new Error('too late') };
     return { kind: 'replied', reply: { kind: 'read', answers: [1] } };
   });
-  const members = { ids: [nodeId('a')], mustBeOpen() {}, ask } as unknown as Members;
+  const members = { ids, mustBeOpen() {}, ask } as unknown as Members;
   const watch = () => Object.assign(() => {}, { [Symbol.dispose]() {} });
   const answers = follow(
     { members, watch },
@@ -48,6 +53,5 @@ it('gets the answers of a query that takes longer than a member may be silent', 
   const two = Promise.allSettled([answers.next(), answers.next()]);
   await vi.runAllTimersAsync();
   expect(await two).toMatchObject([{ value: { value: 1 } }, { value: { value: 1 } }]);
-  // The first alone was given up.
-  expect(ask).toHaveBeenCalledTimes(3);
+  expect(ask).toHaveBeenCalledTimes(asks);
 });

@@ -51,10 +51,11 @@ export async function* follow<Query, Answer>(
     const outcome = await askOf(members, node, query(), consistency, patience, signal);
     if (isOver()) return;
     // It may be the query that is slow, at every member: the next has twice as long as this has taken.
-    patience = Math.max(SILENCE_MILLISECONDS, 2 * (performance.now() - askedAt));
+    const needed = Math.max(SILENCE_MILLISECONDS, 2 * (performance.now() - askedAt));
     consistency = 'stale';
     if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
       silentSince = undefined;
+      patience = needed;
       const answer = answerOf(outcome.reply.answers[0] as MemberAnswer<unknown>);
       yield answer;
       if (hasMore?.(answer) !== true && !(await news.next(signal))) consistency = 'read-index';
@@ -64,7 +65,8 @@ export async function* follow<Query, Answer>(
     silentSince ??= performance.now();
     const left = silentSince + timeout - performance.now();
     if (left <= 0) throw nobody(outcome);
-    patience = Math.min(patience, Math.max(SILENCE_MILLISECONDS, left));
+    // No less than before: who fails at once says nothing of the query.
+    patience = Math.min(Math.max(patience, needed), Math.max(SILENCE_MILLISECONDS, left));
     place++;
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MILLISECONDS));
   }
