@@ -1,9 +1,23 @@
 import { createHash } from 'node:crypto';
-import { threadId } from 'node:worker_threads';
+import { once } from 'node:events';
+import { BroadcastChannel, threadId } from 'node:worker_threads';
 import { type CreateOptions, defineTask, move } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
-import { exit, fail, giveFunction, hash, later, Orderer, size, spin, where, zeros } from './fixtures/tasks.ts';
+import {
+  exit,
+  fail,
+  giveFunction,
+  hash,
+  later,
+  Orderer,
+  post,
+  size,
+  spin,
+  stray,
+  where,
+  zeros,
+} from './fixtures/tasks.ts';
 import { running, settled } from './running.ts';
 
 const sha = (text: string): string => createHash('sha256').update(text).digest('hex');
@@ -130,6 +144,21 @@ for (const [name, options, node] of hosts) {
     });
   });
 }
+
+it('a rejection that nobody awaits fails its own task, and no later one', async () => {
+  await using run = await running({ compute: { threads: 1 } });
+  expect(await settled(run.system.compute(stray))).toBe('TROUPE_COMPUTE_LOST');
+  expect(await run.system.compute(later, new Map())).toEqual([]);
+});
+
+it('what a task leaves running goes on, though no other follows', async () => {
+  await using run = await running({});
+  const channel = new BroadcastChannel('left running');
+  const heard = once(channel as unknown as EventTarget, 'message');
+  await run.system.compute(post, channel.name);
+  expect(await heard).toMatchObject([{ data: 'posted' }]);
+  channel.close();
+});
 
 it('options of the pool are checked', async () => {
   await expect(running({ nodes: 1, compute: { threads: 0 } })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });

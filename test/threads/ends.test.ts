@@ -91,6 +91,10 @@ describe('a process ends by itself', () => {
   });
 });
 
+it('a process that ends right after a task has written what that printed', async () => {
+  expect(await start('printsInTask').ended).toMatchObject({ code: 0, said: [0, 1, 2] });
+});
+
 it('a process goes on where a node exceeds its limits, by however much between two collections', async () => {
   expect(await start('outOfMemory').ended).toMatchObject({ code: 0, said: ['node-down'] });
 });

@@ -89,6 +89,8 @@ export class PiscinaPool implements ComputePool {
         minThreads: 1,
         maxThreads: this.threadsMax,
         idleTimeout: IDLE,
+        // Else a thread blocks between tasks: what one has left running stands still, and fails whichever comes next.
+        atomics: 'disabled',
       });
       const threads: Threads = { pool, tasks: new Queue({ concurrency: this.threadsMax }), failure: undefined };
       pool.on('error', (error) => this.onIdleEnd(threads, error));

@@ -8,7 +8,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { createSystem, type System } from 'troupe';
 import { Journal } from '../fixtures/journal.ts';
-import { hash } from '../fixtures/tasks.ts';
+import { hash, print } from '../fixtures/tasks.ts';
 import { Victim } from '../fixtures/victims.ts';
 
 const say = (what: unknown): void => console.log(JSON.stringify(what));
@@ -160,6 +160,11 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
       await system.compute(hash, 'a').catch((error) => say([error.code, error.cause.message]));
     await system[Symbol.asyncDispose]();
     say('disposed');
+  },
+  async printsInTask() {
+    const system = await createSystem();
+    await system.compute(print, 3);
+    process.exit();
   },
   async sigterm() {
     const system = await createSystem({ nodes: 1 });
