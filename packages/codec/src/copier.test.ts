@@ -1,3 +1,4 @@
+import { getPriority } from 'node:os';
 import * as util from 'node:util';
 import { describe, expect, test, vi } from 'vitest';
 import { Copier } from './copier.ts';
@@ -181,6 +182,16 @@ describe.each<[string, (value: unknown) => unknown]>([
     }
     const arrived = send(error) as RangeError & { code: string };
     expect([arrived.constructor, arrived.code]).toEqual([RangeError, 'ERR_OUT_OF_RANGE']);
+  });
+
+  test("of Node's that is a SystemError arrives with its info", () => {
+    let error: unknown;
+    try {
+      getPriority(2 ** 31 - 1);
+    } catch (thrown) {
+      error = thrown;
+    }
+    expect(send(error)).toMatchObject({ name: 'SystemError', code: 'ERR_SYSTEM_ERROR', info: { code: 'ESRCH' } });
   });
 
   test('keeps the name that its class gives it', () => {

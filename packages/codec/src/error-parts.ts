@@ -56,6 +56,8 @@ export function takeErrorApart(error: Error): ErrorParts {
   const properties: ErrorProperty[] = [];
   for (const key of Reflect.ownKeys(error)) {
     if (typeof key === 'symbol') {
+      // Node's mark on its SystemErrors, which nobody else can read.
+      if (key.description === 'kIsNodeError') continue;
       throw new Refusal(`an error with the symbol key ${String(key)}`, 'Use a string key.');
     }
     const descriptor = Object.getOwnPropertyDescriptor(error, key) as PropertyDescriptor;
