@@ -185,6 +185,12 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
     );
   });
 
+  it('in the signal of a task names the option', async () => {
+    await expect(stage.system.compute(Nothing, undefined, { signal: new AbortController() as never })).rejects.toThrow(
+      'Expected signal to be an AbortSignal, got an object.',
+    );
+  });
+
   it('in a backoff names the option', async () => {
     const spawning = stage.system.spawn(Worker, undefined, { backoff: { minimum: 5 } as never });
     await expect(spawning).rejects.toThrow(
