@@ -183,10 +183,10 @@ describe('keyed', () => {
     }
   });
 
-  it('has no room for a key that peers would ignore', () => {
+  it('refuses a key that peers would ignore', () => {
     const { chat } = start();
     const key = 'x'.repeat(KEY_LENGTH_MAX + 1);
-    expect(chat(key, 'w')).toMatchObject([{ kind: 'reply', reply: { kind: 'too-many-instances', key } }]);
+    expect(chat(key, 'w')).toMatchObject([{ kind: 'ignore' }, { reply: { kind: 'malformed-request' } }]);
     expect(chat(key.slice(1), 'w').length).toBeGreaterThan(1);
   });
 
@@ -243,7 +243,7 @@ describe('keyed', () => {
     expect(chat('4', 'w').length).toBeGreaterThan(1);
     for (const key of ['03', '3.0', 'x', '4.5', '1e1']) {
       expect(step({ kind: 'message', now, from, message: { key, message: { word: 'w' } } })).toEqual([
-        { kind: 'ignore', reason: 'a message for a key without an instance' },
+        { kind: 'ignore', reason: 'a message without a valid key' },
       ]);
     }
     // The floor does not go back.
@@ -274,32 +274,23 @@ describe('keyed', () => {
   });
 
   it.each([
-    [false, 2],
-    [true, 1.5],
-    [true, Number.NaN],
-  ])('retires nothing, and says so, without numbers for keys and floor: numbered %s, below %s', (numbered, below) => {
+    [false, { kind: 'retire', below: 2 }, 'keyed without { numbered: true }'],
+    [true, { kind: 'retire', below: 1.5 }, 'a whole number for below, got 1.5'],
+    [true, { kind: 'retire', below: Number.NaN }, 'a whole number for below'],
+    [false, null, 'a kind of'],
+    [false, { kind: 'delete', key: '1' }, 'a kind of'],
+    [false, { kind: 'request' }, 'a key that is a string'],
+    [true, { kind: 'request', key: Object.create(null) }, 'a key that is a string'],
+    [true, { kind: 'request', key: '01' }, 'a whole number in decimal'],
+    [true, { kind: 'remove', key: 0 }, 'a key that is a string'],
+  ])('does nothing for a request that can not be meant, and says why: numbered %s, %j', (numbered, request, why) => {
     const { chat, step, state } = start({ numbered });
     chat('0', 'w');
-    expect(step({ kind: 'request', now, id: 2, request: { kind: 'retire', below } })).toEqual([
-      { kind: 'ignore', reason: 'a retirement without numbered keys, or without a whole number' },
-      { kind: 'reply', id: 2, reply: { kind: 'retired', below: 0 } },
+    expect(step({ kind: 'request', now, id: 2, request: request as never })).toEqual([
+      { kind: 'ignore', reason: 'a malformed request' },
+      { kind: 'reply', id: 2, reply: { kind: 'malformed-request', detail: expect.stringContaining(why) } },
     ]);
     expect([...state.instances.keys()]).toEqual(['0']);
-  });
-
-  it.each([
-    null,
-    undefined,
-    { kind: 'request' },
-    { kind: 'request', key: ['a'] },
-    { kind: 'request', key: Object.create(null) },
-    { kind: 'remove', key: 7 },
-  ])('has no instance for a request without a string for a key: %j', (request) => {
-    for (const numbered of [false, true])
-      expect(start({ numbered }).step({ kind: 'request', now, id: 1, request: request as never })).toMatchObject([
-        { kind: 'ignore', reason: 'a request without a valid key' },
-        { kind: 'reply', reply: { kind: 'too-many-instances' } },
-      ]);
   });
 
   it('refuses a bound that is none', () => {

@@ -29,7 +29,7 @@ export const RETIRED = 'retired';
 const REMOVAL = { generation: -1, name: 'removed' } as const;
 const REMOVAL_RETRY_TICKS = 100 as Ticks;
 
-/** Characters of a key. A longer one has room for no instance. */
+/** Characters of a key. */
 export const KEY_LENGTH_MAX = 1_024;
 
 export interface KeyedOptions {
@@ -62,7 +62,8 @@ export type KeyedReply<Reply> = Reply | { readonly kind: 'removed'; readonly key
 /** `retired` answers a request for such a key too. */
 type NoInstance =
   | { readonly kind: 'retired'; readonly below: number }
-  | { readonly kind: 'too-many-instances'; readonly key: string; readonly instancesMax: number };
+  | { readonly kind: 'too-many-instances'; readonly key: string; readonly instancesMax: number }
+  | { readonly kind: 'malformed-request'; readonly detail: string };
 
 export type KeyedRecord<Record> =
   | { readonly kind: 'record'; readonly key: string; readonly record: Record }
@@ -182,7 +183,7 @@ class KeyedCore implements AnyCore {
       case 'message': {
         const tagged = asRecord(event.message);
         const key = tagged?.['key'];
-        if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX) {
+        if (!this.#isKey(key)) {
           out.ignore('a message without a valid key');
           return;
         }
@@ -222,14 +223,15 @@ class KeyedCore implements AnyCore {
 
   #onRequest(state: KeyedState, event: RequestEvent<KeyedRequest<unknown>>, out: Effects<AnyShape>): void {
     const { id, now, request } = event;
-    if (request?.kind === 'retire') {
+    // No assertion: it may come from anyone, and would end the instances of all keys.
+    const objection = this.#objectionTo(request);
+    if (objection !== undefined) {
+      out.ignore('a malformed request');
+      out.reply(id, { kind: 'malformed-request', detail: `Expected ${objection}.` });
+      return;
+    }
+    if (request.kind === 'retire') {
       const { below } = request;
-      // No assertion: it may come from anyone, and would end the instances of all keys.
-      if (!this.#options.numbered || !Number.isSafeInteger(below)) {
-        out.ignore('a retirement without numbered keys, or without a whole number');
-        out.reply(id, { kind: 'retired', below: state.floor });
-        return;
-      }
       if (below > state.floor) {
         state.floor = below;
         for (const key of state.instances.keys()) if (Number(key) < below) this.#delete(state, key, out);
@@ -238,13 +240,7 @@ class KeyedCore implements AnyCore {
       out.reply(id, { kind: 'retired', below });
       return;
     }
-    const key = request?.key;
-    const { instancesMax } = this.#options;
-    if (typeof key !== 'string') {
-      out.ignore('a request without a valid key');
-      out.reply(id, { kind: 'too-many-instances', key, instancesMax });
-      return;
-    }
+    const { key } = request;
     if (request.kind === 'remove') {
       this.#remove(state, key, out);
       out.reply(id, { kind: 'removed', key });
@@ -252,11 +248,32 @@ class KeyedCore implements AnyCore {
     }
     const instance = this.#demand(state, key, now, out);
     if (instance === undefined) {
+      const { instancesMax } = this.#options;
       if (this.#isRetired(state, key)) out.reply(id, { kind: 'retired', below: state.floor });
       else out.reply(id, { kind: 'too-many-instances', key, instancesMax });
       return;
     }
     this.#stepInstance(key, instance, { kind: 'request', now, id, request: request.request }, out);
+  }
+
+  /** What was expected, and what came; undefined where the request can be meant. */
+  #objectionTo(request: KeyedRequest<unknown>): string | undefined {
+    const { numbered } = this.#options;
+    const kind = request?.kind;
+    if (kind === 'retire') {
+      if (!numbered) return 'numbered keys to retire, got a core that is keyed without { numbered: true }';
+      return Number.isSafeInteger(request.below) ? undefined : `a whole number for below, got ${show(request.below)}`;
+    }
+    if (kind !== 'request' && kind !== 'remove') return `a kind of 'request', 'remove' or 'retire', got ${show(kind)}`;
+    if (this.#isKey(request.key)) return undefined;
+    const expected = numbered ? 'a whole number in decimal' : `at most ${KEY_LENGTH_MAX} characters`;
+    return `a key that is a string, of ${expected}, got ${show(request.key)}`;
+  }
+
+  #isKey(key: unknown): key is string {
+    if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX) return false;
+    // One key has one spelling: an instance met under two names would be two.
+    return !this.#options.numbered || (Number.isSafeInteger(Number(key)) && String(Number(key)) === key);
   }
 
   #remove(state: KeyedState, key: string, out: Effects<AnyShape>): void {
@@ -313,10 +330,7 @@ class KeyedCore implements AnyCore {
 
   #hasRoom({ instances, floor }: KeyedState, key: string): boolean {
     const { numbered, instancesMax } = this.#options;
-    if (!numbered) return instances.size < instancesMax && key.length <= KEY_LENGTH_MAX;
-    const number = Number(key);
-    // One key has one spelling: an instance met under two names would be two.
-    return Number.isSafeInteger(number) && String(number) === key && number >= floor && number - floor < instancesMax;
+    return numbered ? Number(key) >= floor && Number(key) - floor < instancesMax : instances.size < instancesMax;
   }
 
   #make(state: KeyedState, key: string, durable: unknown): Instance<unknown> {
@@ -345,6 +359,12 @@ class KeyedCore implements AnyCore {
   #stepInstance(key: string, instance: Instance<unknown>, event: AnyEvent, out: Effects<AnyShape>): void {
     assertSynchronous(this.#core.step(instance.state, event, this.#port.onto(out).of(key, instance)), this.#core.name);
   }
+}
+
+/** What it is, not all of it: it may be of any size. */
+function show(value: unknown): string {
+  if (typeof value === 'string') return value.length > 64 ? `a string of ${value.length} characters` : `'${value}'`;
+  return typeof value === 'number' || value === undefined ? String(value) : `a value of type ${typeof value}`;
 }
 
 class InstancePort extends DirectPort {

@@ -87,7 +87,7 @@ describe('the reply of a core', () => {
     const read = { kind: 'read', key: 'a' } as const;
     const one = {} as RefOf<typeof KeyedNode>;
     expectTypeOf((await one.ask.request({ kind: 'request', key: 'k', request: read })).kind).toEqualTypeOf<
-      'value' | 'retired' | 'too-many-instances'
+      'value' | 'retired' | 'too-many-instances' | 'malformed-request'
     >();
     const side = {} as RefOf<typeof BesideNode>;
     expectTypeOf(await side.ask.request({ side: 'left', request: read })).toEqualTypeOf<Value>();
