@@ -144,6 +144,15 @@ describe('beside', () => {
     expect(out.take()).toEqual(Array(5).fill({ kind: 'ignore', reason: 'a message for neither side' }));
   });
 
+  it('gives a request for neither side to none', () => {
+    const both = beside(left, right);
+    const request = { side: 'Left', request: { word: 'w' } } as never;
+    const out = new EffectRecorder<Beside<Chatter, Chatter>>();
+    expect(() =>
+      both.step(both.init(options, undefined), { kind: 'request', now: 1 as Ticks, id: 1, request }, out),
+    ).toThrow("the side 'left' or 'right'");
+  });
+
   it('is a conforming core, through crashes and restarts', () => {
     const both = beside(chatter('x'), chatter('y'));
     for (let seed = 0; seed < 20; seed++) {

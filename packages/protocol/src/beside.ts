@@ -105,9 +105,12 @@ class BesideCore implements AnyCore {
         this.#stepSide(side, state, { ...event, message: tagged?.['message'] }, out);
         return;
       }
-      case 'request':
-        this.#stepSide(event.request.side, state, { ...event, request: event.request.request }, out);
+      case 'request': {
+        const { side, request } = event.request;
+        assert(side === 'left' || side === 'right', "a request for the side 'left' or 'right'", { side });
+        this.#stepSide(side, state, { ...event, request }, out);
         return;
+      }
       case 'indication':
         this.#stepSide(event.indication.side, state, { ...event, indication: event.indication.indication }, out);
         return;
