@@ -399,6 +399,7 @@ describe('requests that can not be meant', () => {
       { kind: 'propose', commands: [{ data: 'x', bytes: 0 }] },
       { kind: 'propose', commands: [{ data: { due: new Date(0) }, bytes: 8 }] },
       { kind: 'change-membership', change: { kind: 'joint', changes: new Array(1), autoLeave: true } },
+      { kind: 'change-membership', change: { kind: 'simple', change: { kind: Object.create(null), node: 'n4' } } },
       { kind: 'change-membership', change: { kind: 'leave-joint' }, ifVoters: new Array(1) },
       { kind: 'read', queries: 'all', consistency: 'stale' },
       { kind: 'read', queries: [1], consistency: 'guess' },

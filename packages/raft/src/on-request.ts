@@ -89,7 +89,8 @@ function isList(value: unknown, isItem?: (item: unknown) => boolean): boolean {
 }
 
 function isNodeChange(change: unknown): boolean {
-  return isNode((change as { node?: unknown } | null | undefined)?.node);
+  const { kind, node } = (change ?? {}) as Record<string, unknown>;
+  return typeof kind === 'string' && isNode(node);
 }
 
 function isNode(value: unknown): boolean {
