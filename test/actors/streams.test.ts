@@ -81,10 +81,11 @@ onEveryHost('streams', {}, (stage) => {
       expect(both).toEqual([20, 30].map((n) => Array.from({ length: n }, (_, i) => i)));
     });
 
-    it('refuses a credit that is no positive integer', async () => {
+    it('refuses a credit that is no count above 0, and a signal that is none', async () => {
       const streamer = await spawn();
-      for (const credit of [0, 1.5, -1])
-        expect(() => streamer.stream.numbers(1, { credit })).toThrow(
+      const credits = [0, 1.5, -1, Number.MAX_VALUE].map((credit) => ({ credit }));
+      for (const options of [...credits, { signal: new AbortController() as never }])
+        expect(() => streamer.stream.numbers(1, options)).toThrow(
           expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }),
         );
     });

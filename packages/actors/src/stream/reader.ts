@@ -92,8 +92,9 @@ export class StreamReader {
     if (options !== undefined) checkOptions(options);
     this.credit = options?.credit ?? CREDIT;
     this.signal = options?.signal;
-    if (!Number.isInteger(this.credit) || this.credit < 1)
-      throw actorError('TROUPE_OPTION_INVALID', `Expected credit to be a positive integer, got ${this.credit}.`);
+    if (this.signal !== undefined && !(this.signal instanceof AbortSignal))
+      throw optionInvalid('signal', 'an AbortSignal', this.signal);
+    if (!isCount(this.credit) || this.credit < 1) throw optionInvalid('credit', 'a positive safe integer', this.credit);
     this.idle = options?.idle;
     if (this.idle !== undefined && !(this.idle > 0))
       throw optionInvalid('idle', 'a positive number of milliseconds', this.idle);
