@@ -192,6 +192,18 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
+    it('by a signal gives no more items, also where all have come already', async () => {
+      const streamer = await spawn();
+      const controller = new AbortController();
+      const stream = streamer.stream.numbers(3, { signal: controller.signal });
+      await stream.next();
+      // Its steps take turns with those of the first, whose end comes before.
+      await collect(streamer.stream.numbers(10));
+      controller.abort(new Error('enough'));
+      await expect(stream.next()).rejects.toThrow('enough');
+      expect(await stream.next()).toEqual({ done: true, value: undefined });
+    });
+
     it('by a signal that was aborted before opens nothing', async () => {
       const streamer = await spawn();
       const stream = streamer.stream.numbers(3, { signal: AbortSignal.abort(new Error('before')) });

@@ -103,6 +103,11 @@ export class StreamReader {
   next(iterator: StreamIterator): Promise<IteratorResult<unknown>> {
     if (!this.isOpening && !this.isOver) this.open();
     if (this.idle !== undefined) this.lastRead = this.kernel.timers.now();
+    // Nobody listens to the signal once the end has come, which may be long before the last item is read.
+    if (this.isOver && this.items.length > 0 && this.signal?.aborted) {
+      this.items.length = 0;
+      this.error = this.signal.reason;
+    }
     if (this.items.length > 0) {
       const value = this.items.shift();
       this.replenish();
