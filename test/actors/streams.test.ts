@@ -372,11 +372,14 @@ onEveryHost('streams', {}, (stage) => {
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    it('by an item that can’t be sent says which', async () => {
+    it('by an item that can’t be sent says which, and the producer’s finally has the time to clean up', async () => {
       const streamer = await spawn();
       await expect(collect(streamer.stream.unsendable())).rejects.toMatchObject({
         code: 'TROUPE_VALUE_REFUSED',
       });
+      // Answered by the next incarnation.
+      await streamer.ask.made();
+      expect(await stage.lines(1)).toEqual(['finally']);
     });
 
     it('by nothing that was thrown is an error all the same, and not an end in order', async () => {

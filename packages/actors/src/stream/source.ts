@@ -177,9 +177,8 @@ export class StreamSource implements Stepping {
     try {
       this.sink.item(value);
     } catch (refused) {
-      this.finish();
+      this.cancel();
       this.sink.end(refused);
-      void this.close();
       if (!isTroupeError(refused, 'TROUPE_NODE_BUSY')) throw refused;
     }
   }
