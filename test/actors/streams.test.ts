@@ -75,6 +75,16 @@ onEveryHost('streams', {}, (stage) => {
       expect(await reading).toHaveLength(50);
     });
 
+    it.each(['block', 'drop-oldest'] as const)('takes no room in its actor’s mailbox (%s)', async (overflow) => {
+      const mailbox = { capacity: 1, overflow };
+      const streamer = await stage.system.spawn(Streamer, undefined, { node: stage.there, mailbox });
+      const streams = [1, 2, 3].map(() => streamer.stream.rarely(undefined, { credit: 1_000_000 }));
+      for (const stream of streams) await stream.next();
+      await streamer.room();
+      expect(await streamer.ask.made()).toBeGreaterThanOrEqual(3);
+      for (const stream of streams) await stream.return?.();
+    });
+
     it('several at a time of one actor do not mix', async () => {
       const streamer = await spawn();
       const both = await Promise.all([collect(streamer.stream.slowly(20)), collect(streamer.stream.slowly(30))]);

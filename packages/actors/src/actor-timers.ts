@@ -66,7 +66,7 @@ export function armTimer(
     kernel.causality?.recorder?.timer(cell, kind);
     if (period !== undefined) own.timer = kernel.timers.set(nextBeat(own.timer.at, period, kernel.timers.now()), fire);
     const value = period === undefined ? payload : kernel.copy(payload, 'payload');
-    const rule = cell.depth < cell.mailbox.capacity ? undefined : cell.mailbox.rules[kind];
+    const rule = cell.isFull ? cell.mailbox.rules[kind] : undefined;
     // Nobody waits for a beat, so nothing else would bound them; what was set once is bounded by who set it.
     if (period !== undefined && rule === 'block')
       return kernel.deadLetters.add(cell.ref, kind, value, 'overflow', cell);

@@ -53,4 +53,6 @@ export class CellMore {
   failure: string | undefined = undefined;
   /** Streams that this incarnation produces. */
   streams: Set<StreamSource> | undefined = undefined;
+  /** Steps of streams that wait in the mailbox. */
+  steps = 0;
 }

@@ -136,6 +136,15 @@ export class Cell implements Child {
     return this.more?.isDiscarded === true;
   }
 
+  /** Messages that take room. Steps of streams do not: one follows the other for as long as they are read. */
+  get load(): number {
+    return this.depth - (this.more?.steps ?? 0);
+  }
+
+  get isFull(): boolean {
+    return this.load >= this.mailbox.capacity;
+  }
+
   /** Of the snapshots that have yet to record it. */
   get marks(): number {
     return (this.flags ^ this.kernel.marks) & MARKS;

@@ -40,11 +40,8 @@ export class Admission {
   /** @throws TROUPE_MAILBOX_FULL at a local sender, by rule */
   admit(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
     if ((cell.flags & Flag.Stopped) !== 0) return this.refuse(cell, kind, payload, origin, 'stopped');
-    if (cell.marks !== 0) {
-      const { capacity } = cell.mailbox;
-      if (cell.depth >= capacity || !this.kernel.snapshots.comesLater(cell)) cell.record();
-      if (cell.depth < capacity) return cell.add(kind, payload, origin);
-    }
+    if (cell.marks !== 0 && (cell.isFull || !this.kernel.snapshots.comesLater(cell))) cell.record();
+    if (!cell.isFull) return cell.add(kind, payload, origin);
     const rule = cell.mailbox.rules[kind & KIND_MASK] ?? 'block';
     switch (rule) {
       case 'block':
@@ -67,7 +64,7 @@ export class Admission {
   /** Tells whoever waits for room in this mailbox, if there is some. */
   release(cell: Cell): void {
     const more = cell.more;
-    if (more === undefined || ((cell.flags & Flag.Stopped) === 0 && cell.depth > cell.mailbox.capacity * ROOM)) return;
+    if (more === undefined || ((cell.flags & Flag.Stopped) === 0 && cell.load > cell.mailbox.capacity * ROOM)) return;
     more.lastByKey = undefined;
     this.kernel.arrivals.repay(cell);
     const { waiters } = more;
@@ -138,7 +135,7 @@ export class Admission {
   /** One for each who asks: were all told of the same, most would find the mailbox full. */
   private hasPlace(cell: Cell): boolean {
     if ((cell.flags & Flag.Stopped) !== 0) return true;
-    const depth = Math.max(cell.depth, this.promised.get(cell) ?? 0);
+    const depth = Math.max(cell.load, this.promised.get(cell) ?? 0);
     if (depth >= cell.mailbox.capacity) return false;
     if (this.promised.size === 0) this.kernel.host.turns.later(this.keepPromises);
     this.promised.set(cell, depth + 1);
@@ -276,7 +273,7 @@ export class Admission {
     cell.depth--;
     cell.passOver(evicted.kind);
     // It was one of those that filled the mailbox.
-    this.refuse(cell, evicted.kind, evicted.payload, evicted.origin, 'overflow', cell.depth + 1);
+    this.refuse(cell, evicted.kind, evicted.payload, evicted.origin, 'overflow', cell.load + 1);
     return true;
   }
 
@@ -287,7 +284,7 @@ export class Admission {
     payload: unknown,
     origin: Origin,
     reason: DeadLetterReason,
-    depth = cell.depth,
+    depth = cell.load,
   ): void {
     if ((kind & HELD) !== 0) {
       const { isTakenBack } = origin as Held;
@@ -303,7 +300,7 @@ export class Admission {
     this.kernel.deadLetters.add(cell.ref, kind, payload, reason, origin);
   }
 
-  private full(cell: Cell, kind: number, payload: unknown, depth = cell.depth): Error {
+  private full(cell: Cell, kind: number, payload: unknown, depth = cell.load): Error {
     const name = cell.type.interface.kinds[kind & KIND_MASK] ?? 'signal';
     return actorError(
       'TROUPE_MAILBOX_FULL',

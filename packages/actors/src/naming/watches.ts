@@ -49,8 +49,7 @@ export function tellNewest(
   };
   const tellInTime = (): void => {
     if (isOver || newest === undefined) return;
-    if (mailbox.rules[kind] === 'block' && cell.depth >= mailbox.capacity)
-      return void kernel.admission.roomHere(cell).then(tellInTime);
+    if (mailbox.rules[kind] === 'block' && cell.isFull) return void kernel.admission.roomHere(cell).then(tellInTime);
     const refs = newest;
     newest = undefined;
     kernel.tellUnattended(cell, kind, [...refs]);

@@ -133,7 +133,12 @@ export class StreamSource implements Stepping {
   }
 
   private enqueue(step: () => unknown): void {
-    this.cell.signalBehind(Signal.Step, step);
+    const more = this.cell.extra;
+    more.steps++;
+    this.cell.signalBehind(Signal.Step, () => {
+      more.steps--;
+      return step();
+    });
   }
 
   private step(): unknown {
