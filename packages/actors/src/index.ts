@@ -77,7 +77,7 @@ export type { SystemEvent } from './observers/events.ts';
 export { loggerOf } from './observers/logger.ts';
 export type { Subscription, SubscriptionOptions } from './observers/subscription.ts';
 export { killNone, nowhere } from './one-node.ts';
-export { mustBeObject, mustHaveOnly, optionInvalid } from './option.ts';
+export { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from './option.ts';
 export { clause, plainError, readable } from './plain-error.ts';
 export type { AnyRef, Ask, AskOptions, OwnedRef, Ref, SelfRef, StreamOptions, Streams, Tell } from './ref.ts';
 export { isRef } from './ref.ts';

@@ -14,6 +14,11 @@ export function mustBeFunction(what: string, value: unknown): void {
   if (typeof value !== 'function') throw optionInvalid(what, 'a function', value);
 }
 
+/** Where there is one. @throws TROUPE_OPTION_INVALID */
+export function mustBeSignal(signal: unknown): void {
+  if (signal !== undefined && !(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
+}
+
 /** A misspelt option would be as if it had not been given. @throws TROUPE_OPTION_INVALID */
 export function mustHaveOnly(what: string, options: object, known: readonly string[]): void {
   mustBeObject(`the options of ${what}`, options);

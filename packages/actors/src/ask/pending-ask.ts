@@ -10,7 +10,7 @@ import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Run } from '../lifecycle/incarnation.ts';
 import { type Address, FrameType } from '../nodes/wire.ts';
-import { optionInvalid } from '../option.ts';
+import { mustBeSignal } from '../option.ts';
 import type { ActorRef } from '../ref.ts';
 import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
@@ -166,7 +166,7 @@ export class PendingAsk implements Question {
 
   /** @throws TROUPE_OPTION_INVALID */
   listen(signal: AbortSignal): void {
-    if (!(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
+    mustBeSignal(signal);
     const onAbort = (): void => this.cancel(signal.reason);
     if (signal.aborted) return onAbort();
     signal.addEventListener('abort', onAbort, { once: true });

@@ -6,7 +6,7 @@
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import { HOME } from '../nodes/wire.ts';
-import { optionInvalid } from '../option.ts';
+import { mustBeSignal } from '../option.ts';
 import { type AnyTask, asTask } from './task.ts';
 import { encodeWork, outcomeOf, runWork, type WorkBytes, type WorkOrder } from './work.ts';
 
@@ -29,8 +29,7 @@ export class Compute {
   /** @throws (rejects) TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_LOST, TROUPE_VALUE_REFUSED, TROUPE_MODULE_LOAD, TROUPE_DEFINITION_MISSING; what the task throws */
   async run(task: AnyTask, input: unknown, signal: AbortSignal | undefined): Promise<unknown> {
     const { url, name } = asTask(task);
-    if (signal !== undefined && !(signal instanceof AbortSignal))
-      throw optionInvalid('signal', 'an AbortSignal', signal);
+    mustBeSignal(signal);
     if (signal?.aborted) throw cancelled(name, signal);
     const order = { url, name, ...encodeWork(input, 'input', this.kernel.host.inspector) };
     const controller = new AbortController();

@@ -12,7 +12,7 @@ import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { systemStopped } from '../nodes/nodes.ts';
-import { mustHaveOnly, optionInvalid } from '../option.ts';
+import { mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import {
   type ActorRef,
   type Ask,
@@ -254,7 +254,7 @@ class RouterTable {
     if (alive.length === 0) throw this.none(kind);
     if (options !== undefined) checkAskOptions(options);
     const own = options?.signal;
-    if (own !== undefined && !(own instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', own);
+    mustBeSignal(own);
     const others = new AbortController();
     const signal = own === undefined ? others.signal : AbortSignal.any([own, others.signal]);
     // One that does not know the kind has failed, too: the others are asked all the same.

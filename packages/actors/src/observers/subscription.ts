@@ -1,6 +1,6 @@
 /** What a program listens to, until it no longer wants to. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
+import { mustBeObject, mustBeSignal, mustHaveOnly } from '../option.ts';
 
 /** Ends what it was given for: by a call, by `using`, or by the signal that was given. Ending twice does nothing. */
 export type Subscription = (() => void) & Disposable;
@@ -17,7 +17,7 @@ export function subscription(begin: () => () => void, options: SubscriptionOptio
     mustHaveOnly('a subscription', options, ['signal']);
   }
   const signal = options?.signal;
-  if (signal !== undefined && !(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
+  mustBeSignal(signal);
   let end: (() => void) | undefined = signal?.aborted ? undefined : begin();
   const once = (): void => {
     signal?.removeEventListener('abort', once);

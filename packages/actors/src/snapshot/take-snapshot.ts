@@ -4,7 +4,7 @@ import { isTroupeError } from '@troupe/protocol';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { REPLY } from '../nodes/wire.ts';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { AbortReason, Marker } from './snapshot-control.ts';
 import type { SystemSnapshot } from './system-snapshot.ts';
 import { snapshotAborted, Taking } from './taking.ts';
@@ -127,7 +127,7 @@ function check(options: SnapshotOptions): void {
   const { timeout, signal, whenIdle, maxBytes } = options;
   if (timeout !== undefined && !(typeof timeout === 'number' && timeout >= 0))
     throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
-  if (signal !== undefined && !(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
+  mustBeSignal(signal);
   if (whenIdle !== undefined && typeof whenIdle !== 'boolean')
     throw optionInvalid('whenIdle', 'true or false', whenIdle);
   if (maxBytes !== undefined && !(Number.isSafeInteger(maxBytes) && maxBytes >= 1))

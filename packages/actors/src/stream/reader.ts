@@ -13,7 +13,7 @@ import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { isCount } from '../nodes/wire.ts';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { ActorRef, StreamOptions } from '../ref.ts';
 import { askFor } from '../send.ts';
 import type { Timer } from '../timers.ts';
@@ -92,8 +92,7 @@ export class StreamReader {
     if (options !== undefined) checkOptions(options);
     this.credit = options?.credit ?? CREDIT;
     this.signal = options?.signal;
-    if (this.signal !== undefined && !(this.signal instanceof AbortSignal))
-      throw optionInvalid('signal', 'an AbortSignal', this.signal);
+    mustBeSignal(this.signal);
     if (!isCount(this.credit) || this.credit < 1) throw optionInvalid('credit', 'a positive safe integer', this.credit);
     this.idle = options?.idle;
     if (this.idle !== undefined && !(this.idle > 0))

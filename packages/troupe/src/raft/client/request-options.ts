@@ -1,5 +1,5 @@
 /** What every request of a handle can be given. It is checked where it is given: requests of many callers go together. */
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
 
 export interface RequestOptions {
   /** Milliseconds; 0 or more, or Infinity. Default 10,000. */
@@ -24,5 +24,5 @@ export function checkRequestOptions(what: string, options: RequestOptions, other
   // What is no number would compare to nothing: neither its own request would ever end, nor those that go with it.
   if (timeout !== undefined && !(typeof timeout === 'number' && timeout >= 0))
     throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
-  if (signal !== undefined && !(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
+  mustBeSignal(signal);
 }
