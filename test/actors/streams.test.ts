@@ -392,6 +392,18 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
+    it.runIf(stage.isThreaded)('by a shared item that has had to wait, and can’t be sent, has no gap', async () => {
+      const streamer = await spawn();
+      let read = 0;
+      const reading = async () => {
+        // Meanwhile the way here fills.
+        for await (const _ of streamer.stream.sharedUnsendable(1_000, { credit: 2_000 }))
+          if (read++ === 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+      };
+      await expect(reading()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED', data: { path: 'item.text' } });
+      expect(read).toBe(1_000);
+    });
+
     it('by nothing that was thrown is an error all the same, and not an end in order', async () => {
       const stream = (await spawn()).stream.failingWithNothing();
       expect(await stream.next()).toEqual({ done: false, value: 1 });

@@ -7,7 +7,9 @@ import { share } from '@troupe/codec';
 import { nodeBusy } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
+import type { MessageOf } from './control.ts';
 import { FrameType, ITEM, NEWS } from './wire.ts';
 
 /** Answers that wait for a node which does not read them. It has as many open asks, and these take more memory there. */
@@ -95,7 +97,8 @@ export class Backlog {
       try {
         if (!send(frame)) break;
       } catch (refused) {
-        this.undelivered(frame, refused);
+        if (frame.type === FrameType.Control && frame.kind === ITEM) this.endStream(done, refused);
+        else this.undelivered(frame, refused);
       }
       if (frame.type === FrameType.Control) this.signals--;
       done++;
@@ -115,6 +118,16 @@ export class Backlog {
     this.count(-frames.length);
     for (const frame of frames) this.undelivered(frame);
     this.resume();
+  }
+
+  /** The item at that place was shared, and so not checked: its stream ends right behind it, for its reader must not go on past it. */
+  private endStream(at: number, refused: unknown): void {
+    const item = this.frames[at] as WaitingFrame;
+    const { stream } = item.payload as MessageOf<'stream-item'>;
+    const end: MessageOf<'stream-end'> = { op: 'stream-end', stream, error: fromRoot(refused, 'value.value', 'item') };
+    this.frames.splice(at + 1, 0, { ...item, kind: 0, payload: end });
+    this.signals++;
+    this.kernel.streams.source(stream, this.node)?.cancel();
   }
 
   private undelivered({ type, kind, target, sender, correlation, payload }: WaitingFrame, refused?: unknown): void {
