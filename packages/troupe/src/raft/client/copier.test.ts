@@ -8,20 +8,28 @@ import { copyFrom } from './copier.ts';
 import { type MemberRef, Members } from './members.ts';
 import { Reader } from './reader.ts';
 
-it('is made by the follower that is furthest, and by none that is still restoring a log snapshot', async () => {
+it('is made by the follower that is furthest, and by none that is still restoring a log snapshot, or whose disk fails', async () => {
   const members = new Members();
   const asked: string[] = [];
   const statuses = new Map<NodeId, RaftStatus>();
   const answer = { kind: 'copy', index: 1 as LogIndex, time: 0 as Ticks, data: new ArrayBuffer(1) };
-  for (const [name, lastApplied, isRestoring] of [
-    ['a', 9, false],
-    ['b', 9, true],
-    ['c', 7, false],
-    ['d', 8, false],
+  for (const [name, lastApplied, isRestoring, diskFailure] of [
+    ['a', 9, false, null],
+    ['b', 9, true, null],
+    ['c', 7, false, null],
+    ['d', 8, false, null],
+    ['e', 9, false, 'it is full'],
   ] as const) {
     const self = nodeId(name);
     const role = name === 'a' ? 'leader' : 'follower';
-    statuses.set(self, { self, role, lastApplied, isRestoring, configuration: { witnesses: [] } } as never);
+    statuses.set(self, {
+      self,
+      role,
+      lastApplied,
+      isRestoring,
+      diskFailure,
+      configuration: { witnesses: [] },
+    } as never);
     const request = async (): Promise<RaftReply> => {
       asked.push(name);
       return { kind: 'read', index: 1 as LogIndex, answers: [answer] };

@@ -1,7 +1,7 @@
 /**
  * All that the machine is, for a backup. It takes a member's thread for as long as that takes to copy, and a leader that
  * falls silent for so long is replaced: so a follower does it, which asks the leader up to where it must have applied. One that is
- * still restoring a log snapshot would answer only after that.
+ * still restoring a log snapshot would answer only after that, and one whose disk fails not before that is mended.
  */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
@@ -36,7 +36,8 @@ export async function copyFrom(
 function furthestFollower(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): NodeId | undefined {
   let best: RaftStatus | undefined;
   for (const status of statuses.values()) {
-    if (status instanceof Error || status.role === 'leader' || status.isRestoring) continue;
+    if (status instanceof Error || status.role === 'leader' || status.isRestoring || status.diskFailure !== null)
+      continue;
     if (status.configuration.witnesses.includes(status.self)) continue;
     if (best === undefined || status.lastApplied > best.lastApplied) best = status;
   }
