@@ -530,6 +530,7 @@ describe('a cluster on disk', () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     await expect(onDisk(directory, 'Other')).rejects.toMatchObject({
       code: 'TROUPE_RAFT_FOREIGN_STORE',
+      message: expect.stringContaining("by the option 'cluster'"),
       data: { expected: 'Other/a', got: 'Store/a' },
     });
     const file = join(directory, 'b', 'data.mdb');

@@ -54,7 +54,7 @@ export async function openPlace(
     if (isTroupeError(error, 'TROUPE_STORAGE_OWNER'))
       throw raftError(
         'TROUPE_RAFT_FOREIGN_STORE',
-        `Expected the store of ${self} of the cluster ${cluster} at ${path}, got that of ${String(error.data['owner'])}. Give each cluster a directory of its own.`,
+        `Expected the store of ${self} of the cluster ${cluster} at ${path}, got that of ${String(error.data['owner'])}. If that is the cluster that is meant, name it by the option 'cluster'; else give each cluster a directory of its own.`,
         { path, expected: owner, got: error.data['owner'] },
         error,
       );
