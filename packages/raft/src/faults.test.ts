@@ -171,6 +171,17 @@ describe('the disk', () => {
     expect([leader.state.volatile.disk.durableIndex, leader.state.volatile.disk.failure]).toEqual([3, null]);
   });
 
+  it('fails at a follower: a read is refused, which would wait for entries that are not taken', () => {
+    const member = new Member();
+    member.hear(appendEntries(1, [0, 0], [entry(1, 'a')]));
+    member.persisted('hard-state');
+    member.fails('append');
+    const request = { kind: 'read', queries: [0], consistency: 'read-index' } as const;
+    expect(replies(member.take({ kind: 'request', id: 9 as never, request }))).toMatchObject([
+      { kind: 'refused', reason: 'disk-failed' },
+    ]);
+  });
+
   it('fails at a follower: heartbeats are answered with what is durable, entries are not taken', () => {
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], [entry(1, 'a')]));

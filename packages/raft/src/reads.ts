@@ -47,11 +47,9 @@ export function onRead(step: Step, id: RequestId | null, { queries, consistency,
     return waitForRound(step, leadership, read);
   }
   const { gathered, asked, confirmed } = volatile.reads;
-  if (volatile.leader === null) {
-    // Nobody stands for election whose disk fails: that may be why there is none.
-    if (volatile.disk.failure !== null) return refuseForDisk(step, id, volatile.disk.failure);
-    return refuse(step, id, 'not-leader', 'a leader that is known, got none');
-  }
+  // It takes no entries, and would wait for them. Nor does it stand for election: that may be why nobody leads.
+  if (volatile.disk.failure !== null) return refuseForDisk(step, id, volatile.disk.failure);
+  if (volatile.leader === null) return refuse(step, id, 'not-leader', 'a leader that is known, got none');
   if (gathered.length + asked.length + confirmed.length >= settings.waitingReadsMax) return refuseMore(step, id);
   gathered.push(read);
   if (asked.length === 0) askLeader(step);
