@@ -15,6 +15,8 @@ export interface Backup {
   readonly format: typeof BACKUP_FORMAT;
   /** Whose it was. */
   readonly cluster: string;
+  /** The version of the machine that it is of. Early backups have none. */
+  readonly machine?: string;
   /** Of the last command in it. */
   readonly index: number;
   /** Log time of that. */
@@ -75,7 +77,8 @@ export class BackupFile implements AsyncDisposable {
 }
 
 /**
- * Bootstraps a new cluster, under a name of its own, with what a backup holds. Start it with the same machine.
+ * Bootstraps a new cluster, under a name of its own, with what a backup holds. Start it with the same machine: another is refused,
+ * but with `acceptMachine`.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_BACKUP_MISSING, TROUPE_RAFT_BACKUP_MALFORMED, TROUPE_RAFT_STORE_EXISTS
  */

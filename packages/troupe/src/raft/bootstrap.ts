@@ -65,7 +65,7 @@ export async function bootstrap(options: MemberBootstrapOptions): Promise<void> 
 /** Makes the stores of a new cluster whose machine begins with what a backup holds. */
 export async function bootstrapFrom(backup: Backup, options: BootstrapOptions): Promise<void> {
   const { voters, places } = checked('restore', options);
-  const { index, time, data } = backup;
+  const { index, time, data, machine } = backup;
   const snapshot: LogSnapshot = {
     lastIncludedIndex: Math.max(index, 1) as LogIndex,
     lastIncludedTerm: FIRST_TERM,
@@ -74,10 +74,11 @@ export async function bootstrapFrom(backup: Backup, options: BootstrapOptions): 
     configuration: configurationOf(voters),
     data,
   };
-  await makeStores(places, voters, options.openVolume, [
+  const records: RaftRecord[] = [
     { kind: 'hard-state', term: FIRST_TERM, vote: null },
     { kind: 'log-snapshot', snapshot },
-  ]);
+  ];
+  await makeStores(places, voters, options.openVolume, records, machine);
 }
 
 const FIRST_TERM = 1 as Term;

@@ -257,7 +257,8 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     this.members.mustBeOpen();
     await using written = await BackupFile.create(file);
     const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), await this.status(), options);
-    await written.write({ cluster: this.cluster, index, time, data: new Uint8Array(data) });
+    const { name: cluster, machine } = this.parts;
+    await written.write({ cluster, machine, index, time, data: new Uint8Array(data) });
     return index;
   }
 

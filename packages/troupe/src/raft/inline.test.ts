@@ -5,7 +5,7 @@ import type { System } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { type KeyValueCommand, plainSize, type RaftStatus } from '@troupe/raft';
 import { MemoryDisk, VOLUME_BOUNDS } from '@troupe/storage';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createSystem } from '../create-system.ts';
 import { readBackup, restore } from './backup.ts';
 import { bootstrap } from './bootstrap.ts';
@@ -446,6 +446,17 @@ describe('a cluster on disk', () => {
   const onDisk = (at = directory, cluster = 'Store', placed: Readonly<Record<string, string>> = three) =>
     startLed(system, { machine: Store, nodes: placed, storage: { directory: at }, cluster });
 
+  it('stays in a relative directory where the process goes to another', async () => {
+    const before = process.cwd();
+    onTestFinished(() => process.chdir(before));
+    process.chdir(directory);
+    await bootstrap({ cluster: 'Store', nodes, directory: 'data' });
+    await using handle = await onDisk('data');
+    process.chdir(join(directory, 'data'));
+    await handle.join('d', { node: 'main' });
+    expect((await readdir('.')).toSorted()).toEqual(['a', 'b', 'c', 'd']);
+  });
+
   it('is bootstrapped once, and started as often as one likes', async () => {
     await expect(onDisk()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING' });
     await bootstrap({ cluster: 'Store', nodes, directory });
@@ -653,6 +664,8 @@ describe('a cluster on disk', () => {
       code: 'TROUPE_OPTION_INVALID',
     });
     await restore(file, target);
+    const other = { machine: Short, nodes: { x: 'main' }, storage: { directory: target.directory }, cluster: 'New' };
+    await expect(start(system, other)).rejects.toMatchObject({ code: 'TROUPE_RAFT_OTHER_MACHINE' });
     await using restored = await onDisk(target.directory, 'New', { x: 'main', y: 'main', z: 'main' });
     expect(await restored.read({ kind: 'get', key: 'k1' })).toMatchObject({ entry: { value: 1 }, revision: 20 });
     expect(await restored.propose(put('k1', 'new'))).toEqual({ kind: 'put', revision: 21 });

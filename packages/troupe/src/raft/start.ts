@@ -1,5 +1,6 @@
 /** Starts the members of a cluster, each an actor on a node of the system, and gives a handle to them. */
 
+import { resolve } from 'node:path';
 import { isRef, memberName, mustBeObject, mustHaveOnly, optionInvalid, type Ref, type System } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { RAFT_DEFAULTS } from '@troupe/raft';
@@ -114,13 +115,16 @@ function prepared<Command, Query, Result, Answer>(
   const mark = { version: machine.version, isAccepted: acceptMachine };
   const placed = placedNodes(nodes);
   const members = [...placed.keys()];
-  const place = (self: NodeId) => (storage === 'memory' ? null : placeOf(storage.directory, cluster, self));
+  // Others than the default may mean anything by a path.
+  const { openVolume } = machine.settings;
+  const given = storage === 'memory' ? null : storage.directory;
+  // Now: members are restarted, and join, wherever the process has gone by then.
+  const directory = given !== null && openVolume === undefined ? resolve(given) : given;
+  const place = (self: NodeId) => (directory === null ? null : placeOf(directory, cluster, self));
   const { thriftyTicks = storage === 'memory' ? RAFT_DEFAULTS.thriftyTicks : machine.thriftyTicksOnDisk } =
     machine.settings.raft ?? {};
   /** Without members yet. */
   const handleOf = async (): Promise<RaftHandle<Command, Query, Result, Answer>> => {
-    const { openVolume } = machine.settings;
-    // Others than the default may mean anything by a path.
     const origin =
       openVolume === undefined ? await commonOrigin(members.flatMap((self) => place(self) ?? [])) : undefined;
     let handle: RaftHandle<Command, Query, Result, Answer> | undefined;
@@ -129,6 +133,7 @@ function prepared<Command, Query, Result, Answer>(
     handle = new RaftHandle<Command, Query, Result, Answer>({
       system,
       name: cluster,
+      machine: machine.version,
       listener: listener as never,
       listenerId,
       commandBytesMax: machine.commandBytesMax,
