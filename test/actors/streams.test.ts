@@ -16,6 +16,11 @@ async function collect<T>(stream: AsyncIterable<T>): Promise<T[]> {
   return items;
 }
 
+/** This thread reads nothing for so long. */
+function holdUp(milliseconds: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds);
+}
+
 onEveryHost('streams', {}, (stage) => {
   const spawn = () => stage.system.spawn(Streamer, stage.journal, { node: stage.there });
 
@@ -397,11 +402,24 @@ onEveryHost('streams', {}, (stage) => {
       let read = 0;
       const reading = async () => {
         // Meanwhile the way here fills.
-        for await (const _ of streamer.stream.sharedUnsendable(1_000, { credit: 2_000 }))
-          if (read++ === 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+        for await (const _ of streamer.stream.sharedUnsendable(1_000, { credit: 2_000 })) if (read++ === 0) holdUp(300);
       };
       await expect(reading()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED', data: { path: 'item.text' } });
       expect(read).toBe(1_000);
+    });
+
+    it.runIf(stage.isThreaded)('by an error that has had to wait, and can’t be sent, has its bones', async () => {
+      const streamer = await spawn();
+      const stream = streamer.stream.refusingUnsendable(1_000, { credit: 2_000 });
+      await stream.next();
+      // Meanwhile the way here fills.
+      holdUp(200);
+      const asked = streamer.ask.refuseUnsendable().catch((error: unknown) => error);
+      await Promise.resolve();
+      holdUp(200);
+      const bones = { code: 'TROUPE_REFUSED', message: 'no more', unsent: expect.stringContaining('why.what') };
+      expect(await asked).toMatchObject(bones);
+      await expect(collect(stream)).rejects.toMatchObject(bones);
     });
 
     it('by nothing that was thrown is an error all the same, and not an end in order', async () => {

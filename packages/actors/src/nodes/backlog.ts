@@ -7,9 +7,11 @@ import { share } from '@troupe/codec';
 import { nodeBusy } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import { plainError } from '../plain-error.ts';
 import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
-import type { MessageOf } from './control.ts';
+import type { ControlMessage, MessageOf } from './control.ts';
+import { bareErrors } from './departures.ts';
 import { FrameType, ITEM, NEWS } from './wire.ts';
 
 /** Answers that wait for a node which does not read them. It has as many open asks, and these take more memory there. */
@@ -35,6 +37,8 @@ export interface WaitingFrame extends FrameHead {
   /** Checked and copied, with the marks of `move` and `share`. */
   readonly payload: unknown;
   readonly extra: unknown;
+  /** Its error is but the bones of one that was refused: there is nothing less to send. */
+  readonly isBare?: true;
 }
 
 export class Backlog {
@@ -97,8 +101,12 @@ export class Backlog {
       try {
         if (!send(frame)) break;
       } catch (refused) {
-        if (frame.type === FrameType.Control && frame.kind === ITEM) this.endStream(done, refused);
-        else this.undelivered(frame, refused);
+        const other = this.insteadOf(frame, refused);
+        if (other === undefined) this.undelivered(frame, refused);
+        else {
+          frames.splice(done + 1, 0, other);
+          if (other.type === FrameType.Control) this.signals++;
+        }
       }
       if (frame.type === FrameType.Control) this.signals--;
       done++;
@@ -120,14 +128,23 @@ export class Backlog {
     this.resume();
   }
 
-  /** The item at that place was shared, and so not checked: its stream ends right behind it, for its reader must not go on past it. */
-  private endStream(at: number, refused: unknown): void {
-    const item = this.frames[at] as WaitingFrame;
-    const { stream } = item.payload as MessageOf<'stream-item'>;
-    const end: MessageOf<'stream-end'> = { op: 'stream-end', stream, error: fromRoot(refused, 'value.value', 'item') };
-    this.frames.splice(at + 1, 0, { ...item, kind: 0, payload: end });
-    this.signals++;
+  /**
+   * What goes in the place of a frame that is refused only now, for what it shares or for its size. Of an item it is the end of
+   * its stream, whose reader must not go on past it; an error goes as its bones, as it would have without waiting.
+   */
+  private insteadOf(frame: WaitingFrame, refused: unknown): WaitingFrame | undefined {
+    const { type, kind, payload, isBare } = frame;
+    if (isBare) return undefined;
+    if (type === FrameType.Failure) return { ...frame, payload: plainError(payload, refused), isBare: true };
+    if (type !== FrameType.Control) return undefined;
+    if (kind !== ITEM) {
+      const bare = bareErrors(payload as ControlMessage, refused);
+      return bare === undefined ? undefined : { ...frame, payload: bare, isBare: true };
+    }
+    const { stream } = payload as MessageOf<'stream-item'>;
     this.kernel.streams.source(stream, this.node)?.cancel();
+    const end: MessageOf<'stream-end'> = { op: 'stream-end', stream, error: fromRoot(refused, 'value.value', 'item') };
+    return { ...frame, kind: 0, payload: end };
   }
 
   private undelivered({ type, kind, target, sender, correlation, payload }: WaitingFrame, refused?: unknown): void {

@@ -153,7 +153,8 @@ const OWN_MATTER: ReadonlySet<string> = new Set<ControlMessage['op']>([
 const mayRefuse = (message: ControlMessage): boolean =>
   OWN_MATTER.has(message.op) || ('request' in message && (message as { op: string }).op !== 'answer');
 
-function bareErrors(message: ControlMessage, refused: unknown): ControlMessage | undefined {
+/** The message with the bones of its error; undefined where it has none. */
+export function bareErrors(message: ControlMessage, refused: unknown): ControlMessage | undefined {
   if ('error' in message && message.error !== undefined)
     return { ...message, error: plainError(message.error, refused) } as never;
   if (message.op === 'event' && 'error' in message.event)
