@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { defineActor, move, type System } from 'troupe';
+import { defineActor, defineTopic, move, type System } from 'troupe';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Failing } from './fixtures/modules/failing.ts';
 import { Mapped } from './fixtures/modules/mapped.js';
@@ -184,5 +184,15 @@ describe('across threads', () => {
     const text = 'x'.repeat(300 * 1024 * 1024);
     expect(await settled(victim.ask.add(text as never))).toMatch(/TROUPE_(FRAME_TOO_LARGE|VALUE_REFUSED)/);
     expect(await victim.ask.get()).toBe(0);
+  });
+
+  it('a spawn that is too large is refused also where it has had to wait', async () => {
+    const victim = await system.spawn(Victim, undefined, { node: 'n1' });
+    victim.tell.wait(200);
+    // In one go, so that nothing of what waits leaves before the order is behind it.
+    const filler = defineTopic<string>('filler');
+    for (let i = 0; i < 5_000; i++) system.publish(filler, 'x'.repeat(4_000));
+    const text = 'x'.repeat(300 * 1024 * 1024);
+    expect(await settled(system.spawn(Victim, text as never, { node: 'n1' }))).toBe('TROUPE_VALUE_REFUSED');
   });
 });

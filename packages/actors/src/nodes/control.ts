@@ -92,7 +92,7 @@ export type ControlMessage =
   | RestoreMessage;
 
 type Answer = { readonly op: 'answer'; readonly request: number; readonly value?: unknown; readonly error?: unknown };
-type Envelope = (ControlMessage & { readonly request?: number }) | Answer;
+export type Envelope = (ControlMessage & { readonly request?: number }) | Answer;
 
 /** What answers each kind of message. What it returns, or resolves with, is the answer where one is wanted. */
 export type ControlHandlers = {
@@ -189,6 +189,15 @@ export class Control {
       // Nobody waits for it; its failure must not end the node.
       (result as PromiseLike<unknown>).then(undefined, (error) => this.failed(from, envelope, error));
     }
+  }
+
+  /** It has waited for its lane, and was refused then: whoever waits for an answer gets the reason. */
+  unsent(node: number, envelope: Envelope, refused: unknown): void {
+    const { request } = envelope;
+    if (request === undefined) return;
+    if (envelope.op === 'answer') return this.fail(node, request, plainError(refused));
+    this.calls.get(request)?.reject(refused);
+    this.calls.delete(request);
   }
 
   nodeDown(node: number): Error {

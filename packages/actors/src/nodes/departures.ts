@@ -12,7 +12,7 @@ import type { Kernel } from '../kernel.ts';
 import { plainError } from '../plain-error.ts';
 import type { Marker } from '../snapshot/snapshot-control.ts';
 import { Stat } from '../stats.ts';
-import type { ControlMessage, MessageOf } from './control.ts';
+import type { ControlMessage, Envelope, MessageOf } from './control.ts';
 import { systemStopped } from './nodes.ts';
 import { type Address, FrameType, ITEM, NEWS, NOBODY, packedSender } from './wire.ts';
 
@@ -127,8 +127,10 @@ export class Departures {
       kernel.deadLetters.add(kernel.refs.known(node, target), kind, copy, reason, packedSender(from, sender));
     } else if (type === FrameType.Ask) this.pending.get(correlation)?.fail(refused ?? kernel.control.nodeDown(node));
     else if (refused !== undefined && type === FrameType.Reply) this.failure(node, correlation, refused);
-    else if (refused !== undefined)
+    else if (refused !== undefined) {
       kernel.host.log.error({ to: kernel.nodeName(node), err: refused }, 'a frame that had to wait could not be sent');
+      if (type === FrameType.Control) kernel.control.unsent(node, payload as Envelope, refused);
+    }
   }
 
   onNodeDown(node: number): void {
