@@ -31,6 +31,11 @@ test('an option of another action is refused: a bootstrap by a backup would make
   expect(existsSync(target)).toBe(false);
 });
 
+test('an option that is given twice is refused', async () => {
+  const words = ['bootstrap', join(folder, 'never'), '--cluster', 'c', '--nodes', 'a', '--nodes', 'b'];
+  await expect(command.run(words)).rejects.toThrow('Expected --nodes once');
+});
+
 test('the stores of a cluster are made once, and shown', async () => {
   expect(await raft(...bootstrap)).toMatchObject({ code: 0, stdout: expect.stringContaining('bootstrapped c') });
   expect(await raft(...bootstrap)).toMatchObject({

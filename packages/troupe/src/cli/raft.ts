@@ -120,8 +120,9 @@ function said(told: Readonly<Record<string, unknown>>, indent = ''): string {
 
 function readArguments(args: readonly string[]) {
   const string = { type: 'string' } as const;
-  const { values, positionals } = parseWords(NAME, {
+  const { values, positionals, tokens } = parseWords(NAME, {
     args,
+    tokens: true,
     allowPositionals: true,
     options: {
       cluster: string,
@@ -135,6 +136,10 @@ function readArguments(args: readonly string[]) {
       json: { type: 'boolean' },
     },
   });
+  // The last would hold: by `--nodes a --nodes b`, a cluster of one.
+  const names = tokens.flatMap((token) => (token.kind === 'option' ? [token.name] : []));
+  const repeated = names.find((name, at) => names.indexOf(name) !== at);
+  if (repeated !== undefined) throw new UsageError(NAME, `Expected --${repeated} once, got it again.`);
   const [action, directory, ...others] = positionals;
   if (action === undefined || directory === undefined || others.length > 0)
     throw new UsageError(NAME, `Expected an ACTION and a DIRECTORY, got '${positionals.join(' ')}'.`);
