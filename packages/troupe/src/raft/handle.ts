@@ -250,7 +250,8 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    * it. A follower copies it where there is one, so that the leader goes on.
    *
    * @returns the index of the last command in it
-   * @throws (rejects) as `read`; TROUPE_RAFT_BACKUP_FAILED where the file can't be made or written: then there is none
+   * @throws (rejects) as `read`; TROUPE_ASK_TIMEOUT where the follower takes longer than `timeout`; TROUPE_RAFT_BACKUP_FAILED where
+   * the file can't be made or written: then there is none
    */
   async backup(file: string, options: RequestOptions = {}): Promise<LogIndex> {
     checkRequestOptions('handle.backup', options);

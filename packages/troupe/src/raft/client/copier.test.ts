@@ -1,6 +1,6 @@
 import * as util from 'node:util';
 import { Encoder, valueInspector } from '@troupe/codec';
-import { type NodeId, nodeId, type Ticks } from '@troupe/protocol';
+import { type NodeId, nodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import { keyValue, type LogIndex, type RaftReply, type RaftStatus } from '@troupe/raft';
 import { expect, it } from 'vitest';
 import { memberMachine } from '../member-machine.ts';
@@ -38,6 +38,24 @@ it('is made by the follower that is furthest, and by none that is still restorin
   }
   expect(await copyFrom(members, new Reader(members, 'read-index'), statuses, {})).toEqual(answer);
   expect(asked).toEqual(['d']);
+});
+
+it('is not begun by the leader once a follower has taken all the time', async () => {
+  const members = new Members();
+  const asked: string[] = [];
+  const statuses = new Map<NodeId, RaftStatus>();
+  const late = new TroupeError('TROUPE_ASK_TIMEOUT', 'late');
+  for (const role of ['leader', 'follower']) {
+    const self = nodeId(role);
+    statuses.set(self, { self, role, diskFailure: null, configuration: { witnesses: [] } } as never);
+    const request = (): Promise<RaftReply> => {
+      asked.push(role);
+      return Promise.reject(late);
+    };
+    members.add(self, { ask: { request } } as unknown as MemberRef);
+  }
+  await expect(copyFrom(members, new Reader(members, 'read-index'), statuses, { timeout: 1 })).rejects.toBe(late);
+  expect(asked).toEqual(['follower']);
 });
 
 it('holds a store that is larger than any message: a full one has a backup too', () => {

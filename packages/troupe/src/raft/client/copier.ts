@@ -3,7 +3,7 @@
  * falls silent for so long is replaced: so a follower does it, which asks the leader up to where it must have applied. One that is
  * still restoring a log snapshot would answer only after that, and one whose disk fails not before that is mended.
  */
-import type { NodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
 import type { MemberAnswer } from '../member-machine.ts';
 import { isUnsendable, type Members } from './members.ts';
@@ -12,7 +12,7 @@ import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 type Copy = Extract<MemberAnswer<unknown>, { kind: 'copy' }>;
 
-/** @throws (rejects) as a read does */
+/** @throws (rejects) as a read does; TROUPE_ASK_TIMEOUT where the follower takes all the time */
 export async function copyFrom(
   members: Members,
   leader: Reader,
@@ -27,7 +27,11 @@ export async function copyFrom(
     const outcome = await members.askWhileOpen(follower, request, timeout, signal);
     if (outcome.kind === 'replied') {
       if (outcome.reply.kind === 'read') return copyIn(outcome.reply.answers[0] as MemberAnswer<unknown>);
-    } else if (isUnsendable(outcome.error) || signal?.aborted === true) throw outcome.error;
+    } else {
+      // With no time left, the leader would fall silent for a copy that nobody waits for.
+      const isLate = isTroupeError(outcome.error, 'TROUPE_ASK_TIMEOUT');
+      if (isLate || isUnsendable(outcome.error) || signal?.aborted === true) throw outcome.error;
+    }
   }
   const left = Math.max(0, deadline - performance.now());
   return copyIn(await leader.read({ kind: 'copy' }, { ...options, timeout: left }));
