@@ -91,9 +91,10 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   for (const name of ['directory', 'cluster', 'survivor', 'newCluster', 'newDirectory'] as const)
     mustBeName(name, options[name]);
   mustBeAnother('newCluster', newCluster, cluster);
-  const { durable, machine } = await inVolume(placeOf(directory, cluster, nodeId(survivor)), openVolume, (volume) => {
+  const self = nodeId(survivor);
+  const { durable, machine, floor } = await inVolume(placeOf(directory, cluster, self), openVolume, (volume) => {
     const store = storeIn(volume, group);
-    return { durable: store.load(), machine: store.machine };
+    return { durable: store.load(), machine: store.machine, floor: new GroupStores(volume).floor };
   });
   const found = summaryOf(durable);
   if (isOfWitness(durable))
@@ -108,7 +109,6 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
       `Expected the loss to be accepted, got no word of it. ${survivor} has entries up to ${found.lastIndex} (term ${found.lastTerm}); what others had beyond them is lost, and entries of it that were never committed become so.`,
       { ...found },
     );
-  const self = nodeId(survivor);
   const term = (Math.max(durable.term, found.lastTerm) + 1) as Term;
   const time = (durable.entries.at(-1)?.time ?? durable.snapshot?.time ?? 0) as Ticks;
   const { snapshot } = durable;
@@ -123,7 +123,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
     { kind: 'append', index, previousTerm, entries: [...durable.entries, alone] },
   ];
   if (group === undefined) await makeStores([place], [self], openVolume, records, machine);
-  else await addGroup(place, group, openVolume, records);
+  else await addGroup(place, group, openVolume, records, floor);
   return found;
 }
 
@@ -133,6 +133,7 @@ async function addGroup(
   group: string,
   open: OpenVolume | undefined,
   records: readonly RaftRecord[],
+  floor: number | undefined,
 ): Promise<void> {
   const add = async (volume: Volume): Promise<void> => {
     const groups = new GroupStores(volume);
@@ -142,6 +143,8 @@ async function addGroup(
         `Expected no group '${group}' at ${place.path} yet, got one. It has been recovered, or begun anew: take another directory.`,
         { path: place.path, group },
       );
+    // What was retired stays so. With the first group alone: it must end none that is here already.
+    if (floor !== undefined && groups.floor === undefined && groups.keys.length === 0) await groups.retire(floor);
     await groups.make(group);
     await writeFirst(groups.of(group), place, [place.self], records);
     await volume.sync();

@@ -3,6 +3,7 @@ import { configurationOf, type LogIndex, type Raft, type RaftRecord, raft, type 
 import { MemoryDisk, type SyncFault, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { bootstrap } from '../bootstrap.ts';
+import { recover } from '../recover.ts';
 import { groupStorage } from './group-storage.ts';
 
 type GroupRecord = Keyed<Raft>['Record'];
@@ -69,6 +70,18 @@ describe('the storage of many groups', () => {
     memory.crash((_label, n) => Math.min(1, n - 1));
     expect(await storage().load()).toEqual(fold(written));
     expect([...fold(written)!.keys()].toSorted()).toEqual(['10', 'retired']);
+  });
+
+  it('keeps which groups are retired through a recovery', async () => {
+    const disk = storage();
+    await disk.load();
+    await disk.append([of('10', identity), of('11', identity), { kind: 'retired', below: 10 }]);
+    await disk.close?.();
+    const lost = { ...place, survivor: self, newCluster: 'anew', newDirectory: 'anew', acceptLoss: true, openVolume };
+    for (const group of ['10', '11']) await recover({ ...lost, group });
+    const durable = await groupStorage({ cluster: 'anew', directory: 'anew', self, openVolume }).load();
+    expect([...durable!.keys()].toSorted()).toEqual(['10', '11', 'retired']);
+    expect(durable?.get('retired')).toBe(10);
   });
 
   it('goes on after a disk that has failed, and takes a group that a crash has left without a word for none', async () => {

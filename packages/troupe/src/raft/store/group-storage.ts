@@ -67,7 +67,7 @@ export class GroupStores implements VolumeRecords<Groups> {
   }
 
   /** Of numbered groups: those below are retired. */
-  private get floor(): number | undefined {
+  get floor(): number | undefined {
     const floor = this.member.get(RETIRED);
     return floor && (plainFromBytes(floor) as number);
   }
@@ -122,7 +122,7 @@ export class GroupStores implements VolumeRecords<Groups> {
   }
 
   /** The floor comes first: a group that is gone without it could come again, and would have forgotten its votes. */
-  private async retire(below: number): Promise<void> {
+  async retire(below: number): Promise<void> {
     await withRoom(this.member, () => this.member.write({ values: { [RETIRED]: plainToBytes(below) } }));
     this.removeBelow(below);
   }
