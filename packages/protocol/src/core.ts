@@ -12,7 +12,8 @@ export interface Core<S extends CoreShape> {
   readonly name: string;
   /**
    * The state of a new incarnation. `durable` is what `fold` made of the surviving records, or undefined where there
-   * are none. It emits nothing: the `start` event comes next, and there timers are set and messages sent.
+   * are none. It emits nothing: the `start` event comes next, and there timers are set and messages sent. What the
+   * state keeps of `options` it never mutates: all layers, and all instances of a `keyed` core, are given the same.
    *
    * @throws TROUPE_CORE_OPTIONS where an option is out of range
    */

@@ -130,4 +130,12 @@ describe('checkCore', () => {
     );
     expect(ruleBroken(broken)).toBe('options that init leaves as they are');
   });
+
+  it('finds a state that changes what it has kept of the options, which other instances and layers have too', () => {
+    const broken = core(
+      (state) => void state.seen.push(...state.seen.slice(0, 1)),
+      ({ nodes }) => ({ seen: nodes }),
+    );
+    expect(ruleBroken(broken)).toBe('options that share no structure with what the state mutates');
+  });
 });

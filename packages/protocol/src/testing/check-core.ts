@@ -56,6 +56,8 @@ class Replay<S extends CoreShape> {
   readonly #core: Core<S>;
   readonly #run: CoreRun<S>;
   readonly #variation: Variation;
+  readonly #options: S['Options'];
+  readonly #optionsPrint: string;
   readonly #events: readonly Event<S>[];
   readonly #eventPrints: readonly string[];
   readonly #emitted: { readonly effects: readonly Effect<S>[]; readonly print: string }[] = [];
@@ -71,11 +73,12 @@ class Replay<S extends CoreShape> {
     this.#events = clonePlain(run.events);
     this.#eventPrints = run.events.map((event) => fingerprint(event));
     this.#out = new EffectRecorder((_label, n) => (run.choices[this.#choice++] ?? 0) % n);
-    const options = clonePlain(run.options);
-    if (variation.reverseNodes === true) reverseNodes(options);
-    const before = fingerprint(options);
-    this.#state = core.init(options, clonePlain(run.durable));
-    if (fingerprint(options) !== before) throw broken('options that init leaves as they are', core, run, -1);
+    this.#options = clonePlain(run.options);
+    if (variation.reverseNodes === true) reverseNodes(this.#options);
+    this.#optionsPrint = fingerprint(this.#options);
+    this.#state = core.init(this.#options, clonePlain(run.durable));
+    if (fingerprint(this.#options) !== this.#optionsPrint)
+      throw broken('options that init leaves as they are', core, run, -1);
   }
 
   step(index: number): string {
@@ -113,6 +116,9 @@ class Replay<S extends CoreShape> {
         throw broken('events that share no structure with what the state mutates', this.#core, this.#run, index);
       }
     });
+    if (fingerprint(this.#options) !== this.#optionsPrint) {
+      throw broken('options that share no structure with what the state mutates', this.#core, this.#run, -1);
+    }
   }
 }
 
