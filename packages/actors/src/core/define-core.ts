@@ -61,7 +61,12 @@ export interface Machine<S extends CoreShape> {
   snapshot?(machine: never): unknown;
   /** One as `snapshot` was given. */
   restore?(snapshot: never, options: S['Options']): unknown;
-  /** `isAwaited`: the core is told the result. */
+  /**
+   * Neither command nor result is copied. So the machine never mutates what came in a command, and a result holds nothing that it
+   * goes on to mutate: later commands may be applied before the core is told.
+   *
+   * @param isAwaited the core is told the result
+   */
   apply(machine: never, command: S['Command'], isAwaited: boolean): S['Result'];
   /**
    * What takes long, as work that yields wherever others may have their turn; later commands wait for its end. Undefined where the
