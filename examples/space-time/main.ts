@@ -22,9 +22,8 @@ const ring = await Promise.all(
 const [first, second, third] = ring as [(typeof ring)[0], (typeof ring)[0], (typeof ring)[0]];
 
 async function round(hops: number): Promise<void> {
-  first.tell.next(second);
-  second.tell.next(third);
-  third.tell.next(first);
+  // Asked, not told: the parcel comes from another sender, and might overtake a tell.
+  await Promise.all([first.ask.next(second), second.ask.next(third), third.ask.next(first)]);
   for (let tries = 0; !(await first.ask.isReached()); tries++) assert.ok(tries < 100, 'n1 reaches n2');
   const isDelivered = new Promise((resolve) => system.subscribe(Delivered, resolve));
   first.tell.parcel(hops);
