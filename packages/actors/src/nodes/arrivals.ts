@@ -76,7 +76,7 @@ export class Arrivals {
         if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
           return this.stray(from, cell, kind, target, sender, payload, this.offeredBytes);
         const origin = this.originOf(from, sender);
-        if (!isBlocking(cell, kind)) this.kernel.tellUnattended(cell, kind, payload, origin);
+        if (!mustWait(cell, kind)) this.kernel.tellUnattended(cell, kind, payload, origin);
         else if (!this.overdraw(cell)) return Verdict.Leave;
         else cell.enqueue(kind, payload, origin);
         return Verdict.Taken;
@@ -114,7 +114,7 @@ export class Arrivals {
     const cell = this.kernel.refs.exported(target);
     if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
       return this.stray(from, cell, kind, target, sender, payload, undefined);
-    const isFull = isBlocking(cell, kind);
+    const isFull = mustWait(cell, kind);
     if (isFull && !this.overdraw(cell)) return Verdict.Leave;
     const held = hold(this.originOf(from, sender));
     if (isFull) cell.enqueue(kind | HELD, payload, held);
@@ -257,7 +257,7 @@ export class Arrivals {
     const cell = kernel.exported(target);
     if (cell === undefined && kernel.recovery.expects(target))
       return this.early(from, kind, target, correlation, deadline, payload, extra);
-    const isFull = cell !== undefined && isBlocking(cell, kind);
+    const isFull = cell !== undefined && mustWait(cell, kind);
     if (isFull && !this.overdraw(cell)) return Verdict.Leave;
     const opens = opensStream(extra);
     const question = new RemoteQuestion(
@@ -292,7 +292,7 @@ export class Arrivals {
     if ((kind & KIND_MASK) >= cell.type.signals) {
       if ((kind & ASK) !== 0) (origin as Question).fail(this.kernel.dead(cell.ref));
       else this.kernel.deadLetters.add(cell.ref, kind, payload, 'malformed', origin);
-    } else if (isBlocking(cell, kind & KIND_MASK)) cell.enqueue(kind, payload, origin);
+    } else if (mustWait(cell, kind & KIND_MASK)) cell.enqueue(kind, payload, origin);
     else this.kernel.tellUnattended(cell, kind, payload, origin);
   }
 
@@ -381,5 +381,5 @@ function heldFor(cell: Cell): Held[] {
   return held;
 }
 
-const isBlocking = (cell: Cell, kind: number): boolean =>
+const mustWait = (cell: Cell, kind: number): boolean =>
   cell.isFull && cell.mailbox.rules[kind] === 'block' && (cell.flags & Flag.Stopped) === 0;

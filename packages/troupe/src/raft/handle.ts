@@ -258,7 +258,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     this.members.mustBeOpen();
     await using written = await BackupFile.create(file);
     const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), await this.status(), options);
-    const { name: cluster, machine } = this.parts;
+    const { name: cluster, machineVersion: machine } = this.parts;
     await written.write({ cluster, machine, index, time, data: new Uint8Array(data) });
     return index;
   }

@@ -9,8 +9,7 @@ import type { MemberRef, Members } from './client/members.ts';
 export interface Cluster {
   readonly system: System;
   readonly name: string;
-  /** Its version. */
-  readonly machine: string;
+  readonly machineVersion: string;
   /** Of one that joins; none where members are in memory. */
   readonly makeStore: (id: NodeId, joinedAfter: LogPosition) => Promise<void>;
   readonly startMember: (id: NodeId, systemNode: string, joinedAfter?: LogPosition) => Promise<OwnedRef<never>>;

@@ -133,7 +133,7 @@ function prepared<Command, Query, Result, Answer>(
     handle = new RaftHandle<Command, Query, Result, Answer>({
       system,
       name: cluster,
-      machine: machine.version,
+      machineVersion: machine.version,
       listener: listener as never,
       listenerId,
       commandBytesMax: machine.commandBytesMax,
