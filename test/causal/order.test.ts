@@ -1,6 +1,5 @@
 /** e → f if and only if V(e) < V(f), over what real systems recorded; and what weaker clocks promise. */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import type { ClockOption } from '@troupe/actors';
 import { type CreateOptions, createSystem, type System } from 'troupe';
 import {
@@ -27,25 +26,24 @@ const HOSTS = [
 
 const QUIET = { logger: SILENT, handleSigterm: false } satisfies CreateOptions;
 
-/** What is read while messages are on their way has some receipts whose sendings it has not. */
-async function rest(system: System): Promise<void> {
-  const sum = (counter: 'begun' | 'restarted'): number =>
-    [...system.counters().values()].reduce((total, counters) => total + counters[counter], 0);
-  for (let last = -1; last !== sum('begun') || sum('restarted') === 0; ) {
-    last = sum('begun');
-    await delay(50);
-  }
-}
-
+/**
+ * Each `say` makes two more, so their number is known, and with it when all is at rest: what is read while messages are on
+ * their way has some receipts whose sendings it has not.
+ */
 async function gossip(system: System, places: readonly string[], hops: number) {
-  const actors = await Promise.all(places.map((node) => system.spawn(Gossip, undefined, { node })));
+  const spawn = (node = 'main') => system.spawn(Gossip, undefined, { node });
+  const actors = await Promise.all(places.map((node) => spawn(node)));
+  // The one that fails is a stranger to the others: it would take its timers with it, and all that these were to say.
+  const stranger = await spawn(places[1]);
   // All have met before one of them hears of it by another.
   await Promise.all(actors.map((actor) => actor.ask.meet(actors)));
   for (const actor of actors) actor.tell.say(hops);
-  await Promise.all(actors.map((actor) => actor.ask.hear(3)));
-  actors[0]?.tell.refuse();
-  actors[1]?.tell.fail();
-  await rest(system);
+  stranger.tell.refuse();
+  stranger.tell.fail();
+  await Promise.all([...actors, stranger].map((actor) => actor.ask.hear(3)));
+  const said = async (): Promise<number> =>
+    (await Promise.all(actors.map((actor) => actor.ask.hear(0)))).reduce((sum, count) => sum + count);
+  await expect.poll(said, { timeout: 60_000 }).toBe(actors.length * (2 ** (hops + 1) - 1));
   return actors;
 }
 
@@ -66,7 +64,7 @@ const READINGS: readonly [ClockOption, Clock<never, never>][] = [
 describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   it.each(EXACT)('is exactly that of a %s clock', async (clock, compare) => {
     await using system = await createSystem({ ...QUIET, nodes, clock, trace: true });
-    await gossip(system, places, 4);
+    await gossip(system, places, 5);
     const trace = system.trace();
     const order = new HappenedBefore(trace);
     expect(trace.lives.map(({ dropped, refused }) => dropped + refused)).toEqual(trace.lives.map(() => 0));
