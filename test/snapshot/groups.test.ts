@@ -4,6 +4,7 @@ import { createSystem, type RefOf, type System, spawnGroup } from 'troupe';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot, type SystemSnapshot } from 'troupe/snapshot';
 import { expect, it } from 'vitest';
+import { until } from '../until.ts';
 import { Courier, Forgetful, Unrecorded } from './fixtures/couriers.ts';
 
 const COINS = 40;
@@ -38,14 +39,35 @@ async function settled(system: System, pause: (milliseconds: number) => Promise<
   return standing;
 }
 
-async function photographed(nodes: number | 'inline', count: number): Promise<SystemSnapshot[]> {
+/** Where the snapshots have something that could be lost. */
+function placesOf(taken: readonly SystemSnapshot[]): Set<string> {
+  const found = new Set<string>();
+  for (const { signals, core } of taken.flatMap(({ actors }) => actors)) {
+    for (const { payload } of signals) found.add((payload as { step: { what: string } }).step.what);
+    if ((core?.process?.timers.length ?? 0) > 0) found.add('a timer');
+    if ((core?.process?.situation.gate.waiting ?? 0) > 0) found.add('a send that waits');
+    if (core?.process?.commands !== undefined) found.add('a machine that is behind');
+  }
+  return found;
+}
+
+/** So many; and, since it is chance where they find the coins, each later one that adds a place, until there are so many of these. */
+async function photographed(nodes: number | 'inline', count: number, places = 0): Promise<SystemSnapshot[]> {
   await using system = await createSystem({ nodes });
   await spawned(system, system.nodes, COINS);
   const taken: SystemSnapshot[] = [];
+  const take = async () => decodeSnapshot(encodeSnapshot(await system.snapshot()));
   for (let at = 0; at < count; at++) {
     await pause(7);
-    taken.push(decodeSnapshot(encodeSnapshot(await system.snapshot())));
+    taken.push(await take());
   }
+  await until(async () => {
+    const { size } = placesOf(taken);
+    if (size >= places) return true;
+    const next = await take();
+    if (placesOf([...taken, next]).size > size) taken.push(next);
+    return false;
+  }, `coins in ${places} places`);
   expect(await settled(system, pause)).toBe(COINS * MEMBERS.length);
   return taken;
 }
@@ -56,22 +78,15 @@ it.each([
 ] as const)(
   'go on from where it found them, %s: no coin is lost, and none is there twice',
   async (_, nodes, count, places) => {
-    const taken = await photographed(nodes, count);
+    const taken = await photographed(nodes, count, places);
     for (const restore of taken) {
       expect(restore.suspended).toEqual([]);
       await using system = await createSystem({ nodes, restore });
       await pause(5);
       expect(await settled(system, pause)).toBe(COINS * MEMBERS.length);
     }
-    // What they could have lost was there: in as many places as so few are sure to show.
-    const found = new Set<string>();
-    for (const { signals, core } of taken.flatMap(({ actors }) => actors)) {
-      for (const { payload } of signals) found.add((payload as { step: { what: string } }).step.what);
-      if ((core?.process?.timers.length ?? 0) > 0) found.add('a timer');
-      if ((core?.process?.situation.gate.waiting ?? 0) > 0) found.add('a send that waits');
-      if (core?.process?.commands !== undefined) found.add('a machine that is behind');
-    }
-    expect(found.size).toBeGreaterThanOrEqual(places);
+    // What they could have lost was there.
+    expect(placesOf(taken).size).toBeGreaterThanOrEqual(places);
   },
 );
 
