@@ -16,7 +16,9 @@ it('is that of the text, also beside each power of ten', () => {
 
 it('holds no member up for an election timeout where a value is a large number', () => {
   const large = 1n << 8_000_000n;
-  const before = performance.now();
+  // By the processor's time: the clock also runs while this thread is held up.
+  const before = process.threadCpuUsage();
   expect(plainSize(large)).toBe(2_408_248);
-  expect(performance.now() - before).toBeLessThan(150);
+  const { user, system } = process.threadCpuUsage(before);
+  expect((user + system) / 1_000).toBeLessThan(150);
 });
