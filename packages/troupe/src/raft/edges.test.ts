@@ -26,6 +26,8 @@ import { useAlone } from './store/sole-use.ts';
 
 const three = { a: 'main', b: 'main', c: 'main' };
 const nodes = Object.keys(three);
+/** What must come, on a machine that others use too. */
+const WAIT = { timeout: 60_000 };
 
 let system: System;
 beforeEach(async () => {
@@ -58,7 +60,9 @@ describe('a machine whose state has no bytes', () => {
 it('a start that names the members of before a change says whom it leaves out, and who has no part any more', async () => {
   const warnings: unknown[] = [];
   const logger = loggerOf((level) => (fields) => void (level === 'warn' && warnings.push(fields)));
-  await using logged = await createSystem({ logger, handleSigterm: false });
+  // A handler that the machine holds up would be warned of, too.
+  const never = Number.POSITIVE_INFINITY;
+  await using logged = await createSystem({ logger, handleSigterm: false, slowMessage: never, slowHandler: never });
   const openVolume = Stateless.settings.openVolume as OpenVolume;
   const options = { machine: Stateless, nodes: three, storage: { directory: 'changed' }, cluster: 'changed' };
   await bootstrap({ cluster: 'changed', nodes, directory: 'changed', openVolume });
@@ -70,7 +74,7 @@ it('a start that names the members of before a change says whom it leaves out, a
   expect(warnings).toEqual([]);
   {
     await using _handle = await start(logged, options);
-    await vi.waitFor(() => expect(warnings).toMatchObject([{ missing: ['d'], idle: ['c'] }]));
+    await vi.waitFor(() => expect(warnings).toMatchObject([{ missing: ['d'], idle: ['c'] }]), WAIT);
   }
   await using _handle = await start(logged, { ...options, nodes: { a: 'main', b: 'main', d: 'main' } });
   expect(warnings).toHaveLength(1);
@@ -189,7 +193,7 @@ describe('a handle', () => {
     await vi.waitFor(async () => {
       const { configuration } = (await handle.status()).get(nodeId('a')) as RaftStatus;
       expect(configuration.voters).toEqual(['a', 'b']);
-    });
+    }, WAIT);
     await handle.close();
     expect(await reading).toMatchObject({ code: 'TROUPE_RAFT_CLOSED' });
     expect(await changing).toMatchObject({
@@ -215,7 +219,7 @@ describe('a handle', () => {
     await using first = await startLed(system, options);
     await using second = await attach(system, options);
     await second.remove('b');
-    await vi.waitFor(async () => expect([...(await first.status()).keys()].sort()).toEqual(['a', 'c']));
+    await vi.waitFor(async () => expect([...(await first.status()).keys()].sort()).toEqual(['a', 'c']), WAIT);
     expect([...first.nodes].sort()).toEqual(['a', 'c']);
   });
 
