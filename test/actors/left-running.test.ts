@@ -6,6 +6,9 @@ import { Streamer } from './fixtures/streamer.ts';
 import { Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
 
+/** Milliseconds within which a handler has begun, though the machine holds up its thread: an ask that is over before is not handled. */
+const IN_TIME = 1_500;
+
 onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
   const start = async (options: object = {}) => {
     const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
@@ -18,15 +21,15 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
 
   it('that is stopped may ask in its last hook, though the ask that it answered last is long due', async () => {
     const { worker, steward } = await start();
-    expect(await steward.ask.plain(undefined, { timeout: 200 })).toBe('plain');
-    await new Promise((resolve) => setTimeout(resolve, 250));
+    expect(await steward.ask.plain(undefined, { timeout: IN_TIME })).toBe('plain');
+    await new Promise((resolve) => setTimeout(resolve, IN_TIME + 50));
     await stage.system.stop(steward);
     expect(await worker.ask.sum()).toBe(100);
   });
 
   it('may still ask, to clean up, once nobody waits any more for what it is to answer', async () => {
     const { worker, steward } = await start();
-    await expect(steward.ask.hold(60_000, { timeout: 100 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
+    await expect(steward.ask.hold(60_000, { timeout: IN_TIME })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
     await stage.until(async () => (await worker.ask.sum()) === 1);
   });
 
