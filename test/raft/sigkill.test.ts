@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { bootstrap } from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { until } from '../until.ts';
 
 const KILLS = Number(process.env['TROUPE_KILLS'] ?? 4);
 const CHILD = fileURLToPath(new URL('./fixtures/crash-child.ts', import.meta.url));
@@ -39,9 +40,13 @@ it(
       const killWithin = (milliseconds: number) =>
         setTimeout(() => child.kill('SIGKILL'), Math.random() * milliseconds);
       if (life % 3 === 1) killWithin(OPENING_MILLISECONDS_MAX);
-      child.stdout?.once('data', () => {
+      child.stdout?.once('data', async () => {
         starts++;
         startMilliseconds += performance.now() - began;
+        // The first has something acknowledged for sure: on a crowded machine all might end before they have.
+        const hasWritten = async () =>
+          String(await readFile(join(directory, `notes-${life}`))).includes('acknowledged');
+        if (life === 0) await until(hasWritten, 'a write to be acknowledged');
         killWithin(LIFE_MILLISECONDS_MAX);
       });
       const [code, signal] = await once(child, 'close');
