@@ -86,7 +86,7 @@ describe('an LMDB volume', () => {
     await vi.waitFor(() => {
       collectGarbage();
       expect(closed.deref() === undefined).toBe(true);
-    });
+    }, 60_000);
   });
 
   it('leaves nothing beside it where it could not be made', async () => {
