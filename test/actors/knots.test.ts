@@ -100,9 +100,13 @@ onEveryHost('knots', {}, (stage) => {
       [stage.there, stage.here],
     ] as const) {
       const [busy, passing] = [await spawn(one), await spawn(other)];
-      const results = [busy.ask.tryAfter({ of: passing, milliseconds: 500 }, PATIENT)];
+      const { journal } = stage;
+      await journal.ask.clear();
+      const results = [busy.ask.tryAfter({ of: passing, milliseconds: 500, journal }, PATIENT)];
+      // What another node asks could overtake this.
+      await stage.lines(1);
       passing.tell.askInPassing(busy);
-      results.push(passing.ask.tryAfter({ of: busy, milliseconds: 1 }, PATIENT));
+      results.push(passing.ask.tryAfter({ of: busy, milliseconds: 1, journal }, PATIENT));
       expect((await Promise.all(results)).toSorted()).toEqual(['TROUPE_ASK_DEADLOCK', 'answered']);
       // What was left open is answered by now, or has failed.
       expect([await busy.ask.taken(), await passing.ask.taken()]).toEqual([0, 0]);
