@@ -9,9 +9,6 @@ import { expect, it } from 'vitest';
 import { until } from '../until.ts';
 import { Keeper } from './fixtures/keeper.ts';
 
-/** What must come, on a machine that others use too. */
-const WAIT = { timeout: 60_000 };
-
 /** Home records itself while the keeper blocks its node, which does so after the keeper's end. */
 async function whileItEnds(restart: 'temporary' | 'permanent'): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
@@ -35,6 +32,6 @@ it.each([
   expect(snapshot.actors).toMatchObject([{ hasFailed: true }]);
   await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });
   const restarted = () => system.counters().get('n1')?.restarted;
-  await expect.poll(async () => (await system.whereis('keeper')) !== undefined, WAIT).toBe(isThere);
-  await expect.poll(restarted, WAIT).toBe(isThere ? 1 : 0);
+  await until(async () => ((await system.whereis('keeper')) !== undefined) === isThere);
+  await until(() => restarted() === (isThere ? 1 : 0));
 });
