@@ -1,6 +1,6 @@
 /**
- * What a sender pays for "a value arrives equal or is refused", before it has written a byte: the calls into the engine by which
- * JavaScript tells of a proxy, a symbol key, a property that is not enumerable, and a property added to an array.
+ * What "a value arrives equal or is refused" costs without hidden classes, before a byte is written: the calls into the engine by
+ * which JavaScript tells of a proxy, a symbol key, a property that is not enumerable, and a property added to an array.
  */
 import { types } from 'node:util';
 import { type Bench, timed } from '../harness/outcome.ts';

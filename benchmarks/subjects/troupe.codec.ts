@@ -1,5 +1,6 @@
 /** Troupe's codec as a ring uses it, and its copy within a thread: a value arrives equal or is refused. */
 import util from 'node:util';
+import { setFlagsFromString } from 'node:v8';
 import { Copier, Decoder, Encoder, valueInspector } from '@troupe/codec';
 import type { Message } from '../messages.ts';
 import { codecSuite } from '../workloads/codecs.ts';
@@ -8,9 +9,11 @@ import type { Prepare } from './subject.ts';
 const BYTES = 65_536;
 const START = 64;
 
+const inspector = valueInspector(util, setFlagsFromString);
+
 export const codec: Readonly<Record<string, Prepare>> = codecSuite(() => {
   const target = Buffer.from(new SharedArrayBuffer(BYTES));
-  const encoder = new Encoder({ inspector: valueInspector(util) });
+  const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
   return {
     encode: (message) => encoder.encodeInto(message, target, START, BYTES),
@@ -19,7 +22,7 @@ export const codec: Readonly<Record<string, Prepare>> = codecSuite(() => {
 });
 
 const { 'both-small': bothSmall, 'both-realistic': bothRealistic } = codecSuite<Message>(() => {
-  const copier = new Copier({ inspector: valueInspector(util) });
+  const copier = new Copier({ inspector });
   return { encode: (message) => copier.copy(message), decode: (message) => message };
 });
 

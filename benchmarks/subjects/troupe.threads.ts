@@ -17,9 +17,13 @@ import {
   tally,
 } from './troupe.actors.ts';
 
-export const threads: Readonly<Record<string, Prepare>> = {
+export const floods: Readonly<Record<string, Prepare>> = {
   'counting-small': () => counting('object'),
   'counting-realistic': () => counting('realistic'),
+};
+
+export const threads: Readonly<Record<string, Prepare>> = {
+  ...floods,
   'ping-pong': () => pingPong(false),
   'ping-pong-latency': () => pingPong(true),
   'ping-pong-asleep': async () => asleepBench(await echo()),

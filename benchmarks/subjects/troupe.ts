@@ -10,7 +10,7 @@ import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
 import { start } from './troupe.start.ts';
 import { storage } from './troupe.storage.ts';
-import { recorded, threads } from './troupe.threads.ts';
+import { floods, recorded, threads } from './troupe.threads.ts';
 
 const installed = { kind: 'troupe', preload: installedRuntime } as const;
 
@@ -45,6 +45,13 @@ export const subjects: readonly Subject[] = [
     suites: { local: local.share },
   },
   { name: 'troupe:async', ...installed, note: 'the same with async handlers', suites: { local: local.async } },
+  {
+    name: 'troupe:listing',
+    ...installed,
+    note: 'with TROUPE_V8_INTRINSICS=off: the properties of every object are listed, where its hidden class would tell',
+    environment: { TROUPE_V8_INTRINSICS: 'off' },
+    suites: { threads: floods },
+  },
   {
     name: 'troupe:clock',
     ...installed,

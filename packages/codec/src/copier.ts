@@ -194,7 +194,7 @@ export class Copier {
   private generate(shape: Shape<ShapeCopier>): void {
     if (this.generated >= SHAPES_MAX) return;
     shape.id = this.generated++;
-    shape.code = generateCopier(shape.keys);
+    shape.code = generateCopier(shape.keys, this.rules.inspector);
     this.shapes.keep(shape);
   }
 

@@ -381,7 +381,7 @@ export class Encoder {
   private writeRecord(value: object, shape: Shape<ShapeWriter>, at: number): number {
     const { code, keys } = shape;
     if (code === undefined) {
-      if (shape.uses++ === USES_BEFORE_CODE) shape.code = generateWriter(keys);
+      if (shape.uses++ === USES_BEFORE_CODE) shape.code = generateWriter(keys, this.rules.inspector);
       return this.writeFields(value, keys, false, at);
     }
     const level = this.enter();

@@ -3,6 +3,7 @@ export { Decoder, type DecoderOptions } from './decoder.ts';
 export { ENCODER_DEFAULTS, Encoder, type EncoderOptions } from './encoder.ts';
 export type { AnnouncementLog } from './encoder-shapes.ts';
 export { CODEC_ERRORS, type CodecErrorCode } from './errors.ts';
+export type { HiddenClasses, SetFlags } from './hidden-classes.ts';
 export { type InspectionUtil, type ReferenceHook, type ValueInspector, valueInspector } from './inspector.ts';
 export { type Moved, move, share } from './marks.ts';
 export { DEPTH_MAX } from './rules.ts';

@@ -3,6 +3,8 @@
  * `valueInspector`, tests may pass a stub.
  */
 
+import { type HiddenClasses, hiddenClasses, type SetFlags } from './hidden-classes.ts';
+
 export interface ValueInspector {
   /** No trap of a proxy may run while a value is walked, so this is asked before anything else. */
   isProxy(value: object): boolean;
@@ -12,6 +14,8 @@ export interface ValueInspector {
    * this avoids it. A false alarm costs time only, as the answer `true` is verified by enumeration.
    */
   hasExtraProperties?(value: object, clean: object): boolean;
+  /** Asked for only once many values have been checked; without them each has its properties listed, to the same result. */
+  hiddenClasses?(): HiddenClasses | undefined;
 }
 
 /** The part of Node's `util` module that an inspector is made of. */
@@ -32,9 +36,15 @@ const OUTLINE = {
   breakLength: Number.POSITIVE_INFINITY,
 } as const;
 
-/** An inspector from Node's `util`: `valueInspector(await import('node:util'))`. */
-export function valueInspector(util: InspectionUtil): ValueInspector {
+/**
+ * An inspector from Node's `util`: `valueInspector(await import('node:util'))`.
+ *
+ * @param setFlags `setFlagsFromString` of `node:v8`, by which hidden classes are compared: that is faster, and turns
+ *   `--allow-natives-syntax` on for a moment, in the whole process
+ */
+export function valueInspector(util: InspectionUtil, setFlags?: SetFlags): ValueInspector {
   const { inspect, isDeepStrictEqual } = util;
+  let loaded: { readonly classes: HiddenClasses | undefined } | undefined;
   return {
     isProxy: util.types.isProxy,
     // Memory is compared with itself at once, while to describe a Buffer takes 0.1 ms.
@@ -42,6 +52,7 @@ export function valueInspector(util: InspectionUtil): ValueInspector {
       ArrayBuffer.isView(value)
         ? !isDeepStrictEqual(value, clean)
         : inspect(value, OUTLINE) !== inspect(clean, OUTLINE),
+    hiddenClasses: () => (loaded ??= { classes: setFlags && hiddenClasses(setFlags) }).classes,
   };
 }
 

@@ -8,6 +8,7 @@
 
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
 import { Kind, NodeBuffer, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
+import { ArrayModels } from './models.ts';
 import { Refusal } from './refusal.ts';
 
 /**
@@ -41,10 +42,12 @@ export interface ViewParts {
 export class ValueRules {
   readonly inspector: ValueInspector;
   readonly references: ReferenceHook | undefined;
+  private readonly arrays: ArrayModels;
 
   constructor(inspector: ValueInspector, references: ReferenceHook | undefined) {
     this.inspector = inspector;
     this.references = references;
+    this.arrays = new ArrayModels(inspector);
   }
 
   /** Which kind of object this is. Runs no user code. @throws Refusal */
@@ -86,7 +89,7 @@ export class ValueRules {
 
   /** Whether an array has an element at each index. @throws Refusal for properties that are no elements */
   isDense(value: readonly unknown[]): boolean {
-    return (isFull(value) && this.isBareArray(value)) || this.isDenseByKeys(value);
+    return (isFull(value) && (this.arrays.isBare(value) || this.isBareArray(value))) || this.isDenseByKeys(value);
   }
 
   /** False also where it can't tell. */

@@ -7,6 +7,8 @@
 
 import type { Copier } from './copier.ts';
 import type { Encoder } from './encoder.ts';
+import type { ValueInspector } from './inspector.ts';
+import { ObjectModel } from './models.ts';
 import { ShapeSite } from './shape-trie.ts';
 import { TextSite } from './text-site.ts';
 import { Token } from './wire.ts';
@@ -30,7 +32,7 @@ export interface ShapeCopier extends Matcher {
   readonly deepen: (copier: Copier, copy: object, level: number) => void;
 }
 
-export function generateWriter(keys: readonly string[]): ShapeWriter | undefined {
+export function generateWriter(keys: readonly string[], inspector: ValueInspector): ShapeWriter | undefined {
   const fields = keys.map((key, index) => {
     const name = quoted(key);
     // Counts and indices, the commonest numbers, need no call; their bytes are those that `out.number` writes.
@@ -50,11 +52,12 @@ else {
   });
   return compile<ShapeWriter>(
     keys,
+    inspector,
     `write: (encoder, out, value, at, level) => { const { view, limit } = out; let field;\n${fields.join('\n')}\nreturn at; },`,
   );
 }
 
-export function generateCopier(keys: readonly string[]): ShapeCopier | undefined {
+export function generateCopier(keys: readonly string[], inspector: ValueInspector): ShapeCopier | undefined {
   const fields = keys.map((key, index) => {
     const name = quoted(key);
     return `field = copy[${name}];
@@ -66,6 +69,7 @@ if (typeof field !== 'number' && typeof field !== 'string' && typeof field !== '
   });
   return compile<ShapeCopier>(
     keys,
+    inspector,
     `shallow: (value) => ({ ...value }),
 deepen: (copier, copy, level) => { let field;\n${fields.join('\n')}\n},`,
   );
@@ -76,26 +80,32 @@ function quoted(key: string): string {
   return JSON.stringify(key);
 }
 
-function compile<Code extends Matcher>(keys: readonly string[], methods: string): Code | undefined {
+function compile<Code extends Matcher>(
+  keys: readonly string[],
+  inspector: ValueInspector,
+  methods: string,
+): Code | undefined {
   // To look for a key that nobody has tells the optimizing compiler the object's hidden class, and with that its prototype: what
   // would be a call becomes a constant. Objects of other classes, such as refs, would spoil that: the first key turns them away
   // before. The loop comes last, since it first lists all keys: of a buffer that stands where such an object did, a text
   // for each byte.
   const source = `'use strict';
-const { getPrototypeOf, getOwnPropertyNames, getOwnPropertySymbols, prototype } = Object;
+const { getPrototypeOf, prototype } = Object;
 const absent = Symbol();
+const model = new ObjectModel(inspector, keys, (value) => ({ ...value }));
 ${keys.map((_, index) => `const text${index} = new TextSite(), site${index} = new ShapeSite();`).join('\n')}
 return {
 matches: (value) => {
   if (!(${quoted(keys[0] as string)} in value) || absent in value || getPrototypeOf(value) !== prototype) return false;
   let index = 0;
   for (const key in value) if (key !== keys[index++]) return false;
-  return index === ${keys.length} && getOwnPropertyNames(value).length === index && getOwnPropertySymbols(value).length === 0;
+  return index === ${keys.length} && model.isBare(value);
 },
 ${methods}
 };`;
   try {
-    return new Function('keys', 'TextSite', 'ShapeSite', source)(keys, TextSite, ShapeSite) as Code;
+    const given = { keys, inspector, ObjectModel, TextSite, ShapeSite };
+    return new Function(...Object.keys(given), source)(...Object.values(given)) as Code;
   } catch {
     return undefined;
   }

@@ -3,7 +3,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 // The global of this name is a getter.
 import { performance } from 'node:perf_hooks';
-import * as util from 'node:util';
 import {
   type Alarm,
   type AsyncScope,
@@ -15,8 +14,8 @@ import {
   uniform,
   watchSegments,
 } from '@troupe/actors';
-import { valueInspector } from '@troupe/codec';
 import { totalLogger } from './log.ts';
+import { nodeInspector } from './node-inspector.ts';
 import { loadModule } from './node-thread.ts';
 import { soon } from './soon.ts';
 
@@ -27,8 +26,6 @@ export interface NodeHost extends Host {
 
 // performance.now() counts from each thread's own start: from the common origin, clocks of all threads agree.
 const origin = performance.timeOrigin;
-
-const inspector = valueInspector(util);
 
 /** Half the price of `exit`. */
 const outside: AsyncScope['outside'] = AsyncLocalStorage.snapshot();
@@ -51,7 +48,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
       outside,
       watch: watchSegments,
     },
-    inspector,
+    inspector: nodeInspector,
     log: totalLogger(log),
     transport,
     alarm: (ring) => {

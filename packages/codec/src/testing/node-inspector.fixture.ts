@@ -1,6 +1,7 @@
 /** The inspector of a production host. */
 
 import * as util from 'node:util';
+import { setFlagsFromString } from 'node:v8';
 import { type ValueInspector, valueInspector } from '../inspector.ts';
 
-export const nodeInspector: ValueInspector = valueInspector(util);
+export const nodeInspector: ValueInspector = valueInspector(util, setFlagsFromString);

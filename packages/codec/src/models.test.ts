@@ -1,0 +1,157 @@
+/** Comparing hidden classes against listing properties: the same values arrive, and the same are refused. */
+import * as util from 'node:util';
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { Copier } from './copier.ts';
+import { Decoder } from './decoder.ts';
+import { Encoder } from './encoder.ts';
+import type { HiddenClasses } from './hidden-classes.ts';
+import { type ValueInspector, valueInspector } from './inspector.ts';
+import { LISTINGS_PER_MODEL } from './models.ts';
+import { nodeInspector } from './testing/node-inspector.fixture.ts';
+
+type Send = (value: unknown) => unknown;
+
+const WALKERS: Readonly<Record<string, (inspector: ValueInspector) => Send>> = {
+  'an encoder': (inspector) => {
+    const [encoder, decoder] = [new Encoder({ inspector }), new Decoder()];
+    return (value) => {
+      const frame = encoder.encode(value);
+      return decoder.decode(frame, 0, frame.length);
+    };
+  },
+  'a copier': (inspector) => {
+    const copier = new Copier({ inspector });
+    return (value) => copier.copy(value);
+  },
+};
+
+/** An object, an array and another object. */
+const message = (n = 1) => ({ type: 'append', n, entries: [{ term: 1, data: 'x' }] });
+const partsOf = (value: ReturnType<typeof message>): object[] => [value, value.entries, ...value.entries];
+
+const define = (key: PropertyKey, descriptor: PropertyDescriptor) => (part: object) =>
+  Reflect.defineProperty(part, key, { configurable: true, ...descriptor });
+const SYMBOL = Symbol('added');
+const KEYS = ['added', 'n', 'term', '0', '5', '4294967294', SYMBOL];
+
+/** What a program can do to an object or an array. */
+const CHANGES: readonly ((part: object) => unknown)[] = [
+  ...KEYS.flatMap((key) => [
+    define(key, { value: 1, enumerable: true, writable: true }),
+    define(key, { value: 1, enumerable: false, writable: true }),
+    define(key, { get: () => 1, enumerable: true }),
+    (part: object) => Reflect.set(part, key, 0.5),
+    (part: object) => Reflect.deleteProperty(part, key),
+  ]),
+  Object.freeze,
+  Object.seal,
+  Object.preventExtensions,
+  (part) => Reflect.setPrototypeOf(part, null),
+  (part) => Reflect.setPrototypeOf(part, { inherited: 1 }),
+  (part) => Object.create(part),
+];
+
+function outcome(send: Send, value: unknown): unknown {
+  try {
+    return { arrived: send(value) };
+  } catch (error) {
+    return { refused: (error as Error).message };
+  }
+}
+
+describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
+  /** Has sent so many that it has models; `spared` tells how many parts of a value it did not list. */
+  function practised(make: () => unknown = message) {
+    const classes = nodeInspector.hiddenClasses?.() as HiddenClasses;
+    const models = new Set<object>();
+    let same = 0;
+    const counting: HiddenClasses = {
+      isDescribed: (value) => classes.isDescribed(value),
+      areSame(value, model) {
+        models.add(model);
+        const areSame = classes.areSame(value, model);
+        if (areSame) same++;
+        return areSame;
+      },
+    };
+    const send = walker({ ...nodeInspector, hiddenClasses: () => counting });
+    const practise = (makeOne: () => unknown): void => {
+      for (let sent = 0; sent < 3 * LISTINGS_PER_MODEL; sent++) send(makeOne());
+    };
+    const spared = (value: unknown): number => {
+      same = 0;
+      expect(send(value)).toEqual(value);
+      return same;
+    };
+    practise(make);
+    return { send, practise, spared, models };
+  }
+
+  test('asks for no hidden classes while it has sent little', () => {
+    const send = walker({ ...nodeInspector, hiddenClasses: () => expect.unreachable() });
+    for (let sent = 1; sent < LISTINGS_PER_MODEL; sent++) expect(send(message(sent))).toEqual(message(sent));
+  });
+
+  test('lists nothing of what is like many before it', () => {
+    expect(practised().spared(message())).toBe(3);
+  });
+
+  test('and soon again, when a field of whole numbers has had a fraction', () => {
+    const reading = (level: number) => ({ gauge: walker.name, level });
+    const { practise, spared } = practised(() => reading(1));
+    practise(() => reading(0.5));
+    expect([spared(reading(0.25)), spared(reading(2))]).toEqual([1, 1]);
+  });
+
+  test('takes and refuses what one does that lists all, whatever was done to a message', () => {
+    const { send } = practised();
+    const listing = walker(valueInspector(util));
+    const changes = fc.array(fc.tuple(fc.nat(2), fc.constantFrom(...CHANGES)), { minLength: 1, maxLength: 3 });
+    const agree = (made: readonly (readonly [part: number, change: (part: object) => unknown])[]): void => {
+      const value = message();
+      const parts = partsOf(value);
+      for (const [part, change] of made) change(parts[part] as object);
+      // As text: a matcher would walk the whole length of a sparse array.
+      expect(util.inspect(outcome(send, value), { depth: 5 })).toBe(
+        util.inspect(outcome(listing, value), { depth: 5 }),
+      );
+    };
+    for (const change of CHANGES) for (const part of [0, 1, 2]) agree([[part, change]]);
+    fc.assert(fc.property(changes, agree), { numRuns: 2_000 });
+  });
+
+  test('refuses what is added to the very object that it has learnt from', () => {
+    const value = message();
+    const { send } = practised(() => value);
+    for (const part of partsOf(value)) {
+      Reflect.set(part, SYMBOL, 1);
+      expect(() => send(value)).toThrow(/symbol key/);
+      Reflect.deleteProperty(part, SYMBOL);
+    }
+  });
+
+  test('refuses what is added to a dictionary, whose hidden class tells no keys', () => {
+    const dictionary = () => {
+      const value: { gone?: number; kept: number; too: number } = { gone: 0, kept: 1, too: 2 };
+      delete value.gone;
+      return value;
+    };
+    const { send } = practised(dictionary);
+    expect(() => send(Object.assign(dictionary(), { [SYMBOL]: 1 }))).toThrow(/symbol key/);
+  });
+
+  test('reads an accessor no more often for it', () => {
+    let [made, read] = [0, 0];
+    const getter = { enumerable: true, get: () => ++read };
+    practised(() => Object.defineProperty({ made: ++made }, 'read', getter));
+    expect(read).toBe(made);
+  });
+
+  test('keeps no part of a message in a model', () => {
+    const { models } = practised();
+    const fields = [...models].flatMap((model) => Object.values(model));
+    expect(fields).toContain(null);
+    expect(fields.filter((field) => field !== null && typeof field !== 'number')).toEqual([]);
+  });
+});
