@@ -68,3 +68,17 @@ it('the calling thread stays live while its actors are flooded by workers', asyn
   const all = sent.reduce((sum, n) => sum + n, 0);
   await until(async () => (await drops()) === all, `all ${all} drops`);
 });
+
+it('an ask that follows an answer leaves at once, though the program keeps its thread', async () => {
+  await using run = await running({ nodes: 1 });
+  const { system } = run;
+  const victim = await system.spawn(Victim, undefined, { node: 'n1' });
+  const ended = (): number => system.counters().get('n1')?.ended ?? 0;
+  await victim.ask.get(undefined, TIMEOUT);
+  const before = ended();
+  const answer = victim.ask.get(undefined, TIMEOUT);
+  const giveUp = performance.now() + TIMEOUT.timeout / 2;
+  while (ended() === before && performance.now() < giveUp);
+  expect(ended()).toBe(before + 1);
+  await answer;
+});

@@ -63,7 +63,7 @@ interface RingTransportOptions {
 const LEGACY_FRAMES = 4_096;
 
 export class RingTransport implements Transport {
-  private readonly options: RingTransportOptions;
+  declare private readonly options: RingTransportOptions;
   private readonly peers: (Peer | undefined)[] = [];
   /** Data lanes into nodes that are being restarted, and redeliver. */
   private readonly waiting = new Map<number, OutboundLane>();
@@ -72,13 +72,15 @@ export class RingTransport implements Transport {
   /** Rings of earlier lives of this node which their writers have offered to this one: one for each that lived when it began. */
   private readonly offered = new Set<string>();
   private readonly doorbells: Doorbell[] = [];
-  private readonly pump: Pump;
+  declare private readonly pump: Pump;
   /** A turn of the dispatcher ends with a flush; whatever else writes needs one of its own. */
   private readonly flushes = new FlushQueue((flush) => {
     if (!this.kernel.dispatcher.isServing) soon(flush);
   });
   private kernel!: Kernel;
   private rings = 0;
+  /** Frames have arrived since the last one was written. */
+  private hasHeard = false;
 
   constructor(options: RingTransportOptions) {
     this.options = options;
@@ -88,7 +90,10 @@ export class RingTransport implements Transport {
         microtask: soon,
         immediate: (task) => void setImmediate(task),
         now: () => this.kernel.host.clock.now(),
-        arriving: (now) => this.kernel.dispatcher.expectRun(now),
+        arriving: (now) => {
+          this.hasHeard = true;
+          this.kernel.dispatcher.expectRun(now);
+        },
         arrived: () => this.kernel.dispatcher.runNow(),
         flush: () => this.flushes.flush(),
         isYielding: () => this.kernel.dispatcher.isYielding,
@@ -125,9 +130,22 @@ export class RingTransport implements Transport {
     extra: unknown,
   ): boolean {
     const lane = this.peers[node]?.lanes[laneOf(type)] ?? this.laneThatWaits(node, type);
-    if (lane !== undefined) return lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
-    this.kernel.departures.undelivered(this.options.index, node, type, kind, target, sender, correlation, payload);
-    return true;
+    if (lane === undefined) {
+      this.kernel.departures.undelivered(this.options.index, node, type, kind, target, sender, correlation, payload);
+      return true;
+    }
+    const hasRoom = lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
+    if (this.hasHeard) this.hurry(type, sender);
+    return hasRoom;
+  }
+
+  /**
+   * A program that has had answers asks again: the first of these asks travels while it makes the others, so that both threads work.
+   * Nothing of an actor's does: whoever has its answer would find the handler not counted as ended yet.
+   */
+  private hurry(type: FrameType, sender: number): void {
+    this.hasHeard = false;
+    if (type === FrameType.Ask && sender === 0) this.flushes.flush();
   }
 
   hasRoom(node: number): boolean {
