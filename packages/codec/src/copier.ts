@@ -34,7 +34,7 @@ export interface CopierOptions {
 type Site = ShapeSite<ShapeCopier>;
 
 export class Copier {
-  readonly rules: ValueRules;
+  declare readonly rules: ValueRules;
   readonly steps: PathStep[] = [];
   depth = 0;
   readonly memory: MemoryRanges = new MemoryRanges();

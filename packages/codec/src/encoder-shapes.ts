@@ -26,10 +26,8 @@ export class EncoderShapes {
   private max = SHAPES_MAX;
   /** Keeps announcements for decoders to come. */
   log: AnnouncementLog | undefined = undefined;
-
-  get size(): number {
-    return this.announced.length;
-  }
+  /** How many are announced: each frame asks. */
+  size = 0;
 
   /** The shape of these keys; its number is -1 where their object is to be written as a map. */
   find(site: ShapeSite<ShapeWriter>, keys: readonly string[]): Shape<ShapeWriter> {
@@ -43,7 +41,8 @@ export class EncoderShapes {
       shape.uses = 1;
       return false;
     }
-    shape.id = this.announced.push(shape) - 1;
+    shape.id = this.size++;
+    this.announced.push(shape);
     this.trie.keep(shape);
     return true;
   }
@@ -71,7 +70,7 @@ export class EncoderShapes {
 
   /** Takes back what was announced since there were `size` shapes. */
   rollback(size: number): void {
-    while (this.announced.length > size) {
+    for (; this.size > size; this.size--) {
       const last = this.announced.pop();
       if (last !== undefined) last.id = -1;
     }

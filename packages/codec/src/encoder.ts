@@ -51,15 +51,15 @@ const OCCURS_TWICE: unique symbol = Symbol('occurs twice');
 type Site = ShapeSite<ShapeWriter>;
 
 export class Encoder {
-  readonly rules: ValueRules;
+  declare readonly rules: ValueRules;
   readonly out: ByteWriter = new ByteWriter();
   /** The steps to the part being walked, for the path of a refusal; those below `depth` are valid. */
   readonly steps: PathStep[] = [];
   depth = 0;
   private depthMax: number = DEPTH_MAX;
   readonly memory: MemoryRanges = new MemoryRanges();
-  readonly maxBytes: number;
-  private readonly root: string;
+  declare readonly maxBytes: number;
+  declare private readonly root: string;
   private readonly shapes = new EncoderShapes();
   private readonly seen = new SeenObjects();
   private readonly site = new ShapeSite<ShapeWriter>();

@@ -33,7 +33,7 @@ export function hiddenClasses(setFlags: SetFlags): HiddenClasses | undefined {
 
 class V8HiddenClasses implements HiddenClasses {
   private intrinsics: Intrinsics;
-  private readonly setFlags: SetFlags;
+  declare private readonly setFlags: SetFlags;
 
   constructor(intrinsics: Intrinsics, setFlags: SetFlags) {
     this.intrinsics = intrinsics;

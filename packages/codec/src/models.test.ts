@@ -141,6 +141,24 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     expect(() => send(Object.assign(dictionary(), { [SYMBOL]: 1 }))).toThrow(/symbol key/);
   });
 
+  test('takes nothing that a prototype was given for a part of the value', () => {
+    const { send } = practised(() => ({ own: 1, given: [1, 2, 3] }));
+    const posing = Object.defineProperty({ own: 1 }, 'hidden', { value: 0 });
+    const holey = Object.assign(new Array(3), { 0: 1, 2: 3 });
+    let outcomes: unknown[];
+    try {
+      Reflect.set(Object.prototype, 'given', 7);
+      outcomes = [outcome(send, posing)];
+      Reflect.deleteProperty(Object.prototype, 'given');
+      Reflect.set(Array.prototype, 1, 7);
+      outcomes.push(Object.keys(send(holey) as object));
+    } finally {
+      Reflect.deleteProperty(Object.prototype, 'given');
+      Array.prototype.length = 0;
+    }
+    expect(outcomes).toEqual([{ refused: expect.stringContaining('non-enumerable') }, ['0', '2']]);
+  });
+
   test('reads an accessor no more often for it', () => {
     let [made, read] = [0, 0];
     const getter = { enumerable: true, get: () => ++read };

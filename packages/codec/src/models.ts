@@ -5,6 +5,7 @@
 
 import type { HiddenClasses } from './hidden-classes.ts';
 import type { ValueInspector } from './inspector.ts';
+import { sameKeys } from './shape-trie.ts';
 
 /** Values whose properties are listed before a model is made, or made anew: who sends few never asks for hidden classes. */
 export const LISTINGS_PER_MODEL = 1_024;
@@ -13,9 +14,9 @@ const { getOwnPropertyDescriptors, getOwnPropertyNames, getOwnPropertySymbols } 
 
 /** Of the plain objects of one shape. */
 export class ObjectModel {
-  private readonly inspector: ValueInspector;
-  private readonly keys: readonly string[];
-  private readonly spread: (value: object) => object;
+  declare private readonly inspector: ValueInspector;
+  declare private readonly keys: readonly string[];
+  declare private readonly spread: (value: object) => object;
   private known: { readonly classes: HiddenClasses; readonly model: object } | undefined = undefined;
   private listings = 0;
 
@@ -26,20 +27,24 @@ export class ObjectModel {
     this.spread = spread;
   }
 
-  /** Whether a plain object whose enumerable keys are the shape's has no others. */
-  isBare(value: object): boolean {
+  /** Whether a plain object with as many enumerable keys as the shape has these, in their order, and no others. */
+  isMatch(value: object): boolean {
     const { known } = this;
-    return known?.classes.areSame(value, known.model) === true || this.isListedBare(value);
+    return known?.classes.areSame(value, known.model) === true || this.isListedMatch(value);
   }
 
-  private isListedBare(value: object): boolean {
+  private isListedMatch(value: object): boolean {
+    const { keys } = this;
+    let index = 0;
+    for (const key in value) if (key !== keys[index++]) return false;
     if (!this.hasNoMore(value)) return false;
     if (++this.listings === LISTINGS_PER_MODEL) this.learn(value);
     return true;
   }
 
   private hasNoMore(value: object): boolean {
-    return getOwnPropertyNames(value).length === this.keys.length && getOwnPropertySymbols(value).length === 0;
+    // By name: a loop also shows what somebody has added to Object.prototype.
+    return sameKeys(this.keys, getOwnPropertyNames(value)) && getOwnPropertySymbols(value).length === 0;
   }
 
   /** Also where there is a model: V8 gives up a hidden class when a field of whole numbers has its first fraction. */
@@ -61,19 +66,12 @@ export class ObjectModel {
 const beginsWithDigit = (key: string): boolean => /^\d/.test(key);
 const isData = (descriptor: PropertyDescriptor): boolean => Object.hasOwn(descriptor, 'value');
 
-/** One of each kind of elements that V8 tells apart, the commonest first: any values, whole numbers, fractions; without holes or with. */
-const ARRAYS: readonly (readonly unknown[])[] = [
-  [null],
-  [0],
-  new Array(1).fill(null),
-  [0.5],
-  new Array(1).fill(0),
-  new Array(1).fill(0.5),
-];
+/** One of each kind of elements that V8 tells apart: any values, whole numbers, fractions. None may have holes, which a prototype can fill. */
+const ARRAYS: readonly (readonly unknown[])[] = [[null], [0], [0.5]];
 
 /** Of plain arrays. */
 export class ArrayModels {
-  private readonly inspector: ValueInspector;
+  declare private readonly inspector: ValueInspector;
   private classes: HiddenClasses | undefined = undefined;
   private listings = 0;
 

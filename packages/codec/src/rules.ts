@@ -40,9 +40,9 @@ export interface ViewParts {
 }
 
 export class ValueRules {
-  readonly inspector: ValueInspector;
-  readonly references: ReferenceHook | undefined;
-  private readonly arrays: ArrayModels;
+  declare readonly inspector: ValueInspector;
+  declare readonly references: ReferenceHook | undefined;
+  declare private readonly arrays: ArrayModels;
 
   constructor(inspector: ValueInspector, references: ReferenceHook | undefined) {
     this.inspector = inspector;

@@ -97,9 +97,9 @@ ${keys.map((_, index) => `const text${index} = new TextSite(), site${index} = ne
 return {
 matches: (value) => {
   if (!(${quoted(keys[0] as string)} in value) || absent in value || getPrototypeOf(value) !== prototype) return false;
-  let index = 0;
-  for (const key in value) if (key !== keys[index++]) return false;
-  return index === ${keys.length} && model.isBare(value);
+  let count = 0;
+  for (const key in value) count++;
+  return count === ${keys.length} && model.isMatch(value);
 },
 ${methods}
 };`;

@@ -34,7 +34,9 @@ export class ShortStrings {
     const d = length > 12 ? view.getInt32(end - 8) : 0;
     const e = length > 16 ? view.getInt32(start + 8) : 0;
     const f = length > 20 ? view.getInt32(end - 12) : 0;
-    const slot = imul(imul(imul(a ^ e, SPREAD) + c + d + f + length, SPREAD) + b, SPREAD) >>> (32 - SLOT_BITS);
+    // No sums: beyond 32 bits they would be made in floating point.
+    const slot =
+      imul(imul(imul(a ^ e, SPREAD) ^ c ^ (d << 1) ^ (f << 2) ^ length, SPREAD) ^ b, SPREAD) >>> (32 - SLOT_BITS);
     const { texts, words } = this;
     const at = slot * WORDS;
     const hasEnds = words[at] === a && words[at + 1] === b;

@@ -17,11 +17,11 @@ import {
 } from './ring/index.ts';
 
 export class InboundLane {
-  readonly node: number;
-  readonly reader: RingReader;
-  readonly sink: FrameSink;
-  readonly made: RingMade;
-  private readonly kernel: Kernel;
+  declare readonly node: number;
+  declare readonly reader: RingReader;
+  declare readonly sink: FrameSink;
+  declare readonly made: RingMade;
+  declare private readonly kernel: Kernel;
   /** Called when the frame that was left should be offered again. */
   onResume: () => void = () => {};
   /**
@@ -159,9 +159,9 @@ const isStale = (survives: RingMade['survives'], correlation: number): boolean =
 /** A message in a ring that redelivers: released when it begins or when it has ended, as the node's option says. */
 class RingHeld extends Held {
   override postmark: Held['postmark'] = undefined;
-  private readonly lane: InboundLane;
-  private readonly position: number;
-  private readonly redelivery: Redelivery;
+  declare private readonly lane: InboundLane;
+  declare private readonly position: number;
+  declare private readonly redelivery: Redelivery;
   private isReleased = false;
 
   constructor(lane: InboundLane, position: number, redelivery: Redelivery, origin: number | undefined) {

@@ -21,7 +21,7 @@ const LISTS_MAX = 64;
 const EXPIRED_MAX = 64;
 
 export class Deadlines {
-  private readonly timers: Timers;
+  declare private readonly timers: Timers;
   private readonly lists = new Map<Milliseconds, List>();
   private latest: List | undefined = undefined;
 

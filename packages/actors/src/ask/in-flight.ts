@@ -45,7 +45,8 @@ export class InFlight<T extends { readonly correlation: number }> {
   delete(correlation: number): void {
     const { slots } = this;
     const at = correlation & (slots.length - 1);
-    if (slots[at]?.correlation === correlation) slots[at] = undefined;
+    const found = slots[at];
+    if (found !== undefined && found.correlation === correlation) slots[at] = undefined;
     else if (this.others.size === 0 || !this.others.delete(correlation)) return;
     if (--this.size === 0 && slots.length > SLOTS_KEPT) this.arrange(SLOTS);
   }

@@ -42,10 +42,10 @@ export interface WaitingFrame extends FrameHead {
 }
 
 export class Backlog {
-  private readonly kernel: Kernel;
-  private readonly node: number;
+  declare private readonly kernel: Kernel;
+  declare private readonly node: number;
   /** Of tells and asks. Their senders pause, so they need no bound; and they count as lost if they die with this node. */
-  private readonly isData: boolean;
+  declare private readonly isData: boolean;
   private frames: WaitingFrame[] = [];
   /** How many of them are signals. */
   private signals = 0;

@@ -22,7 +22,7 @@ const CORRELATION_MAX = 0xffff_fffe;
 export class Departures {
   /** Asks to other nodes, by correlation. */
   readonly pending = new InFlight<PendingAsk>();
-  private readonly kernel: Kernel;
+  declare private readonly kernel: Kernel;
   private correlation = 0;
 
   constructor(kernel: Kernel) {

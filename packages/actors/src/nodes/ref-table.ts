@@ -22,8 +22,10 @@ const ID_RANGE = 2 ** 32;
 const STOPPED_MAX = 1_024;
 
 export class RefTable implements ReferenceHook {
-  private readonly kernel: Kernel;
+  declare private readonly kernel: Kernel;
   private readonly exports = new Map<number, Cell>();
+  /** Of `exports`: messages come in runs. */
+  private last: Cell | undefined = undefined;
   /** Those that stopped last, by id: a message that comes too late still has a name. */
   private readonly stopped = new Map<number, ActorRef>();
   /** Refs to actors of an earlier life of this node that have not been started again yet. */
@@ -87,11 +89,15 @@ export class RefTable implements ReferenceHook {
     cell.ref.id = id;
     this.count(id);
     this.exports.set(id, cell);
+    this.last = undefined;
     this.kernel.recovery.started(id, cell);
   }
 
   exported(id: number): Cell | undefined {
-    return this.exports.get(id);
+    const { last } = this;
+    if (last !== undefined && last.ref.id === id) return last;
+    this.last = this.exports.get(id);
+    return this.last;
   }
 
   allExported(): Iterable<Cell> {
@@ -102,6 +108,7 @@ export class RefTable implements ReferenceHook {
     const { ref } = cell;
     if (ref.id === 0) return;
     this.exports.delete(ref.id);
+    this.last = undefined;
     this.rememberStopped(ref);
   }
 

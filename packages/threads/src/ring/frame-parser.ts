@@ -20,14 +20,14 @@ export class FrameParser {
   error: unknown = undefined;
   /** Header and content, wherever the content was. */
   bytes = 0;
-  readonly #decoder: frames.FrameDecoder;
-  readonly #outOfBand: OutOfBandReceiver | undefined;
-  readonly #typeMax: number;
+  declare private readonly decoder: frames.FrameDecoder;
+  declare private readonly outOfBand: OutOfBandReceiver | undefined;
+  declare private readonly typeMax: number;
 
   constructor(decoder: frames.FrameDecoder, outOfBand: OutOfBandReceiver | undefined, typeMax: number) {
-    this.#decoder = decoder;
-    this.#outOfBand = outOfBand;
-    this.#typeMax = typeMax;
+    this.decoder = decoder;
+    this.outOfBand = outOfBand;
+    this.typeMax = typeMax;
   }
 
   /** The payload, where nothing is wrong with the frame. `length` lies within the memory. */
@@ -41,7 +41,7 @@ export class FrameParser {
     this.refusal = undefined;
     if (length < frames.SHORT_HEADER_BYTES) {
       this.blank();
-      return this.#refuse('length');
+      return this.refuse('length');
     }
     const word = words[at + 1]!;
     const flags = word >>> 24;
@@ -49,16 +49,16 @@ export class FrameParser {
     this.kind = (word >>> 8) & 0xffff;
     this.target = words[at + 2]! >>> 0;
     this.sender = words[at + 3]! >>> 0;
-    if (this.type === frames.TYPE_PADDING || this.type > this.#typeMax) return this.#refuse('header');
-    if ((flags & frames.FLAG_LONG) !== 0) return this.#parseLong(view, offset, length, flags);
+    if (this.type === frames.TYPE_PADDING || this.type > this.typeMax) return this.refuse('header');
+    if ((flags & frames.FLAG_LONG) !== 0) return this.parseLong(view, offset, length, flags);
     const start = offset + frames.SHORT_HEADER_BYTES;
     const end = offset + length;
-    if ((flags & (frames.FLAG_EXTRA | frames.FLAG_OUT_OF_BAND)) !== 0) return this.#refuse('header');
-    if ((flags & frames.FLAG_PAYLOAD) === 0) return start === end ? undefined : this.#refuse('header');
+    if ((flags & (frames.FLAG_EXTRA | frames.FLAG_OUT_OF_BAND)) !== 0) return this.refuse('header');
+    if ((flags & frames.FLAG_PAYLOAD) === 0) return start === end ? undefined : this.refuse('header');
     try {
-      return this.#decoder.decode(view.bytes, start, end);
+      return this.decoder.decode(view.bytes, start, end);
     } catch (error) {
-      return this.#refuse('payload', error);
+      return this.refuse('payload', error);
     }
   }
 
@@ -79,35 +79,35 @@ export class FrameParser {
     this.forget();
   }
 
-  #parseLong(view: FrameView, offset: number, length: number, flags: number): unknown {
-    if (length < frames.LONG_HEADER_BYTES) return this.#refuse('header');
+  private parseLong(view: FrameView, offset: number, length: number, flags: number): unknown {
+    if (length < frames.LONG_HEADER_BYTES) return this.refuse('header');
     const deadline = view.floats[(offset + 16) >> 3]!;
     const payloadBytes = view.words[(offset + 28) >> 2]!;
     const contentBytes = length - frames.LONG_HEADER_BYTES;
     this.correlation = view.words[(offset + 24) >> 2]! >>> 0;
-    if (!(deadline >= 0 && deadline < Number.POSITIVE_INFINITY)) return this.#refuse('header');
+    if (!(deadline >= 0 && deadline < Number.POSITIVE_INFINITY)) return this.refuse('header');
     this.deadline = deadline;
     const hasPayload = (flags & frames.FLAG_PAYLOAD) !== 0;
     const hasExtra = (flags & frames.FLAG_EXTRA) !== 0;
     if (payloadBytes < 0 || payloadBytes > contentBytes || (!hasExtra && payloadBytes !== contentBytes))
-      return this.#refuse('header');
+      return this.refuse('header');
     const start = offset + frames.LONG_HEADER_BYTES;
     if ((flags & frames.FLAG_OUT_OF_BAND) !== 0) {
       return length === frames.PLACEHOLDER_BYTES
-        ? this.#takeLarge(view.words, start >> 2, flags)
-        : this.#refuse('header');
+        ? this.takeLarge(view.words, start >> 2, flags)
+        : this.refuse('header');
     }
-    if (!hasPayload && payloadBytes !== 0) return this.#refuse('header');
+    if (!hasPayload && payloadBytes !== 0) return this.refuse('header');
     try {
-      const payload = hasPayload ? this.#decoder.decode(view.bytes, start, start + payloadBytes) : undefined;
-      if (hasExtra) this.extra = this.#decoder.decode(view.bytes, start + payloadBytes, offset + length);
+      const payload = hasPayload ? this.decoder.decode(view.bytes, start, start + payloadBytes) : undefined;
+      if (hasExtra) this.extra = this.decoder.decode(view.bytes, start + payloadBytes, offset + length);
       return payload;
     } catch (error) {
-      return this.#refuse('payload', error);
+      return this.refuse('payload', error);
     }
   }
 
-  #takeLarge(words: Int32Array, at: number, flags: number): unknown {
+  private takeLarge(words: Int32Array, at: number, flags: number): unknown {
     const payloadId = words[at]! >>> 0;
     const payloadBytes = words[at + 1]!;
     const extraId = words[at + 2]! >>> 0;
@@ -117,25 +117,25 @@ export class FrameParser {
     let payload: unknown;
     try {
       // Both, before either is refused: what is kept for a survivor is let go by asking for it.
-      const payloadPart = hasPayload ? this.#outOfBand?.take(payloadId) : undefined;
-      const extraPart = hasExtra ? this.#outOfBand?.take(extraId) : undefined;
+      const payloadPart = hasPayload ? this.outOfBand?.take(payloadId) : undefined;
+      const extraPart = hasExtra ? this.outOfBand?.take(extraId) : undefined;
       if (hasPayload) {
-        if (payloadPart?.bytes.byteLength !== payloadBytes) return this.#refuse('out-of-band');
+        if (payloadPart?.bytes.byteLength !== payloadBytes) return this.refuse('out-of-band');
         this.bytes += payloadBytes + movedBytes(payloadPart.transfers);
-        payload = this.#decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
+        payload = this.decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
       }
       if (hasExtra) {
-        if (extraPart?.bytes.byteLength !== extraBytes) return this.#refuse('out-of-band');
+        if (extraPart?.bytes.byteLength !== extraBytes) return this.refuse('out-of-band');
         this.bytes += extraBytes;
-        this.extra = this.#decoder.decode(extraPart.bytes, 0, extraBytes);
+        this.extra = this.decoder.decode(extraPart.bytes, 0, extraBytes);
       }
       return payload;
     } catch (error) {
-      return this.#refuse('payload', error);
+      return this.refuse('payload', error);
     }
   }
 
-  #refuse(refusal: frames.Refusal, error?: unknown): undefined {
+  private refuse(refusal: frames.Refusal, error?: unknown): undefined {
     this.refusal = refusal;
     this.error = error;
   }

@@ -14,9 +14,9 @@ import {
 } from './frame.ts';
 
 export class FrameView {
-  readonly words: Int32Array;
-  readonly floats: Float64Array;
-  readonly bytes: Uint8Array;
+  declare readonly words: Int32Array;
+  declare readonly floats: Float64Array;
+  declare readonly bytes: Uint8Array;
 
   constructor(memory: SharedArrayBuffer) {
     this.words = new Int32Array(memory);

@@ -17,8 +17,7 @@ export function assertFields(
     target >>> 0 === target &&
     sender >>> 0 === sender &&
     correlation >>> 0 === correlation &&
-    deadline >= 0 &&
-    deadline < Number.POSITIVE_INFINITY
+    (deadline === 0 || (deadline > 0 && deadline < Number.POSITIVE_INFINITY))
   ) {
     return;
   }

@@ -112,7 +112,8 @@ export function writeOff(memory: RingMemory): number {
 
 /** The bytes that one frame may take of a ring. */
 export function shareBytes(size: number): number {
-  return Math.min(size / SHARES, FRAME_BYTES_MAX);
+  // An integer for V8, too: else the writer reckons its room in floating point.
+  return Math.min(size / SHARES, FRAME_BYTES_MAX) | 0;
 }
 
 /** Free bytes at which a writer that asked for room is woken: then the next write can't find the ring full at once. */

@@ -94,112 +94,112 @@ interface Inbound {
 type State = 'stopped' | 'running' | 'asleep';
 
 export class Pump {
-  readonly #doorbell: Doorbell;
-  readonly #scheduler: PumpScheduler;
-  readonly #cores: number;
-  readonly #framesPerRingMax: number;
-  readonly #framesPerSliceMax: number;
-  readonly #sliceMs: number;
-  readonly #spinMsMax: number;
-  readonly #spinMsMin: number;
-  readonly #waiting = new Map<RingWriter, () => void>();
-  #inbound: readonly Inbound[] = [];
-  #first = 0;
-  #state: State = 'stopped';
+  declare private readonly doorbell: Doorbell;
+  declare private readonly scheduler: PumpScheduler;
+  declare private readonly cores: number;
+  declare private readonly framesPerRingMax: number;
+  declare private readonly framesPerSliceMax: number;
+  declare private readonly sliceMs: number;
+  declare private readonly spinMsMax: number;
+  declare private readonly spinMsMin: number;
+  private readonly waiting = new Map<RingWriter, () => void>();
+  private inbound: readonly Inbound[] = [];
+  private first = 0;
+  private state: State = 'stopped';
   /** A turn is in some queue: there is never more than one. */
-  #scheduled = false;
-  #sliceFrames = 0;
-  #sliceStart = 0;
-  #lastLook = 0;
+  private scheduled = false;
+  private sliceFrames = 0;
+  private sliceStart = 0;
+  private lastLook = 0;
   /** Frames a ring and turn, at present. */
-  #framesPerRing: number;
+  declare private framesPerRing: number;
   /** Undefined while there is traffic. */
-  #spinUntil: number | undefined;
+  private spinUntil: number | undefined;
   /** When this turn began to poll. */
-  #polledAt = 0;
+  private polledAt = 0;
   /** In this turn frames were handed over, which are not handled yet. */
-  #arriving = false;
-  #sawTraffic = false;
+  private arriving = false;
+  private sawTraffic = false;
   /** When the rings were first found empty. */
-  #idleSince = 0;
-  #pausesAreShort = false;
-  #lostInARow = 0;
+  private idleSince = 0;
+  private pausesAreShort = false;
+  private lostInARow = 0;
   /** The same where pauses are short, since the last rest. */
-  #lostWhereShort = 0;
-  #paidInARow = 0;
-  #pausesInVain = 0;
-  #turns = 0;
-  #sleeps = 0;
-  #spinsPaid = 0;
-  #spinsLost = 0;
+  private lostWhereShort = 0;
+  private paidInARow = 0;
+  private pausesInVain = 0;
+  private turns = 0;
+  private sleeps = 0;
+  private spinsPaid = 0;
+  private spinsLost = 0;
 
   constructor(doorbell: Doorbell, scheduler: PumpScheduler, options: PumpOptions) {
     const chosen = { ...PUMP_DEFAULTS, ...options };
-    this.#doorbell = doorbell;
-    this.#scheduler = scheduler;
-    this.#cores = integerOption('cores', chosen.cores, 1, 4096);
-    this.#framesPerRingMax = integerOption('framesPerRingMax', chosen.framesPerRingMax, 1, 1 << 20);
-    this.#framesPerRing = Math.min(FRAMES_PER_RING_MIN, this.#framesPerRingMax);
-    this.#framesPerSliceMax = integerOption('framesPerSliceMax', chosen.framesPerSliceMax, 1, 1 << 24);
-    this.#sliceMs = integerOption('sliceMicrosMax', chosen.sliceMicrosMax, 1, 1_000_000) / 1000;
-    this.#spinMsMax = integerOption('spinMicrosMax', chosen.spinMicrosMax, 0, 10_000) / 1000;
-    this.#spinMsMin = integerOption('spinMicrosMin', chosen.spinMicrosMin, 0, 10_000) / 1000;
+    this.doorbell = doorbell;
+    this.scheduler = scheduler;
+    this.cores = integerOption('cores', chosen.cores, 1, 4096);
+    this.framesPerRingMax = integerOption('framesPerRingMax', chosen.framesPerRingMax, 1, 1 << 20);
+    this.framesPerRing = Math.min(FRAMES_PER_RING_MIN, this.framesPerRingMax);
+    this.framesPerSliceMax = integerOption('framesPerSliceMax', chosen.framesPerSliceMax, 1, 1 << 24);
+    this.sliceMs = integerOption('sliceMicrosMax', chosen.sliceMicrosMax, 1, 1_000_000) / 1000;
+    this.spinMsMax = integerOption('spinMicrosMax', chosen.spinMicrosMax, 0, 10_000) / 1000;
+    this.spinMsMin = integerOption('spinMicrosMin', chosen.spinMicrosMin, 0, 10_000) / 1000;
   }
 
   get counters(): PumpCounters {
     return {
-      sleeps: this.#sleeps,
-      spinsPaid: this.#spinsPaid,
-      spinsLost: this.#spinsLost,
+      sleeps: this.sleeps,
+      spinsPaid: this.spinsPaid,
+      spinsLost: this.spinsLost,
     };
   }
 
   get isAsleep(): boolean {
-    return this.#state === 'asleep';
+    return this.state === 'asleep';
   }
 
   add(reader: RingReader, sink: FrameSink): void {
-    this.#inbound = [...this.#inbound, { reader, sink }];
-    this.#kick();
+    this.inbound = [...this.inbound, { reader, sink }];
+    this.kick();
   }
 
   remove(reader: RingReader): void {
-    this.#inbound = this.#inbound.filter((inbound) => inbound.reader !== reader);
+    this.inbound = this.inbound.filter((inbound) => inbound.reader !== reader);
   }
 
   /** The target of the frame that a sink left has room. */
   resume(reader: RingReader): void {
     reader.resume();
-    this.#kick();
+    this.kick();
   }
 
   /** Calls back once, in a later turn, when the writer has room. A second call replaces the first. */
   awaitRoom(writer: RingWriter, onRoom: () => void): void {
-    this.#waiting.set(writer, onRoom);
-    if (writer.wantRoom()) this.#kick();
+    this.waiting.set(writer, onRoom);
+    if (writer.wantRoom()) this.kick();
   }
 
   /** For a writer whose reader is gone. */
   forgetRoom(writer: RingWriter): void {
-    this.#waiting.delete(writer);
+    this.waiting.delete(writer);
   }
 
   start(): void {
-    if (this.#state !== 'stopped') return;
-    this.#state = 'asleep';
-    this.#kick();
+    if (this.state !== 'stopped') return;
+    this.state = 'asleep';
+    this.kick();
   }
 
   stop(): void {
-    this.#state = 'stopped';
-    this.#waiting.clear();
+    this.state = 'stopped';
+    this.waiting.clear();
   }
 
   /** What the doorbell's `wake` leads to, in a task of its own. Harmless when awake. */
   wake(): void {
-    if (this.#state !== 'asleep') return;
-    this.#awaken();
-    this.#turn();
+    if (this.state !== 'asleep') return;
+    this.awaken();
+    this.turn();
   }
 
   /**
@@ -207,210 +207,208 @@ export class Pump {
    * that errs there must not keep others asleep.
    */
   lookAgain(): void {
-    if (this.#state !== 'asleep' || this.#doorbell.fallAsleep(this.#isIdleForSleep)) return;
-    this.#awaken();
-    this.#turn();
+    if (this.state !== 'asleep' || this.doorbell.fallAsleep(this.isIdleForSleep)) return;
+    this.awaken();
+    this.turn();
   }
 
-  #kick(): void {
-    if (this.#state !== 'asleep') return;
-    this.#awaken();
-    this.#goOn('microtask');
+  private kick(): void {
+    if (this.state !== 'asleep') return;
+    this.awaken();
+    this.goOn('microtask');
   }
 
-  #awaken(): void {
-    this.#doorbell.set(AWAKE);
-    this.#state = 'running';
-    this.#sawTraffic = false;
-    this.#spinUntil = undefined;
-    this.#startSlice();
-    const pause = this.#sliceStart - this.#idleSince;
-    this.#pausesAreShort = pause < this.#spinMsMax + WAKE_MS;
-    if (pause > REST_MS) this.#lostWhereShort = 0;
+  private awaken(): void {
+    this.doorbell.set(AWAKE);
+    this.state = 'running';
+    this.sawTraffic = false;
+    this.spinUntil = undefined;
+    this.startSlice();
+    const pause = this.sliceStart - this.idleSince;
+    this.pausesAreShort = pause < this.spinMsMax + WAKE_MS;
+    if (pause > REST_MS) this.lostWhereShort = 0;
   }
 
-  #startSlice(): void {
-    this.#sliceFrames = 0;
-    this.#sliceStart = this.#scheduler.now();
-    this.#lastLook = this.#sliceStart;
+  private startSlice(): void {
+    this.sliceFrames = 0;
+    this.sliceStart = this.scheduler.now();
+    this.lastLook = this.sliceStart;
   }
 
-  readonly #turnAsScheduled = (): void => {
-    this.#scheduled = false;
-    if (this.#state === 'running') this.#turn();
+  private readonly turnAsScheduled = (): void => {
+    this.scheduled = false;
+    if (this.state === 'running') this.turn();
   };
 
-  readonly #turnOfNextSlice = (): void => {
-    this.#scheduled = false;
-    if (this.#state !== 'running') return;
-    this.#startSlice();
-    this.#turn();
+  private readonly turnOfNextSlice = (): void => {
+    this.scheduled = false;
+    if (this.state !== 'running') return;
+    this.startSlice();
+    this.turn();
   };
 
-  #turn(): void {
-    this.#turns++;
+  private turn(): void {
+    this.turns++;
     let goesOn: 'microtask' | 'slice' | 'no' = 'slice';
     try {
-      let moved = this.#drain(0) + this.#serveWaiting();
-      if (moved === 0 && this.#spinFinds()) moved = this.#drain(this.#polledAt) + this.#serveWaiting();
-      if (this.#arriving) this.#handle();
-      goesOn = moved > 0 ? this.#afterTraffic(moved) : this.#whenIdle();
-      if (goesOn === 'microtask' && this.#scheduler.isYielding?.() === true) goesOn = 'slice';
+      let moved = this.drain(0) + this.serveWaiting();
+      if (moved === 0 && this.spinFinds()) moved = this.drain(this.polledAt) + this.serveWaiting();
+      if (this.arriving) this.handle();
+      goesOn = moved > 0 ? this.afterTraffic(moved) : this.whenIdle();
+      if (goesOn === 'microtask' && this.scheduler.isYielding?.() === true) goesOn = 'slice';
     } finally {
       // A sink that throws ends the process, or is survived by whoever catches it there: the node goes on either way.
-      if (this.#arriving) this.#handle();
-      if (this.#state === 'running' && goesOn !== 'no') this.#goOn(goesOn);
+      if (this.arriving) this.handle();
+      if (this.state === 'running' && goesOn !== 'no') this.goOn(goesOn);
     }
   }
 
-  #handle(): void {
-    this.#arriving = false;
-    this.#scheduler.arrived?.();
+  private handle(): void {
+    this.arriving = false;
+    this.scheduler.arrived?.();
   }
 
-  #goOn(how: 'microtask' | 'slice'): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
+  private goOn(how: 'microtask' | 'slice'): void {
+    if (this.scheduled) return;
+    this.scheduled = true;
     if (how === 'microtask') {
-      this.#scheduler.microtask(this.#turnAsScheduled);
+      this.scheduler.microtask(this.turnAsScheduled);
       return;
     }
-    this.#scheduler.immediate(this.#turnOfNextSlice);
+    this.scheduler.immediate(this.turnOfNextSlice);
   }
 
   /** Every ring once, starting with another one each time. `now` is the time, or 0. */
-  #drain(now: number): number {
-    const inbound = this.#inbound;
+  private drain(now: number): number {
+    const inbound = this.inbound;
     const count = inbound.length;
     if (count === 0) return 0;
     let moved = 0;
     let behind: Inbound[] | undefined;
-    let index = this.#first < count ? this.#first : 0;
-    this.#first = index + 1;
+    let index = this.first < count ? this.first : 0;
+    this.first = index + 1;
     for (let i = 0; i < count; i++) {
       const { reader, sink } = inbound[index]!;
       if (reader.seemsReady) {
-        if (!this.#arriving) {
-          this.#arriving = true;
-          this.#scheduler.arriving?.(now);
+        if (!this.arriving) {
+          this.arriving = true;
+          this.scheduler.arriving?.(now);
         }
-        const frames = reader.drain(this.#framesPerRing, sink);
+        const frames = reader.drain(this.framesPerRing, sink);
         if (frames === 0) (behind ??= []).push(inbound[index]!);
         moved += frames;
       }
       if (++index === count) index = 0;
     }
     // What waited for another ring comes in this turn still: else an answer, or an actor's end, is acted on before what it had told.
-    if (behind !== undefined) for (const { reader, sink } of behind) moved += reader.drain(this.#framesPerRing, sink);
+    if (behind !== undefined) for (const { reader, sink } of behind) moved += reader.drain(this.framesPerRing, sink);
     return moved;
   }
 
-  #serveWaiting(): number {
-    if (this.#waiting.size === 0) return 0;
+  private serveWaiting(): number {
+    if (this.waiting.size === 0) return 0;
     let served = 0;
     // Who finds no room after all waits again, for a later turn.
-    for (const [writer, onRoom] of [...this.#waiting]) {
+    for (const [writer, onRoom] of [...this.waiting]) {
       if (!writer.hasRoom()) continue;
-      this.#waiting.delete(writer);
+      this.waiting.delete(writer);
       served++;
       onRoom();
     }
     return served;
   }
 
-  #afterTraffic(moved: number): 'microtask' | 'slice' {
-    this.#sawTraffic = true;
-    if (this.#spinUntil !== undefined) {
-      this.#spinUntil = undefined;
-      this.#spinsPaid++;
-      this.#paidInARow++;
-      this.#lostInARow = 0;
-      this.#lostWhereShort = 0;
-      this.#pausesAreShort = true;
+  private afterTraffic(moved: number): 'microtask' | 'slice' {
+    this.sawTraffic = true;
+    if (this.spinUntil !== undefined) {
+      this.spinUntil = undefined;
+      this.spinsPaid++;
+      this.paidInARow++;
+      this.lostInARow = 0;
+      this.lostWhereShort = 0;
+      this.pausesAreShort = true;
     }
-    this.#sliceFrames += moved;
-    if (this.#sliceFrames >= this.#framesPerSliceMax) return 'slice';
-    if (moved < TURNS_PER_CLOCK && this.#turns % TURNS_PER_CLOCK !== 0) return 'microtask';
-    const now = this.#scheduler.now();
-    this.#adapt(now - this.#lastLook, moved);
-    this.#lastLook = now;
-    return now - this.#sliceStart >= this.#sliceMs ? 'slice' : 'microtask';
+    this.sliceFrames += moved;
+    if (this.sliceFrames >= this.framesPerSliceMax) return 'slice';
+    if (moved < TURNS_PER_CLOCK && this.turns % TURNS_PER_CLOCK !== 0) return 'microtask';
+    const now = this.scheduler.now();
+    this.adapt(now - this.lastLook, moved);
+    this.lastLook = now;
+    return now - this.sliceStart >= this.sliceMs ? 'slice' : 'microtask';
   }
 
   /** Handlers run within a drain or right after it: the slower they are, the fewer frames a turn, so that timers fire. */
-  #adapt(tookMs: number, moved: number): void {
-    const aimMs = this.#sliceMs / 2;
+  private adapt(tookMs: number, moved: number): void {
+    const aimMs = this.sliceMs / 2;
     if (tookMs > aimMs) {
-      const least = Math.min(FRAMES_PER_RING_MIN, this.#framesPerRingMax);
-      this.#framesPerRing = Math.max(least, Math.floor((this.#framesPerRing * aimMs) / tookMs));
-    } else if (tookMs < aimMs / 2 && moved >= this.#framesPerRing) {
-      this.#framesPerRing = Math.min(this.#framesPerRingMax, this.#framesPerRing << 1);
+      const least = Math.min(FRAMES_PER_RING_MIN, this.framesPerRingMax);
+      this.framesPerRing = Math.max(least, Math.floor((this.framesPerRing * aimMs) / tookMs));
+    } else if (tookMs < aimMs / 2 && moved >= this.framesPerRing) {
+      this.framesPerRing = Math.min(this.framesPerRingMax, this.framesPerRing << 1);
     }
   }
 
   /** Polls for a moment, where that pays: what it finds is read in the same turn. */
-  #spinFinds(): boolean {
-    if (this.#spinUntil === undefined && !this.#sawTraffic) return false;
+  private spinFinds(): boolean {
+    if (this.spinUntil === undefined && !this.sawTraffic) return false;
     // Before anything else: others wait for it.
-    this.#scheduler.flush?.();
-    const now = this.#scheduler.now();
-    this.#polledAt = now;
-    if (this.#spinUntil === undefined) {
-      this.#idleSince = now;
-      if (!this.#maySpin()) return false;
-      this.#spinUntil = now + this.#spinMs();
+    this.scheduler.flush?.();
+    const now = this.scheduler.now();
+    this.polledAt = now;
+    if (this.spinUntil === undefined) {
+      this.idleSince = now;
+      if (!this.maySpin()) return false;
+      this.spinUntil = now + this.spinMs();
     }
-    for (let i = 0; i < POLLS_PER_SPIN; i++) if (!this.#isIdle()) return true;
+    for (let i = 0; i < POLLS_PER_SPIN; i++) if (!this.isIdle()) return true;
     return false;
   }
 
-  #whenIdle(): 'microtask' | 'slice' | 'no' {
-    if (this.#spinUntil !== undefined) {
-      const now = this.#polledAt;
-      if (now < this.#spinUntil) return now - this.#sliceStart < this.#sliceMs ? 'microtask' : 'slice';
-      this.#spinUntil = undefined;
-      this.#spinsLost++;
-      this.#lostInARow++;
-      if (this.#pausesAreShort) this.#lostWhereShort++;
-      this.#paidInARow = 0;
+  private whenIdle(): 'microtask' | 'slice' | 'no' {
+    if (this.spinUntil !== undefined) {
+      const now = this.polledAt;
+      if (now < this.spinUntil) return now - this.sliceStart < this.sliceMs ? 'microtask' : 'slice';
+      this.spinUntil = undefined;
+      this.spinsLost++;
+      this.lostInARow++;
+      if (this.pausesAreShort) this.lostWhereShort++;
+      this.paidInARow = 0;
     }
-    this.#sawTraffic = false;
-    if (!this.#doorbell.fallAsleep(this.#isIdleForSleep)) return 'microtask';
-    this.#state = 'asleep';
-    this.#sleeps++;
+    this.sawTraffic = false;
+    if (!this.doorbell.fallAsleep(this.isIdleForSleep)) return 'microtask';
+    this.state = 'asleep';
+    this.sleeps++;
     return 'no';
   }
 
-  #maySpin(): boolean {
-    if (this.#spinMsMax === 0) return false;
-    const pays = this.#pausesAreShort
-      ? this.#lostWhereShort < LOST_SPINS_WHERE_SHORT_MAX
-      : this.#lostInARow < LOST_SPINS_MAX;
-    const pausesPerSpin = this.#pausesAreShort ? SHORT_PAUSES_PER_SPIN : LONG_PAUSES_PER_SPIN;
-    if (!pays && ++this.#pausesInVain % pausesPerSpin !== 0) return false;
-    return this.#doorbell.busyNodes() <= this.#cores;
+  private maySpin(): boolean {
+    if (this.spinMsMax === 0) return false;
+    const pays = this.pausesAreShort
+      ? this.lostWhereShort < LOST_SPINS_WHERE_SHORT_MAX
+      : this.lostInARow < LOST_SPINS_MAX;
+    const pausesPerSpin = this.pausesAreShort ? SHORT_PAUSES_PER_SPIN : LONG_PAUSES_PER_SPIN;
+    if (!pays && ++this.pausesInVain % pausesPerSpin !== 0) return false;
+    return this.doorbell.busyNodes() <= this.cores;
   }
 
-  #spinMs(): number {
-    if (!this.#pausesAreShort) return this.#spinMsMin;
-    const isLong = this.#lostInARow % LOST_SPINS_PER_LONG_SPIN === LOST_SPINS_PER_LONG_SPIN - 1;
-    return isLong || this.#paidInARow >= PAID_SPINS_FOR_LONG_SPIN
-      ? this.#spinMsMax * LONG_SPIN_FACTOR
-      : this.#spinMsMax;
+  private spinMs(): number {
+    if (!this.pausesAreShort) return this.spinMsMin;
+    const isLong = this.lostInARow % LOST_SPINS_PER_LONG_SPIN === LOST_SPINS_PER_LONG_SPIN - 1;
+    return isLong || this.paidInARow >= PAID_SPINS_FOR_LONG_SPIN ? this.spinMsMax * LONG_SPIN_FACTOR : this.spinMsMax;
   }
 
-  #isIdle(): boolean {
-    const inbound = this.#inbound;
+  private isIdle(): boolean {
+    const inbound = this.inbound;
     for (let index = 0; index < inbound.length; index++) if (inbound[index]!.reader.seemsReady) return false;
     // An iterator for each look would keep the collector busy.
-    if (this.#waiting.size > 0) for (const writer of this.#waiting.keys()) if (writer.hasRoom()) return false;
+    if (this.waiting.size > 0) for (const writer of this.waiting.keys()) if (writer.hasRoom()) return false;
     return true;
   }
 
   /** The last look before sleep: what waits for room asks anew, see `RingWriter.wantRoom`. */
-  readonly #isIdleForSleep = (): boolean => {
-    for (const { reader } of this.#inbound) if (reader.isReady) return false;
-    for (const writer of this.#waiting.keys()) if (writer.wantRoom()) return false;
+  private readonly isIdleForSleep = (): boolean => {
+    for (const { reader } of this.inbound) if (reader.isReady) return false;
+    for (const writer of this.waiting.keys()) if (writer.wantRoom()) return false;
     return true;
   };
 }
