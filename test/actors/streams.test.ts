@@ -447,9 +447,7 @@ onEveryHost('streams', {}, (stage) => {
     it('because its actor ended as soon as it was opened ends with that', async () => {
       for (const end of ['crash', 'leave'] as const) {
         const streamer = await spawn();
-        const first = streamer.stream.numbers(1).next();
-        streamer.tell[end]();
-        await expect(first).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
+        await expect(streamer.stream.openedBefore(end).next()).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
       }
       const streamer = await spawn();
       await expect(streamer.stream.openedAndLeft().next()).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
