@@ -11,13 +11,19 @@ export class ByteReader {
   protected bytes: HostBytes = hostBytes(new Uint8Array(0));
   view: DataView = new DataView(this.bytes.buffer);
   private source: Uint8Array = this.bytes;
+  /** Of the source, kept as `ByteWriter` keeps its target's. */
+  protected size = 0;
   private readonly strings = new ShortStrings();
 
   protected bind(source: Uint8Array, start: number, end: number): void {
+    if (source !== this.source) this.adopt(source);
     this.position = start;
-    this.end = end < source.length ? end : source.length;
-    if (this.source === source) return;
+    this.end = end < this.size ? end : this.size;
+  }
+
+  private adopt(source: Uint8Array): void {
     this.source = source;
+    this.size = source.length;
     this.bytes = hostBytes(source);
     this.view = new DataView(source.buffer, source.byteOffset, source.byteLength);
   }

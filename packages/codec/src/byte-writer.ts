@@ -4,7 +4,7 @@
  */
 
 import { type HostBytes, hostBytes, putBytes, utf8Length } from './host-bytes.ts';
-import { Ext, OPEN_ENDED, Token } from './wire.ts';
+import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, Token } from './wire.ts';
 
 /** Thrown when something does not fit. Not an Error: it is part of the ordinary course, and needs no stack. */
 export const OVERFLOW: unique symbol = Symbol('overflow');
@@ -16,12 +16,18 @@ export class ByteWriter {
   bytes: HostBytes = hostBytes(new Uint8Array(0));
   limit = 0;
   private target: Uint8Array = this.bytes;
+  /** Of the target: a typed array's own length may be beyond 32 bits, and takes a detour through floating point. */
+  private size = 0;
   view: DataView = new DataView(this.bytes.buffer);
 
   bind(target: Uint8Array, limit: number): void {
-    this.limit = limit < target.length ? limit : target.length;
-    if (target === this.target) return;
+    if (target !== this.target) this.adopt(target);
+    this.limit = limit < this.size ? limit : this.size;
+  }
+
+  private adopt(target: Uint8Array): void {
     this.target = target;
+    this.size = target.length;
     this.bytes = hostBytes(target);
     this.view = new DataView(target.buffer, target.byteOffset, target.byteLength);
   }
@@ -30,6 +36,13 @@ export class ByteWriter {
     if (at >= this.limit) throw OVERFLOW;
     this.bytes[at] = value;
     return at + 1;
+  }
+
+  /** Names the announced shape of the fields that follow. */
+  recordHeader(id: number, at: number): number {
+    if (id < ONE_BYTE_SHAPES) return this.byte(0x40 | id, at);
+    const rest = id - ONE_BYTE_SHAPES;
+    return this.byte(rest >> 5, this.byte(0x60 | (rest & 31), at));
   }
 
   number(value: number, at: number): number {

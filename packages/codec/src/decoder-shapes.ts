@@ -5,6 +5,7 @@
  */
 
 import type { ByteReader } from './byte-reader.ts';
+import { KnownText } from './known-text.ts';
 import { Malformed } from './malformed.ts';
 import { sparse } from './rules.ts';
 import { sameKeys } from './shape-trie.ts';
@@ -152,20 +153,23 @@ function generateNew(keys: readonly string[]): Build | undefined {
 token = at < end ? view.getUint8(at) : ${Token.Nil};
 if (token < 0x40) { field${index} = token; at++; }
 else if (token === ${Token.Uint16} && at + 3 <= end) { field${index} = view.getUint16(at + 1); at += 3; }
-else if (token === ${Token.Uint32} && at + 5 <= end) { field${index} = view.getUint32(at + 1); at += 5; }
-else if ((token & 0xe0) === 0xa0) { source.position = at + 1; field${index} = source.text(token & 31); at = source.position; }
+else if (token === ${Token.Uint32} && at + 5 <= end && (field${index} = view.getInt32(at + 1)) >= 0) at += 5;
+else if ((token & 0xe0) === 0xa0) { field${index} = text${index}.read(source, view, at, token & 31); at += 1 + (token & 31); }
 else { source.position = at; field${index} = source.read(); at = source.position; }`,
   );
   const fields = keys.map(
     (key, index) => `${key === '__proto__' ? '["__proto__"]' : JSON.stringify(key)}: field${index}`,
   );
-  const body = `const { view, end } = source;
+  const code = `${keys.map((_, index) => `const text${index} = new KnownText();`).join('\n')}
+return (source) => {
+const { view, end } = source;
 let at = source.position, token;
 ${reads.join('\n')}
 source.position = at;
-return { ${fields.join(', ')} };`;
+return { ${fields.join(', ')} };
+};`;
   try {
-    return new Function('source', body) as Build;
+    return new Function('KnownText', code)(KnownText) as Build;
   } catch {
     return undefined;
   }

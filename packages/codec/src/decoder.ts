@@ -64,7 +64,7 @@ export class Decoder extends ByteReader {
       this.isAnew = false;
       this.transfers = NO_TRANSFERS;
       // It would hold a large frame until the next. A ring's memory is shared, and stays anyway.
-      if (source.length > KEPT_BYTES && source.buffer instanceof ArrayBuffer) this.bind(NOTHING, 0, 0);
+      if (this.size > KEPT_BYTES && source.buffer instanceof ArrayBuffer) this.bind(NOTHING, 0, 0);
     }
   }
 

@@ -27,6 +27,7 @@ import { SeenObjects } from './seen-objects.ts';
 import { generateWriter, type ShapeWriter, USES_BEFORE_CODE } from './shape-code.ts';
 import { type Shape, ShapeSite } from './shape-trie.ts';
 import { takeAll } from './take-all.ts';
+import { MISS, TreeWriter } from './tree-code.ts';
 import type { PathStep } from './value-path.ts';
 import { Ext, ONE_BYTE_SHAPES, Token } from './wire.ts';
 
@@ -142,11 +143,32 @@ export class Encoder {
    */
   encodeInto(value: unknown, target: Uint8Array, position: number, limit: number): number {
     this.assertIdle();
-    const announced = this.shapes.size;
     this.busy = true;
-    this.graph = false;
     if (this.moved.length !== 0) this.moved = [];
     this.out.bind(target, limit);
+    const end = this.resetDue ? MISS : this.encodeUsual(value, position);
+    if (end === MISS) return this.encodeAny(value, position);
+    this.busy = false;
+    return end;
+  }
+
+  /** A number, or what is like the last values (`tree-code.ts`). MISS for all else, and where it does not fit. */
+  private encodeUsual(value: unknown, position: number): number {
+    const { out } = this;
+    try {
+      if (typeof value === 'number') return out.number(value, position);
+      const { last } = this.site;
+      if (typeof value !== 'object' || value === null || last?.code === undefined) return MISS;
+      return (last.code.tree ??= new TreeWriter(last, this.rules)).write(out, value, position);
+    } catch {
+      // The walk comes to the same, and knows what to say.
+      return MISS;
+    }
+  }
+
+  private encodeAny(value: unknown, position: number): number {
+    const announced = this.shapes.size;
+    this.graph = false;
     try {
       const end = this.write(value, this.resetDue ? this.out.shortExt(Ext.Reset, 0, undefined, position) : position);
       this.resetDue = false;
@@ -317,7 +339,7 @@ export class Encoder {
     const { last } = site;
     if (last?.code === undefined || last.id < 0 || !last.code.matches(value)) return this.writeByKind(value, at, site);
     const before = this.seen.meetUnheld(value);
-    return before === -1 ? this.writeRecord(value, last, this.recordHeader(last.id, at)) : this.pointer(before, at);
+    return before === -1 ? this.writeRecord(value, last, this.out.recordHeader(last.id, at)) : this.pointer(before, at);
   }
 
   private writeByKind(value: object, at: number, site: Site): number {
@@ -369,7 +391,7 @@ export class Encoder {
     const shape = this.shapes.find(site, keys);
     if (shape.id >= 0) {
       if (Object.keys(value).length !== keys.length) refuseHidden(value, keys);
-      return this.writeRecord(value, shape, this.recordHeader(shape.id, at));
+      return this.writeRecord(value, shape, this.out.recordHeader(shape.id, at));
     }
     if (this.shapes.announce(shape)) {
       const first = this.announcement(shape, at);
@@ -433,6 +455,7 @@ export class Encoder {
     if (!this.rules.isDense(value)) return encodeRare(this, Kind.Array, value, at);
     const { out, steps } = this;
     const { length } = value;
+    site.hasList = true;
     let end = out.lengthHeader(0x90, Token.Array16, length, at);
     const level = this.enter();
     for (let index = 0; index < length; index++) {
@@ -447,12 +470,6 @@ export class Encoder {
     this.depth = level;
     checkSize(value.length, length);
     return end;
-  }
-
-  private recordHeader(id: number, at: number): number {
-    if (id < ONE_BYTE_SHAPES) return this.out.byte(0x40 | id, at);
-    const rest = id - ONE_BYTE_SHAPES;
-    return this.out.byte(rest >> 5, this.out.byte(0x60 | (rest & 31), at));
   }
 
   /** Names a shape from here on, in msgpackr's way: the record extension with the number, the keys, then the first object. */

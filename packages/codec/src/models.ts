@@ -27,6 +27,11 @@ export class ObjectModel {
     this.spread = spread;
   }
 
+  /** Once there is one. An object of its hidden class has the shape's keys as its named properties, and none is an accessor. */
+  get object(): object | undefined {
+    return this.known?.model;
+  }
+
   /** Whether a plain object with as many enumerable keys as the shape has these, in their order, and no others. */
   isMatch(value: object): boolean {
     const { known } = this;

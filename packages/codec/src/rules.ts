@@ -42,7 +42,7 @@ export interface ViewParts {
 export class ValueRules {
   declare readonly inspector: ValueInspector;
   declare readonly references: ReferenceHook | undefined;
-  declare private readonly arrays: ArrayModels;
+  declare readonly arrays: ArrayModels;
 
   constructor(inspector: ValueInspector, references: ReferenceHook | undefined) {
     this.inspector = inspector;

@@ -25,6 +25,8 @@ export class Shape<Code> {
 export class ShapeSite<Code> {
   last: Shape<Code> | undefined = undefined;
   other: Shape<Code> | undefined = undefined;
+  /** For an encoder: a list has stood there, whose elements share the site. */
+  hasList = false;
 }
 
 class Node<Code> {

@@ -57,11 +57,11 @@ export class ShortStrings {
   }
 }
 
+/** A list of each length, for the arguments of one call. */
+const CODES = Array.from({ length: JOINED_LENGTH_MAX + 1 }, (_, length) => Array.from({ length }, () => 0));
+
 function joined(view: DataView, start: number, end: number): string {
-  let text = '';
-  let at = start;
-  for (; at + 4 <= end; at += 4)
-    text += fromCharCode(view.getUint8(at), view.getUint8(at + 1), view.getUint8(at + 2), view.getUint8(at + 3));
-  if (at + 2 <= end) text += fromCharCode(view.getUint8(at++), view.getUint8(at++));
-  return at < end ? text + fromCharCode(view.getUint8(at)) : text;
+  const codes = CODES[end - start] as number[];
+  for (let index = 0; index < codes.length; index++) codes[index] = view.getUint8(start + index);
+  return fromCharCode.apply(undefined, codes);
 }

@@ -16,21 +16,33 @@ export class TextSite {
   private text = '';
   /** Of the text with its header, in bytes; 0 where none is kept. */
   private length = 0;
-  private readonly words: Int32Array = new Int32Array(4);
+  private word0 = 0;
+  private word1 = 0;
+  private word2 = 0;
+  private word3 = 0;
   private changes = 0;
+
+  /** Source that does what `write` does, but learns no more: for `field` and `at`, where there are `out`, `view` and `limit`. */
+  get source(): string {
+    const { length } = this;
+    const other = 'at = out.string(field, at);';
+    if (length === 0 || this.changes === CHANGES_MAX) return other;
+    const words = [this.word0, this.word1, this.word2, this.word3].slice(0, Math.ceil(length / 4));
+    const stores = words.map((word, index) => `view.setInt32(at + ${4 * index}, ${word});`).join(' ');
+    return `if (field === ${JSON.stringify(this.text)} && at + 16 <= limit) { ${stores} at += ${length}; } else ${other}`;
+  }
 
   write(out: ByteWriter, text: string, at: number): number {
     const { length } = this;
     if (text !== this.text || length === 0 || at + 16 > out.limit) return this.writeOther(out, text, at);
     const { view } = out;
-    const { words } = this;
     // The last word may reach beyond the text: what it writes there is written over, or lies after the frame's end.
-    view.setInt32(at, words[0] as number);
+    view.setInt32(at, this.word0);
     if (length > 4) {
-      view.setInt32(at + 4, words[1] as number);
+      view.setInt32(at + 4, this.word1);
       if (length > 8) {
-        view.setInt32(at + 8, words[2] as number);
-        view.setInt32(at + 12, words[3] as number);
+        view.setInt32(at + 8, this.word2);
+        view.setInt32(at + 12, this.word3);
       }
     }
     return at + length;
@@ -50,7 +62,10 @@ export class TextSite {
     const bytes = new Uint8Array(16);
     bytes.set(out.bytes.subarray(at, end));
     const view = new DataView(bytes.buffer);
-    for (let word = 0; word < 4; word++) this.words[word] = view.getInt32(4 * word);
+    this.word0 = view.getInt32(0);
+    this.word1 = view.getInt32(4);
+    this.word2 = view.getInt32(8);
+    this.word3 = view.getInt32(12);
   }
 }
 

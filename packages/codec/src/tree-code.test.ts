@@ -1,0 +1,134 @@
+/** The fast path against the walk: the same bytes, the same refusals; and what the decoder knows again is what was sent. */
+import * as util from 'node:util';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { Decoder } from './decoder.ts';
+import { Encoder } from './encoder.ts';
+import { valueInspector } from './inspector.ts';
+import { nodeInspector } from './testing/node-inspector.fixture.ts';
+import { PAUSE_AFTER_MISS, WALKS_BEFORE_CODE } from './tree-code.ts';
+
+const entry = (data: unknown = 'x') => ({ term: 1, data });
+const message = (n: unknown = 1, entries: unknown = [entry(), entry()], last: unknown = entry()) => ({
+  type: 'append',
+  n,
+  entries,
+  last,
+});
+
+class Watched extends Encoder {
+  hasWalked = false;
+
+  override write(...parameters: Parameters<Encoder['write']>): number {
+    this.hasWalked = true;
+    return super.write(...parameters);
+  }
+}
+
+function outcome(encoder: Encoder, value: unknown, limit: number): Uint8Array | string {
+  const bytes = new Uint8Array(limit + 16).fill(0xee);
+  try {
+    const end = encoder.encodeInto(value, bytes, 0, limit);
+    if (bytes.subarray(limit).some((byte) => byte !== 0xee)) return 'wrote beyond its limit';
+    return end === -1 ? 'does not fit' : bytes.slice(0, end);
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+/** Two encoders with one past, of which the second knows no hidden classes, and so always walks. */
+function practised() {
+  const [fast, walking] = [new Watched({ inspector: nodeInspector }), new Encoder({ inspector: valueInspector(util) })];
+  const decoder = new Decoder();
+  const practise = (count: number): void => {
+    for (let sent = 0; sent < count; sent++) {
+      const value = message(sent % 2 === 0 ? 1 : 'a');
+      const frame = fast.encode(value);
+      decoder.decode(frame, 0, frame.length);
+      walking.encode(value);
+    }
+  };
+  practise(2 * WALKS_BEFORE_CODE);
+  /** @returns whether it went the fast path */
+  const agree = (value: unknown, limit = 4_096): boolean => {
+    practise(PAUSE_AFTER_MISS + 4);
+    fast.hasWalked = false;
+    const made = outcome(fast, value, limit);
+    expect(made).toEqual(outcome(walking, value, limit));
+    if (typeof made !== 'string') expect(decoder.decode(made, 0, made.length)).toEqual(value);
+    return !fast.hasWalked;
+  };
+  return { fast, walking, agree };
+}
+
+test('what is like many before it is not walked, and has the bytes of the walk', () => {
+  const { agree } = practised();
+  const edges = fc.constantFrom(0, -0, 63, 64, 255, 256, 65_535, 65_536, 2 ** 31 - 1, 2 ** 31, null, undefined, true);
+  const scalar = fc.oneof(edges, fc.integer(), fc.double(), fc.string({ unit: 'binary', maxLength: 14 }));
+  const tag = fc.oneof(fc.constant('append'), fc.stringMatching(/^app[a-e]{0,10}$/));
+  const list = fc.array(fc.oneof(scalar, scalar.map(entry)), { maxLength: 30 });
+  fc.assert(
+    fc.property(tag, scalar, list, (type, n, entries) => {
+      agree(Object.assign(message(n, [...entries]), { type }));
+    }),
+    { numRuns: 300 },
+  );
+  expect([agree(message()), agree(message(70_000, [], null)), agree(message('é', [entry(false)]))]).not.toContain(
+    false,
+  );
+});
+
+test('a text that differs from the usual one in any one place arrives as it is', () => {
+  for (const usual of ['abc', 'abcdefg', 'abcdefgh', 'abcdefghijk']) {
+    const [encoder, decoder] = [new Encoder({ inspector: nodeInspector }), new Decoder()];
+    const send = (text: string): void => {
+      const frame = encoder.encode({ [usual]: text });
+      expect(decoder.decode(frame, 0, frame.length)).toEqual({ [usual]: text });
+    };
+    for (let sent = 0; sent < 20; sent++) send(usual);
+    // From the middle outwards: a field follows only its first few changes.
+    for (let step = 0; step < usual.length; step++) {
+      const at = (4 + step) % usual.length;
+      send(usual);
+      send(`${usual.slice(0, at)}_${usual.slice(at + 1)}`);
+    }
+  }
+});
+
+test('anything else is left to the walk', () => {
+  const { agree } = practised();
+  const twice = entry();
+  const cycle = message();
+  cycle.last = cycle;
+  const others = [
+    message(1, [twice, twice]),
+    message(1, [twice], twice),
+    cycle,
+    message(1n),
+    message(() => 1),
+    message(1, [new Proxy(entry(), {})]),
+    message(1, new Proxy([], {})),
+    new Proxy(message(), {}),
+    Object.assign(message(), { 3: 1 }),
+    message(1, [Object.assign(entry(), { 3: 1 })]),
+    message(1, [Object.assign(entry(), { [Symbol()]: 1 })]),
+    message(1, Object.assign([], { added: 1 })),
+    message(1, [Object.defineProperty(entry(), 'data', { get: () => 'x', enumerable: true })]),
+  ];
+  for (const other of others) expect([agree(message()), agree(other)]).toEqual([true, false]);
+});
+
+test('it keeps to every limit', () => {
+  const { agree } = practised();
+  for (let limit = 0; limit < 48; limit++) agree(message(70_000), limit);
+  expect(agree(message(70_000), 48)).toBe(true);
+});
+
+test('it names no shape that has to be announced anew', () => {
+  const { fast, walking, agree } = practised();
+  for (const renew of ['announceAnew', 'reset'] as const) {
+    fast[renew]();
+    walking[renew]();
+    expect(agree(message())).toBe(true);
+  }
+});
