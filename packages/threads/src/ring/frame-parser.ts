@@ -22,7 +22,7 @@ export class FrameParser {
   bytes = 0;
   declare private readonly decoder: frames.FrameDecoder;
   declare private readonly outOfBand: OutOfBandReceiver | undefined;
-  declare private readonly typeMax: number;
+  declare readonly typeMax: number;
 
   constructor(decoder: frames.FrameDecoder, outOfBand: OutOfBandReceiver | undefined, typeMax: number) {
     this.decoder = decoder;
@@ -60,6 +60,16 @@ export class FrameParser {
     } catch (error) {
       return this.refuse('payload', error);
     }
+  }
+
+  /** For a short frame that was read without the parser, and has to be refused or offered again. */
+  recall(type: number, kind: number, target: number, sender: number, error?: unknown): void {
+    this.blank();
+    this.type = type;
+    this.kind = kind;
+    this.target = target;
+    this.sender = sender;
+    this.error = error;
   }
 
   /** Lets go of the values. */

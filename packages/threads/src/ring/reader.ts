@@ -179,7 +179,8 @@ export class RingReader {
       if (this.parked !== undefined) this.offerAgain(this.parked, sink);
       while (this.spillSurvivors.length > 0 && !this.blocked && this.moved < max) this.nextSpilled(sink);
       const tail = this.tailBehind(this.ahead);
-      while (this.read !== tail && !this.blocked && this.moved < max) this.next(tail, sink);
+      while (this.read !== tail && !this.blocked && this.moved < max)
+        if (this.holding !== undefined || !this.nextShort(tail, sink)) this.next(tail, sink);
       if (this.inDoubt && this.read === tail && this.parked === undefined) this.reconcile();
     } finally {
       this.draining = false;
@@ -281,6 +282,42 @@ export class RingReader {
     return ((awaited.ahead - ahead.read) | 0) > 0 ? this.read : awaited.tail;
   }
 
+  /**
+   * As `next`, for most frames: short, with a payload and a good header, in a ring that holds none. Their fields go to the sink
+   * without being stored on the way. @returns false, and has done nothing, for any other
+   */
+  private nextShort(tail: number, sink: frames.FrameSink): boolean {
+    const { parser, size, read: position } = this;
+    const { words, bytes } = this.view;
+    const offset = position & (size - 1);
+    const at = offset >> 2;
+    const word = words[at]!;
+    const length = word & frames.LENGTH_MASK;
+    const span = (length + 7) & ~7;
+    if (word >>> 24 !== frames.MAGIC || length <= frames.SHORT_HEADER_BYTES) return false;
+    if (span > ((tail - position) | 0) || span > size - offset) return false;
+    const header = words[at + 1]!;
+    const type = header & 0xff;
+    if (header >>> 24 !== frames.FLAG_PAYLOAD || type === frames.TYPE_PADDING || type > parser.typeMax) return false;
+    const kind = (header >>> 8) & 0xffff;
+    const target = words[at + 2]! >>> 0;
+    const sender = words[at + 3]! >>> 0;
+    this.read = (position + span) | 0;
+    parser.bytes = length;
+    let payload: unknown;
+    try {
+      payload = this.decoder.decode(bytes, offset + frames.SHORT_HEADER_BYTES, offset + length);
+    } catch (error) {
+      parser.recall(type, kind, target, sender, error);
+      this.refuse('payload', position, span, sink);
+      return true;
+    }
+    const verdict = sink.frame(type, kind, target, sender, 0, 0, payload, undefined, position);
+    if (verdict === frames.LEAVE) parser.recall(type, kind, target, sender);
+    this.follow(verdict, position, position, span, payload);
+    return true;
+  }
+
   private next(tail: number, sink: frames.FrameSink): void {
     const view = this.view;
     const position = this.read;
@@ -349,13 +386,17 @@ export class RingReader {
     const p = this.parser;
     // biome-ignore format: positional by design
     const verdict = sink.frame(p.type, p.kind, p.target, p.sender, p.correlation, p.deadline, payload, p.extra, handle);
+    if (verdict !== frames.LEAVE) p.forget();
+    this.follow(verdict, handle, position, span, payload);
+  }
+
+  private follow(verdict: frames.Verdict, handle: number, position: number, span: number, payload: unknown): void {
     if (verdict === frames.LEAVE) {
       this.parked = { handle, position, span, payload };
       this.blocked = true;
       if (span > 0) this.holding?.unreads(span);
       return;
     }
-    p.forget();
     this.frames++;
     this.count(span);
     if (verdict === frames.TAKEN) this.holding?.release(handle);

@@ -55,6 +55,9 @@ interface RingWriterCounters {
 
 const WRITER_DEFAULTS = { batchFrames: 32, outOfBandBytesMax: 1 << 26 } as const;
 
+const LINE_BYTES = 64;
+const CLAIM_BYTES = 4_096;
+
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
 
 export class RingWriter {
@@ -72,6 +75,8 @@ export class RingWriter {
   declare private tail: number;
   /** The reader's head as last seen. */
   declare private head: number;
+  /** Cache lines from tail up to here are this core's. */
+  private claimed = 0;
   private unpublished = 0;
   declare private written: number;
   /** As last seen. In a ring that redelivers the reader looks into the log of announcements instead. */
@@ -306,9 +311,24 @@ export class RingWriter {
     this.written = (this.written + 1) | 0;
     this.control[WRITTEN_FRAMES] = this.written;
     const pending = ++this.unpublished;
-    if (pending >= this.batchFrames) this.flush();
-    else if (pending === 1) this.onPending?.(this);
+    if (pending >= this.batchFrames) {
+      this.flush();
+      this.claim();
+    } else if (pending === 1) this.onPending?.(this);
     return frames.SENT;
+  }
+
+  /**
+   * Writes to each cache line that the next batch will need. They are in the reader's cache, and a core's stores wait for one
+   * another: taken one by one, between frames, each would hold up the writer; so they all come at once.
+   */
+  private claim(): void {
+    const { tail, size, words } = this;
+    const ahead = Math.min(CLAIM_BYTES, size - ((tail - this.head) | 0));
+    const left = (this.claimed - tail) | 0;
+    let at = left > 0 && left <= CLAIM_BYTES ? this.claimed : (tail + LINE_BYTES - 1) & -LINE_BYTES;
+    for (; ((at - tail) | 0) < ahead; at = (at + LINE_BYTES) | 0) words[(at & (size - 1)) >> 2] = 0;
+    this.claimed = at;
   }
 
   private pad(offset: number, length: number): void {
