@@ -10,7 +10,7 @@ const SLOT_BITS = 11;
 /** Longer strings rarely repeat. */
 export const SHORT_LENGTH_MAX = 24;
 const WORDS = SHORT_LENGTH_MAX / 4;
-/** Up to this length joining characters beats a call of the host's decoder; of longer parts the engine would make a rope. */
+/** Up to this length joining characters beats a call of the host's decoder. */
 const JOINED_LENGTH_MAX = 12;
 const NOT_ASCII = 0x8080_8080 | 0;
 /** Knuth's multiplicative hash. */
