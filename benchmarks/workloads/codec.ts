@@ -7,15 +7,13 @@ const DIRECTIONS = {
 } as const;
 
 /** One thread; into a shared buffer where the codec can. */
-export const CODEC: readonly Workload[] = (['encode', 'decode', 'both'] as const).flatMap((direction) =>
-  (['small', 'realistic'] as const).map((size): Workload => {
-    const name = `${direction}-${size}`;
-    return {
-      name,
-      about: DIRECTIONS[direction],
-      results: [rate(name, 'values/s')],
-      count: 1_000_000,
-      limit: 'limit:compiled',
-    };
-  }),
-);
+export const CODEC: readonly Workload[] = [
+  ...Object.entries(DIRECTIONS).flatMap(([direction, about]) =>
+    ['small', 'realistic'].map((size) => workload(`${direction}-${size}`, about)),
+  ),
+  workload('both-mixed', 'Encoding, then decoding, a small message and a realistic one in turn.'),
+];
+
+function workload(name: string, about: string): Workload {
+  return { name, about, results: [rate(name, 'values/s')], count: 1_000_000, limit: 'limit:compiled' };
+}

@@ -18,13 +18,16 @@ const SAMPLE = 123_456;
 
 export function codecSuite<E>(makeCodec: () => Codec<E>): Readonly<Record<string, Prepare>> {
   const directions = { encode, decode, both };
-  return Object.fromEntries(
+  const suite = Object.fromEntries(
     Object.entries(directions).flatMap(([name, direction]) => [
       [`${name}-small`, () => bench(makeCodec(), small, direction)],
       [`${name}-realistic`, () => bench(makeCodec(), realistic, direction)],
     ]),
   );
+  return { ...suite, 'both-mixed': () => bench(makeCodec(), mixed, both) };
 }
+
+const mixed: Make = (n) => (n % 2 === 0 ? realistic(n) : small(n));
 
 function bench<E>(codec: Codec<E>, make: Make, direction: Direction): Bench {
   for (let i = 0; i < ANNOUNCEMENTS; i++) roundTrip(codec, make(SAMPLE));

@@ -10,18 +10,13 @@ export class ByteReader {
   end = 0;
   protected bytes: HostBytes = hostBytes(new Uint8Array(0));
   view: DataView = new DataView(this.bytes.buffer);
-  private source: Uint8Array = this.bytes;
+  protected source: Uint8Array = this.bytes;
   /** Of the source, kept as `ByteWriter` keeps its target's. */
   protected size = 0;
   private readonly strings = new ShortStrings();
 
-  protected bind(source: Uint8Array, start: number, end: number): void {
-    if (source !== this.source) this.adopt(source);
-    this.position = start;
-    this.end = end < this.size ? end : this.size;
-  }
-
-  private adopt(source: Uint8Array): void {
+  protected bind(source: Uint8Array): void {
+    if (source === this.source) return;
     this.source = source;
     this.size = source.length;
     this.bytes = hostBytes(source);

@@ -11,6 +11,8 @@ export const OVERFLOW: unique symbol = Symbol('overflow');
 
 /** Up to this length a loop over the characters beats a call of the host's encoder. */
 const LOOP_LENGTH_MAX = 18;
+/** Of two UTF-16 units. */
+const NOT_ASCII = 0xff80_ff80 | 0;
 
 export class ByteWriter {
   bytes: HostBytes = hostBytes(new Uint8Array(0));
@@ -128,13 +130,23 @@ export class ByteWriter {
     if (length > LOOP_LENGTH_MAX) return this.longString(text, at);
     const end = at + 1 + length;
     if (end > this.limit) throw OVERFLOW;
-    const { bytes } = this;
-    for (let index = 0, to = at + 1; index < length; index++, to++) {
-      const code = text.charCodeAt(index);
-      if (code > 0x7f) return this.longString(text, at);
-      bytes[to] = code;
+    const { view } = this;
+    let codes = 0;
+    let index = 0;
+    // Four a store: to check a store takes as long as to read a character.
+    for (; index + 4 <= length; index += 4) {
+      const even = text.charCodeAt(index) | (text.charCodeAt(index + 2) << 16);
+      const odd = text.charCodeAt(index + 1) | (text.charCodeAt(index + 3) << 16);
+      codes |= even | odd;
+      view.setInt32(at + 1 + index, even | (odd << 8), true);
     }
-    bytes[at] = 0xa0 | length;
+    for (; index < length; index++) {
+      const code = text.charCodeAt(index);
+      codes |= code;
+      view.setUint8(at + 1 + index, code);
+    }
+    if ((codes & NOT_ASCII) !== 0) return this.longString(text, at);
+    view.setUint8(at, 0xa0 | length);
     return end;
   }
 

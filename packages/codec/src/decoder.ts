@@ -35,6 +35,8 @@ export class Decoder extends ByteReader {
   private depthMax: number = DEPTH_MAX;
   /** The frame has said that the stream begins anew. */
   private isAnew = false;
+  /** The frame has another source than the last, transfers, marks or announcements: it leaves something to be put away. */
+  private isEventful = false;
 
   constructor(options: DecoderOptions = {}) {
     super();
@@ -46,26 +48,57 @@ export class Decoder extends ByteReader {
    *
    * @throws TroupeError TROUPE_FRAME_MALFORMED
    */
-  decode(source: Uint8Array, start: number, end: number, transfers: readonly ArrayBuffer[] = NO_TRANSFERS): unknown {
-    this.bind(source, start, end);
-    this.transfers = transfers;
+  decode(source: Uint8Array, start: number, end: number, transfers?: readonly ArrayBuffer[]): unknown {
+    if (source !== this.source || transfers !== undefined) this.prepare(source, transfers);
+    this.end = end < this.size ? end : this.size;
+    let value: unknown;
     try {
-      const value = this.read();
+      value = this.readOutermost(start);
       if (this.position !== this.end) throw new Malformed('bytes after the value');
-      this.shapes.commit();
-      return value;
     } catch (thrown) {
-      this.shapes.rollback();
-      this.depth = 0;
-      this.depthMax = DEPTH_MAX;
-      throw malformedError(thrown, start, end);
-    } finally {
-      this.tracked = undefined;
-      this.isAnew = false;
-      this.transfers = NO_TRANSFERS;
-      // It would hold a large frame until the next. A ring's memory is shared, and stays anyway.
-      if (this.size > KEPT_BYTES && source.buffer instanceof ArrayBuffer) this.bind(NOTHING, 0, 0);
+      throw this.refuse(thrown, start, end);
     }
+    if (this.isEventful) this.finish();
+    return value;
+  }
+
+  private prepare(source: Uint8Array, transfers = NO_TRANSFERS): void {
+    this.bind(source);
+    this.transfers = transfers;
+    this.isEventful = true;
+  }
+
+  /** Most are of a shape that has its function. */
+  private readOutermost(start: number): unknown {
+    const token = start < this.end ? (this.bytes[start] as number) : 0;
+    const build = token >= 0x40 && token < 0x40 + ONE_BYTE_SHAPES ? this.shapes.get(token - 0x40)?.build : undefined;
+    if (build === undefined) {
+      this.position = start;
+      return this.read();
+    }
+    this.position = start + 1;
+    this.depth = 1;
+    const object = build(this);
+    this.depth = 0;
+    return object;
+  }
+
+  private finish(): void {
+    this.shapes.commit();
+    this.isEventful = false;
+    this.tracked = undefined;
+    this.isAnew = false;
+    this.transfers = NO_TRANSFERS;
+    // It would hold a large frame until the next. A ring's memory is shared, and stays anyway.
+    if (this.size > KEPT_BYTES && this.source.buffer instanceof ArrayBuffer) this.bind(NOTHING);
+  }
+
+  private refuse(thrown: unknown, start: number, end: number): TroupeError {
+    this.shapes.rollback();
+    this.depth = 0;
+    this.depthMax = DEPTH_MAX;
+    this.finish();
+    return malformedError(thrown, start, end);
   }
 
   /** Begins the stream anew, where what comes next stands by itself: no shape is known that was announced before. */
@@ -234,11 +267,17 @@ export class Decoder extends ByteReader {
 
   private readArray(length: number): unknown[] {
     if (length > this.end - this.position) throw new Malformed('more elements than bytes');
-    const array: unknown[] = this.track([]);
     this.enter();
-    for (let index = 0; index < length; index++) array.push(this.read());
+    // An array that grows makes room for seventeen.
+    const array = this.tracked === undefined && length > 0 ? this.readFirst(length) : this.track<unknown[]>([]);
+    for (let index = array.length; index < length; index++) array.push(this.read());
     this.leave();
     return array;
+  }
+
+  private readFirst(length: number): unknown[] {
+    if (length === 1) return [this.read()];
+    return length === 2 ? [this.read(), this.read()] : [this.read(), this.read(), this.read()];
   }
 
   private readBuffer(length: number): ArrayBuffer {
@@ -270,6 +309,7 @@ export class Decoder extends ByteReader {
   private readMarked(type: number, end: number): unknown {
     if (this.depth !== 0 || this.tracked !== undefined) throw new Malformed('a mark within a value');
     this.position = end;
+    this.isEventful = true;
     if (type === Ext.Graph) this.tracked = [];
     else if (this.isAnew) throw new Malformed('a second reset');
     else {
@@ -287,6 +327,7 @@ export class Decoder extends ByteReader {
     const id = this.shapeId(token);
     if (id >= SHAPES_MAX) throw new Malformed(`the shape number ${id}`);
     const shape = this.shapes.announced(id, this.readKeys());
+    this.isEventful = true;
     this.shapes.set(id, shape);
     return shape;
   }

@@ -27,7 +27,7 @@ import { SeenObjects } from './seen-objects.ts';
 import { generateWriter, type ShapeWriter, USES_BEFORE_CODE } from './shape-code.ts';
 import { type Shape, ShapeSite } from './shape-trie.ts';
 import { takeAll } from './take-all.ts';
-import { MISS, TreeWriter } from './tree-code.ts';
+import { MISS, Trees } from './tree-code.ts';
 import type { PathStep } from './value-path.ts';
 import { Ext, ONE_BYTE_SHAPES, Token } from './wire.ts';
 
@@ -42,6 +42,7 @@ export interface EncoderOptions {
 
 export const ENCODER_DEFAULTS = { maxBytes: 256 * 1024 * 1024, root: 'value' } as const;
 
+const NUMBER_BYTES_MAX = 9;
 const SCRATCH_BYTES = 16 * 1024;
 /** A larger scratch is not kept for the next frame. */
 const SCRATCH_KEPT_BYTES = 1024 * 1024;
@@ -64,6 +65,9 @@ export class Encoder {
   private readonly shapes = new EncoderShapes();
   private readonly seen = new SeenObjects();
   private readonly site = new ShapeSite<ShapeWriter>();
+  declare private readonly trees: Trees;
+  /** `encodeUsual` has left a value, which is then most likely the next one that comes. */
+  private hasMissed = false;
   private moved: ArrayBuffer[] = [];
   private scratch: Uint8Array = new Uint8Array(0);
   private busy = false;
@@ -72,6 +76,7 @@ export class Encoder {
 
   constructor(options: EncoderOptions) {
     this.rules = new ValueRules(options.inspector, options.references);
+    this.trees = new Trees(this.rules);
     this.maxBytes = options.maxBytes ?? ENCODER_DEFAULTS.maxBytes;
     this.root = options.root ?? ENCODER_DEFAULTS.root;
   }
@@ -143,35 +148,44 @@ export class Encoder {
    */
   encodeInto(value: unknown, target: Uint8Array, position: number, limit: number): number {
     this.assertIdle();
-    this.busy = true;
     if (this.moved.length !== 0) this.moved = [];
+    const end = this.hasMissed ? MISS : this.encodeUsual(value, target, position, limit);
+    if (end !== MISS) return end;
+    this.hasMissed = false;
     this.out.bind(target, limit);
-    const end = this.resetDue ? MISS : this.encodeUsual(value, position);
-    if (end === MISS) return this.encodeAny(value, position);
+    return this.encodeAny(value, position);
+  }
+
+  /**
+   * As `encodeInto`, for a number, or what is like the last values (`tree-code.ts`): it announces nothing, and `transfers` is not
+   * of this frame. -1 for all else, and where it does not fit; it never throws.
+   */
+  encodeUsual(value: unknown, target: Uint8Array, position: number, limit: number): number {
+    if (this.busy || this.resetDue) return MISS;
+    const { out } = this;
+    out.bind(target, limit);
+    if (typeof value === 'number') return position + NUMBER_BYTES_MAX > out.limit ? MISS : out.number(value, position);
+    if (typeof value !== 'object' || value === null) return MISS;
+    let end = MISS;
+    this.busy = true;
+    try {
+      end = this.trees.write(out, value, position);
+    } catch {
+      // The walk comes to the same, and knows what to say.
+    }
     this.busy = false;
+    if (end === MISS) this.hasMissed = true;
     return end;
   }
 
-  /** A number, or what is like the last values (`tree-code.ts`). MISS for all else, and where it does not fit. */
-  private encodeUsual(value: unknown, position: number): number {
-    const { out } = this;
-    try {
-      if (typeof value === 'number') return out.number(value, position);
-      const { last } = this.site;
-      if (typeof value !== 'object' || value === null || last?.code === undefined) return MISS;
-      return (last.code.tree ??= new TreeWriter(last, this.rules)).write(out, value, position);
-    } catch {
-      // The walk comes to the same, and knows what to say.
-      return MISS;
-    }
-  }
-
   private encodeAny(value: unknown, position: number): number {
+    this.busy = true;
     const announced = this.shapes.size;
     this.graph = false;
     try {
       const end = this.write(value, this.resetDue ? this.out.shortExt(Ext.Reset, 0, undefined, position) : position);
       this.resetDue = false;
+      if (typeof value === 'object') this.trees.walked(this.site.last);
       return end;
     } catch (thrown) {
       this.shapes.rollback(announced);
@@ -391,6 +405,7 @@ export class Encoder {
     const shape = this.shapes.find(site, keys);
     if (shape.id >= 0) {
       if (Object.keys(value).length !== keys.length) refuseHidden(value, keys);
+      shape.code?.model.listed(value);
       return this.writeRecord(value, shape, this.out.recordHeader(shape.id, at));
     }
     if (this.shapes.announce(shape)) {

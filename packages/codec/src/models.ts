@@ -43,8 +43,13 @@ export class ObjectModel {
     let index = 0;
     for (const key in value) if (key !== keys[index++]) return false;
     if (!this.hasNoMore(value)) return false;
-    if (++this.listings === LISTINGS_PER_MODEL) this.learn(value);
+    this.listed(value);
     return true;
+  }
+
+  /** A plain object has turned out to have the shape's keys, all enumerable, and no others. */
+  listed(value: object): void {
+    if (++this.listings === LISTINGS_PER_MODEL) this.learn(value);
   }
 
   private hasNoMore(value: object): boolean {

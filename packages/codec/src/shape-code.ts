@@ -59,7 +59,7 @@ model, sites: [${keys.map((_, index) => `site${index}`)}], texts: [${keys.map((_
 
 /**
  * Source that writes a value at `at`, where there are `out` with its `view` and `limit`, and a variable `field`. Counts and indices,
- * the commonest numbers, need no call; their bytes are those that `out.number` writes.
+ * the commonest numbers, need no call; their bytes are those that `out.number` writes. `at` is a whole number; said so, it stays in a register.
  *
  * @param text for a `field` that is a text
  * @param other for a `field` that is no number and no text
@@ -79,7 +79,8 @@ if (typeof field === 'number') {
 ${text}
 } else {
 ${other}
-}`;
+}
+at |= 0;`;
 }
 
 export function generateCopier(keys: readonly string[], inspector: ValueInspector): ShapeCopier | undefined {

@@ -45,7 +45,7 @@ export class ShortStrings {
       if (known.length === length) return known;
     }
     if (((a | b | c | d | e | f) & NOT_ASCII) !== 0) return undefined;
-    const text = length > JOINED_LENGTH_MAX ? bytes.latin1Slice(start, end) : joined(view, start, end);
+    const text = length > JOINED_LENGTH_MAX ? bytes.latin1Slice(start, end) : joined(view, start, length);
     texts[slot] = text;
     words[at] = a;
     words[at + 1] = b;
@@ -57,11 +57,29 @@ export class ShortStrings {
   }
 }
 
-/** A list of each length, for the arguments of one call. */
-const CODES = Array.from({ length: JOINED_LENGTH_MAX + 1 }, (_, length) => Array.from({ length }, () => 0));
-
-function joined(view: DataView, start: number, end: number): string {
-  const codes = CODES[end - start] as number[];
-  for (let index = 0; index < codes.length; index++) codes[index] = view.getUint8(start + index);
-  return fromCharCode.apply(undefined, codes);
+/** A call with its arguments spelt out takes half the time of one that spreads a list. */
+function joined(view: DataView, start: number, length: number): string {
+  const a = view.getUint8(start);
+  if (length === 1) return fromCharCode(a);
+  const b = view.getUint8(start + 1);
+  if (length === 2) return fromCharCode(a, b);
+  const c = view.getUint8(start + 2);
+  if (length === 3) return fromCharCode(a, b, c);
+  const d = view.getUint8(start + 3);
+  if (length === 4) return fromCharCode(a, b, c, d);
+  const e = view.getUint8(start + 4);
+  if (length === 5) return fromCharCode(a, b, c, d, e);
+  const f = view.getUint8(start + 5);
+  if (length === 6) return fromCharCode(a, b, c, d, e, f);
+  const g = view.getUint8(start + 6);
+  if (length === 7) return fromCharCode(a, b, c, d, e, f, g);
+  const h = view.getUint8(start + 7);
+  if (length === 8) return fromCharCode(a, b, c, d, e, f, g, h);
+  const i = view.getUint8(start + 8);
+  if (length === 9) return fromCharCode(a, b, c, d, e, f, g, h, i);
+  const j = view.getUint8(start + 9);
+  if (length === 10) return fromCharCode(a, b, c, d, e, f, g, h, i, j);
+  const k = view.getUint8(start + 10);
+  if (length === 11) return fromCharCode(a, b, c, d, e, f, g, h, i, j, k);
+  return fromCharCode(a, b, c, d, e, f, g, h, i, j, k, view.getUint8(start + 11));
 }

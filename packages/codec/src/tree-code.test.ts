@@ -6,7 +6,7 @@ import { Decoder } from './decoder.ts';
 import { Encoder } from './encoder.ts';
 import { valueInspector } from './inspector.ts';
 import { nodeInspector } from './testing/node-inspector.fixture.ts';
-import { PAUSE_AFTER_MISS, WALKS_BEFORE_CODE } from './tree-code.ts';
+import { PAUSE_AFTER_MISS, TREES_MAX, WALKS_BEFORE_CODE } from './tree-code.ts';
 
 const entry = (data: unknown = 'x') => ({ term: 1, data });
 const message = (n: unknown = 1, entries: unknown = [entry(), entry()], last: unknown = entry()) => ({
@@ -130,5 +130,67 @@ test('it names no shape that has to be announced anew', () => {
     fast[renew]();
     walking[renew]();
     expect(agree(message())).toBe(true);
+  }
+});
+
+/** Sends what `make` makes until it is known. @returns which of the next `count` went the fast path */
+function unwalked(make: (n: number) => unknown, count: number, before: readonly object[] = []): boolean[] {
+  const [fast, walking] = [new Watched({ inspector: nodeInspector }), new Encoder({ inspector: valueInspector(util) })];
+  const decoder = new Decoder();
+  const send = (value: unknown): boolean => {
+    fast.hasWalked = false;
+    const frame = fast.encode(value);
+    if (Buffer.compare(frame, walking.encode(value)) !== 0) throw new Error('The two ways have made other bytes.');
+    if (!util.isDeepStrictEqual(decoder.decode(frame, 0, frame.length), value)) throw new Error('It has changed.');
+    return !fast.hasWalked;
+  };
+  for (const value of before) send(value);
+  const known = 8 * WALKS_BEFORE_CODE * count;
+  return Array.from({ length: known + count }, (_, n) => send(make(n))).slice(known);
+}
+
+/** Each shape is a literal of its own, as in a program; the first key is the same. */
+const kinds = (count: number) =>
+  Array.from({ length: count }, (_, kind) => new Function('n', `return { type: 'k${kind}', f${kind}: n }`));
+
+test('values of a few shapes that take turns are not walked, in whatever order', () => {
+  const makers = kinds(TREES_MAX);
+  for (const step of [1, TREES_MAX - 1])
+    expect(unwalked((n) => makers[(n * step) % TREES_MAX]?.(n), TREES_MAX)).not.toContain(false);
+});
+
+test('of more shapes, some are', () => {
+  const makers = kinds(TREES_MAX + 1);
+  const fast = unwalked((n) => makers[n % makers.length]?.(n), makers.length);
+  expect(fast.filter((isFast) => isFast).length).toBe(TREES_MAX);
+});
+
+test('a shape with a number of two bytes is not walked', () => {
+  const others = kinds(40).flatMap((make) => [make(0), make(0)]);
+  expect(unwalked((n) => message(n), 1, others)).toEqual([true]);
+});
+
+test('values that have changed for good get another function', () => {
+  const former = Array.from({ length: 2 * WALKS_BEFORE_CODE }, () => message());
+  expect(unwalked((n) => message(n, [{ other: n }]), 1, former)).toEqual([true]);
+});
+
+test('a shape that stands in itself is walked only where it is deep', () => {
+  const chain = (length: number): object | null => (length === 0 ? null : { n: length, next: chain(length - 1) });
+  expect(unwalked((n) => chain(n < 8 * WALKS_BEFORE_CODE ? 5 : 40), 1)).toEqual([true]);
+  expect(unwalked((n) => chain(n < 8 * WALKS_BEFORE_CODE ? 5 : 60), 1)).toEqual([false]);
+});
+
+test('a short text arrives as it is, whatever stands in any one place of it', () => {
+  const [encoder, decoder] = [new Encoder({ inspector: nodeInspector }), new Decoder()];
+  for (let length = 1; length <= 20; length++) {
+    const ascii = 'abcdefghijklmnopqrstuvwxyz'.slice(0, length);
+    for (let at = 0; at < length; at++) {
+      for (const other of ['\0', '\x7f', '\x80', '\u0100', '\u8041', '\ud800']) {
+        const text = ascii.slice(0, at) + other + ascii.slice(at + 1);
+        const frame = encoder.encode(text);
+        expect(decoder.decode(frame, 0, frame.length)).toBe(text);
+      }
+    }
   }
 });

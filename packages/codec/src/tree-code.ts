@@ -24,11 +24,58 @@ const OTHER = -2;
 export const WALKS_BEFORE_CODE: number = 2 * LISTINGS_PER_MODEL;
 /** Values that are not tried after one that missed half-way: where all do, few are gone through twice. */
 export const PAUSE_AFTER_MISS = 16;
+/** Functions of one stream: a value that none is for pays for a look by each. */
+export const TREES_MAX = 6;
 /** Fields of one function: a shape may stand in itself. With a list in each, its levels stay within the codec's bound. */
 const FIELDS_MAX = 96;
 
 type TreeCode = (out: ByteWriter, value: object, at: number) => number;
 type Site = ShapeSite<ShapeWriter>;
+
+/** Of one stream, whose values are mostly of a few kinds, in any order. */
+export class Trees {
+  declare private readonly rules: ValueRules;
+  /** Those that have a function, the newest last. */
+  private readonly all: TreeWriter[] = [];
+  /** The one that is tried first. */
+  private last: TreeWriter | undefined = undefined;
+
+  constructor(rules: ValueRules) {
+    this.rules = rules;
+  }
+
+  /** Writes any object. @returns the end, or MISS @throws OVERFLOW */
+  write(out: ByteWriter, value: object, at: number): number {
+    const { last } = this;
+    if (last === undefined) return MISS;
+    const end = last.write(out, value, at);
+    return end === OTHER ? this.writeOther(last, out, value, at) : end;
+  }
+
+  /** In the order in which they came first: where values take turns, the next one is theirs. */
+  private writeOther(last: TreeWriter, out: ByteWriter, value: object, at: number): number {
+    const { all } = this;
+    const first = all.indexOf(last);
+    for (let step = 1; step < all.length; step++) {
+      const tree = all[(first + step) % all.length] as TreeWriter;
+      const end = tree.write(out, value, at);
+      if (end === OTHER) continue;
+      this.last = tree;
+      return end;
+    }
+    return MISS;
+  }
+
+  /** A value went the other way, whose outermost object has this shape. */
+  walked(shape: Shape<ShapeWriter> | undefined): void {
+    if (shape?.code === undefined) return;
+    const tree = (shape.code.tree ??= new TreeWriter(shape, this.rules));
+    if (!tree.walked() || this.all.includes(tree)) return;
+    if (this.all.length === TREES_MAX) this.all.shift();
+    this.all.push(tree);
+    this.last = tree;
+  }
+}
 
 /** Of the values whose outermost object has one shape. */
 export class TreeWriter {
@@ -45,14 +92,21 @@ export class TreeWriter {
     this.rules = rules;
   }
 
-  /** Writes any object. @returns the end, or MISS @throws OVERFLOW */
+  /** @returns the end, MISS or OTHER @throws OVERFLOW */
   write(out: ByteWriter, value: object, at: number): number {
     const { code } = this;
-    const end = code === undefined || this.pause > 0 ? OTHER : code(out, value, at);
-    if (end >= 0) return end;
-    this.pause = end === MISS ? PAUSE_AFTER_MISS : Math.max(0, this.pause - 1);
-    if (++this.walks === this.walksMax) this.generate();
-    return MISS;
+    if (code === undefined || this.pause > 0) return OTHER;
+    const end = code(out, value, at);
+    if (end === MISS) this.pause = PAUSE_AFTER_MISS;
+    return end;
+  }
+
+  /** @returns whether it has a function, and has been walked so often that others should make way for it */
+  walked(): boolean {
+    if (this.pause > 0) this.pause--;
+    if (++this.walks < this.walksMax) return false;
+    this.generate();
+    return this.code !== undefined;
   }
 
   /** Where the walk knows something new. */
@@ -97,6 +151,7 @@ return (out, value, at) => {
 if (inspector.isProxy(value)) return ${OTHER};
 const { view, limit } = out;
 let field, seen;
+at |= 0;
 ${this.body}
 return at;
 };`;
