@@ -36,11 +36,15 @@ const MANY = 8;
 /** Looks at the clock become rarer while a batch takes less than this. Milliseconds. */
 const QUICK_MS = 0.1;
 
+type Handle = (cell: Cell, kind: number, payload: unknown, origin: Origin) => void;
+
 export class Dispatcher {
   declare private readonly kernel: Kernel;
   /** The run queue: the actors that have something to do, in the order of their turns. */
   private readonly queue = new Queue<Cell>();
   declare readonly close: TurnClose;
+  /** `call`, and what looks on. */
+  declare private readonly handle: Handle;
   /** The message whose handler runs, until its first await. */
   taken = new Taken();
   private isScheduled = false;
@@ -75,9 +79,9 @@ export class Dispatcher {
     this.kernel = kernel;
     this.close = new TurnClose(kernel);
     const { witness } = kernel.host;
-    if (witness !== undefined) this.handle = this.witnessed(witness, this.handle);
     const recorder = kernel.causality?.recorder;
-    if (recorder !== undefined) this.handle = this.recorded(recorder, this.handle);
+    const handle = witness === undefined ? this.call : this.witnessed(witness, this.call);
+    this.handle = recorder === undefined ? handle : this.recorded(recorder, handle);
   }
 
   /** Handlers are being called; at the end what they sent is published. */
@@ -290,27 +294,26 @@ export class Dispatcher {
     return done;
   }
 
-  private witnessed(witness: NonNullable<Host['witness']>, handle: Dispatcher['handle']): Dispatcher['handle'] {
+  private witnessed(witness: NonNullable<Host['witness']>, handle: Handle): Handle {
     return (cell, kind, payload, origin) => {
       if (kind < HELD) witness(cell, kind & KIND_MASK);
-      handle.call(this, cell, kind, payload, origin);
+      handle(cell, kind, payload, origin);
     };
   }
 
-  private recorded(recorder: Recorder, handle: Dispatcher['handle']): Dispatcher['handle'] {
+  private recorded(recorder: Recorder, handle: Handle): Handle {
     return (cell, kind, payload, origin) => {
       // One that is held comes again without that; nobody waits for one that is settled.
-      if (kind >= HELD || (kind >= ASK && (origin as Question).settled))
-        return handle.call(this, cell, kind, payload, origin);
+      if (kind >= HELD || (kind >= ASK && (origin as Question).settled)) return handle(cell, kind, payload, origin);
       const mark = this.kernel.causality?.markOf(cell, kind >= ASK ? (origin as Question) : undefined);
       recorder.began(cell, kind, mark);
-      handle.call(this, cell, kind, payload, origin);
+      handle(cell, kind, payload, origin);
       if ((cell.flags & Flag.Suspended) === 0) recorder.ended(cell, kind, mark);
       else (cell.extra.idle ??= []).push(() => recorder.ended(cell, kind, mark));
     };
   }
 
-  private handle(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
+  private readonly call: Handle = (cell, kind, payload, origin) => {
     const stats = this.kernel.stats;
     const ctx = cell.ctx ?? (cell.ctx = new Context(cell));
     let question: Question | undefined;
@@ -346,7 +349,7 @@ export class Dispatcher {
     }
     (stats[Stat.Ended] as number)++;
     if ((cell.flags & ~UNEVENTFUL) !== 0) this.afterSegment(cell, kind, payload, origin);
-  }
+  };
 
   /** Tells whoever keeps the message's memory when its handler begins, and when it has ended. */
   private handleHeld(cell: Cell, ctx: Context, kind: number, payload: unknown, held: Held): void {

@@ -49,6 +49,21 @@ describe('a queue of messages', () => {
     queue.shift(taken);
     expect(taken.payload).toBe('after the flood');
   });
+
+  it('keeps the order and the numbers of bursts of any size, between which its slots are made anew', () => {
+    const queue = new MessageQueue();
+    let next = 0;
+    for (const size of [100, 1, 70, 128, 129, 3, 700, 600, 1_024, 1_025, 9, 200]) {
+      const burst = Array.from({ length: size }, () => next++);
+      for (const n of burst) queue.push(n, n, undefined);
+      expect([queue.first, contents(queue)]).toEqual([burst[0], burst]);
+      const shifted = burst.map(() => {
+        queue.shift(taken);
+        return taken.payload;
+      });
+      expect(shifted).toEqual(burst);
+    }
+  });
 });
 
 function apply(operation: string, queue: MessageQueue, model: number[], value: number): void {

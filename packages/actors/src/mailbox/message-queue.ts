@@ -17,11 +17,15 @@ const STRIDE = 3;
 const INITIAL = 8;
 /** Messages; a larger ring is let go when it runs empty. */
 const KEPT = 1_024;
+/** Messages; a ring of up to so many is never made anew. */
+const RENEWED = 64;
 
 export class MessageQueue {
-  private slots: unknown[] = new Array(INITIAL * STRIDE).fill(undefined);
+  private slots: unknown[] = new Array(INITIAL * STRIDE);
   private mask = INITIAL - 1;
   private head = 0;
+  /** `first`, when the slots were made anew. */
+  private renewedAt = 0;
   size = 0;
   /** The number of the oldest message. Each that is pushed has the next, and keeps it while others leave. */
   first = 0;
@@ -43,11 +47,19 @@ export class MessageQueue {
     this.take(this.head * STRIDE, into);
     this.head = (this.head + 1) & this.mask;
     this.first++;
-    if (--this.size === 0 && this.mask >= KEPT) {
-      this.slots = new Array(INITIAL * STRIDE).fill(undefined);
-      this.mask = INITIAL - 1;
-      this.head = 0;
-    }
+    if (--this.size === 0 && this.mask >= RENEWED) this.renew();
+  }
+
+  /**
+   * For a ring that has run empty. The collector notes each young object that an old one holds, which takes longer than to make its
+   * slot anew: so a ring that many messages have passed through is replaced before it grows old.
+   */
+  private renew(): void {
+    if (this.mask >= KEPT) this.mask = INITIAL - 1;
+    else if (this.first - this.renewedAt <= this.mask >> 1) return;
+    this.slots = new Array((this.mask + 1) * STRIDE);
+    this.renewedAt = this.first;
+    this.head = 0;
   }
 
   /** Takes the newest message, as `shift` the oldest. */
@@ -126,7 +138,7 @@ export class MessageQueue {
   }
 
   private resize(length: number): void {
-    const slots = new Array(length).fill(undefined);
+    const slots = new Array(length);
     for (let i = 0; i < this.size; i++) {
       const at = ((this.head + i) & this.mask) * STRIDE;
       slots[i * STRIDE] = this.slots[at];

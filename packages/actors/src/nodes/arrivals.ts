@@ -69,37 +69,35 @@ export class Arrivals {
     payload: unknown,
     extra: unknown,
   ): Verdict {
-    const { kernel } = this;
-    switch (type) {
-      case FrameType.Tell: {
-        const cell = kernel.refs.exported(target);
-        if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
-          return this.stray(from, cell, kind, target, sender, payload, this.offeredBytes);
-        const origin = this.originOf(from, sender);
-        if (!mustWait(cell, kind)) this.kernel.tellUnattended(cell, kind, payload, origin);
-        else if (!this.overdraw(cell)) return Verdict.Leave;
-        else cell.enqueue(kind, payload, origin);
-        return Verdict.Taken;
-      }
-      case FrameType.Ask:
-        return this.question(from, kind, target, correlation, deadline, payload, extra);
-      case FrameType.Reply:
-      case FrameType.Failure: {
-        const ask = kernel.departures.pending.get(correlation);
-        // Late: timed out or cancelled meanwhile.
-        if (ask === undefined || ask.target.nodeIndex !== from) return Verdict.Taken;
-        if (type === FrameType.Reply) ask.arrived(payload);
-        else ask.fail(payload);
-        return Verdict.Taken;
-      }
-      case FrameType.Control:
-        kernel.control.receive(from, payload);
-        return Verdict.Taken;
-      default:
-        this.refuse(from, 'unknown type');
-        return Verdict.Taken;
-    }
+    if (type === FrameType.Tell) return this.tell(from, kind, target, sender, payload);
+    if (type === FrameType.Ask) return this.question(from, kind, target, correlation, deadline, payload, extra);
+    this.hear(from, type, correlation, payload);
+    return Verdict.Taken;
   }
+
+  private readonly tell = (from: number, kind: number, target: number, sender: number, payload: unknown): Verdict => {
+    const { kernel } = this;
+    const cell = kernel.refs.exported(target);
+    if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
+      return this.stray(from, cell, kind, target, sender, payload, this.offeredBytes);
+    const origin = this.originOf(from, sender);
+    if (!mustWait(cell, kind)) kernel.tellUnattended(cell, kind, payload, origin);
+    else if (!this.overdraw(cell)) return Verdict.Leave;
+    else cell.enqueue(kind, payload, origin);
+    return Verdict.Taken;
+  };
+
+  /** What no mailbox holds up. */
+  private readonly hear = (from: number, type: number, correlation: number, payload: unknown): void => {
+    const { kernel } = this;
+    if (type === FrameType.Control) return kernel.control.receive(from, payload);
+    if (type !== FrameType.Reply && type !== FrameType.Failure) return this.refuse(from, 'unknown type');
+    const ask = kernel.departures.pending.get(correlation);
+    // Late: timed out or cancelled meanwhile.
+    if (ask === undefined || ask.target.nodeIndex !== from) return;
+    if (type === FrameType.Reply) ask.arrived(payload);
+    else ask.fail(payload);
+  };
 
   /** Takes a tell whose memory its host keeps: where the verdict is `Held`, until what `hold` made is ended. */
   receiveHeld(
@@ -237,7 +235,7 @@ export class Arrivals {
     return (this.questions[node] ??= new Questions());
   }
 
-  private question(
+  private readonly question = (
     from: number,
     kind: number,
     target: number,
@@ -245,7 +243,7 @@ export class Arrivals {
     deadline: Milliseconds,
     payload: unknown,
     extra: unknown,
-  ): Verdict {
+  ): Verdict => {
     const { kernel } = this;
     const questions = this.of(from);
     if (questions.takeCancelled(correlation)) return Verdict.Taken;
@@ -285,7 +283,7 @@ export class Arrivals {
       else cell.deliver(kind | ASK, payload, origin);
     }
     return Verdict.Taken;
-  }
+  };
 
   /** A message of this node that waited until its actor was started again. */
   deliverHeldBack(cell: Cell, { kind, payload, origin }: { kind: number; payload: unknown; origin: Origin }): void {

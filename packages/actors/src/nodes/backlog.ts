@@ -46,6 +46,8 @@ export class Backlog {
   declare private readonly node: number;
   /** Of tells and asks. Their senders pause, so they need no bound; and they count as lost if they die with this node. */
   declare private readonly isData: boolean;
+  /** Each send asks, so it is kept and not reckoned. */
+  isEmpty = true;
   private frames: WaitingFrame[] = [];
   /** How many of them are signals. */
   private signals = 0;
@@ -55,10 +57,6 @@ export class Backlog {
     this.kernel = kernel;
     this.node = node;
     this.isData = isData;
-  }
-
-  get isEmpty(): boolean {
-    return this.frames.length === 0;
   }
 
   /** @throws TROUPE_NODE_BUSY where too many answers or signals wait; TROUPE_VALUE_REFUSED */
@@ -171,6 +169,7 @@ export class Backlog {
   }
 
   private count(frames: number): void {
+    this.isEmpty = this.frames.length === 0;
     if (this.isData) (this.kernel.stats[Stat.Waiting] as number) += frames;
   }
 }
