@@ -9,6 +9,7 @@ import {
   HELD,
   LEAVE,
   PortReceiver,
+  RedeliveringReader,
   RingReader,
   type Verdict as RingVerdict,
   readLedger,
@@ -48,12 +49,17 @@ export class InboundLane {
     this.node = node;
     this.made = made;
     made.outOfBand.unref();
-    this.reader = new RingReader(made.memory, new Decoder({ references: kernel.refs }), {
-      writerDoorbell: writer,
-      outOfBand: new PortReceiver(made.outOfBand),
-    });
-    this.sink = made.memory.spill === undefined ? this.plainSink() : this.holdingSink(redelivery);
-    if (made.survives !== undefined) this.reader.recover(blamesWaiting);
+    const decoder = new Decoder({ references: kernel.refs });
+    const options = { writerDoorbell: writer, outOfBand: new PortReceiver(made.outOfBand) };
+    if (made.memory.spill === undefined && made.survives === undefined) {
+      this.reader = new RingReader(made.memory, decoder, options);
+      this.sink = this.plainSink();
+      return;
+    }
+    const reader = new RedeliveringReader(made.memory, decoder, options);
+    this.reader = reader;
+    this.sink = this.holdingSink(reader, redelivery);
+    if (made.survives !== undefined) reader.recover(blamesWaiting);
   }
 
   /** Messages that its writer wrote, and nobody will read. */
@@ -98,10 +104,10 @@ export class InboundLane {
   }
 
   /** Tells are held until they are handled. Asks are not: an ask fails with its node, and its asker knows. */
-  private holdingSink(redelivery: Redelivery): FrameSink {
+  private holdingSink(reader: RedeliveringReader, redelivery: Redelivery): FrameSink {
     const { kernel, node, made } = this;
     let position = 0;
-    const hold = (origin: number | undefined): Held => new RingHeld(this, position, redelivery, origin);
+    const hold = (origin: number | undefined): Held => new RingHeld(this, reader, position, redelivery, origin);
     return {
       frame: (type, kind, target, sender, correlation, deadline, payload, extra, at) => {
         if (type !== FrameType.Tell) {
@@ -110,7 +116,7 @@ export class InboundLane {
             kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra);
           return receive() === Verdict.Taken ? TAKEN : this.beyond(target, receive);
         }
-        if (this.reader.attempts >= ATTEMPTS_MAX) {
+        if (reader.attempts >= ATTEMPTS_MAX) {
           const ref = kernel.exported(target)?.ref ?? kernel.deadRef(target);
           kernel.deadLetters.add(ref, kind, payload, 'quarantined');
           return TAKEN;
@@ -160,13 +166,21 @@ const isStale = (survives: RingMade['survives'], correlation: number): boolean =
 class RingHeld extends Held {
   override postmark: Held['postmark'] = undefined;
   declare private readonly lane: InboundLane;
+  declare private readonly reader: RedeliveringReader;
   declare private readonly position: number;
   declare private readonly redelivery: Redelivery;
   private isReleased = false;
 
-  constructor(lane: InboundLane, position: number, redelivery: Redelivery, origin: number | undefined) {
+  constructor(
+    lane: InboundLane,
+    reader: RedeliveringReader,
+    position: number,
+    redelivery: Redelivery,
+    origin: number | undefined,
+  ) {
     super(origin);
     this.lane = lane;
+    this.reader = reader;
     this.position = position;
     this.redelivery = redelivery;
     lane.count(1);
@@ -174,33 +188,33 @@ class RingHeld extends Held {
 
   override begin(): void {
     if (this.redelivery !== 'begun') this.end();
-    else if (!this.isReleased) this.lane.reader.begin(this.position);
+    else if (!this.isReleased) this.reader.begin(this.position);
   }
 
   override putAside(): void {
     if (this.isReleased) return;
-    this.lane.reader.putAside(this.position);
+    this.reader.putAside(this.position);
     // The message that has it put back may come by the same ring.
     this.giveWay();
   }
 
   override holdsUp(node: number): boolean {
-    return !this.isReleased && this.lane.node === node && this.lane.reader.isOldest(this.position);
+    return !this.isReleased && this.lane.node === node && this.reader.isOldest(this.position);
   }
 
   /** What finds no room beside the ring is the actor's alone. */
   override giveWay(): void {
-    if (!this.isReleased && !this.lane.reader.moveAway(this.position)) this.end();
+    if (!this.isReleased && !this.reader.moveAway(this.position)) this.end();
   }
 
   override wait(): void {
-    if (!this.isReleased) this.lane.reader.wait(this.position);
+    if (!this.isReleased) this.reader.wait(this.position);
   }
 
   override end(): void {
     if (this.isReleased) return;
     this.isReleased = true;
     this.lane.count(-1);
-    this.lane.reader.release(this.position);
+    this.reader.release(this.position);
   }
 }

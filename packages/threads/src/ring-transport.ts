@@ -25,7 +25,7 @@ import {
 import { Decoder, share } from '@troupe/codec';
 import { InboundLane } from './inbound-lane.ts';
 import { type LaneSetup, OutboundLane, type RingMade } from './outbound-lane.ts';
-import { Doorbell, FlushQueue, PortReceiver, Pump, type RingMemory, RingReader, TAKEN } from './ring/index.ts';
+import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from './ring/index.ts';
 import { checkRingMade } from './ring-made.ts';
 import type { Heirloom, RingReports } from './ring-registry.ts';
 import { soon } from './soon.ts';
@@ -61,6 +61,7 @@ interface RingTransportOptions {
 
 /** Frames of a dead node handled at once. */
 const LEGACY_FRAMES = 4_096;
+const NO_WAY = -1;
 
 export class RingTransport implements Transport {
   declare private readonly options: RingTransportOptions;
@@ -79,6 +80,9 @@ export class RingTransport implements Transport {
   });
   private kernel!: Kernel;
   private rings = 0;
+  /** Of a peer, and of the last frame, by node and lane: the next mostly takes it too, and to find it takes a tenth of a send. */
+  private lastWay = NO_WAY;
+  private lastLane: OutboundLane | undefined = undefined;
   /** Frames have arrived since the last one was written. */
   private hasHeard = false;
 
@@ -129,13 +133,15 @@ export class RingTransport implements Transport {
     payload: unknown,
     extra: unknown,
   ): boolean {
-    const lane = this.peers[node]?.lanes[laneOf(type)] ?? this.laneThatWaits(node, type);
+    const way = 2 * node + laneOf(type);
+    const lane = way === this.lastWay ? this.lastLane : this.findLane(node, type);
     if (lane === undefined) {
       this.kernel.departures.undelivered(this.options.index, node, type, kind, target, sender, correlation, payload);
       return true;
     }
     const hasRoom = lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
     if (this.hasHeard) this.hurry(type, sender);
+    if (type === FrameType.Ask) this.pump.expectAnswer();
     return hasRoom;
   }
 
@@ -164,7 +170,7 @@ export class RingTransport implements Transport {
     this.waiting.delete(node);
     const lanes = [data ?? this.newLane(node, DATA, port, life), this.newLane(node, REPLY, port, life)] as const;
     const peer: Peer = { node, port, lanes, inbound: [], made: new Set(), early: [] };
-    this.peers[node] = peer;
+    this.setPeer(node, peer);
     lanes[DATA].ahead = lanes[REPLY];
     this.doorbell(node).wake = () => port.postMessage(0);
     port.on('message', (message: unknown) => {
@@ -212,7 +218,7 @@ export class RingTransport implements Transport {
    */
   giveUpRing(from: number, node: number, memory: RingMemory, outOfBand?: MessagePort): void {
     const { kernel } = this;
-    const reader = new RingReader(memory, new Decoder({ references: kernel.refs }), {
+    const reader = new RedeliveringReader(memory, new Decoder({ references: kernel.refs }), {
       writerDoorbell: this.doorbell(this.options.index),
       ...(outOfBand && { outOfBand: new PortReceiver(outOfBand) }),
     });
@@ -274,8 +280,14 @@ export class RingTransport implements Transport {
     }
     this.waiting.clear();
     this.legacies.clear();
-    this.peers.length = 0;
+    for (let node = 0; node < this.peers.length; node++) this.setPeer(node, undefined);
     return unread;
+  }
+
+  private setPeer(node: number, peer: Peer | undefined): void {
+    this.peers[node] = peer;
+    this.lastWay = NO_WAY;
+    this.lastLane = undefined;
   }
 
   private doorbell(node: number): Doorbell {
@@ -299,12 +311,16 @@ export class RingTransport implements Transport {
   }
 
   private dataLane(node: number): OutboundLane | undefined {
-    return this.peers[node]?.lanes[DATA] ?? this.waiting.get(node);
+    return 2 * node + DATA === this.lastWay ? this.lastLane : this.findLane(node, FrameType.Tell);
   }
 
-  /** An ask fails with its node rather than wait for the next. */
-  private laneThatWaits(node: number, type: FrameType): OutboundLane | undefined {
-    return type === FrameType.Tell ? this.waiting.get(node) : undefined;
+  private findLane(node: number, type: FrameType): OutboundLane | undefined {
+    const lane = this.peers[node]?.lanes[laneOf(type)];
+    // An ask fails with its node rather than wait for the next.
+    if (lane === undefined) return type === FrameType.Tell ? this.waiting.get(node) : undefined;
+    this.lastWay = 2 * node + laneOf(type);
+    this.lastLane = lane;
+    return lane;
   }
 
   /** A ring that it has made. */
@@ -355,7 +371,7 @@ export class RingTransport implements Transport {
     // The rings that it made last are still in the port.
     for (let left = receiveMessageOnPort(peer.port); left !== undefined; left = receiveMessageOnPort(peer.port))
       if (typeof left.message === 'object' && left.message !== null) this.accept(peer, left.message);
-    this.peers[node] = undefined;
+    this.setPeer(node, undefined);
     this.doorbell(node).wake = () => {};
     for (const { reader } of peer.inbound) this.pump.remove(reader);
     let lost = this.bequeath(node, [...peer.inbound, ...peer.early.map((made) => this.inbound(node, made))]);

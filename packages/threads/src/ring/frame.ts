@@ -93,6 +93,8 @@ export interface AnnouncementLog {
 export interface FrameEncoder {
   /** The end offset, or -1 where it does not fit below `limit`, which leaves no trace. */
   encodeInto(value: unknown, target: Uint8Array, position: number, limit: number): number;
+  /** The same, where that is quick, announces nothing and moves nothing; else -1. It never throws. */
+  encodeUsual?(value: unknown, target: Uint8Array, position: number, limit: number): number;
   /** As `encodeInto`, for a row of numbers beside a payload; undefined where it is none. */
   encodeNumbers?(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined;
   /** Into a buffer of its own, in the same stream. */

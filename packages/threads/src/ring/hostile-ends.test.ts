@@ -17,6 +17,7 @@ import {
 import { PortReceiver } from './out-of-band.ts';
 import { Pump } from './pump.ts';
 import { RingReader } from './reader.ts';
+import { RedeliveringReader } from './redelivering-reader.ts';
 import { AnnouncingDecoder, AnnouncingEncoder, RecordingSink, sleepingBell } from './ring.fixture.ts';
 import { RingWriter } from './writer.ts';
 
@@ -91,7 +92,7 @@ describe('a writer into a ring that redelivers', () => {
     const memory = createRingMemory(1_024, { redelivers: true });
     const words = new Int32Array(memory.data);
     const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: sleepingBell().bell });
-    const reader = new RingReader(memory, new AnnouncingDecoder(), { writerDoorbell: sleepingBell().bell });
+    const reader = new RedeliveringReader(memory, new AnnouncingDecoder(), { writerDoorbell: sleepingBell().bell });
     const sink = new RecordingSink();
     sink.verdict = () => HELD;
     for (let n = 0; n < 3; n++) writer.write(1, 0, 0, 0, 0, 0, n, undefined);
@@ -121,7 +122,7 @@ describe('a reader', () => {
       control[SHAPES_LENGTH] = length;
       expect(writer.write(1, 0, 0, 0, 0, 0, { b: 2 }, undefined)).toBe(SENT);
       writer.flush();
-      const next = new RingReader(memory, new AnnouncingDecoder(), { writerDoorbell: sleepingBell().bell });
+      const next = new RedeliveringReader(memory, new AnnouncingDecoder(), { writerDoorbell: sleepingBell().bell });
       expect(next.recover()).toBe(2);
       const sink = new RecordingSink();
       next.drain(10, sink);

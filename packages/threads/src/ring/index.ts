@@ -7,4 +7,5 @@ export { createRingMemory, RING_BYTES_DEFAULT, type RingMemory, readLedger, writ
 export { PortReceiver, PortSender } from './out-of-band.ts';
 export { Pump } from './pump.ts';
 export { RingReader } from './reader.ts';
+export { RedeliveringReader } from './redelivering-reader.ts';
 export { RingWriter } from './writer.ts';

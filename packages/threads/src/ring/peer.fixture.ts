@@ -9,6 +9,7 @@ import type { RingMemory } from './memory.ts';
 import { PortReceiver, PortSender } from './out-of-band.ts';
 import { Pump } from './pump.ts';
 import { RingReader } from './reader.ts';
+import { RedeliveringReader } from './redelivering-reader.ts';
 import { RingWriter } from './writer.ts';
 
 export interface PeerData {
@@ -50,7 +51,7 @@ function run(data: PeerData, port: MessagePort): void {
   const mine = new Doorbell(data.bells, 1, () => {});
   const main = new Doorbell(data.bells, 0, () => port.postMessage('wake'));
   const flushes = new FlushQueue(nodeScheduler.microtask);
-  const reader = new RingReader(data.toPeer, new Decoder(), {
+  const reader = new (data.toPeer.spill === undefined ? RingReader : RedeliveringReader)(data.toPeer, new Decoder(), {
     writerDoorbell: main,
     outOfBand: new PortReceiver(data.largeToPeer),
   });
@@ -73,7 +74,7 @@ function run(data: PeerData, port: MessagePort): void {
       next++;
       if (data.role === 'hold') {
         // Begins every other frame at once, and never gets to the rest.
-        if (next % 2 === 0) reader.release(position);
+        if (next % 2 === 0) (reader as RedeliveringReader).release(position);
         if (next === data.count) port.postMessage('held');
         progress[0] = next;
         return HELD;

@@ -325,6 +325,56 @@ describe('a pump', () => {
     expect(node.pump.counters.spinsPaid).toBe(1);
   });
 
+  describe('that sleeps, and expects an answer', () => {
+    function asker(options: Partial<PumpOptions> = {}) {
+      const node = new Node(options);
+      const { scheduler, pump } = node;
+      const { reader, sink, send } = node.ring();
+      pump.add(reader, sink);
+      pump.start();
+      scheduler.runAll();
+      /** @returns whether the answer was found by polling */
+      const ask = (answerMs: number): boolean => {
+        scheduler.time += 10;
+        const [answerAt, wakes] = [scheduler.time + answerMs, node.wakes];
+        pump.expectAnswer();
+        while (scheduler.microtasks.length > 0 && scheduler.time < answerAt) scheduler.microtasks.shift()?.();
+        scheduler.time = answerAt;
+        send(1);
+        if (node.wakes > wakes) pump.wake();
+        scheduler.runAll();
+        expect([sink.seen.splice(0).length, pump.isAsleep]).toEqual([1, true]);
+        return node.wakes === wakes;
+      };
+      const polled = (count: number, answerMs: number) => Array.from({ length: count }, () => ask(answerMs));
+      return { node, ask, polled };
+    }
+
+    it('polls for it, for as long as the other node takes to wake and little more', () => {
+      expect(asker().polled(20, 0.15)).not.toContain(false);
+      expect(asker().ask(0.25)).toBe(false);
+    });
+
+    it('does so ever more seldom where it is in vain, and again where it pays', () => {
+      const { ask, polled } = asker();
+      ask(1);
+      expect(polled(3, 0.1)).toEqual([false, true, true]);
+      // Of these the first, the third, the seventh and so on.
+      polled(2 ** 7 - 1, 1);
+      expect(polled(200, 0.1).indexOf(true)).toBe(2 ** 7 - 1);
+      polled(5_000, 1);
+      const later = polled(1_100, 0.1);
+      expect(later.slice(1_023)).not.toContain(false);
+    });
+
+    it('does not when told not to, or while more nodes are awake than there are cores', () => {
+      expect(asker({ spinMicrosMax: 0 }).ask(0.1)).toBe(false);
+      const { node, ask } = asker({ cores: 1 });
+      new Doorbell(node.bells, 1, () => {}).set(AWAKE);
+      expect(ask(0.1)).toBe(false);
+    });
+  });
+
   it('does not spin in microtasks while what arrived waits for the event loop to go on', () => {
     const node = new Node();
     const { scheduler } = node;

@@ -5,7 +5,8 @@
  *
  * When the rings are empty it polls on for a moment, through microtasks, since to be woken takes some 60 µs: only after
  * traffic, only while no more nodes are awake than there are cores, longer where the last pause was short, and seldom
- * where pauses are long and polling has not paid lately. Then it says that it sleeps, looks once more (doorbell.ts tells why), and does nothing until the doorbell's `wake` calls it.
+ * where pauses are long and polling has not paid lately. Then it says that it sleeps, looks once more (doorbell.ts tells why),
+ * and does nothing until the doorbell's `wake` calls it, or its node asks another something (`expectAnswer`).
  *
  * A blocked ring (its sink answered LEAVE) is not work until `resume`. Writers that wait for room are looked at each turn.
  * Time and scheduling are injected; nothing is pending while it sleeps, nor once it has stopped but a turn that does nothing.
@@ -79,6 +80,7 @@ const LOST_SPINS_WHERE_SHORT_MAX = 8 * LOST_SPINS_PER_LONG_SPIN;
 const SHORT_PAUSES_PER_SPIN = 64;
 /** After so many that found something, the one in vain is likely the other side's collector at work, not the end of traffic. */
 const PAID_SPINS_FOR_LONG_SPIN = 32;
+const ASKS_UNPOLLED_MAX = 1_023;
 /** Looks at the rings between two looks at the clock, and at the promises that wait: they take about half of the time. */
 const POLLS_PER_SPIN = 32;
 /** Frames a ring and turn, at first and at least: the bound follows how long they take. */
@@ -115,6 +117,11 @@ export class Pump {
   declare private framesPerRing: number;
   /** Undefined while there is traffic. */
   private spinUntil: number | undefined;
+  /** Until when it polls for the answer to an ask; 0: it does not. */
+  private answerBy = 0;
+  /** Asks that are slept through after polling for one was in vain, and how many of them are left. */
+  private asksUnpolled = 0;
+  private asksUnpolledLeft = 0;
   /** When this turn began to poll. */
   private polledAt = 0;
   /** In this turn frames were handed over, which are not handled yet. */
@@ -210,6 +217,18 @@ export class Pump {
     if (this.state !== 'asleep' || this.doorbell.fallAsleep(this.isIdleForSleep)) return;
     this.awaken();
     this.turn();
+  }
+
+  /**
+   * A node that sleeps has asked another: it polls for the answer, which saves one of two wake-ups. Where that is in vain, since the
+   * handler takes a while or has to run on this processor, it does so ever more seldom.
+   */
+  expectAnswer(): void {
+    if (this.state !== 'asleep' || this.spinMsMax === 0) return;
+    if (this.asksUnpolledLeft-- > 0) return;
+    this.asksUnpolledLeft = 0;
+    this.kick();
+    this.answerBy = this.sliceStart + WAKE_MS + this.spinMsMax;
   }
 
   private kick(): void {
@@ -320,6 +339,10 @@ export class Pump {
 
   private afterTraffic(moved: number): 'microtask' | 'slice' {
     this.sawTraffic = true;
+    if (this.answerBy !== 0) {
+      this.answerBy = 0;
+      this.asksUnpolled >>= 1;
+    }
     if (this.spinUntil !== undefined) {
       this.spinUntil = undefined;
       this.spinsPaid++;
@@ -350,12 +373,12 @@ export class Pump {
 
   /** Polls for a moment, where that pays: what it finds is read in the same turn. */
   private spinFinds(): boolean {
-    if (this.spinUntil === undefined && !this.sawTraffic) return false;
+    if (this.spinUntil === undefined && !this.sawTraffic && this.answerBy === 0) return false;
     // Before anything else: others wait for it.
     this.scheduler.flush?.();
     const now = this.scheduler.now();
     this.polledAt = now;
-    if (this.spinUntil === undefined) {
+    if (this.spinUntil === undefined && this.answerBy === 0) {
       this.idleSince = now;
       if (!this.maySpin()) return false;
       this.spinUntil = now + this.spinMs();
@@ -365,7 +388,12 @@ export class Pump {
   }
 
   private whenIdle(): 'microtask' | 'slice' | 'no' {
-    if (this.spinUntil !== undefined) {
+    if (this.answerBy !== 0) {
+      if (this.polledAt < this.answerBy && this.doorbell.busyNodes() <= this.cores) return 'microtask';
+      this.answerBy = 0;
+      this.asksUnpolled = Math.min(2 * this.asksUnpolled + 1, ASKS_UNPOLLED_MAX);
+      this.asksUnpolledLeft = this.asksUnpolled;
+    } else if (this.spinUntil !== undefined) {
       const now = this.polledAt;
       if (now < this.spinUntil) return now - this.sliceStart < this.sliceMs ? 'microtask' : 'slice';
       this.spinUntil = undefined;

@@ -4,6 +4,7 @@ import { FULL, HELD, LEAVE, SENT, TAKEN } from './frame.ts';
 import { CONSUMED_FRAMES, createRingMemory, PUBLISHED_FRAMES, type RingMemory, SHAPES_LENGTH } from './memory.ts';
 import { type OutOfBandReceiver, PortReceiver, PortSender } from './out-of-band.ts';
 import { RingReader } from './reader.ts';
+import { RedeliveringReader } from './redelivering-reader.ts';
 import {
   AnnouncingDecoder,
   AnnouncingEncoder,
@@ -20,7 +21,7 @@ class Node {
   readonly outOfBand = new LoopbackOutOfBand();
   readonly encoder = new AnnouncingEncoder();
   readonly writer: RingWriter;
-  reader: RingReader;
+  reader: RedeliveringReader;
   sink = new RecordingSink();
 
   constructor(bytes: number, spillBytes = bytes) {
@@ -60,8 +61,8 @@ class Node {
     return { receiver, [Symbol.dispose]: () => port1.close() };
   }
 
-  #newReader(outOfBand: OutOfBandReceiver = this.outOfBand): RingReader {
-    return new RingReader(this.memory, new AnnouncingDecoder(), { writerDoorbell: bell, outOfBand });
+  #newReader(outOfBand: OutOfBandReceiver = this.outOfBand): RedeliveringReader {
+    return new RedeliveringReader(this.memory, new AnnouncingDecoder(), { writerDoorbell: bell, outOfBand });
   }
 }
 
@@ -466,6 +467,8 @@ describe('a ring that does not redeliver', () => {
     const sink = new RecordingSink();
     sink.verdict = () => HELD;
     expect(() => reader.drain(1, sink)).toThrow(/Expected frames to be held only/);
-    expect(() => reader.recover()).toThrow(/redelivers: true/);
+    expect(() => new RedeliveringReader(memory, new AnnouncingDecoder(), { writerDoorbell: bell })).toThrow(
+      /redelivers: true/,
+    );
   });
 });

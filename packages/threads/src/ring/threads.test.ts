@@ -11,6 +11,7 @@ import { PortReceiver, PortSender } from './out-of-band.ts';
 import { isPayloadOf, nodeScheduler, type PeerData, payloadOf } from './peer.fixture.ts';
 import { Pump } from './pump.ts';
 import { RingReader } from './reader.ts';
+import { RedeliveringReader } from './redelivering-reader.ts';
 import { RingWriter } from './writer.ts';
 
 /** This thread's side, and a worker's. */
@@ -177,7 +178,10 @@ it('what a killed reader had not released is offered to the next one, before wha
   await bench?.send(count + 3, count);
   const channel = new MessageChannel();
   const outOfBand = new PortReceiver(channel.port2);
-  const reader = new RingReader(toPeer, new Decoder(), { writerDoorbell: new Doorbell(bells, 0, () => {}), outOfBand });
+  const reader = new RedeliveringReader(toPeer, new Decoder(), {
+    writerDoorbell: new Doorbell(bells, 0, () => {}),
+    outOfBand,
+  });
   expect(reader.recover()).toBe(count / 2 + 3);
   // Frame 5 went out of band; it had been freed by nobody, so the writer still has its bytes.
   writer.repostOutOfBand(new PortSender(channel.port1));

@@ -11,6 +11,7 @@ import { type Draw, generator } from '../generator.fixture.ts';
 import { type FrameSink, HELD, LEAVE, REFUSALS, SENT, TAKEN, type Verdict } from './frame.ts';
 import { createRingMemory, HEAD, PUBLISHED_FRAMES, TAIL, WANTS_ROOM } from './memory.ts';
 import { RingReader } from './reader.ts';
+import { RedeliveringReader } from './redelivering-reader.ts';
 import { LoopbackOutOfBand, sleepingBell } from './ring.fixture.ts';
 import { RingWriter } from './writer.ts';
 
@@ -54,7 +55,7 @@ class Victim {
       doorbell: bell,
       outOfBand: this.outOfBand,
     });
-    this.reader = new RingReader(this.memory, new Decoder(), {
+    this.reader = new (this.redelivers ? RedeliveringReader : RingReader)(this.memory, new Decoder(), {
       writerDoorbell: bell,
       outOfBand: this.outOfBand,
       typeMax: 9,
@@ -129,10 +130,11 @@ class Victim {
       this.reader.resume();
       this.reader.drain(1 + this.draw(50), this.sink);
     }
-    while (this.held.length > this.draw(20)) {
+    const { reader } = this;
+    while (reader instanceof RedeliveringReader && this.held.length > this.draw(20)) {
       const [position] = this.held.splice(this.draw(this.held.length), 1);
-      if (this.draw(4) === 0) this.reader.begin(position!);
-      this.reader.release(position!);
+      if (this.draw(4) === 0) reader.begin(position!);
+      reader.release(position!);
     }
   }
 }
@@ -168,7 +170,7 @@ function settle(victim: Victim): void {
     victim.reader.resume();
     victim.reader.drain(1000, victim.sink);
   }
-  for (const position of victim.held) victim.reader.release(position);
+  if (victim.reader instanceof RedeliveringReader) for (const position of victim.held) victim.reader.release(position);
 }
 
 it(`refuses and counts whatever ${frameCount} frames are turned into, and never throws`, { timeout: 300_000 }, () => {

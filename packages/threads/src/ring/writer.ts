@@ -55,6 +55,8 @@ interface RingWriterCounters {
 
 const WRITER_DEFAULTS = { batchFrames: 32, outOfBandBytesMax: 1 << 26 } as const;
 
+/** With less room, as last seen, it is worth a look at the reader's head before a frame is begun. */
+const USUAL_BYTES = 512;
 const LINE_BYTES = 64;
 const CLAIM_BYTES = 4_096;
 
@@ -153,6 +155,32 @@ export class RingWriter {
     extra: unknown,
   ): frames.WriteResult {
     assertFields(type, kind, target, sender, correlation, deadline);
+    const { size, tail } = this;
+    const offset = tail & (size - 1);
+    const room = Math.min(size - ((tail - this.head) | 0), size - offset, this.share);
+    if (extra === undefined && room >= USUAL_BYTES) {
+      const long = correlation !== 0 || deadline !== 0;
+      const start = offset + (long ? frames.LONG_HEADER_BYTES : frames.SHORT_HEADER_BYTES);
+      const end = this.encoder.encodeUsual?.(payload, this.bytes, start, offset + room) ?? -1;
+      if (end >= 0) {
+        if (long) this.writeLong(offset, correlation, deadline, end - start);
+        const flags = long ? frames.FLAG_PAYLOAD | frames.FLAG_LONG : frames.FLAG_PAYLOAD;
+        return this.commit(offset, end - offset, type | (kind << 8) | (flags << 24), target, sender);
+      }
+    }
+    return this.writeAny(type, kind, target, sender, correlation, deadline, payload, extra);
+  }
+
+  private writeAny(
+    type: number,
+    kind: number,
+    target: number,
+    sender: number,
+    correlation: number,
+    deadline: number,
+    payload: unknown,
+    extra: unknown,
+  ): frames.WriteResult {
     const long = correlation !== 0 || deadline !== 0 || extra !== undefined;
     const header = long ? frames.LONG_HEADER_BYTES : frames.SHORT_HEADER_BYTES;
     for (;;) {
@@ -311,11 +339,15 @@ export class RingWriter {
     this.written = (this.written + 1) | 0;
     this.control[WRITTEN_FRAMES] = this.written;
     const pending = ++this.unpublished;
-    if (pending >= this.batchFrames) {
-      this.flush();
-      this.claim();
-    } else if (pending === 1) this.onPending?.(this);
+    if (pending >= this.batchFrames) this.endBatch();
+    else if (pending === 1) this.onPending?.(this);
     return frames.SENT;
+  }
+
+  private endBatch(): void {
+    this.flush();
+    if (this.size - ((this.tail - this.head) | 0) < this.share) this.refreshHead();
+    this.claim();
   }
 
   /**
