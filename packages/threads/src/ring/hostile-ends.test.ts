@@ -36,6 +36,20 @@ function publishPadding(memory: RingMemory): void {
 }
 
 describe('a writer', () => {
+  it.each([false, true])('cannot set the marks of a reader: such a frame is refused (redelivers: %s)', (redelivers) => {
+    const memory = createRingMemory(1_024, { redelivers });
+    const { bell } = sleepingBell();
+    const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: bell });
+    const Reader = redelivers ? RedeliveringReader : RingReader;
+    const reader = new Reader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
+    const sink = new RecordingSink();
+    for (const payload of ['marked', 'next']) writer.write(1, 0, 0, 0, 0, 0, payload, undefined);
+    new Int32Array(memory.data)[1]! |= FLAG_RELEASED << 24;
+    writer.flush();
+    reader.drain(10, sink);
+    expect([sink.refusals.map(({ reason }) => reason), sink.payloads]).toEqual([['header'], ['next']]);
+  });
+
   it('of nothing but padding does not keep its reader’s node from its timers', () => {
     const memory = createRingMemory();
     const { bell } = sleepingBell();

@@ -67,6 +67,21 @@ class Node {
 }
 
 describe('a ring that redelivers', () => {
+  it('offers all survivors of the spill area first, also one at a time and where they are left', () => {
+    const node = new Node(4096);
+    for (let n = 0; n < 4; n++) node.tell(n);
+    node.drain();
+    for (let index = 0; index < 3; index++) node.reader.moveAway(node.position(index));
+    expect(node.dies()).toBe(4);
+    let offers = 0;
+    node.sink.verdict = () => (offers++ % 3 === 0 ? LEAVE : HELD);
+    while (node.reader.isReady) {
+      node.drain(1);
+      node.reader.resume();
+    }
+    expect(node.sink.payloads).toEqual([0, 1, 2, 3]);
+  });
+
   it('frees memory only over a prefix of released frames', () => {
     const node = new Node(4096);
     for (let i = 0; i < 4; i++) node.tell(i);

@@ -80,3 +80,16 @@ test.each([
     expect(sink.payloads).toEqual([44]);
   },
 );
+
+test('a frame larger than a share does not go into the ring, however usual it is', () => {
+  const { writer, reader, put, sink } = ring(8_192);
+  const saying = (text: string): Frame => ({ ...frameOf(1), payload: { text } });
+  for (let sent = 0; sent < 5_000; sent++) {
+    put(saying('short'));
+    writer.flush();
+    reader.drain(1, sink);
+  }
+  // One of them meets the end of the ring.
+  for (let tries = 0; tries < 2; tries++)
+    expect(() => put(saying('x'.repeat(1_100)))).toThrow(expect.objectContaining({ code: 'TROUPE_FRAME_TOO_LARGE' }));
+});
