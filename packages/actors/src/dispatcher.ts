@@ -31,8 +31,6 @@ const SENT_MAX = 512;
 /** Messages, and milliseconds, before the event loop is let go on. */
 const SLICE_MESSAGES = 8_192;
 const SLICE_MS = 1.5;
-/** Messages of one actor. */
-const MANY = 8;
 /** Looks at the clock become rarer while a batch takes less than this. Milliseconds. */
 const QUICK_MS = 0.1;
 
@@ -45,8 +43,8 @@ export class Dispatcher {
   declare readonly close: TurnClose;
   /** `call`, and what looks on. */
   declare private readonly handle: Handle;
-  /** The message whose handler runs, until its first await. */
-  taken = new Taken();
+  /** Of the message whose handler runs, until its first await. */
+  kind = 0;
   private isScheduled = false;
   /** `runNow` follows soon: what is scheduled until then needs no microtask. */
   private isExpected = false;
@@ -241,11 +239,11 @@ export class Dispatcher {
     const now = this.kernel.host.clock.now();
     const took = now - this.lastLook;
     if (took > this.kernel.options.slowMessage)
-      this.kernel.observers.slow(cell, took, this.sinceLook, 'busy', kindName(cell, this.taken.kind));
+      this.kernel.observers.slow(cell, took, this.sinceLook, 'busy', kindName(cell, this.kind));
     if (this.due > 0) {
       this.due--;
       this.ahead += took;
-    } else this.ahead = Math.max(0, this.ahead - took);
+    } else if (this.ahead > 0) this.ahead = Math.max(0, this.ahead - took);
     if (took >= QUICK_MS || this.due > 0) this.batch = 1;
     else if (this.sinceLook >= this.batch) this.batch = Math.min(this.batch * 2, BATCH_MAX);
     this.sliceSpent += took;
@@ -256,9 +254,8 @@ export class Dispatcher {
 
   /** Serves one actor. @returns how many messages it took */
   private run(cell: Cell): number {
-    // The collector notes each young object that an old one holds, so that for many messages a new one costs less.
-    if (cell.depth >= MANY) this.taken = new Taken();
-    const { taken } = this;
+    // The collector notes each young object that an old one holds: a new one costs less than one that is kept.
+    const taken = new Taken();
     const { stats } = this.kernel;
     const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
     let done = 0;
@@ -270,6 +267,7 @@ export class Dispatcher {
       try {
         while (done < this.batch && cell.take(taken)) {
           done++;
+          this.kind = taken.kind;
           this.handle(cell, taken.kind, taken.payload, taken.origin);
           if ((cell.flags & ~UNEVENTFUL) !== 0) break;
           if ((stats[Stat.Enqueued] as number) > enough) {
@@ -285,8 +283,6 @@ export class Dispatcher {
       }
       this.kernel.running = undefined;
       this.kernel.onStack = undefined;
-      taken.payload = undefined;
-      taken.origin = undefined;
       if (cell.more !== undefined) this.kernel.admission.release(cell);
     }
     if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) this.queue.push(cell);
@@ -313,6 +309,7 @@ export class Dispatcher {
     };
   }
 
+  /** A closure: where a thread has one kernel, V8 takes that and its parts for constants here. */
   private readonly call: Handle = (cell, kind, payload, origin) => {
     const stats = this.kernel.stats;
     const ctx = cell.ctx ?? (cell.ctx = new Context(cell));

@@ -47,7 +47,7 @@ export class ObjectModel {
     return true;
   }
 
-  /** A plain object has turned out to have the shape's keys, all enumerable, and no others. */
+  /** An object has turned out to have the shape's keys, all enumerable, and no others. */
   listed(value: object): void {
     if (++this.listings === LISTINGS_PER_MODEL) this.learn(value);
   }

@@ -59,7 +59,8 @@ model, sites: [${keys.map((_, index) => `site${index}`)}], texts: [${keys.map((_
 
 /**
  * Source that writes a value at `at`, where there are `out` with its `view` and `limit`, and a variable `field`. Counts and indices,
- * the commonest numbers, need no call; their bytes are those that `out.number` writes. `at` is a whole number; said so, it stays in a register.
+ * the commonest numbers, need no call; their bytes are those that `out.number` writes. `at` is said to be a whole number,
+ * so that V8 does not box it.
  *
  * @param text for a `field` that is a text
  * @param other for a `field` that is no number and no text

@@ -66,7 +66,7 @@ export class Trees {
     return MISS;
   }
 
-  /** A value went the other way, whose outermost object has this shape. */
+  /** A value went the other way; most likely its outermost object has this shape. */
   walked(shape: Shape<ShapeWriter> | undefined): void {
     if (shape?.code === undefined) return;
     const tree = (shape.code.tree ??= new TreeWriter(shape, this.rules));

@@ -93,6 +93,7 @@ export class RingTransport implements Transport {
       {
         microtask: soon,
         immediate: (task) => void setImmediate(task),
+        outside: (task) => this.kernel.host.scope.outside(task),
         now: () => this.kernel.host.clock.now(),
         arriving: (now) => {
           this.hasHeard = true;

@@ -245,7 +245,8 @@ export class Incarnation {
 
   /** @internal A message begins. */
   begin(origin: Origin, question: Question | undefined): void {
-    this.origin = origin;
+    // A question is its own origin, and each young object that this old one holds costs the collector's bookkeeping.
+    this.origin = question === undefined ? origin : undefined;
     this.question = question;
     if (this.controller !== undefined) this.controller = undefined;
   }

@@ -10,7 +10,7 @@ const STASH_MAX = 10_000;
 /** Marks the message being handled; it is put aside when its handler has ended. @throws TROUPE_NOT_IN_HANDLER, TROUPE_STASH_FULL */
 export function stash(cell: Cell, max = STASH_MAX): void {
   // Signals and steps of streams are no messages of users.
-  const { kind } = cell.ctx?.suspended ?? cell.kernel.dispatcher.taken;
+  const { kind } = cell.ctx?.suspended ?? cell.kernel.dispatcher;
   if (!cell.isBusy || (kind & KIND_MASK) >= cell.type.signals) {
     throw actorError(
       'TROUPE_NOT_IN_HANDLER',

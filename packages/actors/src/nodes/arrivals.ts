@@ -75,6 +75,7 @@ export class Arrivals {
     return Verdict.Taken;
   }
 
+  /** This and the other ways in are closures, for the reason that `Dispatcher.call` is one. */
   private readonly tell = (from: number, kind: number, target: number, sender: number, payload: unknown): Verdict => {
     const { kernel } = this;
     const cell = kernel.refs.exported(target);

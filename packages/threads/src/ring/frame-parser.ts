@@ -1,6 +1,6 @@
 /**
  * Reads one frame from memory that another thread can write: every word is read once, checked, and only then used.
- * Its fields go straight to the sink. They are stored only where the frame is left or refused, so that it costs no allocation but
+ * Its fields go straight to the sink. They are stored only where the frame is left or refused, so that one in the ring costs no allocation but
  * its payload.
  */
 import * as frames from './frame.ts';

@@ -347,7 +347,7 @@ describe('a pump', () => {
         return node.wakes === wakes;
       };
       const polled = (count: number, answerMs: number) => Array.from({ length: count }, () => ask(answerMs));
-      return { node, ask, polled };
+      return { node, send, ask, polled };
     }
 
     it('polls for it, for as long as the other node takes to wake and little more', () => {
@@ -365,6 +365,23 @@ describe('a pump', () => {
       polled(5_000, 1);
       const later = polled(1_100, 0.1);
       expect(later.slice(1_023)).not.toContain(false);
+    });
+
+    it('lets the event loop go on, where a program asks again and again without returning to it', () => {
+      const { node, send } = asker();
+      const { scheduler, pump } = node;
+      const isPolledFor = (): boolean => {
+        scheduler.time += 2;
+        pump.expectAnswer();
+        scheduler.microtasks.shift()?.();
+        if (pump.isAsleep) return false;
+        send(1);
+        scheduler.runMicrotasks();
+        return true;
+      };
+      expect([isPolledFor(), isPolledFor()]).toEqual([true, false]);
+      scheduler.iterate();
+      expect(isPolledFor()).toBe(true);
     });
 
     it('does not when told not to, or while more nodes are awake than there are cores', () => {

@@ -3,13 +3,13 @@
  * microtask, so that promises run in between; after a slice of frames or of time it goes on after the event loop's
  * phases, so that timers and sockets are served under a flood.
  *
- * When the rings are empty it polls on for a moment, through microtasks, since to be woken takes some 60 µs: only after
+ * When the rings are empty it polls on for a moment, through microtasks, since to be woken takes some 60 µs: after
  * traffic, only while no more nodes are awake than there are cores, longer where the last pause was short, and seldom
  * where pauses are long and polling has not paid lately. Then it says that it sleeps, looks once more (doorbell.ts tells why),
  * and does nothing until the doorbell's `wake` calls it, or its node asks another something (`expectAnswer`).
  *
  * A blocked ring (its sink answered LEAVE) is not work until `resume`. Writers that wait for room are looked at each turn.
- * Time and scheduling are injected; nothing is pending while it sleeps, nor once it has stopped but a turn that does nothing.
+ * Time and scheduling are injected; nothing stays pending while it sleeps, nor once it has stopped.
  */
 import { AWAKE, type Doorbell } from './doorbell.ts';
 import type { FrameSink } from './frame.ts';
@@ -21,6 +21,8 @@ export interface PumpScheduler {
   microtask(task: () => void): void;
   /** After the event loop has served timers and sockets. */
   immediate(task: () => void): void;
+  /** At once, but not in the caller's async scope, which all turns until the next sleep would inherit. */
+  outside?(task: () => void): void;
   /** Milliseconds, monotonic. */
   now(): number;
   /** Frames are about to be handed over, and `arrived` follows in this turn. `now` is the time if it is known, else 0. */
@@ -119,6 +121,8 @@ export class Pump {
   private spinUntil: number | undefined;
   /** Until when it polls for the answer to an ask; 0: it does not. */
   private answerBy = 0;
+  /** Since the event loop last went on. Each time begins a slice: a loop of asks and promises would otherwise never let it. */
+  private hasExpected = false;
   /** Asks that are slept through after polling for one was in vain, and how many of them are left. */
   private asksUnpolled = 0;
   private asksUnpolledLeft = 0;
@@ -224,17 +228,35 @@ export class Pump {
    * handler takes a while or has to run on this processor, it does so ever more seldom.
    */
   expectAnswer(): void {
-    if (this.state !== 'asleep' || this.spinMsMax === 0) return;
-    if (this.asksUnpolledLeft-- > 0) return;
-    this.asksUnpolledLeft = 0;
-    this.kick();
-    this.answerBy = this.sliceStart + WAKE_MS + this.spinMsMax;
+    if (this.state !== 'asleep' || this.spinMsMax === 0 || this.hasExpected) return;
+    if (this.asksUnpolledLeft > 0) {
+      this.asksUnpolledLeft--;
+      return;
+    }
+    this.hasExpected = true;
+    // Behind the flush: the other node wakes meanwhile.
+    this.scheduler.microtask(() => this.outside(this.pollForAnswer));
   }
+
+  private readonly pollForAnswer = (): void => {
+    this.scheduler.immediate(() => {
+      this.hasExpected = false;
+    });
+    if (this.state !== 'asleep') return;
+    this.awaken();
+    this.answerBy = this.sliceStart + WAKE_MS + this.spinMsMax;
+    this.turn();
+  };
 
   private kick(): void {
     if (this.state !== 'asleep') return;
     this.awaken();
-    this.goOn('microtask');
+    this.outside(() => this.goOn('microtask'));
+  }
+
+  private outside(task: () => void): void {
+    if (this.scheduler.outside === undefined) task();
+    else this.scheduler.outside(task);
   }
 
   private awaken(): void {
