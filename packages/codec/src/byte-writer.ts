@@ -133,7 +133,7 @@ export class ByteWriter {
     const { view } = this;
     let codes = 0;
     let index = 0;
-    // Four a store: to check a store takes as long as to read a character.
+    // Four characters a store, since each store is checked for its bounds.
     for (; index + 4 <= length; index += 4) {
       const even = text.charCodeAt(index) | (text.charCodeAt(index + 2) << 16);
       const odd = text.charCodeAt(index + 1) | (text.charCodeAt(index + 3) << 16);

@@ -57,7 +57,7 @@ export class ShortStrings {
   }
 }
 
-/** A call with its arguments spelt out takes half the time of one that spreads a list. */
+/** Spelt out up to JOINED_LENGTH_MAX: to spread a list of codes takes several calls more. */
 function joined(view: DataView, start: number, length: number): string {
   const a = view.getUint8(start);
   if (length === 1) return fromCharCode(a);
