@@ -115,15 +115,15 @@ export class CurrentActor {
   /** Runs something in an actor's name, or in nobody's. */
   as<R, A>(cell: Cell | undefined, body: (argument: A) => R, argument?: A): R {
     const { kernel } = this;
-    const { running, answering } = kernel;
+    const { running, isStandingIn } = kernel;
     kernel.running = cell;
     // Hooks and timers answer nobody, even while another actor's question is being answered.
-    kernel.answering = undefined;
+    kernel.isStandingIn = true;
     try {
       return body(argument as A);
     } finally {
       kernel.running = running;
-      kernel.answering = answering;
+      kernel.isStandingIn = isStandingIn;
     }
   }
 

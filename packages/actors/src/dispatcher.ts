@@ -189,7 +189,6 @@ export class Dispatcher {
       if (this.sinceLook >= this.batch) isOver = this.look(cell);
     }
     if (isOver) this.closes();
-    this.kernel.answering = undefined;
     stats[Stat.Serving] = 0;
     // What was sent goes out before the look at the clock: others wait for it.
     host.transport.flush();
@@ -321,7 +320,6 @@ export class Dispatcher {
       if (question.settled) return cell.passOver(kind);
     }
     (stats[Stat.Begun] as number)++;
-    this.kernel.answering = question;
     ctx.begin(origin, question);
     let result: unknown;
     try {

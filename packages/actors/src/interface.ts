@@ -6,7 +6,7 @@
 
 import { actorError } from './errors.ts';
 import type { ActorRef } from './ref.ts';
-import { ask, openStream, tell } from './send.ts';
+import { openStream, tell } from './send.ts';
 
 /** No name: a handler may have any. */
 const TARGET: unique symbol = Symbol('target');
@@ -59,7 +59,8 @@ export class Interface {
       'ask',
       (kind) =>
         function (this: Facade, payload: unknown, options: unknown) {
-          return ask(this[TARGET], kind, payload, options as never);
+          const ref = this[TARGET];
+          return ref.kernel.asks.ask(ref, kind, payload, options as never);
         },
     );
     this.Stream = facade(

@@ -7,9 +7,9 @@
 
 import { Copier, share } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
+import { Asks } from './ask/asks.ts';
 import { Deadlines } from './ask/deadlines.ts';
 import { Probes } from './ask/probes.ts';
-import type { Question } from './ask/question.ts';
 import type { Causality } from './causal/causality.ts';
 import { StampedArrivals } from './causal/stamped-arrivals.ts';
 import { type Cell, HELD, type Origin } from './cell.ts';
@@ -87,6 +87,7 @@ export class Kernel {
   declare readonly admission: Admission;
   declare readonly timers: Timers;
   declare readonly deadlines: Deadlines;
+  declare readonly asks: Asks;
   declare readonly lifecycle: Lifecycle;
   declare readonly spawning: Spawning;
   declare readonly links: Links;
@@ -123,8 +124,8 @@ export class Kernel {
   running: Cell | undefined = undefined;
   /** Whose handler is on the stack, also while it calls what runs in another's name or in nobody's. */
   onStack: Cell | undefined = undefined;
-  /** The ask that it answers, if its message is one. */
-  answering: Question | undefined = undefined;
+  /** What is `running` is no handler, but a hook or a timer in an actor's name: it answers nobody. */
+  isStandingIn = false;
   /** Async handlers under way, and what may have been left of others: while there is none, no send looks into the async scope. */
   asyncHandlers = 0;
   /** An async handler has run: from now on, what it began may call from its scope. */
@@ -144,6 +145,7 @@ export class Kernel {
     this.dispatcher = new Dispatcher(this);
     this.timers = new Timers(host, this.dispatcher.whileDue);
     this.deadlines = new Deadlines(this.timers);
+    this.asks = new Asks(this);
     this.refs = new RefTable(this, setup.firstId ?? 1);
     this.copier = new Copier({ inspector: host.inspector, references: this.refs });
     this.current = new CurrentActor(this);

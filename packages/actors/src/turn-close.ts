@@ -38,7 +38,6 @@ export class TurnClose {
     transport.flush();
     const began = clock.now();
     this.tasks = [];
-    kernel.answering = undefined;
     for (const task of tasks) task();
     return clock.now() - began;
   }

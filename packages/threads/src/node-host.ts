@@ -10,6 +10,7 @@ import {
   type ComputePool,
   type Host,
   type Logger,
+  type Milliseconds,
   type Transport,
   uniform,
   watchSegments,
@@ -24,8 +25,13 @@ export interface NodeHost extends Host {
   setRef(isRef: boolean): void;
 }
 
-// performance.now() counts from each thread's own start: from the common origin, clocks of all threads agree.
-const origin = performance.timeOrigin;
+const { timeOrigin, nodeTiming } = performance;
+
+/**
+ * A thread's time counts from its own start: from the common origin, clocks of all threads agree. The `duration` of Node's own entry is
+ * `performance.now()` without the check of its receiver, which takes a fifth of the call.
+ */
+const now = (): Milliseconds => timeOrigin + nodeTiming.duration;
 
 /** Half the price of `exit`. */
 const outside: AsyncScope['outside'] = AsyncLocalStorage.snapshot();
@@ -34,7 +40,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
   const storage = new AsyncLocalStorage<object>();
   const alarms = new Set<NodeAlarm>();
   return {
-    clock: { now: () => origin + performance.now(), wall: () => Date.now() },
+    clock: { now, wall: () => Date.now() },
     turns: {
       soon,
       later: (run) => {
@@ -79,7 +85,7 @@ class NodeAlarm implements Alarm {
 
   set(at: number): void {
     clearTimeout(this.timeout);
-    const delay = at - (origin + performance.now());
+    const delay = at - now();
     this.timeout = setTimeout(this.ring, Math.min(Math.max(0, Math.ceil(delay)), DELAY_MAX));
     if (!this.isRef) this.timeout.unref();
   }

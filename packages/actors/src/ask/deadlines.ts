@@ -8,7 +8,7 @@ import { optionInvalid } from '../option.ts';
 import type { Timer, Timers } from '../timers.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
-interface List {
+export interface DeadlineList {
   readonly timeout: Milliseconds;
   first: PendingAsk | undefined;
   last: PendingAsk | undefined;
@@ -22,8 +22,8 @@ const EXPIRED_MAX = 64;
 
 export class Deadlines {
   declare private readonly timers: Timers;
-  private readonly lists = new Map<Milliseconds, List>();
-  private latest: List | undefined = undefined;
+  private readonly lists = new Map<Milliseconds, DeadlineList>();
+  private latest: DeadlineList | undefined = undefined;
 
   constructor(timers: Timers) {
     this.timers = timers;
@@ -36,6 +36,7 @@ export class Deadlines {
     const list = this.latest?.timeout === timeout ? this.latest : this.list(timeout);
     if (list === undefined) return this.addAlone(ask, now + timeout);
     ask.deadline = now + timeout;
+    ask.list = list;
     ask.previous = list.last;
     if (list.last === undefined) list.first = ask;
     else list.last.next = ask;
@@ -49,33 +50,27 @@ export class Deadlines {
     ask.timer = this.timers.set(deadline, () => ask.timeOut());
   }
 
-  private arm(list: List, at: Milliseconds): void {
+  private arm(list: DeadlineList, at: Milliseconds): void {
     list.timer = this.timers.set(at, () => this.expire(list));
   }
 
   remove(ask: PendingAsk): void {
-    if (ask.timer !== undefined) {
-      this.timers.cancel(ask.timer);
+    const { list, previous, next, timer } = ask;
+    if (list === undefined) {
+      if (timer !== undefined) this.timers.cancel(timer);
       ask.timer = undefined;
       return;
     }
-    const { previous, next } = ask;
-    const list = this.latest;
-    if (previous !== undefined) previous.next = next;
-    if (next !== undefined) next.previous = previous;
-    if (previous === undefined || next === undefined) this.unlinkEnd(ask, list);
+    if (previous === undefined) list.first = next;
+    else previous.next = next;
+    if (next === undefined) list.last = previous;
+    else next.previous = previous;
+    ask.list = undefined;
     ask.previous = undefined;
     ask.next = undefined;
   }
 
-  private unlinkEnd(ask: PendingAsk, latest: List | undefined): void {
-    if (latest !== undefined && (latest.first === ask || latest.last === ask)) return unlink(latest, ask);
-    for (const list of this.lists.values()) {
-      if (list.first === ask || list.last === ask) return unlink(list, ask);
-    }
-  }
-
-  private list(timeout: Milliseconds): List | undefined {
+  private list(timeout: Milliseconds): DeadlineList | undefined {
     let list = this.lists.get(timeout);
     if (list === undefined) {
       if (typeof timeout !== 'number' || !(timeout >= 0))
@@ -92,7 +87,7 @@ export class Deadlines {
    * The list's timer stands for its head of the time when it was set, which may be gone since. It stays in its place until the
    * end: who hears of a cancelled ask may ask anew at once, and would set another.
    */
-  private expire(list: List): void {
+  private expire(list: DeadlineList): void {
     const now = this.timers.now();
     for (let count = 0; count < EXPIRED_MAX; count++) {
       const due = list.first;
@@ -104,9 +99,4 @@ export class Deadlines {
     this.lists.delete(list.timeout);
     if (this.latest === list) this.latest = undefined;
   }
-}
-
-function unlink(list: List, ask: PendingAsk): void {
-  if (list.first === ask) list.first = ask.next;
-  if (list.last === ask) list.last = ask.previous;
 }

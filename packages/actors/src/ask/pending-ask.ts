@@ -16,6 +16,7 @@ import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
 import type { Timer } from '../timers.ts';
 import { withBothSides } from './both-sides.ts';
+import type { DeadlineList } from './deadlines.ts';
 import type { Question } from './question.ts';
 import { describeWait } from './wait-description.ts';
 
@@ -37,7 +38,8 @@ export class PendingAsk implements Question {
   serving: Context | undefined = undefined;
   /** 0 where the target is on this node. */
   correlation = 0;
-  /** In the list of asks of one timeout; see `Deadlines`. */
+  /** The asks of one timeout, and its neighbours there; see `Deadlines`. */
+  list: DeadlineList | undefined = undefined;
   previous: PendingAsk | undefined = undefined;
   next: PendingAsk | undefined = undefined;
   /** For a deadline that is not of that list. */

@@ -246,15 +246,19 @@ export class Incarnation {
   /** @internal A message begins. */
   begin(origin: Origin, question: Question | undefined): void {
     // A question is its own origin, and each young object that this old one holds costs the collector's bookkeeping.
-    this.origin = question === undefined ? origin : undefined;
-    this.question = question;
+    if (question === undefined) {
+      this.origin = origin;
+      this.question = undefined;
+    } else {
+      this.origin = undefined;
+      this.question = question;
+    }
     if (this.controller !== undefined) this.controller = undefined;
   }
 
   /** @internal A step of a stream begins. Its signal is that of the steps before, if they used one. */
   beginStep(stream: Question, controller: AbortController | undefined): void {
     this.question = stream;
-    this.cell.kernel.answering = stream;
     this.controller = controller;
   }
 

@@ -23,7 +23,7 @@ import {
   type Streams,
   type Tell,
 } from '../ref.ts';
-import { ask, kindIndex, openStream, tell } from '../send.ts';
+import { kindIndex, openStream, tell } from '../send.ts';
 import { offerKey } from './receptionist.ts';
 import {
   type Candidate,
@@ -241,7 +241,7 @@ class RouterTable {
       if (this.picker === undefined)
         return this.askAll(kind, payload, options).catch((error) => current.refuse(error, by));
       const routee = this.pick(kind, payload);
-      const answer = ask(routee.ref, kindIndex(routee.ref, 'ask', kind), payload, options);
+      const answer = routee.ref.kernel.asks.ask(routee.ref, kindIndex(routee.ref, 'ask', kind), payload, options);
       routee.onSend();
       return answer;
     } catch (error) {
@@ -259,7 +259,7 @@ class RouterTable {
     const signal = own === undefined ? others.signal : AbortSignal.any([own, others.signal]);
     // One that does not know the kind has failed, too: the others are asked all the same.
     const answers = alive.map(async ({ ref }) =>
-      ask(ref, kindIndex(ref, 'ask', kind), payload, { ...options, signal }),
+      ref.kernel.asks.ask(ref, kindIndex(ref, 'ask', kind), payload, { ...options, signal }),
     );
     const failures: unknown[] = [];
     for (const answer of answers) answer.catch((error) => failures.push(error));

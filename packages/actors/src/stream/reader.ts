@@ -15,7 +15,6 @@ import type { Kernel } from '../kernel.ts';
 import { isCount } from '../nodes/wire.ts';
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { ActorRef, StreamOptions } from '../ref.ts';
-import { askFor } from '../send.ts';
 import type { Timer } from '../timers.ts';
 import { OPENS } from './opening.ts';
 import type { StreamSource } from './source.ts';
@@ -183,7 +182,7 @@ export class StreamReader {
     if (this.isOver) return;
     if (this.idle !== undefined) this.watchIdle(this.idle, this.kernel.timers.now());
     const isDeclared = this.ref.interface.streams.includes(this.kind);
-    askFor(
+    this.kernel.asks.askFor(
       this.ref,
       this.kind,
       // A copy of its own already.

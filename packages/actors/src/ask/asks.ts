@@ -1,0 +1,142 @@
+/**
+ * The way of an ask out of user code: who asks and whom that is answering, the deadline, then a mailbox or the transport.
+ *
+ * What every ask passes is a closure, for the reason that `Dispatcher.call` is one.
+ */
+
+import { ASK, type Cell } from '../cell.ts';
+import { actorError } from '../errors.ts';
+import type { Kernel } from '../kernel.ts';
+import { FrameType } from '../nodes/wire.ts';
+import type { ActorRef, AskOptions } from '../ref.ts';
+import { isPrimitive, laneFull, revoked } from '../send.ts';
+import { Stat } from '../stats.ts';
+import { OPENS, Opening } from '../stream/opening.ts';
+import { cyclePath } from './cycle.ts';
+import { checkAskOptions } from './options.ts';
+import { PendingAsk } from './pending-ask.ts';
+import type { Question } from './question.ts';
+
+export class Asks {
+  declare private readonly kernel: Kernel;
+
+  constructor(kernel: Kernel) {
+    this.kernel = kernel;
+  }
+
+  readonly ask = (ref: ActorRef, kind: number, payload: unknown, options: AskOptions | undefined): Promise<unknown> => {
+    let resolve!: (value: unknown) => void;
+    let reject!: (error: unknown) => void;
+    // Unlike `Promise.withResolvers`, the optimizing compiler takes this apart: neither the closure nor an object is made.
+    const promise = new Promise<unknown>((onValue, onError) => {
+      resolve = onValue;
+      reject = onError;
+    });
+    this.askFor(ref, kind, payload, options, resolve, reject);
+    const { running, hasCarried, current } = this.kernel;
+    return running === undefined && hasCarried ? (current.leftRunning()?.waitFor(promise) ?? promise) : promise;
+  };
+
+  /** As `ask`, for whoever must have the answer before anything that comes behind it, and so can't wait for a promise. */
+  readonly askFor = (
+    ref: ActorRef,
+    kind: number,
+    payload: unknown,
+    options: AskOptions | undefined,
+    resolve: (value: unknown) => void,
+    reject: (error: unknown) => void,
+  ): void => {
+    const { kernel } = this;
+    const { cell } = ref;
+    let asker = kernel.running;
+    let parent: Question | undefined;
+    if (asker !== undefined) parent = kernel.isStandingIn ? undefined : asker.ctx?.question;
+    else if (kernel.asyncHandlers > 0) {
+      const ctx = kernel.current.acrossAwait();
+      if (ctx?.revoked) {
+        (kernel.stats[Stat.Revoked] as number)++;
+        return reject(revoked());
+      }
+      asker = ctx?.cell;
+      parent = ctx?.question;
+    }
+    const pending = new PendingAsk(kernel, ref, kind, asker, parent, resolve, reject);
+    (kernel.stats[Stat.Asks] as number)++;
+    try {
+      const opens = options === OPENS;
+      if (options !== undefined && !opens) checkAskOptions(options);
+      if (asker !== undefined) refuseCycle(pending, asker);
+      kernel.deadlines.add(
+        pending,
+        kernel.turnTime(),
+        options?.timeout ?? kernel.options.askTimeout,
+        // Nobody waits for that any more: who asks all the same cleans up.
+        parent === undefined || parent.settled ? 0 : parent.deadline,
+      );
+      if (options?.signal !== undefined) pending.listen(options.signal);
+      if (pending.settled) return;
+      if (cell === undefined) this.askRemote(pending, payload, opens);
+      else {
+        const value = isPrimitive(payload) ? payload : kernel.copy(payload, 'payload');
+        cell.deliver(kind | ASK, value, opens ? openingOf(pending) : pending);
+      }
+      if (asker !== undefined) kernel.probes.onAsk(pending);
+    } catch (error) {
+      pending.fail(error);
+    } finally {
+      // An ask that has scheduled nothing here, as of an actor elsewhere: its time is not when the next turn begins.
+      kernel.dispatcher.unstamp();
+    }
+  };
+
+  private readonly askRemote = (pending: PendingAsk, payload: unknown, opens: boolean): void => {
+    const { kernel } = this;
+    const { target, asker } = pending;
+    if (target.nodeIndex === kernel.index) return askAbsent(pending, payload, opens);
+    // Frames for a node that is being started again wait for it; an ask fails with its node instead.
+    if (!kernel.isUp(target.nodeIndex)) throw kernel.control.nodeDown(target.nodeIndex);
+    const { transport } = kernel.host;
+    if (asker === undefined && !transport.hasRoom(target.nodeIndex)) throw laneFull(target, pending.kind, payload);
+    pending.correlation = kernel.departures.nextCorrelation();
+    kernel.departures.pending.add(pending);
+    const chain = asker === undefined ? undefined : kernel.departures.chainOf(pending);
+    const hasRoom = transport.send(
+      target.nodeIndex,
+      FrameType.Ask,
+      pending.kind,
+      target.id,
+      asker === undefined ? 0 : asker.ref.id,
+      pending.correlation,
+      pending.deadline,
+      payload,
+      opens ? { opens: chain ?? [] } : chain,
+    );
+    if (!hasRoom && asker !== undefined) kernel.admission.blockOnNode(asker, target.nodeIndex);
+  };
+}
+
+/** An actor of an earlier life of this node: it may be started again soon. */
+function askAbsent(pending: PendingAsk, payload: unknown, opens: boolean): void {
+  const { kernel, target, kind, asker } = pending;
+  if (!kernel.recovery.expects(target.id)) throw kernel.dead(target);
+  const origin = opens ? openingOf(pending) : pending;
+  kernel.recovery.hold(target, kind | ASK, kernel.copy(payload, 'payload'), origin, asker);
+}
+
+/** For an actor here, or one that a restarted node starts again. */
+function openingOf(pending: PendingAsk): Opening {
+  const { kernel, target, kind } = pending;
+  return new Opening(kernel, pending, kind, () => target.cell ?? kernel.exported(target.id));
+}
+
+/** @throws TROUPE_ASK_CYCLE */
+function refuseCycle(pending: PendingAsk, asker: Cell): void {
+  const path = cyclePath(pending, asker);
+  if (path === undefined) return;
+  const { target, kindName } = pending;
+  throw actorError(
+    'TROUPE_ASK_CYCLE',
+    `Expected an actor that does not wait for this answer itself, got ${target}, asked for '${kindName}': ${path.join(' → ')}. Use tell, or put the data into the first question.`,
+    { path, target: target.toString(), kind: kindName },
+  );
+}
