@@ -74,9 +74,9 @@ export class RingTransport implements Transport {
   private readonly offered = new Set<string>();
   private readonly doorbells: Doorbell[] = [];
   declare private readonly pump: Pump;
-  /** A turn of the dispatcher ends with a flush; whatever else writes needs one of its own. */
+  /** A turn of the dispatcher ends with a flush, and one of the pump begins with it; whatever else writes needs one of its own. */
   private readonly flushes = new FlushQueue((flush) => {
-    if (!this.kernel.dispatcher.isServing) soon(flush);
+    if (!this.kernel.dispatcher.isServing && !this.pump.flushesSoon) soon(flush);
   });
   private kernel!: Kernel;
   private rings = 0;

@@ -5,6 +5,7 @@ import { LEAVE, SENT, TAKEN } from './frame.ts';
 import { createRingMemory, TAIL } from './memory.ts';
 import { Pump, type PumpOptions, type PumpScheduler } from './pump.ts';
 import { RingReader } from './reader.ts';
+import { RedeliveringReader } from './redelivering-reader.ts';
 import { AnnouncingDecoder, AnnouncingEncoder, RecordingSink } from './ring.fixture.ts';
 import { RingWriter } from './writer.ts';
 
@@ -14,6 +15,7 @@ class ManualScheduler implements PumpScheduler {
   readonly immediates: (() => void)[] = [];
   arriving: (now: number) => void = () => {};
   arrived: () => void = () => {};
+  flush: () => void = () => {};
   isYielding: () => boolean = () => false;
   time = 1000;
 
@@ -323,6 +325,72 @@ describe('a pump', () => {
     expect(sink.seen.length).toBe(2);
     expect(node.wakes).toBe(0);
     expect(node.pump.counters.spinsPaid).toBe(1);
+  });
+
+  it('says that it flushes soon only where a microtask will, also if it is stopped before that', () => {
+    const { pump, scheduler } = new Node();
+    let flushes = 0;
+    scheduler.flush = () => flushes++;
+    expect(pump.flushesSoon).toBe(false);
+    pump.start();
+    expect(pump.flushesSoon).toBe(true);
+    pump.stop();
+    scheduler.runMicrotasks();
+    expect([flushes, pump.flushesSoon]).toEqual([1, false]);
+  });
+
+  it('does not say that it flushes soon while it waits for the event loop', () => {
+    const node = new Node({ framesPerSliceMax: 1 });
+    const { reader, sink, send } = node.ring();
+    node.pump.add(reader, sink);
+    send(1);
+    node.pump.start();
+    node.scheduler.runMicrotasks();
+    expect([node.scheduler.immediates.length, node.pump.flushesSoon]).toEqual([1, false]);
+  });
+
+  describe('gives a writer its memory back', () => {
+    const BYTES = 1 << 16;
+    /** Whether all memory was free when each turn's frames were handled, with so many frames a turn; and at the end. */
+    function freeWhenHandled(turns: readonly number[]): boolean[] {
+      const node = new Node();
+      const { writer, reader, sink, send } = node.ring(BYTES);
+      const free: boolean[] = [];
+      node.scheduler.arrived = () => free.push(writer.freeBytes === BYTES);
+      node.pump.add(reader, sink);
+      node.pump.start();
+      for (const frames of turns) {
+        send(frames);
+        node.scheduler.microtasks.shift()?.();
+      }
+      node.scheduler.runAll();
+      expect(node.pump.isAsleep).toBe(true);
+      return [...free, writer.freeBytes === BYTES];
+    }
+
+    it('before several frames are handled, and after a single one is, but before it sleeps', () => {
+      expect(freeWhenHandled([2])).toEqual([true, true]);
+      expect(freeWhenHandled([1])).toEqual([false, true]);
+    });
+
+    it('also where each turn finds a single frame, and none finds the ring empty', () => {
+      expect(freeWhenHandled([1, 1, 1, 1])).toEqual([false, true, false, true, true]);
+    });
+
+    it('at once in a ring that redelivers, whose next reader would be offered the frame again', () => {
+      const { bell, pump, scheduler } = new Node();
+      const memory = createRingMemory(BYTES, { redelivers: true });
+      const reader = new RedeliveringReader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
+      const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: bell });
+      writer.write(1, 0, 0, 0, 0, 0, 'taken', undefined);
+      writer.flush();
+      const free: number[] = [];
+      scheduler.arrived = () => free.push(writer.freeBytes);
+      pump.add(reader, new RecordingSink());
+      pump.start();
+      scheduler.runAll();
+      expect(free).toEqual([BYTES]);
+    });
   });
 
   describe('that sleeps, and expects an answer', () => {

@@ -3,10 +3,9 @@
  * microtask, so that promises run in between; after a slice of frames or of time it goes on after the event loop's
  * phases, so that timers and sockets are served under a flood.
  *
- * When the rings are empty it polls on for a moment, through microtasks, since to be woken takes some 60 µs: after
- * traffic, only while no more nodes are awake than there are cores, longer where the last pause was short, and seldom
- * where pauses are long and polling has not paid lately. Then it says that it sleeps, looks once more (doorbell.ts tells why),
- * and does nothing until the doorbell's `wake` calls it, or its node asks another something (`expectAnswer`).
+ * When the rings are empty it polls on for a moment, through microtasks, where that pays (polling.ts). Then it says that it sleeps,
+ * looks once more (doorbell.ts tells why), and does nothing until the doorbell's `wake` calls it, or its node asks another something
+ * (`expectAnswer`).
  *
  * A blocked ring (its sink answered LEAVE) is not work until `resume`. Writers that wait for room are looked at each turn.
  * Time and scheduling are injected; nothing stays pending while it sleeps, nor once it has stopped.
@@ -14,6 +13,7 @@
 import { AWAKE, type Doorbell } from './doorbell.ts';
 import type { FrameSink } from './frame.ts';
 import { integerOption } from './option.ts';
+import { Polling, type PollingOptions } from './polling.ts';
 import type { RingReader } from './reader.ts';
 import type { RingWriter } from './writer.ts';
 
@@ -35,16 +35,11 @@ export interface PumpScheduler {
   isYielding?(): boolean;
 }
 
-export interface PumpOptions {
-  /** Nodes that may be awake for one of them to spin. */
-  readonly cores: number;
+export interface PumpOptions extends PollingOptions {
   readonly framesPerRingMax?: number;
   /** A slice ends after so many frames, or so many microseconds. */
   readonly framesPerSliceMax?: number;
   readonly sliceMicrosMax?: number;
-  /** How long to poll for more: where the last pause was short, and where it was not. A maximum of 0 never polls. */
-  readonly spinMicrosMax?: number;
-  readonly spinMicrosMin?: number;
 }
 
 interface PumpCounters {
@@ -57,32 +52,8 @@ const PUMP_DEFAULTS = {
   framesPerRingMax: 1024,
   framesPerSliceMax: 4096,
   sliceMicrosMax: 1000,
-  spinMicrosMax: 50,
-  spinMicrosMin: 20,
 } as const;
 
-/** What waking takes of the pause that a sleeping node sees, both ways: without it that pause might have been polled through. */
-const WAKE_MS = 0.15;
-/** A pause between two conversations, and not within one. */
-const REST_MS = 5;
-/** After so many pollings in vain, and where pauses are long, only one in so many is tried. */
-const LOST_SPINS_MAX = 4;
-const LONG_PAUSES_PER_SPIN = 8;
-/**
- * Where pauses are short and polling is in vain all the same, waking takes longer than the polling: two nodes then wake each
- * other for every message. Every so many pauses one polling lasts longer, finds the answer, and from then on both poll.
- */
-const LOST_SPINS_PER_LONG_SPIN = 16;
-const LONG_SPIN_FACTOR = 6;
-/**
- * After eight of these in vain, the other node has no processor to answer on while this one polls: a container or a virtual machine
- * may have fewer than it says. Polling would take all the time there is: only one in so many pauses tries it.
- */
-const LOST_SPINS_WHERE_SHORT_MAX = 8 * LOST_SPINS_PER_LONG_SPIN;
-const SHORT_PAUSES_PER_SPIN = 64;
-/** After so many that found something, the one in vain is likely the other side's collector at work, not the end of traffic. */
-const PAID_SPINS_FOR_LONG_SPIN = 32;
-const ASKS_UNPOLLED_MAX = 1_023;
 /** Looks at the rings between two looks at the clock, and at the promises that wait: they take about half of the time. */
 const POLLS_PER_SPIN = 32;
 /** Frames a ring and turn, at first and at least: the bound follows how long they take. */
@@ -100,73 +71,55 @@ type State = 'stopped' | 'running' | 'asleep';
 export class Pump {
   declare private readonly doorbell: Doorbell;
   declare private readonly scheduler: PumpScheduler;
-  declare private readonly cores: number;
+  declare private readonly polling: Polling;
   declare private readonly framesPerRingMax: number;
   declare private readonly framesPerSliceMax: number;
   declare private readonly sliceMs: number;
-  declare private readonly spinMsMax: number;
-  declare private readonly spinMsMin: number;
   private readonly waiting = new Map<RingWriter, () => void>();
   private inbound: readonly Inbound[] = [];
   private first = 0;
   private state: State = 'stopped';
   /** A turn is in some queue: there is never more than one. */
-  private scheduled = false;
+  private scheduled: 'microtask' | 'slice' | undefined = undefined;
   private sliceFrames = 0;
   private sliceStart = 0;
   private lastLook = 0;
   /** Frames a ring and turn, at present. */
   declare private framesPerRing: number;
-  /** Undefined while there is traffic. */
-  private spinUntil: number | undefined;
-  /** Until when it polls for the answer to an ask; 0: it does not. */
-  private answerBy = 0;
   /** Since the event loop last went on. Each time begins a slice: a loop of asks and promises would otherwise never let it. */
   private hasExpected = false;
-  /** Asks that are slept through after polling for one was in vain, and how many of them are left. */
-  private asksUnpolled = 0;
-  private asksUnpolledLeft = 0;
   /** When this turn began to poll. */
   private polledAt = 0;
   /** In this turn frames were handed over, which are not handled yet. */
   private arriving = false;
-  private sawTraffic = false;
-  /** When the rings were first found empty. */
-  private idleSince = 0;
-  private pausesAreShort = false;
-  private lostInARow = 0;
-  /** The same where pauses are short, since the last rest. */
-  private lostWhereShort = 0;
-  private paidInARow = 0;
-  private pausesInVain = 0;
+  /** Whose last drain was of a single frame: most likely somebody waits for the answer to that, and says the next thing there. */
+  private partner: RingReader | undefined = undefined;
   private turns = 0;
   private sleeps = 0;
-  private spinsPaid = 0;
-  private spinsLost = 0;
 
   constructor(doorbell: Doorbell, scheduler: PumpScheduler, options: PumpOptions) {
     const chosen = { ...PUMP_DEFAULTS, ...options };
     this.doorbell = doorbell;
     this.scheduler = scheduler;
-    this.cores = integerOption('cores', chosen.cores, 1, 4096);
+    this.polling = new Polling(doorbell, options);
     this.framesPerRingMax = integerOption('framesPerRingMax', chosen.framesPerRingMax, 1, 1 << 20);
     this.framesPerRing = Math.min(FRAMES_PER_RING_MIN, this.framesPerRingMax);
     this.framesPerSliceMax = integerOption('framesPerSliceMax', chosen.framesPerSliceMax, 1, 1 << 24);
     this.sliceMs = integerOption('sliceMicrosMax', chosen.sliceMicrosMax, 1, 1_000_000) / 1000;
-    this.spinMsMax = integerOption('spinMicrosMax', chosen.spinMicrosMax, 0, 10_000) / 1000;
-    this.spinMsMin = integerOption('spinMicrosMin', chosen.spinMicrosMin, 0, 10_000) / 1000;
   }
 
   get counters(): PumpCounters {
-    return {
-      sleeps: this.sleeps,
-      spinsPaid: this.spinsPaid,
-      spinsLost: this.spinsLost,
-    };
+    const { spinsPaid, spinsLost } = this.polling;
+    return { sleeps: this.sleeps, spinsPaid, spinsLost };
   }
 
   get isAsleep(): boolean {
     return this.state === 'asleep';
+  }
+
+  /** A microtask is queued that begins with the scheduler's `flush`. */
+  get flushesSoon(): boolean {
+    return this.scheduled === 'microtask';
   }
 
   add(reader: RingReader, sink: FrameSink): void {
@@ -176,6 +129,7 @@ export class Pump {
 
   remove(reader: RingReader): void {
     this.inbound = this.inbound.filter((inbound) => inbound.reader !== reader);
+    if (this.partner === reader) this.partner = undefined;
   }
 
   /** The target of the frame that a sink left has room. */
@@ -223,16 +177,9 @@ export class Pump {
     this.turn();
   }
 
-  /**
-   * A node that sleeps has asked another: it polls for the answer, which saves one of two wake-ups. Where that is in vain, since the
-   * handler takes a while or has to run on this processor, it does so ever more seldom.
-   */
+  /** This node has asked another. If it sleeps, it polls for the answer where that pays. */
   expectAnswer(): void {
-    if (this.state !== 'asleep' || this.spinMsMax === 0 || this.hasExpected) return;
-    if (this.asksUnpolledLeft > 0) {
-      this.asksUnpolledLeft--;
-      return;
-    }
+    if (this.state !== 'asleep' || this.hasExpected || !this.polling.triesAsk()) return;
     this.hasExpected = true;
     // Behind the flush: the other node wakes meanwhile.
     this.scheduler.microtask(() => this.outside(this.pollForAnswer));
@@ -244,7 +191,7 @@ export class Pump {
     });
     if (this.state !== 'asleep') return;
     this.awaken();
-    this.answerBy = this.sliceStart + WAKE_MS + this.spinMsMax;
+    this.polling.awaitAnswer(this.sliceStart);
     this.turn();
   };
 
@@ -262,12 +209,8 @@ export class Pump {
   private awaken(): void {
     this.doorbell.set(AWAKE);
     this.state = 'running';
-    this.sawTraffic = false;
-    this.spinUntil = undefined;
     this.startSlice();
-    const pause = this.sliceStart - this.idleSince;
-    this.pausesAreShort = pause < this.spinMsMax + WAKE_MS;
-    if (pause > REST_MS) this.lostWhereShort = 0;
+    this.polling.awakened(this.sliceStart);
   }
 
   private startSlice(): void {
@@ -277,12 +220,13 @@ export class Pump {
   }
 
   private readonly turnAsScheduled = (): void => {
-    this.scheduled = false;
+    this.scheduled = undefined;
+    this.scheduler.flush?.();
     if (this.state === 'running') this.turn();
   };
 
   private readonly turnOfNextSlice = (): void => {
-    this.scheduled = false;
+    this.scheduled = undefined;
     if (this.state !== 'running') return;
     this.startSlice();
     this.turn();
@@ -310,13 +254,10 @@ export class Pump {
   }
 
   private goOn(how: 'microtask' | 'slice'): void {
-    if (this.scheduled) return;
-    this.scheduled = true;
-    if (how === 'microtask') {
-      this.scheduler.microtask(this.turnAsScheduled);
-      return;
-    }
-    this.scheduler.immediate(this.turnOfNextSlice);
+    if (this.scheduled !== undefined) return;
+    this.scheduled = how;
+    if (how === 'microtask') this.scheduler.microtask(this.turnAsScheduled);
+    else this.scheduler.immediate(this.turnOfNextSlice);
   }
 
   /** Every ring once, starting with another one each time. `now` is the time, or 0. */
@@ -335,10 +276,11 @@ export class Pump {
           this.arriving = true;
           this.scheduler.arriving?.(now);
         }
-        const frames = reader.drain(this.framesPerRing, sink);
+        const frames = reader.drain(this.framesPerRing, sink, true);
         if (frames === 0) (behind ??= []).push(inbound[index]!);
+        this.partner = frames === 1 ? reader : undefined;
         moved += frames;
-      }
+      } else reader.catchUp();
       if (++index === count) index = 0;
     }
     // What waited for another ring comes in this turn still: else an answer, or an actor's end, is acted on before what it had told.
@@ -360,19 +302,7 @@ export class Pump {
   }
 
   private afterTraffic(moved: number): 'microtask' | 'slice' {
-    this.sawTraffic = true;
-    if (this.answerBy !== 0) {
-      this.answerBy = 0;
-      this.asksUnpolled >>= 1;
-    }
-    if (this.spinUntil !== undefined) {
-      this.spinUntil = undefined;
-      this.spinsPaid++;
-      this.paidInARow++;
-      this.lostInARow = 0;
-      this.lostWhereShort = 0;
-      this.pausesAreShort = true;
-    }
+    this.polling.found();
     this.sliceFrames += moved;
     if (this.sliceFrames >= this.framesPerSliceMax) return 'slice';
     if (moved < TURNS_PER_CLOCK && this.turns % TURNS_PER_CLOCK !== 0) return 'microtask';
@@ -395,56 +325,26 @@ export class Pump {
 
   /** Polls for a moment, where that pays: what it finds is read in the same turn. */
   private spinFinds(): boolean {
-    if (this.spinUntil === undefined && !this.sawTraffic && this.answerBy === 0) return false;
+    if (!this.polling.isDue) return false;
     // Before anything else: others wait for it.
     this.scheduler.flush?.();
-    const now = this.scheduler.now();
-    this.polledAt = now;
-    if (this.spinUntil === undefined && this.answerBy === 0) {
-      this.idleSince = now;
-      if (!this.maySpin()) return false;
-      this.spinUntil = now + this.spinMs();
+    this.polledAt = this.scheduler.now();
+    if (!this.polling.polls(this.polledAt)) return false;
+    const { partner } = this;
+    for (let i = 0; i < POLLS_PER_SPIN; i++) {
+      partner?.prefetch();
+      if (!this.isIdle()) return true;
     }
-    for (let i = 0; i < POLLS_PER_SPIN; i++) if (!this.isIdle()) return true;
     return false;
   }
 
   private whenIdle(): 'microtask' | 'slice' | 'no' {
-    if (this.answerBy !== 0) {
-      if (this.polledAt < this.answerBy && this.doorbell.busyNodes() <= this.cores) return 'microtask';
-      this.answerBy = 0;
-      this.asksUnpolled = Math.min(2 * this.asksUnpolled + 1, ASKS_UNPOLLED_MAX);
-      this.asksUnpolledLeft = this.asksUnpolled;
-    } else if (this.spinUntil !== undefined) {
-      const now = this.polledAt;
-      if (now < this.spinUntil) return now - this.sliceStart < this.sliceMs ? 'microtask' : 'slice';
-      this.spinUntil = undefined;
-      this.spinsLost++;
-      this.lostInARow++;
-      if (this.pausesAreShort) this.lostWhereShort++;
-      this.paidInARow = 0;
-    }
-    this.sawTraffic = false;
+    const { polledAt } = this;
+    if (this.polling.goesOn(polledAt)) return polledAt - this.sliceStart < this.sliceMs ? 'microtask' : 'slice';
     if (!this.doorbell.fallAsleep(this.isIdleForSleep)) return 'microtask';
     this.state = 'asleep';
     this.sleeps++;
     return 'no';
-  }
-
-  private maySpin(): boolean {
-    if (this.spinMsMax === 0) return false;
-    const pays = this.pausesAreShort
-      ? this.lostWhereShort < LOST_SPINS_WHERE_SHORT_MAX
-      : this.lostInARow < LOST_SPINS_MAX;
-    const pausesPerSpin = this.pausesAreShort ? SHORT_PAUSES_PER_SPIN : LONG_PAUSES_PER_SPIN;
-    if (!pays && ++this.pausesInVain % pausesPerSpin !== 0) return false;
-    return this.doorbell.busyNodes() <= this.cores;
-  }
-
-  private spinMs(): number {
-    if (!this.pausesAreShort) return this.spinMsMin;
-    const isLong = this.lostInARow % LOST_SPINS_PER_LONG_SPIN === LOST_SPINS_PER_LONG_SPIN - 1;
-    return isLong || this.paidInARow >= PAID_SPINS_FOR_LONG_SPIN ? this.spinMsMax * LONG_SPIN_FACTOR : this.spinMsMax;
   }
 
   private isIdle(): boolean {

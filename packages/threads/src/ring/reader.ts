@@ -71,6 +71,10 @@ export class RingReader {
   protected draining = false;
   protected moved = 0;
   private paddings = 0;
+  /** The last drain has not published head. */
+  private isLagging = false;
+  /** Kept, or the compiler would drop the reads. */
+  protected prefetched = 0;
   private badTail: number | undefined;
   /** Frames may have been passed over without being counted. */
   private inDoubt = false;
@@ -132,13 +136,19 @@ export class RingReader {
     };
   }
 
-  /** Offers at most `max` frames, and returns how many it moved past, with paddings. */
-  drain(max: number, sink: frames.FrameSink): number {
+  /**
+   * Offers at most `max` frames, and returns how many it moved past, with paddings.
+   *
+   * @param mayLag the caller drains again soon, or calls `catchUp`: head may stay behind a single frame until then, whose answer
+   * would wait for the atomic store
+   */
+  drain(max: number, sink: frames.FrameSink, mayLag = false): number {
     if (this.blocked) return 0;
     if (this.draining) throw misused('Expected a sink not to drain the ring that offers it a frame.');
     this.draining = true;
     this.moved = 0;
     this.paddings = 0;
+    const lagged = this.isLagging;
     try {
       if (this.hasLeftOver) this.offerLeftOver(max, sink);
       const tail = this.tailBehind(this.ahead);
@@ -146,9 +156,27 @@ export class RingReader {
       if (this.inDoubt && this.read === tail && this.parked === undefined) this.reconcile();
     } finally {
       this.draining = false;
-      this.free();
+      this.isLagging = mayLag && this.moved === 1 && !lagged;
+      if (!this.isLagging) this.free();
     }
     return this.moved + this.paddings;
+  }
+
+  /** Publishes the head that the last drain has left behind, if it has. */
+  catchUp(): void {
+    if (!this.isLagging) return;
+    this.isLagging = false;
+    this.free();
+  }
+
+  /**
+   * For those who poll: fetches the cache lines of the next short frame, so that they come over from the writer's core together with
+   * the tail, and not after it. What is read is not looked at.
+   */
+  prefetch(): void {
+    const { words } = this.view;
+    const mask = this.size - 1;
+    this.prefetched = words[(this.read & mask) >> 2]! | words[((this.read + frames.LONG_HEADER_BYTES) & mask) >> 2]!;
   }
 
   /**

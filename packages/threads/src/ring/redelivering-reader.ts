@@ -45,6 +45,11 @@ export class RedeliveringReader extends RingReader {
     return { ...super.counters, spilled, givenUp, strays };
   }
 
+  /** Its head never lags: the next reader begins there, and would be offered what this one has taken. */
+  override drain(max: number, sink: frames.FrameSink): number {
+    return super.drain(max, sink);
+  }
+
   /** Marks a held frame: a handler begins it. After a death `attempts` tells how often that was so. */
   begin(position: number): void {
     this.holding.begin(position);
