@@ -34,3 +34,39 @@ it('asks of one timeout have one timer, also where one is made while another fal
   await system.advance(1_000);
   expect(timers.size).toBe(before);
 });
+
+const Sleeper = defineActor(import.meta, 'Sleeper', {
+  init: () => ({}),
+  on: {
+    async wait(_state, delay: number, ctx) {
+      await ctx.sleep(delay);
+    },
+  },
+});
+
+it.each(Array.from({ length: 16 }, (_, set) => set))(
+  'of four asks of one timeout, the others fall due in their time whichever are answered (set %i), first ones or last ones first',
+  async (set) => {
+    for (const answerAt of [(index: number) => 10 + 10 * index, (index: number) => 50 - 10 * index]) {
+      await using system = testSystem({ askTimeout: 100 });
+      const isAnswered = (index: number): boolean => (set & (1 << index)) !== 0;
+      const began = system.kernel.timers.now();
+      const dueAt: (number | undefined)[] = [];
+      const ask = async (index: number): Promise<void> => {
+        const sleeper = await system.spawn(Sleeper);
+        dueAt[index] = undefined;
+        sleeper.ask.wait(isAnswered(index) ? answerAt(index) : 1_000).catch(() => {
+          dueAt[index] = system.kernel.timers.now() - began;
+        });
+      };
+      for (const index of [0, 1, 2, 3]) {
+        await ask(index);
+        await system.advance(1);
+      }
+      await system.advance(56);
+      await ask(4);
+      await system.advance(200);
+      expect(dueAt).toEqual([...[0, 1, 2, 3].map((index) => (isAnswered(index) ? undefined : 100 + index)), 160]);
+    }
+  },
+);
