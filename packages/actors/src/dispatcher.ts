@@ -60,7 +60,6 @@ export class Dispatcher {
   private ahead: Milliseconds = 0;
   /** A time that was read just now, for the turn that is being scheduled; 0: none. */
   private stamp: Milliseconds = 0;
-  private readonly drainBound = () => this.runNow();
   /** Who waits for the next slice, while the event loop is let go on. */
   private yielding: (() => void)[] | undefined = undefined;
   private readonly nextSlice = () => {
@@ -69,7 +68,7 @@ export class Dispatcher {
     this.sliceMessages = 0;
     this.sliceSpent = 0;
     this.stamp = this.kernel.host.clock.now();
-    this.drain();
+    this.runNow();
     if (yielding !== undefined) for (const resume of yielding) resume();
   };
 
@@ -126,7 +125,7 @@ export class Dispatcher {
     this.isScheduled = true;
     if (this.sliceMessages >= SLICE_MESSAGES || this.sliceSpent >= SLICE_MS) return this.yield();
     if (this.stamp === 0) this.stamp = this.kernel.host.clock.now();
-    if (!this.isExpected) this.kernel.host.turns.soon(this.drainBound);
+    if (!this.isExpected) this.kernel.host.turns.soon(this.runNow);
   }
 
   /**
@@ -155,33 +154,57 @@ export class Dispatcher {
     if (!this.isScheduled) this.stamp = now;
   }
 
-  /** Serves what is scheduled at once, from a task of the host's own; not where the slice is over. */
-  runNow(): void {
+  /**
+   * A turn: serves what is scheduled, a batch of each actor; not where the slice is over. From a microtask, or a task of the host's own.
+   *
+   * In one function, and a closure as `call` is: in three, a turn of a single message, as of an awaited ask, took a tenth longer.
+   */
+  readonly runNow = (): void => {
     this.isExpected = false;
-    if (this.isScheduled && this.yielding === undefined) this.drain();
-    this.unstamp();
-  }
-
-  private drain(): void {
-    const { hasCarried, current, host } = this.kernel;
+    if (!this.isScheduled || this.yielding !== undefined) return this.unstamp();
+    const { kernel, queue } = this;
+    const { stats, host } = kernel;
     // What the others begin in this turn would be taken for work of the actor that has called for it.
-    if (hasCarried && current.carried() !== undefined) host.scope.outside(this.serve);
-    else this.serve();
-  }
-
-  private readonly serve = (): void => {
-    const { stats, host } = this.kernel;
+    if (kernel.hasCarried && kernel.current.carried() !== undefined) return host.scope.outside(this.runNow);
     (stats[Stat.Turns] as number)++;
     // A program that said much to many, or a host that decoded it, took time that is not theirs.
-    this.lastLook = this.queue.size > 1 ? host.clock.now() : this.stamp;
+    this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
     this.stamp = 0;
     this.sinceLook = 0;
     stats[Stat.Serving] = 1;
     let isOver = false;
     let cell: Cell | undefined;
-    while (!isOver && (this.queue.size > 0 || this.closes())) {
-      cell = this.queue.shift();
-      const done = this.run(cell);
+    while (!isOver && (queue.size > 0 || this.closes())) {
+      cell = queue.shift();
+      // The collector notes each young object that an old one holds: a new one costs less than one that is kept.
+      const taken = new Taken();
+      const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
+      let done = 0;
+      // Before its next segment.
+      cell.record();
+      if (cell.isRunnable) {
+        this.setRunning(cell);
+        try {
+          while (done < this.batch && cell.take(taken)) {
+            done++;
+            this.kind = taken.kind;
+            this.handle(cell, taken.kind, taken.payload, taken.origin);
+            if ((cell.flags & ~UNEVENTFUL) !== 0) break;
+            if ((stats[Stat.Enqueued] as number) > enough) {
+              this.sinceLook = this.batch;
+              break;
+            }
+          }
+        } catch (error) {
+          // No handler's: those are caught where they are called. The others of this node are served all the same.
+          this.setRunning(undefined);
+          kernel.lifecycle.broken(cell, error);
+        }
+        this.setRunning(undefined);
+        if (cell.more !== undefined) kernel.admission.release(cell);
+      }
+      if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) queue.push(cell);
+      else cell.flags &= ~Flag.Scheduled;
       // It has ended, or was held up, before its turn: the time of the next is not for its account.
       if (done === 0 && this.due > 0) this.due--;
       this.sliceMessages += done;
@@ -193,14 +216,17 @@ export class Dispatcher {
     // What was sent goes out before the look at the clock: others wait for it.
     host.transport.flush();
     if (this.sinceLook > 0) this.look(cell as Cell);
-    this.isScheduled = false;
-    if (this.queue.size > 0) {
-      this.isScheduled = true;
-      this.stamp = this.lastLook;
-      if (isOver) this.yield();
-      else host.turns.soon(this.drainBound);
-    }
+    this.isScheduled = queue.size > 0;
+    if (!this.isScheduled) return;
+    this.stamp = this.lastLook;
+    if (isOver) this.yield();
+    else host.turns.soon(this.runNow);
   };
+
+  private setRunning(cell: Cell | undefined): void {
+    this.kernel.running = cell;
+    this.kernel.onStack = cell;
+  }
 
   /** What is being served takes a while, and more of it follows: the others have their turn before that. */
   takesLong(): void {
@@ -249,44 +275,6 @@ export class Dispatcher {
     this.lastLook = now;
     this.sinceLook = 0;
     return this.sliceSpent >= SLICE_MS || this.sliceMessages >= SLICE_MESSAGES;
-  }
-
-  /** Serves one actor. @returns how many messages it took */
-  private run(cell: Cell): number {
-    // The collector notes each young object that an old one holds: a new one costs less than one that is kept.
-    const taken = new Taken();
-    const { stats } = this.kernel;
-    const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
-    let done = 0;
-    // Before its next segment.
-    cell.record();
-    if (cell.isRunnable) {
-      this.kernel.running = cell;
-      this.kernel.onStack = cell;
-      try {
-        while (done < this.batch && cell.take(taken)) {
-          done++;
-          this.kind = taken.kind;
-          this.handle(cell, taken.kind, taken.payload, taken.origin);
-          if ((cell.flags & ~UNEVENTFUL) !== 0) break;
-          if ((stats[Stat.Enqueued] as number) > enough) {
-            this.sinceLook = this.batch;
-            break;
-          }
-        }
-      } catch (error) {
-        // No handler's: those are caught where they are called. The others of this node are served all the same.
-        this.kernel.running = undefined;
-        this.kernel.onStack = undefined;
-        this.kernel.lifecycle.broken(cell, error);
-      }
-      this.kernel.running = undefined;
-      this.kernel.onStack = undefined;
-      if (cell.more !== undefined) this.kernel.admission.release(cell);
-    }
-    if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) this.queue.push(cell);
-    else cell.flags &= ~Flag.Scheduled;
-    return done;
   }
 
   private witnessed(witness: NonNullable<Host['witness']>, handle: Handle): Handle {

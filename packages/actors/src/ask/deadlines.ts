@@ -8,10 +8,10 @@ import { optionInvalid } from '../option.ts';
 import type { Timer, Timers } from '../timers.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
+/** A circle, in which the last stands before the first: each young ask that this old object holds costs the collector's bookkeeping. */
 export interface DeadlineList {
   readonly timeout: Milliseconds;
   first: PendingAsk | undefined;
-  last: PendingAsk | undefined;
   timer: Timer | undefined;
 }
 
@@ -37,10 +37,15 @@ export class Deadlines {
     if (list === undefined) return this.addAlone(ask, now + timeout);
     ask.deadline = now + timeout;
     ask.list = list;
-    ask.previous = list.last;
-    if (list.last === undefined) list.first = ask;
-    else list.last.next = ask;
-    list.last = ask;
+    const { first } = list;
+    if (first === undefined) list.first = ask;
+    else {
+      const last = first.previous ?? first;
+      ask.previous = last;
+      ask.next = first;
+      last.next = ask;
+      first.previous = ask;
+    }
     if (list.timer === undefined) this.arm(list, ask.deadline);
   }
 
@@ -55,19 +60,13 @@ export class Deadlines {
   }
 
   remove(ask: PendingAsk): void {
-    const { list, previous, next, timer } = ask;
-    if (list === undefined) {
-      if (timer !== undefined) this.timers.cancel(timer);
-      ask.timer = undefined;
-      return;
-    }
-    if (previous === undefined) list.first = next;
-    else previous.next = next;
-    if (next === undefined) list.last = previous;
-    else next.previous = previous;
+    const { list, next } = ask;
     ask.list = undefined;
-    ask.previous = undefined;
-    ask.next = undefined;
+    if (list === undefined) {
+      if (ask.timer !== undefined) this.timers.cancel(ask.timer);
+      ask.timer = undefined;
+    } else if (next === undefined) list.first = undefined;
+    else unlink(list, ask, ask.previous as PendingAsk, next);
   }
 
   private list(timeout: Milliseconds): DeadlineList | undefined {
@@ -76,7 +75,7 @@ export class Deadlines {
       if (typeof timeout !== 'number' || !(timeout >= 0))
         throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
       if (this.lists.size >= LISTS_MAX) return undefined;
-      list = { timeout, first: undefined, last: undefined, timer: undefined };
+      list = { timeout, first: undefined, timer: undefined };
       this.lists.set(timeout, list);
     }
     this.latest = list;
@@ -99,4 +98,13 @@ export class Deadlines {
     this.lists.delete(list.timeout);
     if (this.latest === list) this.latest = undefined;
   }
+}
+
+function unlink(list: DeadlineList, ask: PendingAsk, previous: PendingAsk, next: PendingAsk): void {
+  const isLeftAlone = previous === next;
+  previous.next = isLeftAlone ? undefined : next;
+  next.previous = isLeftAlone ? undefined : previous;
+  if (list.first === ask) list.first = next;
+  ask.previous = undefined;
+  ask.next = undefined;
 }

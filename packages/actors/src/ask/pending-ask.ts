@@ -33,18 +33,18 @@ export class PendingAsk implements Question {
   declare readonly parent: Question | undefined;
   declare readonly resolve: (value: unknown) => void;
   declare readonly reject: (error: unknown) => void;
-  deadline: Milliseconds = 0;
-  settled = false;
-  serving: Context | undefined = undefined;
+  declare deadline: Milliseconds;
+  declare settled: boolean;
+  declare serving: Context | undefined;
   /** 0 where the target is on this node. */
-  correlation = 0;
-  /** The asks of one timeout, and its neighbours there; see `Deadlines`. */
-  list: DeadlineList | undefined = undefined;
-  previous: PendingAsk | undefined = undefined;
-  next: PendingAsk | undefined = undefined;
+  declare correlation: number;
+  /** The asks of one timeout, and its neighbours there unless it is alone; see `Deadlines`. */
+  declare list: DeadlineList | undefined;
+  declare previous: PendingAsk | undefined;
+  declare next: PendingAsk | undefined;
   /** For a deadline that is not of that list. */
-  timer: Timer | undefined = undefined;
-  private unlisten: (() => void) | undefined = undefined;
+  declare timer: Timer | undefined;
+  declare private unlisten: (() => void) | undefined;
 
   constructor(
     kernel: Kernel,
@@ -55,15 +55,27 @@ export class PendingAsk implements Question {
     resolve: (value: unknown) => void,
     reject: (error: unknown) => void,
   ) {
+    const by = asker === undefined ? undefined : kernel.lifecycle.contextOf(asker);
+    const run = by?.run;
+    // With nothing between them, the optimizing compiler writes each field once.
     this.kernel = kernel;
     this.target = target;
     this.kind = kind;
     this.asker = asker;
-    this.by = asker && kernel.lifecycle.contextOf(asker);
-    this.run = this.by?.run;
+    this.by = by;
+    this.run = run;
     this.parent = parent;
     this.resolve = resolve;
     this.reject = reject;
+    this.deadline = 0;
+    this.settled = false;
+    this.serving = undefined;
+    this.correlation = 0;
+    this.list = undefined;
+    this.previous = undefined;
+    this.next = undefined;
+    this.timer = undefined;
+    this.unlisten = undefined;
   }
 
   get local(): PendingAsk {
