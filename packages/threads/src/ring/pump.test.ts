@@ -352,15 +352,16 @@ describe('a pump', () => {
   describe('gives a writer its memory back', () => {
     const BYTES = 1 << 16;
     /** Whether all memory was free when each turn's frames were handled, with so many frames a turn; and at the end. */
-    function freeWhenHandled(turns: readonly number[]): boolean[] {
+    function freeWhenHandled(turns: readonly number[], payload = ''): boolean[] {
       const node = new Node();
-      const { writer, reader, sink, send } = node.ring(BYTES);
+      const { writer, reader, sink } = node.ring(BYTES);
       const free: boolean[] = [];
       node.scheduler.arrived = () => free.push(writer.freeBytes === BYTES);
       node.pump.add(reader, sink);
       node.pump.start();
       for (const frames of turns) {
-        send(frames);
+        for (let frame = 0; frame < frames; frame++) writer.write(1, 0, 0, 0, 0, 0, payload, undefined);
+        writer.flush();
         node.scheduler.microtasks.shift()?.();
       }
       node.scheduler.runAll();
@@ -371,6 +372,10 @@ describe('a pump', () => {
     it('before several frames are handled, and after a single one is, but before it sleeps', () => {
       expect(freeWhenHandled([2])).toEqual([true, true]);
       expect(freeWhenHandled([1])).toEqual([false, true]);
+    });
+
+    it('before a long frame is handled', () => {
+      expect(freeWhenHandled([1], 'x'.repeat(1_000))).toEqual([true, true]);
     });
 
     it('also where each turn finds a single frame, and none finds the ring empty', () => {

@@ -53,6 +53,9 @@ export interface Parked {
   readonly span: number;
 }
 
+/** A longer frame, above all one out of band, may take what its writer waits for. */
+const LAG_BYTES_MAX = 512;
+
 export class RingReader {
   declare protected readonly parser: FrameParser;
   declare private readonly writerDoorbell: Doorbell;
@@ -139,8 +142,8 @@ export class RingReader {
   /**
    * Offers at most `max` frames, and returns how many it moved past, with paddings.
    *
-   * @param mayLag the caller drains again soon, or calls `catchUp`: head may stay behind a single frame until then, whose answer
-   * would wait for the atomic store
+   * @param mayLag the caller drains again soon, or calls `catchUp`: head may stay behind a single short frame until then, whose
+   * answer would wait for the atomic store
    */
   drain(max: number, sink: frames.FrameSink, mayLag = false): number {
     if (this.blocked) return 0;
@@ -156,7 +159,7 @@ export class RingReader {
       if (this.inDoubt && this.read === tail && this.parked === undefined) this.reconcile();
     } finally {
       this.draining = false;
-      this.isLagging = mayLag && this.moved === 1 && !lagged;
+      this.isLagging = mayLag && this.moved === 1 && this.parser.bytes <= LAG_BYTES_MAX && !lagged;
       if (!this.isLagging) this.free();
     }
     return this.moved + this.paddings;
