@@ -21,13 +21,14 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     else expect(await (await spawning).ask.ping()).toBe('pong');
   });
 
-  it('a module that can’t be loaded on another node says why', async () => {
+  it('a module that can’t be loaded on another node says why, and what to do', async () => {
     (globalThis as { mayLoad?: boolean }).mayLoad = true;
     const { Unloadable } = await import('./fixtures/broken-module.ts');
     const spawning = stage.system.spawn(Unloadable, undefined, { node: stage.there });
     if (stage.isThreaded)
       await expect(spawning).rejects.toMatchObject({
         code: 'TROUPE_MODULE_LOAD',
+        message: expect.stringContaining('this module can not be loaded here. Mend the module'),
         cause: { message: 'this module can not be loaded here' },
       });
     else expect(await (await spawning).ask.ping()).toBe('pong');

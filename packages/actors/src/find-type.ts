@@ -4,7 +4,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { ActorType } from './actor-type.ts';
 import { actorError } from './errors.ts';
 import type { Kernel } from './kernel.ts';
-import { plainError } from './plain-error.ts';
+import { clause, plainError } from './plain-error.ts';
 
 /** Of the errors that a module throws while it is loaded, those that say better what is wrong than that it could not be. */
 const OWN_CODES: ReadonlySet<string> = new Set([
@@ -32,7 +32,7 @@ export async function findType(kernel: Kernel, key: string, url: string): Promis
     if (saysBetter(error)) throw error;
     throw actorError(
       'TROUPE_MODULE_LOAD',
-      `Expected node ${kernel.name} to import ${url}, got an error: ${plainError(error).message}`,
+      `Expected node ${kernel.name} to import ${url}, got an error: ${clause(plainError(error).message)}. Mend the module, which must load in a worker thread too; one that threw runs again only after system.kill(node).`,
       { url, node: kernel.name },
       error,
     );

@@ -6,7 +6,7 @@
 import { Decoder, Encoder, type ValueInspector } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
 import { actorError } from '../errors.ts';
-import { plainError } from '../plain-error.ts';
+import { clause, plainError } from '../plain-error.ts';
 import { taskOf } from './task.ts';
 
 export interface WorkBytes {
@@ -67,10 +67,9 @@ export function outcomeOf(work: WorkBytes): unknown {
 /** The error with which a module could not be loaded for a task. */
 export function loadFailure(url: string, error: unknown): Error {
   if (isTroupeError(error)) return error;
-  const text = error instanceof Error ? error.message : String(error);
   return actorError(
     'TROUPE_MODULE_LOAD',
-    `Expected the compute pool to import ${url}, got an error: ${text}`,
+    `Expected the compute pool to import ${url}, got an error: ${clause(plainError(error).message)}. Mend the module, which must load in a worker thread too.`,
     { url },
     error,
   );
