@@ -17,8 +17,7 @@ onEveryHost('dead letters', {}, (stage) => {
       caller.tell.tellOne({ to: worker, item: { n: 1 } });
       await stage.until(() => letters().list().at(-1)?.target === worker);
       const letter = letters().list().at(-1);
-      expect(letter).toMatchObject({ kind: 'put', payload: { n: 1 }, reason: 'stopped' });
-      expect(letter?.sender).toBe(caller);
+      expect(letter).toMatchObject({ kind: 'put', payload: { n: 1 }, reason: 'stopped', sender: caller });
       expect(Math.abs(Date.now() - (letter?.at ?? 0))).toBeLessThan(60_000);
     });
 

@@ -61,10 +61,9 @@ onEveryHost('full mailboxes', {}, (stage) => {
       await actor.room();
       expect(await actor.ask.handled()).toEqual([0, 1, 2, 3]);
       expect(stage.count('deadOverflow') - before).toBe(3);
-      const letters = stage.system.deadLetters.list().slice(-3);
-      expect(letters).toMatchObject([4, 5, 6].map((payload) => ({ kind: 'newest', payload, reason: 'overflow' })));
-      // By identity: a match would follow every path from the ref through its kernel, for minutes.
-      for (const { target } of letters) expect(target).toBe(actor);
+      expect(stage.system.deadLetters.list().slice(-3)).toMatchObject(
+        [4, 5, 6].map((payload) => ({ kind: 'newest', payload, reason: 'overflow', target: actor })),
+      );
     });
 
     it('drop-oldest: keep the newest', async () => {

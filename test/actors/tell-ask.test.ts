@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { share } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { Caller, Parent, Worker } from './fixtures/worker.ts';
@@ -224,6 +225,20 @@ onEveryHost('tell and ask', {}, (stage) => {
       caller.tell.cancel();
       await stage.lines(2);
       expect(await other.ask.items()).toEqual([`${worker}`, `${worker}`]);
+    });
+
+    it('equals no other in an assertion, which sees nothing of the kernel through it', async () => {
+      for (const node of ['main', stage.there]) {
+        const one = await stage.system.spawn(Worker, undefined, { node });
+        const other = await stage.system.spawn(Worker, undefined, { node });
+        await Promise.all([one.ask.sum(), other.ask.sum()]);
+        const objects = Object.entries(one).filter(([, value]) => typeof value === 'object');
+        expect(objects.map(([key]) => key)).toEqual(['interface']);
+        expect({ to: one }).toMatchObject({ to: one });
+        expect({ to: one }).not.toMatchObject({ to: other });
+        expect(one).not.toEqual(other);
+        expect(isDeepStrictEqual(one, other)).toBe(false);
+      }
     });
 
     it('says where its actor is, and its name', async () => {

@@ -118,18 +118,25 @@ export interface SelfRef extends AnyRef {
 /** What `spawn` gives: whoever holds it with `await using` stops the actor at the end of the block. */
 export type OwnedRef<P> = Ref<P> & AsyncDisposable;
 
+let refsMade = 0;
+
+/**
+ * Refs end up in users' assertions, which walk the own properties of what they compare. So the ways into the kernel are private
+ * fields: a match that follows every path through it takes minutes.
+ */
 export class ActorRef {
-  declare readonly kernel: Kernel;
+  readonly #kernel: Kernel;
+  #cell: Cell | undefined;
+  #tell: object | undefined;
+  #ask: object | undefined;
+  #stream: object | undefined;
+  /** Only for such walks: without it, two actors of one definition that have no name and no id would look equal. */
+  readonly identity = ++refsMade;
   declare interface: Interface;
-  /** The actor itself, where it is on this node. */
-  declare readonly cell: Cell | undefined;
   declare readonly nodeIndex: number;
   /** The id under which its node exported it; 0 while it has not. */
   declare id: number;
   declare name: string | undefined;
-  private tellFacade: object | undefined = undefined;
-  private askFacade: object | undefined = undefined;
-  private streamFacade: object | undefined = undefined;
 
   constructor(
     kernel: Kernel,
@@ -139,21 +146,31 @@ export class ActorRef {
     id: number,
     name: string | undefined,
   ) {
-    this.kernel = kernel;
+    this.#kernel = kernel;
+    this.#cell = cell;
     this.interface = of;
-    this.cell = cell;
     this.nodeIndex = nodeIndex;
     this.id = id;
     this.name = name;
   }
 
-  /** Only its address was known so far. */
-  learn(of: Interface, name: string | undefined): void {
+  get kernel(): Kernel {
+    return this.#kernel;
+  }
+
+  /** The actor itself, where it is on this node. */
+  get cell(): Cell | undefined {
+    return this.#cell;
+  }
+
+  /** Only its address was known so far. @param cell where the actor has just started on this node */
+  learn(of: Interface, name: string | undefined, cell = this.#cell): void {
     this.interface = of;
     this.name = name;
-    this.tellFacade = undefined;
-    this.askFacade = undefined;
-    this.streamFacade = undefined;
+    this.#cell = cell;
+    this.#tell = undefined;
+    this.#ask = undefined;
+    this.#stream = undefined;
   }
 
   /** Of an earlier life of this node: its supervisor elsewhere may start it again. */
@@ -162,15 +179,15 @@ export class ActorRef {
   }
 
   get tell(): object {
-    return (this.tellFacade ??= new this.interface.Tell(this));
+    return (this.#tell ??= new this.interface.Tell(this));
   }
 
   get ask(): object {
-    return (this.askFacade ??= new this.interface.Ask(this));
+    return (this.#ask ??= new this.interface.Ask(this));
   }
 
   get stream(): object {
-    return (this.streamFacade ??= new this.interface.Stream(this));
+    return (this.#stream ??= new this.interface.Stream(this));
   }
 
   get node(): string {

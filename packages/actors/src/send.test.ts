@@ -41,8 +41,7 @@ describe('what is shared within a thread arrives as it is', () => {
     await system.settle();
     sharer.tell.nap(10);
     await system.advance(5);
-    expect(system.deadLetters.list()).toMatchObject([{ payload: FUNCTIONS, reason: 'overflow' }]);
-    expect(system.deadLetters.list()[0]?.sender).toBe(sharer);
+    expect(system.deadLetters.list()).toMatchObject([{ payload: FUNCTIONS, reason: 'overflow', sender: sharer }]);
   });
 
   it('with the request for a stream', async () => {

@@ -507,9 +507,9 @@ describe('slow handlers', () => {
     await it.system.advance(1_000);
     it.subject.tell.busy(1_250);
     await it.system.advance(1_300);
-    const slow = events.filter((event) => event.type === 'slow');
-    expect(slow).toMatchObject([{ milliseconds: 1_250, messages: 1, measured: 'elapsed', handler: 'busy' }]);
-    expect(slow[0]?.actor).toBe(it.subject);
+    expect(events.filter(({ type }) => type === 'slow')).toMatchObject([
+      { type: 'slow', actor: it.subject, milliseconds: 1_250, messages: 1, measured: 'elapsed', handler: 'busy' },
+    ]);
     expect(it.system.logs.filter(({ text }) => text?.startsWith('a slow handler'))).toHaveLength(1);
     expect(it.system.counters().get('main')?.slowMessages).toBe(1);
   });

@@ -82,8 +82,7 @@ export class RefTable implements ReferenceHook {
       // argument brings a ref to the second, which does not exist yet. 3. The second starts: that ref must be its own.
       this.awaited.delete(id);
       // A message that came before it knew only its address.
-      awaited.learn(cell.type.interface, cell.ref.name);
-      (awaited as { cell: Cell | undefined }).cell = cell;
+      awaited.learn(cell.type.interface, cell.ref.name, cell);
       (cell as { ref: ActorRef }).ref = awaited;
     }
     cell.ref.id = id;
