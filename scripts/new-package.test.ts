@@ -48,10 +48,13 @@ describe('a new package', () => {
     expect(options('storage').compilerOptions).not.toHaveProperty('types');
   });
 
-  it('gets the floor that is asked for where the architecture has none for it', () => {
-    expect(() => newPackage({ id: 'not-planned' }, root)).toThrow(/Expected --floor to be one of F0, .* got none/);
-    newPackage({ id: 'not-planned', floor: 'F3' }, root);
-    expect(floorOf(readArchitecture(root), 'not-planned')?.floor).toBe('F3');
+  it('gets the floor that is asked for, or that of the protocols, where the architecture has none for it', () => {
+    expect(() => newPackage({ id: 'a-host', floor: 'F9' }, root)).toThrow(
+      /Expected --floor to be one of F0, .* got F9/,
+    );
+    newPackage({ id: 'a-host', floor: 'F4' }, root);
+    newPackage({ id: 'a-protocol' }, root);
+    expect(['a-host', 'a-protocol'].map((id) => floorOf(readArchitecture(root), id)?.floor)).toEqual(['F4', 'F3']);
   });
 
   it('refuses a name that is taken or no name', () => {

@@ -9,13 +9,13 @@ import { ROOT, readPackages } from './workspace.ts';
 
 export interface NewPackage {
   readonly id: string;
-  /** Asked only where the architecture gives the package no floor yet. */
+  /** Counts only where the architecture gives the package no floor yet. Default: that of the protocols. */
   readonly floor?: string | undefined;
   readonly description?: string | undefined;
 }
 
 /** Writes the package, and returns the paths that it wrote or changed. */
-export function newPackage({ id, floor: wanted, description }: NewPackage, root: string = ROOT): string[] {
+export function newPackage({ id, floor: wanted = 'F3', description }: NewPackage, root: string = ROOT): string[] {
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(id)) throw new Error(`Expected a name such as hash-ring, got "${id}".`);
   if (existsSync(join(root, 'packages', id))) throw new Error(`Expected a new name, got ${id}, which packages/ has.`);
   const written: string[] = [];
@@ -38,11 +38,11 @@ export function newPackage({ id, floor: wanted, description }: NewPackage, root:
   return written;
 }
 
-function chooseFloor({ floors }: Architecture, id: string, wanted: string | undefined): Floor {
+function chooseFloor({ floors }: Architecture, id: string, wanted: string): Floor {
   const floor = floors.find((candidate) => candidate.floor === wanted);
   if (floor !== undefined) return floor;
   const names = floors.map((candidate) => candidate.floor).join(', ');
-  throw new Error(`Expected --floor to be one of ${names} for the new package ${id}, got ${wanted ?? 'none'}.`);
+  throw new Error(`Expected --floor to be one of ${names} for the new package ${id}, got ${wanted}.`);
 }
 
 function withPackage(architecture: Architecture, floor: Floor, id: string): Architecture {
