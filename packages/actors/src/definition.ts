@@ -55,13 +55,30 @@ export interface Signals<S> {
   exit?(state: S, exit: Exit, ctx: Context): void | Promise<void>;
 }
 
-export interface ActorSpec<A extends readonly unknown[], S, On> {
+type Behaviours<S> = { readonly [name: string]: { readonly [kind: string]: Handler<S> } };
+
+/** What stands in for a handler takes its payload, and gives its reply; or none, as one that stashes. */
+// biome-ignore format: one case a line
+type StandIn<H, For> =
+  [PayloadOf<For>[0], Awaited<ReplyOf<H>>] extends [
+    PayloadOf<H> extends [] ? unknown : PayloadOf<H>[0],
+    [Awaited<ReplyOf<For>>] extends [void] ? unknown : Awaited<ReplyOf<For>> | void,
+  ]
+    ? unknown
+    : { readonly 'must have the payload and the reply of': For };
+type StandIns<B, On> = {
+  readonly [Name in keyof B]: {
+    readonly [K in keyof B[Name]]: K extends keyof On ? StandIn<B[Name][K], On[K]> : never;
+  };
+};
+
+export interface ActorSpec<A extends readonly unknown[], S, On, B = Behaviours<S>> {
   /** Makes the state from the one argument of `spawn`. Synchronous; run again at each restart. */
   readonly init: (...args: A) => S;
   /** Handlers: `(state, payload, ctx)`. An async generator is a stream, and so is what returns an async iterable. */
   readonly on: On;
   /** Named sets of handlers that stand in for those in `on` after `ctx.become(name)`. */
-  readonly behaviours?: { readonly [name: string]: { readonly [K in keyof NoInfer<On>]?: Handler<S> } };
+  readonly behaviours?: B & NoInfer<StandIns<B, On>>;
   readonly hooks?: Hooks<S>;
   readonly signals?: Signals<S>;
   /**
@@ -108,11 +125,12 @@ export type ProtocolFrom<D> = D extends {
  *
  * @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
  */
-export function defineActor<A extends readonly [argument?: unknown], S, On extends Record<string, Handler<S>>>(
-  meta: Pick<ImportMeta, 'url'>,
-  name: string,
-  spec: ActorSpec<A, S, On>,
-): Definition<A, S, ProtocolOf<On>> {
+export function defineActor<
+  A extends readonly [argument?: unknown],
+  S,
+  On extends Record<string, Handler<S>>,
+  B extends Behaviours<S> = Behaviours<S>,
+>(meta: Pick<ImportMeta, 'url'>, name: string, spec: ActorSpec<A, S, On, B>): Definition<A, S, ProtocolOf<On>> {
   return ActorType.define(
     meta?.url,
     name,

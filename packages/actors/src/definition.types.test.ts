@@ -255,6 +255,33 @@ describe('types of a definition', () => {
     ).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
   });
 
+  it('let a behaviour stand in for a handler only with its payload and reply', () => {
+    const init = () => ({ n: 0 });
+    const Fitting = defineActor(import.meta, 'Fitting', {
+      init,
+      // Before `on`, from which the protocol is inferred all the same.
+      behaviours: {
+        later: { add: (_state, _by, ctx) => ctx.stash(), get: async (state) => state.n },
+        wider: { add: (state, by: number | string) => (state.n += Number(by)) },
+      },
+      on: { add: (state, by: number) => (state.n += by), get: (state) => state.n },
+    });
+    expectTypeOf<RefOf<typeof Fitting>['ask']['add']>().parameter(0).toEqualTypeOf<number>();
+    expectTypeOf<RefOf<typeof Fitting>['ask']['get']>().returns.toEqualTypeOf<Promise<number>>();
+    defineActor(import.meta, 'Unfitting', {
+      init,
+      on: { add: (state, by: number) => (state.n += by), get: (state) => state.n },
+      behaviours: {
+        // @ts-expect-error: who asks is promised a number
+        reply: { get: () => 'shut' },
+        // @ts-expect-error: who tells gives a number
+        payload: { add: (_state, by: string) => by.length },
+        // @ts-expect-error: who asks gives nothing
+        more: { get: (_state, of: number) => of },
+      },
+    });
+  });
+
   it('give an actor its own ref, within its definition, unchecked', async () => {
     const Own = defineActor(import.meta, 'Own', {
       init: () => ({ n: 0 }),
