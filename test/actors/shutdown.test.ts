@@ -170,6 +170,25 @@ describe.each([
     expect((await system.whenEnded).kind).toBe('shutdown');
   });
 
+  it('by a drain whose time is over leaves what waited as dead letters, and blames only who was late', async () => {
+    const blamed: unknown[] = [];
+    const warn = ({ actor }: { actor?: unknown }) => void (actor !== undefined && blamed.push(actor));
+    const system = await createSystem({
+      nodes,
+      logger: { ...SILENT, warn },
+      handleSigterm: false,
+      slowMessage: 60_000,
+    });
+    await system.spawn(Worker, undefined, { node, name: 'idle' });
+    const late = await system.spawn(Worker, undefined, { node, name: 'late', shutdown: 'infinity' });
+    late.tell.hang();
+    for (const n of [1, 2, 3]) late.tell.add(n);
+    await system.drain(200);
+    expect(system.deadLetters.list()).toMatchObject([1, 2, 3].map((payload) => ({ payload, reason: 'stopped' })));
+    expect(system.deadLetters.counts).toEqual({ stopped: 3 });
+    expect(blamed).toEqual([`${node}/late`]);
+  });
+
   it('ends a stream whose producer did not end in time', async () => {
     const system = await create();
     const stream = (await system.spawn(Streamer, undefined, { node })).stream.hanging();

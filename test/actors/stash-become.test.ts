@@ -42,6 +42,13 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await door.ask.enter('next')).toBe(1);
     });
 
+    it('is named by the error of an ask that timed out', async () => {
+      const door = await stage.system.spawn(Door, stage.journal, { node: 'main' });
+      await door.ask.close();
+      await expect(door.ask.enter('late', { timeout: 200 })).rejects.toThrow('1 in its stash for ctx.unstashAll()');
+      door.tell.open();
+    });
+
     it('can be put aside by an async handler', async () => {
       const door = await spawn();
       const answer = door.ask.stashLater('a');
@@ -114,7 +121,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       const door = await spawn();
       expect(await door.ask.enter('a')).toBe(1);
       await door.ask.lock();
-      expect(await door.ask.enter('b')).toBe('locked out');
+      expect(await door.ask.enter('b')).toBe(-1);
       await door.ask.open();
       expect(await door.ask.enter('c')).toBe(2);
     });

@@ -137,6 +137,10 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       await stage.journal.ask.clear();
       significant.tell.end();
       expect(await ends(3)).toEqual([['s stops: normal', 'a stops: shutdown'], 'top stops: shutdown']);
+      await stage.until(() => stage.events.some(({ type }) => type === 'auto-shutdown'));
+      expect(stage.events.filter(({ type }) => type === 'auto-shutdown')).toMatchObject([
+        { actor: supervisor, child: significant, reason: { kind: 'normal' } },
+      ]);
     });
 
     it('and is significant ends the wait of a handler of its supervisor', async () => {

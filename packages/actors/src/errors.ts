@@ -42,7 +42,7 @@ export const ACTOR_ERRORS = {
   TROUPE_REVOKED:
     'This incarnation has ended, or was revoked because it did not stop in time. What it still sends is dropped and counted.',
   TROUPE_NOT_IN_HANDLER: 'Something that only a running handler can do was called outside of one.',
-  TROUPE_STASH_FULL: 'The stash has no room.',
+  TROUPE_STASH_FULL: 'The stash has no room: it takes 10,000 messages. Call ctx.unstashAll() sooner.',
   TROUPE_BEHAVIOUR_UNKNOWN: 'No behaviour of this name in the definition.',
   TROUPE_COMPUTE_FULL:
     'The compute pool has as many tasks waiting as it takes. Await some before the next, or allow more.',

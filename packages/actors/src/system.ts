@@ -273,6 +273,7 @@ export class System implements AsyncDisposable {
    * Takes no new actors, waits until the mailboxes are empty and no handler goes on, and stops everything in order. A stream
    * that waits for its reader, and may for ever, holds nothing up: it ends with `TROUPE_STREAM_CLOSED`.
    * Each takes at most `timeout` (default: `drainTimeout`): what has not ended by then is killed, whatever its own time to shut down.
+   * A node that does not say that it has done so is waited for a second more.
    */
   async drain(timeout: number = this.drainTimeout): Promise<void> {
     if (typeof timeout !== 'number' || !(timeout >= 0))
@@ -289,7 +290,10 @@ export class System implements AsyncDisposable {
         );
     }
     // Who asked for less gets that, also where the system is stopping already.
-    this.kernel.lifecycle.endBy(this.kernel.timers.now() + timeout);
+    const { lifecycle, nodes, departures } = this.kernel;
+    lifecycle.endWithin(timeout);
+    // Each node ends its own late actors, so that what waits for them becomes dead letters, and is not lost with the thread.
+    for (const node of nodes.othersUp()) departures.control(node, { op: 'end-within', time: timeout });
     await this[Symbol.asyncDispose]();
   }
 

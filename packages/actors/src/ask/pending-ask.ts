@@ -133,7 +133,7 @@ export class PendingAsk implements Question {
       (this.kernel.stats[Stat.AsksTimedOut] as number)++;
       const advice = isInherited
         ? 'The ask that its asker was answering fell due, and this one with it.'
-        : 'Allow more by { timeout }, or look at what keeps it.';
+        : `Allow more by ask.${kindName}(payload, { timeout }), or look at what keeps it.`;
       const message = `Expected an answer to '${kindName}' from ${target} in time, got none: ${text}. ${advice}`;
       this.giveUp(
         actorError('TROUPE_ASK_TIMEOUT', message, { target: target.toString(), kind: kindName, isInherited, ...data }),

@@ -64,8 +64,10 @@ export function describeCell(cell: Cell): WaitDescription {
       : (cell.flags & Flag.Blocked) !== 0
         ? '; it is paused by backpressure'
         : '';
+  const stashed = cell.more?.stash?.size ?? 0;
+  const aside = stashed === 0 ? '' : `, ${stashed} in its stash for ctx.unstashAll()`;
   return {
-    text: `${cell.depth} messages wait in its mailbox, and ${isRunning ? running : 'no handler is running'}${paused}`,
+    text: `${cell.depth} messages wait in its mailbox${aside}, and ${isRunning ? running : 'no handler is running'}${paused}`,
     data: { depth: cell.depth, isRunning },
   };
 }

@@ -49,9 +49,10 @@ export class Lifecycle {
     this.ending = new Ending(kernel, this.limits);
   }
 
-  /** All actors are to have ended by then, also those that are being stopped already. */
-  endBy(time: Milliseconds): void {
-    this.kernel.endsBy = Math.min(this.kernel.endsBy, time);
+  /** All actors of this node are to have ended within that time, also those that are being stopped already. */
+  endWithin(time: Milliseconds): void {
+    const { kernel } = this;
+    kernel.endsBy = Math.min(kernel.endsBy, kernel.timers.now() + time);
     for (const measure of this.limits) measure();
   }
 

@@ -63,6 +63,13 @@ const work: Fields = [
 const EVENTS: ReadonlyMap<unknown, Fields> = new Map([
   ['failed', [['in', text]] as const],
   ['restarted', [['reason', reason]] as const],
+  [
+    'auto-shutdown',
+    [
+      ['child', isRef],
+      ['reason', reason],
+    ] as const,
+  ],
   ['revoked', []],
   [
     'slow',
@@ -166,6 +173,7 @@ const FIELDS: { readonly [Op in ControlMessage['op']]: Fields } = {
   'compute-cancel': [['id', isCount]],
   recovered: [],
   'answer-me': [],
+  'end-within': [['time', measure]],
   // The list looks at each: one that is wrong takes no other with it.
   'dead-letters': [['letters', Array.isArray]],
   event: [['event', event]],

@@ -73,6 +73,9 @@ export function controlHandlers(kernel: Kernel): ControlHandlers {
     compute: (from, { id, url, name, bytes, moved }) => kernel.compute.orderFrom(from, id, { url, name, bytes, moved }),
     'compute-cancel': (from, { id }) => kernel.compute.cancelFrom(from, id),
     'answer-me': () => {},
+    'end-within': (from, { time }) => {
+      if (from === HOME) kernel.lifecycle.endWithin(time);
+    },
     recovered: (from) => kernel.recovery.done(from),
     'dead-letters': (from, { letters }) => kernel.deadLetters.list.addFrom(from, letters),
     event: (from, { event }) => kernel.observers.tell({ ...event, node: kernel.nodeName(from) } as never),

@@ -62,6 +62,8 @@ export type ControlMessage =
   | ({ readonly op: 'compute'; readonly id: number } & WorkOrder)
   | { readonly op: 'compute-cancel'; readonly id: number }
   | { readonly op: 'recovered' | 'answer-me' }
+  /** The system drains: all actors are to have ended within so many milliseconds. */
+  | { readonly op: 'end-within'; readonly time: number }
   | { readonly op: 'dead-letters'; readonly letters: readonly SentLetter[] }
   | { readonly op: 'event'; readonly event: KernelEvent }
   | { readonly op: 'room'; readonly id: number; readonly wait: number }

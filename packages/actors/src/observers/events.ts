@@ -10,6 +10,8 @@ type Of<R> =
   /** A handler, a hook or (`in: 'supervision'`) too many restarts have failed it; or (`in: 'restart'`) it could not start again. */
   | { readonly type: 'failed'; readonly actor: R; readonly error: unknown; readonly in: string }
   | { readonly type: 'restarted'; readonly actor: R; readonly reason: StopReason }
+  /** A supervisor ends with all its children, as its `autoShutdown` says: this significant one has ended by itself. */
+  | { readonly type: 'auto-shutdown'; readonly actor: R; readonly child: R; readonly reason: StopReason }
   /** It did not stop in time: what it still does is dropped. */
   | { readonly type: 'revoked'; readonly actor: R }
   /** `busy`: so many messages, of which the last is named, kept their node busy. `elapsed`: an async handler took so long. */

@@ -17,6 +17,8 @@ import type { ChildPolicy } from './policy.ts';
 
 /** For so long the node of a child that is stopped may be silent. */
 const SILENCE_MAX: Milliseconds = 5_000;
+/** When the time of a drain is over, nodes kill what is left: for so long they are waited for to say so, all together. */
+const KILLING_MAX: Milliseconds = 1_000;
 
 export class RemoteChild implements Child {
   private readonly kernel: Kernel;
@@ -101,7 +103,7 @@ export class RemoteChild implements Child {
       done();
     };
     const look = (): void => {
-      if (isHeard && timers.now() < kernel.endsBy) {
+      if (isHeard && timers.now() < kernel.endsBy + KILLING_MAX) {
         isHeard = false;
         const hear = (): void => {
           isHeard = true;
@@ -116,7 +118,7 @@ export class RemoteChild implements Child {
     };
     const measure = (): void => {
       timers.cancel(timer);
-      timer = timers.set(Math.max(timers.now(), Math.min(since + SILENCE_MAX, kernel.endsBy)), look);
+      timer = timers.set(Math.max(timers.now(), Math.min(since + SILENCE_MAX, kernel.endsBy + KILLING_MAX)), look);
     };
     limits.add(measure);
     measure();

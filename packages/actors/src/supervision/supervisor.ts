@@ -127,9 +127,14 @@ export class Supervisor {
     if (plan.do === 'escalate') this.escalate(plan.restarts, child, reason);
     else {
       child.discard(reason, () => {});
-      if (plan.do === 'shutdown') this.kernel.lifecycle.stopItself(this.cell, SHUTDOWN);
+      if (plan.do === 'shutdown') this.shutDown(child, reason);
     }
     done();
+  }
+
+  private shutDown(child: Child, reason: StopReason): void {
+    this.kernel.observers.tell({ type: 'auto-shutdown', actor: this.cell.ref, child: child.ref, reason });
+    this.kernel.lifecycle.stopItself(this.cell, SHUTDOWN);
   }
 
   private restart(

@@ -1,0 +1,28 @@
+import { describe, expect, it } from 'vitest';
+import { createDoorbellMemory, Doorbell } from './doorbell.ts';
+import { Polling } from './polling.ts';
+
+/** The rest of the policy is tested where it is used: pump.test.ts. */
+describe('a spin', () => {
+  function spinning(): Polling {
+    const polling = new Polling(new Doorbell(createDoorbellMemory(1), 0, () => {}), { cores: 2 });
+    polling.found();
+    expect(polling.polls(1_000)).toBe(true);
+    return polling;
+  }
+
+  it('has paid where something comes in its time', () => {
+    const polling = spinning();
+    expect(polling.goesOn(1_000.01)).toBe(true);
+    polling.found();
+    expect(polling).toMatchObject({ spinsPaid: 1, spinsLost: 0 });
+  });
+
+  it('stays lost where only the last look before sleep finds something', () => {
+    const polling = spinning();
+    expect(polling.goesOn(1_001)).toBe(false);
+    expect(polling.isDue).toBe(false);
+    polling.found();
+    expect(polling).toMatchObject({ spinsPaid: 0, spinsLost: 1 });
+  });
+});
