@@ -1,6 +1,6 @@
 /** The members of one definition on their nodes, as kernels see them: which runs for which actor, and what a snapshot has of it. */
 
-import type { Core, Ticks } from '@troupe/protocol';
+import { type Core, isTroupeError, type Ticks } from '@troupe/protocol';
 import type { Cell } from '../cell.ts';
 import type { CellMore } from '../cell-more.ts';
 import type { Context } from '../context.ts';
@@ -27,6 +27,15 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
 
   of(state: CoreActorState<S>): CoreMember<S> | undefined {
     return this.members.get(state);
+  }
+
+  checkOptions(options: unknown): void {
+    try {
+      this.core.init(options as S['Options'], undefined);
+    } catch (error) {
+      // Anything else is a failure of the member, and for its supervisor.
+      if (isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw error;
+    }
   }
 
   started(state: CoreActorState<S>, ctx: Context): Promise<void> {

@@ -73,6 +73,8 @@ export interface ProcessRecord<S extends CoreShape> {
 
 /** How the kernel deals with an actor that runs a core. */
 export interface CoreRunner {
+  /** Tries them on a state that is thrown away: a core's `init` is pure. @throws TROUPE_CORE_OPTIONS */
+  checkOptions(options: unknown): void;
   /** What it had put off has its turn. */
   run(state: unknown, step: unknown): void;
   /** What a snapshot can't have of it. */

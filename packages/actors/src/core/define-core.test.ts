@@ -256,17 +256,32 @@ describe('a core as actors', () => {
     expect(used.times).toBe(4);
   });
 
-  it('is not started where the core refuses its options, and says why to whoever asks; others go on', async () => {
+  it('is not spawned with its group where the core refuses the options', async () => {
+    await using system = testSystem();
+    await expect(
+      spawnGroup(system, BellNode, { group: 'g', members: three, options: { pause: 0 } }),
+    ).rejects.toMatchObject({
+      code: 'TROUPE_CORE_OPTIONS',
+      message: 'Expected pause from 1 up, got 0. Correct this option.',
+    });
+    expect(system.counters().get('main')?.spawned).toBe(0);
+  });
+
+  it('that was spawned by itself with such options is not started, and says why to whoever asks', async () => {
     await using system = testSystem();
     const { told } = await listen(system);
-    const group = await spawnGroup(system, BellNode, { group: 'g', members: three, options: { pause: 0 } });
-    await expect(member(group, a).ask.request('wait')).rejects.toMatchObject({
+    const alone = await system.spawn(
+      BellNode,
+      { group: 'g', options: { self: a, nodes: [a], pause: 0 } },
+      { name: 'g/a' },
+    );
+    await expect(alone.ask.request('wait')).rejects.toMatchObject({
       code: 'TROUPE_REFUSED',
       message: 'Expected pause from 1 up, got 0. Correct this option.',
       data: { code: 'TROUPE_CORE_OPTIONS' },
     });
     await system.advance(10_000);
-    expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(3);
+    expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(1);
     expect(await told()).toEqual([]);
   });
 

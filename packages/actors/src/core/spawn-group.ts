@@ -1,6 +1,7 @@
 /** Starts a group of members of one core, each where its program says. */
 
 import type { NodeId } from '@troupe/protocol';
+import type { ActorType } from '../actor-type.ts';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import { isRef, type OwnedRef, type Ref } from '../ref.ts';
@@ -28,7 +29,7 @@ const GROUP: { readonly [K in keyof Required<GroupOptions<GroupShape>>]: true } 
 /**
  * Spawns every member of a group, or none. Members find one another by themselves.
  *
- * @throws (rejects) as `spawn` does; TROUPE_UNKNOWN_HANDLER for a subscriber that takes no indications
+ * @throws (rejects) as `spawn` does; TROUPE_CORE_OPTIONS; TROUPE_UNKNOWN_HANDLER for a subscriber that takes no indications
  */
 export async function spawnGroup<S extends GroupShape>(
   spawner: {
@@ -48,6 +49,8 @@ export async function spawnGroup<S extends GroupShape>(
   mustBeObject('the members of a group', members);
   if (isRef(subscriber)) kindIndex(subscriber, 'tell', 'indication');
   const nodes = Object.keys(members) as NodeId[];
+  for (const self of nodes)
+    (definition as unknown as ActorType | undefined)?.core?.checkOptions({ ...options, self, nodes });
   const spawned = nodes.map(async (self) => {
     const start = { group, options: { ...options, self, nodes }, ...(subscriber && { subscriber }) } as CoreStart<S>;
     return [self, await spawner.spawn(definition, start, { ...members[self], name: memberName(group, self) })] as const;
