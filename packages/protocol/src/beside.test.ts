@@ -144,14 +144,19 @@ describe('beside', () => {
     expect(out.take()).toEqual(Array(5).fill({ kind: 'ignore', reason: 'a message for neither side' }));
   });
 
-  it('gives a request for neither side to none', () => {
-    const both = beside(left, right);
-    const request = { side: 'Left', request: { word: 'w' } } as never;
-    const out = new EffectRecorder<Beside<Chatter, Chatter>>();
-    expect(() =>
-      both.step(both.init(options, undefined), { kind: 'request', now: 1 as Ticks, id: 1, request }, out),
-    ).toThrow("the side 'left' or 'right'");
-  });
+  it.each([{ side: 'Left', request: { word: 'w' } }, { word: 'w' }, null])(
+    'answers %j, which is for neither side',
+    (wrong) => {
+      const both = beside(left, right);
+      const out = new EffectRecorder<Beside<Chatter, Chatter>>();
+      both.step(
+        both.init(options, undefined),
+        { kind: 'request', now: 1 as Ticks, id: 1, request: wrong as never },
+        out,
+      );
+      expect(out.take()).toMatchObject([{ kind: 'ignore' }, { kind: 'reply', reply: { kind: 'malformed-request' } }]);
+    },
+  );
 
   it('is a conforming core, through crashes and restarts', () => {
     const both = beside(chatter('x'), chatter('y'));

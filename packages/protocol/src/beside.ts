@@ -106,9 +106,13 @@ class BesideCore implements AnyCore {
         return;
       }
       case 'request': {
-        const { side, request } = event.request;
-        assert(side === 'left' || side === 'right', "a request for the side 'left' or 'right'", { side });
-        this.#stepSide(side, state, { ...event, request }, out);
+        const { side, request } = asRecord(event.request) ?? {};
+        if (side === 'left' || side === 'right') this.#stepSide(side, state, { ...event, request }, out);
+        else {
+          // No assertion: it may come from anyone. Nor is this reply among the types, which allow no such request.
+          out.ignore('a malformed request');
+          out.reply(event.id, { kind: 'malformed-request', detail: "Expected { side: 'left' or 'right', request }." });
+        }
         return;
       }
       case 'indication':
