@@ -20,7 +20,7 @@ each a thread. Half-way it ends the thread of NODE (default n2, or n1 of one) as
 again in one plain loop, and proves that both counts are equal.
 
   --top N   how many of the most frequent identifiers to show (default 10)
-  --json    one JSON object on stdout instead of text
+  --json    one JSON object on stdout instead of text; \`npm start --silent\` keeps npm's own lines out of it
 
 Exit code: 0 when the counts are equal, 1 when they are not or something failed, 2 for wrong options, 130 for Ctrl-C.
 `;
