@@ -29,6 +29,35 @@ describe('a name', () => {
     expect(await system.whereis('counter')).toBeUndefined();
   });
 
+  it('gives its actor while that is started again with its node, and none that will not be', async () => {
+    await using run = await running({ nodes: 1 });
+    const { system } = run;
+    const kept = await system.spawn(Late, undefined, { name: 'kept' });
+    await system.spawn(Late, undefined, { name: 'temporary', restart: 'temporary' });
+    await system.kill('n1');
+    expect(await system.whereis('kept')).toBe(kept);
+    await system.whenUp('n1');
+    // It takes its module 200 ms to load.
+    expect([await system.whereis('kept'), await system.whereis('temporary')]).toEqual([kept, undefined]);
+    expect(await kept.ask.ownName(undefined, PATIENT)).toBe('n1/kept');
+    await system.stop(kept);
+    expect(await system.whereis('kept')).toBeUndefined();
+  });
+
+  it('does so where its supervisor is on a worker, too', async () => {
+    await using run = await running({ nodes: 2 });
+    const { system } = run;
+    const boss = await system.spawn(Boss, { node: 'n1', children: [] }, { node: 'n2' });
+    await boss.ask.where(undefined, PATIENT);
+    const child = await system.whereis('child');
+    expect(child?.node).toBe('n1');
+    await system.kill('n1');
+    await system.whenUp('n1');
+    // Behind what n2 has said of that end.
+    await boss.ask.where(undefined, PATIENT);
+    expect(await system.whereis('child')).toBe(child);
+  });
+
   it('of an actor that is stopped while its restarted node starts it again is free when it has stopped', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;

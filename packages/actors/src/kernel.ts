@@ -37,7 +37,7 @@ import { controlHandlers } from './nodes/control-handlers.ts';
 import { Departures } from './nodes/departures.ts';
 import { Nodes } from './nodes/nodes.ts';
 import { RECOVERY_MAX, Recovery } from './nodes/recovery.ts';
-import { RefTable } from './nodes/ref-table.ts';
+import { RefTable, UNKNOWN } from './nodes/ref-table.ts';
 import { Refusals } from './nodes/refusals.ts';
 import { HOME } from './nodes/wire.ts';
 import { Observers } from './observers/observers.ts';
@@ -254,9 +254,11 @@ export class Kernel {
         `Expected ${ref} to be started again on ${this.name} within ${RECOVERY_MAX} ms, got no end of that yet. Look whether its module loads and its init ends.`,
         { node: this.name, isGone: false },
       );
+    // Of an earlier life, or long gone: only who asked knows its name, and adds it to the stack.
+    const who = ref.interface === UNKNOWN ? `number ${ref.id} of ${ref.node}` : ref;
     return actorError(
       'TROUPE_DEAD_REF',
-      `Expected a living actor, got ${ref}, which has stopped. Look it up again by name, or monitor it.`,
+      `Expected a living actor, got ${who}, which has stopped. Look it up again by name, or monitor it.`,
     );
   }
 

@@ -243,6 +243,21 @@ describe('a node does not speak for others', () => {
     expect(stage.kernel.guests.toArray()).toHaveLength(0);
   });
 
+  it('that a supervisor awaits an actor again is taken back by that one alone, and ends with its node', async () => {
+    await using stage = new Stage();
+    using supervisor = new HostileNode(stage, 1);
+    using other = new HostileNode(stage, 2);
+    const word = { op: 'name-awaited', name: 'child', ref: refOf(2, 5) };
+    await supervisor.control({ ...word, isAwaited: true });
+    await supervisor.isRead();
+    await other.control({ ...word, isAwaited: false });
+    await other.isRead();
+    expect(String(await stage.system.whereis('child'))).toBe('n2/Counter#5');
+    stage.transport.disconnect(1, false);
+    stage.kernel.nodeDown(1, 'it ended', false);
+    expect(await stage.system.whereis('child')).toBeUndefined();
+  });
+
   it('links, exits, ends, names and offers of actors that are not its own are refused', async () => {
     await using stage = new Stage();
     using owner = new HostileNode(stage, 1);

@@ -122,7 +122,7 @@ export class PeerTable {
     const { names, nodes } = this.ctx.cell.kernel;
     const lives = nodes.all.map((_, node) => nodes.life(node));
     // Not the context's: what a core looks for is nothing that a snapshot has to wait for.
-    return names.find(memberName(this.group, id)).then((ref) => {
+    return names.find(memberName(this.group, id), false).then((ref) => {
       // 1. It is found, and its node ends; 2. the news of that, and of the node's next life, overtakes the answer; 3. a monitor would
       // watch whoever comes in its place, and its end would never be told.
       if (ref === undefined || nodes.life(ref.nodeIndex) !== lives[ref.nodeIndex]) {

@@ -29,6 +29,8 @@ interface Entry {
 export class Names {
   private readonly kernel: Kernel;
   private readonly table = new Map<string, Entry>();
+  /** Actors that ended with their node, and that a supervisor on another is to start again. Their names are free meanwhile. */
+  private readonly awaited = new Map<string, { readonly ref: ActorRef; readonly supervisor: number }>();
   private readonly quota: NodeQuota;
   private claims = 0;
   /** The claims of this node's actors. */
@@ -181,25 +183,49 @@ export class Names {
     this.quota.give(node);
   }
 
-  /** @throws (rejects) TROUPE_OPTION_INVALID */
-  async find(name: string): Promise<ActorRef | undefined> {
+  /** A child of this node's has ended with its own, or is awaited no longer: started again, or given up. */
+  setAwaited(ref: ActorRef, isAwaited: boolean): void {
+    const { name } = ref;
+    if (name === undefined) return;
+    if (this.kernel.index === HOME) this.setAwaitedFrom(name, ref, isAwaited, HOME);
+    else this.kernel.departures.control(HOME, { op: 'name-awaited', name, ref, isAwaited });
+  }
+
+  setAwaitedFrom(name: string, ref: ActorRef, isAwaited: boolean, supervisor: number): void {
+    const known = this.awaited.get(name);
+    if (known !== undefined && (isAwaited || (known.ref === ref && known.supervisor === supervisor))) {
+      this.awaited.delete(name);
+      this.quota.give(known.supervisor);
+    }
+    if (!isAwaited) return;
+    this.quota.take(supervisor);
+    this.awaited.set(name, { ref, supervisor });
+  }
+
+  /**
+   * @param orAwaited also an actor that is to be started again: who finds none starts another, which takes the name, and with it
+   * the place of the first
+   * @throws (rejects) TROUPE_OPTION_INVALID
+   */
+  async find(name: string, orAwaited = true): Promise<ActorRef | undefined> {
     checkName(name);
     if (this.kernel.index !== HOME)
-      return (await this.kernel.control.call(HOME, { op: 'name-find', name })) as ActorRef | undefined;
-    return this.findHere(name);
+      return (await this.kernel.control.call(HOME, { op: 'name-find', name, orAwaited })) as ActorRef | undefined;
+    return this.findHere(name, orAwaited);
   }
 
   /** Whoever started the actor may ask for it before its own node's news of it is here. */
-  async findHere(name: string): Promise<ActorRef | undefined> {
+  async findHere(name: string, orAwaited: boolean): Promise<ActorRef | undefined> {
     const entry = this.table.get(name);
     if (entry !== undefined && entry.ref === undefined && entry.node !== HOME) await this.heardFrom(entry.node);
-    return this.table.get(name)?.ref;
+    return this.table.get(name)?.ref ?? (orAwaited ? this.awaited.get(name)?.ref : undefined);
   }
 
   /** Whoever starts under one of its names next has it: first of all its actor's own restart. */
   onNodeDown(node: number): void {
     for (const [name, entry] of this.table)
       if (entry.node === node || entry.supervisor === node) this.drop(name, entry.node);
+    for (const [name, { ref }] of this.awaited) this.setAwaitedFrom(name, ref, false, node);
   }
 }
 

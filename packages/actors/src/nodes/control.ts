@@ -52,7 +52,8 @@ export type ControlMessage =
   | { readonly op: 'describe-wait'; readonly id: number }
   | { readonly op: 'name-claim'; readonly name: string; readonly supervisor: number }
   | { readonly op: 'name-release'; readonly name: string; readonly claim: number }
-  | { readonly op: 'name-find'; readonly name: string }
+  | { readonly op: 'name-find'; readonly name: string; readonly orAwaited?: boolean }
+  | { readonly op: 'name-awaited'; readonly name: string; readonly ref: ActorRef; readonly isAwaited: boolean }
   | { readonly op: 'name-forgo'; readonly name: string; readonly ref: ActorRef }
   | { readonly op: 'name-bind'; readonly name: string; readonly ref: ActorRef; readonly claim: number }
   | { readonly op: 'offer' | 'withdraw'; readonly key: string; readonly ref: ActorRef }

@@ -194,12 +194,14 @@ export class RemoteChildren {
 
   private lose(child: RemoteChild): void {
     child.isLost = true;
-    this.lost.add(child.ref.nodeIndex, child);
+    if (this.lost.add(child.ref.nodeIndex, child)) this.kernel.names.setAwaited(child.ref, true);
   }
 
   private settle(child: RemoteChild): void {
     const node = child.ref.nodeIndex;
-    if (!this.lost.delete(node, child) || this.lost.of(node).size > 0) return;
+    if (!this.lost.delete(node, child)) return;
+    this.kernel.names.setAwaited(child.ref, false);
+    if (this.lost.of(node).size > 0) return;
     for (let at = this.onNoneLost.length - 1; at >= 0; at--)
       if (this.onNoneLost[at]?.node === node) this.onNoneLost.splice(at, 1)[0]?.resolve();
   }
