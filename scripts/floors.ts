@@ -7,7 +7,7 @@ export interface Floor {
   readonly floor: string;
   /** Imports no `node:*`, no host's globals, and no package from outside that is not listed in `externals`. */
   readonly pure: boolean;
-  /** Takes time and randomness from its host alone. */
+  /** Takes time, randomness and all else of the world from its host alone. */
   readonly timeless: boolean;
   readonly packages: readonly string[];
 }
@@ -21,7 +21,9 @@ export interface Architecture {
   readonly only: Readonly<Record<string, readonly string[]>>;
   /** What a pure package may import from npm. */
   readonly externals: Readonly<Record<string, readonly string[]>>;
-  /** Globals of a host that a pure package may look for, and does without where there are none. */
+  /** Paths on a timeless floor that are hosts, or for hosts alone: they may use Node. */
+  readonly hosts: readonly string[];
+  /** Globals of a host that such a package may use; a pure one does without where there are none. */
   readonly globals: Readonly<Record<string, readonly string[]>>;
 }
 

@@ -120,12 +120,15 @@ describe('layering', () => {
     expect(check([codec])).toEqual([expect.stringContaining('ships, and imports ./a.fixture.ts')]);
   });
 
-  it.each(['protocol', 'codec', 'broadcast'])('keeps node:* out of %s, except in tests', (id) => {
+  it.each(['protocol', 'codec', 'actors', 'broadcast'])('keeps node:* out of %s, except in tests', (id) => {
     const text = "import { readFileSync } from 'node:fs';";
     expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
       expect.stringContaining(`packages/${id}/src/a.ts:1  F`),
     ]);
-    expect(check([pack('actors', { 'a.ts': text })])).toEqual([]);
+  });
+
+  it.each(['process.hrtime()', 'crypto.randomUUID()', 'queueMicrotask(a)'])('keeps %s out of the kernel', (text) => {
+    expect(check([pack('actors', { 'a.ts': text })])).toEqual([expect.stringContaining('F2 has only its host')]);
   });
 
   it.each(['Date.now()', 'Math.random()', 'performance.now()', 'setTimeout(a, 1)'])('keeps %s off F0 to F3', (text) => {
@@ -140,7 +143,8 @@ describe('layering', () => {
   it('keeps the timers of node: off the kernel', () => {
     const text =
       "import { setTimeout as sleep } from 'node:timers/promises'; import { performance as p } from 'node:perf_hooks';";
-    expect(check([pack('actors', { 'a.ts': text })])).toHaveLength(2);
+    const found = check([pack('actors', { 'a.ts': text })]);
+    expect(found.filter((problem) => problem.includes('takes time and randomness'))).toHaveLength(2);
   });
 
   it('lets a core look for the globals of a host that its list allows', () => {

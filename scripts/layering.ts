@@ -115,16 +115,18 @@ class PackageCheck {
         (what) => `${floor.floor} takes time and randomness from its host, not ${what}`,
       );
     }
-    if (floor?.pure === true) {
-      const builtins = facts.imports.filter((use) => use.what.startsWith('node:'));
-      const computed = facts.imports.filter((use) => use.what === '');
-      each(builtins, (what) => `${floor.floor} is pure and may not import ${what}: take it through an interface`);
-      each(computed, () => `${floor.floor} is pure and may not import what it computes`);
+    const { globals, hosts } = this.#input.architecture;
+    if (floor === undefined || !(floor.pure || floor.timeless) || hosts.some((path) => source.path.startsWith(path)))
+      return;
+    const is = `${floor.floor} ${floor.pure ? 'is pure' : 'has only its host'} and may not`;
+    const builtins = facts.imports.filter((use) => use.what.startsWith('node:'));
+    const computed = facts.imports.filter((use) => use.what === '');
+    each(builtins, (what) => `${is} import ${what}: take it through an interface`);
+    each(computed, () => `${is} import what it computes`);
+    if (floor.pure)
       each(facts.async, (what) => `${floor.floor} is synchronous and may not use ${what}: a host does what takes time`);
-      const known = this.#input.architecture.globals[this.#pack.id] ?? [];
-      const world = facts.world.filter((use) => !known.includes(use.what));
-      each(world, (what) => `${floor.floor} is pure and may not use ${what}: take it through an interface`);
-    }
+    const world = facts.world.filter((use) => globals[this.#pack.id]?.includes(use.what) !== true);
+    each(world, (what) => `${is} use ${what}: take it through an interface`);
   }
 
   #declares(name: string, isTest: boolean): boolean {

@@ -94,20 +94,20 @@ export class CoreMember<S extends GroupShape> {
 
   /** Where a snapshot has found it. @returns what lets it go on */
   goOnFrom(record: ProcessRecord<S>): () => void {
-    const process = this.run(undefined, record);
-    return () => process.goOn(this.state.start.options.nodes, record);
+    const running = this.run(undefined, record);
+    return () => running.goOn(this.state.start.options.nodes, record);
   }
 
   message(envelope: { readonly from: NodeId; readonly message: S['Message'] }): void {
     if (typeof envelope !== 'object' || envelope === null || (this.refusal !== undefined && !this.keepsTold)) return;
-    const { process } = this;
-    if (process?.isReady === true) process.message(envelope.from, envelope.message);
+    const { process: running } = this;
+    if (running?.isReady === true) running.message(envelope.from, envelope.message);
     else this.defer('message', envelope);
   }
 
   /** @throws TROUPE_REFUSED where it takes no part, or too many wait, or an ask is nested too deep */
   request(request: S['Request']): void {
-    const { process, refusal } = this;
+    const { process: running, refusal } = this;
     if (refusal !== undefined) {
       if (this.ctx.question !== undefined) throw refusedBy(refusal);
       if (!this.keepsTold) return this.giveUp('request', request, 'stopped');
@@ -118,7 +118,7 @@ export class CoreMember<S extends GroupShape> {
         request,
         `Expected a request of at most ${REQUEST_DEPTH_MAX} nested levels, got more. Flatten what it holds, for example into an array of nodes.`,
       );
-    if (process?.isReady === true) process.request(request);
+    if (running?.isReady === true) running.request(request);
     else this.defer('request', request);
   }
 
@@ -198,10 +198,10 @@ export class CoreMember<S extends GroupShape> {
     const lostStorage = (failure: unknown): void =>
       this.refuse(failure, 'a member of a group has ended: its storage is of no more use');
     const at = record && { state: state.core as S['State'], record };
-    const process = new CoreProcess<S>(ctx, core, state.start, settings, own, storage, durable, lostStorage, at);
-    this.process = process;
-    state.core = process.driver.state;
-    return process;
+    const running = new CoreProcess<S>(ctx, core, state.start, settings, own, storage, durable, lostStorage, at);
+    this.process = running;
+    state.core = running.driver.state;
+    return running;
   }
 
   /** Whoever asks is told why. */

@@ -86,14 +86,14 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
   }
 
   restored(cell: Cell, record: CoreRecord<S>): () => void {
-    const { isInMemory, isLost, durable, subscribers, lives, now, refusal, process } = record;
+    const { isInMemory, isLost, durable, subscribers, lives, now, refusal, process: running } = record;
     const memory = this.memoryOn(cell.kernel, durable);
     const records = isInMemory ? 'memory' : 'disk';
     const own: Surviving<S> = {
       memory,
       subscribers: new Set(subscribers),
       lives,
-      nextRequest: process?.nextRequest ?? firstRequest(cell.kernel),
+      nextRequest: running?.nextRequest ?? firstRequest(cell.kernel),
       ahead: 0 as Ticks,
       records,
       isLost,
@@ -102,10 +102,10 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     // It begins again from there, by the clock's time: what is on a disk may have gone further.
     if (!isInMemory) return () => {};
     let goOn: (() => void) | undefined;
-    if (refusal !== undefined || process !== undefined) {
+    if (refusal !== undefined || running !== undefined) {
       const member = this.join(cell.state as CoreActorState<S>, cell.kernel.lifecycle.contextOf(cell), own);
       member.refusal = refusal;
-      goOn = process && member.goOnFrom(process);
+      goOn = running && member.goOnFrom(running);
     }
     return () => {
       // It has stood still until all are there.
