@@ -7,8 +7,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { createSystem, type NodeOptions, type System } from 'troupe';
 import { expect, it } from 'vitest';
 import { SILENT } from '../actors/hosts.ts';
@@ -21,8 +19,8 @@ const SEED = Number(process.env['TROUPE_SOAK_SEED'] ?? Date.now() % 2 ** 31);
 
 /** A thread ended at any moment may have one message in each of these: being sent, begun, written down, taken off a ring. */
 const UNSURE_A_KILL = 4;
-/** Bytes that the calling thread may keep at the end and did not after the first fifth: caches, buffers that grew, code. */
-const GROWTH_MAX = 48 * 2 ** 20;
+/** Bytes that all threads together may keep at the end and did not after the first fifth: caches, buffers that grew, code. */
+const GROWTH_MAX = 32 * 2 ** 20;
 
 const ROUNDS_MAX = 60;
 
@@ -57,7 +55,9 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
       await pauseAll();
       await chaos.settled();
       await untilQuiet(system, pauseAll);
-      return memory();
+      let bytes = 0;
+      for (const source of sources) bytes += await insist(() => source.ask.memory());
+      return bytes;
     };
     while (performance.now() < settledIn) await chaos.act();
     // At rest both times: what is under way is no growth.
@@ -120,10 +120,10 @@ async function start(system: System, folder: string) {
 }
 
 /** Its node may be down just now. */
-async function insist(ask: () => Promise<boolean>): Promise<void> {
+async function insist<T>(ask: () => Promise<T>): Promise<T> {
   for (;;) {
     const answer = await ask().catch(() => undefined);
-    if (answer !== undefined) return;
+    if (answer !== undefined) return answer;
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }
@@ -157,13 +157,4 @@ function deadLetters(system: System) {
     sums.overflow += counters.deadOverflow;
   }
   return sums;
-}
-
-/** What this thread keeps: its heap, and the memory of rings, which all threads share. */
-function memory(): number {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
-  for (let i = 0; i < 3; i++) collect();
-  const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external;
 }

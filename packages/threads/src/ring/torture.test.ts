@@ -1,7 +1,7 @@
 /**
  * Frames that a hostile or broken thread changes after they were published: every word of the ring may hold anything, and
  * in every other ring the control words too. In some rings a few are hit, in others nearly all. TROUPE_TORTURE_FRAMES sets
- * how many are written at least, and how many hits they take (default 1,000,000, some seconds); TROUPE_TORTURE_SEED which.
+ * how many are refused or skipped at least (default 1,000,000, some seconds); TROUPE_TORTURE_SEED which.
  */
 
 import * as util from 'node:util';
@@ -28,7 +28,6 @@ class Victim {
   readonly control: boolean;
   /** Nearly every frame is hit, or a few are. */
   readonly isHarsh: boolean;
-  hits = 0;
   readonly outOfBand = new LoopbackOutOfBand();
   readonly memory;
   readonly controlWords: Int32Array;
@@ -93,7 +92,6 @@ class Victim {
 
   /** Changes something between head and tail, or a control word. */
   mutate(): void {
-    this.hits++;
     const draw = this.draw;
     const tail = this.controlWords[TAIL]!;
     const span = Math.max(8, (tail - this.controlWords[HEAD]!) | 0);
@@ -173,13 +171,14 @@ function settle(victim: Victim): void {
   if (victim.reader instanceof RedeliveringReader) for (const position of victim.held) victim.reader.release(position);
 }
 
-it(`refuses and counts whatever ${frameCount} frames are turned into, and never throws`, { timeout: 300_000 }, () => {
+it(`refuses and counts ${frameCount} frames, whatever they are turned into, and never throws`, {
+  timeout: 300_000,
+}, () => {
   const refused = Object.fromEntries(REFUSALS.map((reason) => [reason, 0]));
-  let written = 0;
-  let hits = 0;
+  let malformed = 0;
   let offered = 0;
   let skipped = 0;
-  for (let seed = firstSeed; written < frameCount || hits < frameCount; seed++) {
+  for (let seed = firstSeed; malformed < frameCount; seed++) {
     const victim = torture(seed);
     const { counters } = victim.reader;
     const { refused: reasons } = counters;
@@ -205,8 +204,7 @@ it(`refuses and counts whatever ${frameCount} frames are turned into, and never 
       expect(victim.last, where).toBe('after all');
     }
     for (const reason of REFUSALS) refused[reason]! += reasons[reason];
-    written += victim.writer.counters.frames;
-    hits += victim.hits;
+    malformed += reasons.header + reasons.payload + reasons['out-of-band'] + counters.skippedFrames;
     offered += counters.frames;
     skipped += counters.skippedFrames;
   }
