@@ -55,30 +55,32 @@ export interface Signals<S> {
   exit?(state: S, exit: Exit, ctx: Context): void | Promise<void>;
 }
 
-type Behaviours<S> = { readonly [name: string]: { readonly [kind: string]: Handler<S> } };
-
-/** What stands in for a handler takes its payload, and gives its reply; or none, as one that stashes. */
+/**
+ * Stands in for the handler H: with its reply, or with none, as one that stashes. Its payload can't be tied to H's: where
+ * `behaviours` is written before `on`, the compiler would settle on a protocol before it has seen the handlers.
+ */
+type StandIn<S, H> = {
+  handle(state: S, payload: unknown, ctx: Context): ReplyOf<H> | Like<Awaited<ReplyOf<H>>>;
+}['handle'];
+type Like<R> = [R] extends [void] ? unknown : Widened<R> | void | PromiseLike<Widened<R> | void>;
+/** As the compiler reads `() => 'open'` before it knows what is expected of it. */
 // biome-ignore format: one case a line
-type StandIn<H, For> =
-  [PayloadOf<For>[0], Awaited<ReplyOf<H>>] extends [
-    PayloadOf<H> extends [] ? unknown : PayloadOf<H>[0],
-    [Awaited<ReplyOf<For>>] extends [void] ? unknown : Awaited<ReplyOf<For>> | void,
-  ]
-    ? unknown
-    : { readonly 'must have the payload and the reply of': For };
-type StandIns<B, On> = {
-  readonly [Name in keyof B]: {
-    readonly [K in keyof B[Name]]: K extends keyof On ? StandIn<B[Name][K], On[K]> : never;
-  };
-};
+type Widened<R> =
+  R extends string ? string
+  : R extends number ? number
+  : R extends bigint ? bigint
+  : R extends boolean ? boolean
+  : R extends AnyFunction ? R
+  : R extends readonly (infer Item)[] ? readonly Widened<Item>[]
+  : { readonly [K in keyof R]: Widened<R[K]> };
 
-export interface ActorSpec<A extends readonly unknown[], S, On, B = Behaviours<S>> {
+export interface ActorSpec<A extends readonly unknown[], S, On> {
   /** Makes the state from the one argument of `spawn`. Synchronous; run again at each restart. */
   readonly init: (...args: A) => S;
   /** Handlers: `(state, payload, ctx)`. An async generator is a stream, and so is what returns an async iterable. */
   readonly on: On;
   /** Named sets of handlers that stand in for those in `on` after `ctx.become(name)`. */
-  readonly behaviours?: B & NoInfer<StandIns<B, On>>;
+  readonly behaviours?: { readonly [name: string]: { readonly [K in keyof NoInfer<On>]?: StandIn<S, NoInfer<On>[K]> } };
   readonly hooks?: Hooks<S>;
   readonly signals?: Signals<S>;
   /**
@@ -125,12 +127,11 @@ export type ProtocolFrom<D> = D extends {
  *
  * @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
  */
-export function defineActor<
-  A extends readonly [argument?: unknown],
-  S,
-  On extends Record<string, Handler<S>>,
-  B extends Behaviours<S> = Behaviours<S>,
->(meta: Pick<ImportMeta, 'url'>, name: string, spec: ActorSpec<A, S, On, B>): Definition<A, S, ProtocolOf<On>> {
+export function defineActor<A extends readonly [argument?: unknown], S, On extends Record<string, Handler<S>>>(
+  meta: Pick<ImportMeta, 'url'>,
+  name: string,
+  spec: ActorSpec<A, S, On>,
+): Definition<A, S, ProtocolOf<On>> {
   return ActorType.define(
     meta?.url,
     name,

@@ -255,7 +255,7 @@ describe('types of a definition', () => {
     ).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
   });
 
-  it('let a behaviour stand in for a handler only with its payload and reply', () => {
+  it('let a behaviour stand in for a handler only with its reply', () => {
     const init = () => ({ n: 0 });
     const Fitting = defineActor(import.meta, 'Fitting', {
       init,
@@ -268,16 +268,17 @@ describe('types of a definition', () => {
     });
     expectTypeOf<RefOf<typeof Fitting>['ask']['add']>().parameter(0).toEqualTypeOf<number>();
     expectTypeOf<RefOf<typeof Fitting>['ask']['get']>().returns.toEqualTypeOf<Promise<number>>();
+    defineActor(import.meta, 'Literal', {
+      init,
+      on: { status: (): 'shut' | 'open' => 'shut', get: () => 0 },
+      behaviours: { open: { status: () => 'open', get: (state) => state.n } },
+    });
     defineActor(import.meta, 'Unfitting', {
       init,
       on: { add: (state, by: number) => (state.n += by), get: (state) => state.n },
       behaviours: {
         // @ts-expect-error: who asks is promised a number
         reply: { get: () => 'shut' },
-        // @ts-expect-error: who tells gives a number
-        payload: { add: (_state, by: string) => by.length },
-        // @ts-expect-error: who asks gives nothing
-        more: { get: (_state, of: number) => of },
       },
     });
   });
