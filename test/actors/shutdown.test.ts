@@ -2,8 +2,8 @@ import { createSystem, defineActor, type System } from 'troupe';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
 import { Streamer } from './fixtures/streamer.ts';
-import { Leaf, OneForOne } from './fixtures/tree.ts';
-import { Caller, Stuck, Worker } from './fixtures/worker.ts';
+import { Any, Leaf, OneForAll, OneForOne } from './fixtures/tree.ts';
+import { Caller, Spinner, Stuck, Worker } from './fixtures/worker.ts';
 import { onEveryHost, SILENT } from './hosts.ts';
 
 onEveryHost('late words', {}, (stage) => {
@@ -252,6 +252,35 @@ it('a drain ends an actor of the calling thread whose supervisor on another node
   await younger.ask.serve(undefined, { timeout: 50 }).catch(() => {});
   await system.drain(50);
   await expect(guest.ask.serve()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
+});
+
+it('a drain waits once for a node that hangs, and blames no actor of another', async () => {
+  const blamed: unknown[] = [];
+  const warn = ({ actor, of }: { actor?: unknown; of?: unknown }, text?: string) => {
+    if (text?.endsWith('in time') === true) blamed.push(actor ?? of);
+  };
+  const nodes = ['n1', 'n2'].map((name) => ({ name, hangTimeout: false as const }));
+  const system = await createSystem({ nodes, logger: { ...SILENT, warn }, handleSigterm: false });
+  await system.spawn(Worker, undefined, { node: 'n2' });
+  const hanging = await Promise.all([1, 2, 3].map(() => system.spawn(Spinner, undefined, { node: 'n1' })));
+  hanging[0]?.tell.spin();
+  await system.drain(100);
+  expect(blamed).toEqual(['n1']);
+  expect(system.counters().get('n2')?.stopped).toBe(1);
+});
+
+it.each([OneForAll, Any])('a system ends in order while $name waits for the node of a child', async (definition) => {
+  const system = await createSystem({ nodes: 1, logger: SILENT, handleSigterm: false });
+  const journal = await system.spawn(Journal, undefined, { node: 'main' });
+  const top = await system.spawn(definition, journal, { node: 'main' });
+  await top.ask.start({ id: 'child', node: 'n1' });
+  const unhandled = vi.fn();
+  process.on('unhandledRejection', unhandled);
+  onTestFinished(() => void process.off('unhandledRejection', unhandled));
+  await system.kill('n1');
+  await system[Symbol.asyncDispose]();
+  await new Promise(setImmediate);
+  expect(unhandled).not.toHaveBeenCalled();
 });
 
 it('any number of systems listen to SIGTERM as one', async () => {

@@ -8,7 +8,7 @@ import { defineActorSimulation, RandomChooser, runActors, tameChooser } from 'tr
 import { describe, expect, it } from 'vitest';
 import { hand, Relay } from './fixtures/relay.ts';
 import { cleaned, Estate, House, Impatient, Landlord } from './fixtures/steward.ts';
-import { Scout } from './fixtures/tree.ts';
+import { Crowd, Scout } from './fixtures/tree.ts';
 import { Worker } from './fixtures/worker.ts';
 import { SILENT } from './hosts.ts';
 
@@ -206,4 +206,26 @@ it('the name of a child elsewhere that is being stopped is free once the node of
     return await (await estate.ask.found()).ask.admit();
   };
   expect(await simulated(scenario, 'none', 2)).toBe('started');
+});
+
+it('a node that is silent is waited for once, and not anew for each child on it', async () => {
+  let took = 0;
+  const simulation = defineActorSimulation({
+    name: 'silent',
+    safetyTicks: 120_000,
+    options: { hangTimeout: false },
+    nodes: 1,
+    faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
+    run: async (system, { sleep, pause }) => {
+      const crowd = await system.spawn(Crowd, undefined, { node: 'main' });
+      for (let n = 0; n < 4; n++) await crowd.ask.branch('n1');
+      pause('n1', 60_000);
+      let hasStopped = false;
+      void system.stop(crowd).then(() => (hasStopped = true));
+      for (; !hasStopped; took++) await sleep(1_000);
+    },
+  });
+  expect((await runActors(simulation, tameChooser)).violation).toBeUndefined();
+  // Simulated seconds: five until it is asked whether it answers, and five for that.
+  expect(took).toBe(10);
 });

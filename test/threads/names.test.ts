@@ -52,9 +52,8 @@ describe('a name', () => {
     const child = await system.whereis('child');
     expect(child?.node).toBe('n1');
     await system.kill('n1');
+    expect(await system.whereis('child')).toBe(child);
     await system.whenUp('n1');
-    // Behind what n2 has said of that end.
-    await boss.ask.where(undefined, PATIENT);
     expect(await system.whereis('child')).toBe(child);
   });
 

@@ -332,9 +332,9 @@ export class Cell implements Child {
     this.kernel.lifecycle.discard(this, reason, done);
   }
 
-  /** @see Child.whenUp */
-  get whenUp(): undefined {
-    return undefined;
+  /** @see Child.awaitsNode */
+  awaitsNode(): boolean {
+    return false;
   }
 
   get hasEnded(): boolean {

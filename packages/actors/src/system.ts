@@ -54,6 +54,9 @@ export interface SystemOptions {
 
 export const SYSTEM_DEFAULTS = { supervision: { intensity: 10 }, drainTimeout: 10_000 } as const;
 
+/** When the time of a drain is over, for so many milliseconds more a node is waited for. */
+const KILLING_MAX = 1_000;
+
 const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
 
 export class System implements AsyncDisposable {
@@ -290,10 +293,7 @@ export class System implements AsyncDisposable {
         );
     }
     // Who asked for less gets that, also where the system is stopping already.
-    const { lifecycle, nodes, departures } = this.kernel;
-    lifecycle.endWithin(timeout);
-    // Each node ends its own late actors, so that what waits for them becomes dead letters, and is not lost with the thread.
-    for (const node of nodes.othersUp()) departures.control(node, { op: 'end-within', time: timeout });
+    this.kernel.lifecycle.endWithin(timeout);
     await this[Symbol.asyncDispose]();
   }
 
@@ -309,11 +309,17 @@ export class System implements AsyncDisposable {
     this.host.setRef(true);
     if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined)
       await this.kernel.lifecycle.stop(this.root);
-    // Their supervisors have not stopped them: the nodes of these have ended, or hang, or were not waited for any longer.
-    const guests = this.kernel.guests.toArray() as Cell[];
-    if (guests.length > 0) await Promise.all(guests.toReversed().map((guest) => this.kernel.lifecycle.stop(guest)));
+    await this.kernel.lifecycle.stopGuests();
+    if (this.kernel.lifecycle.isTimeOver)
+      await Promise.all(this.kernel.nodes.othersUp().map((node) => this.endNow(node)));
     await this.host.close();
     this.kernel.close();
+  }
+
+  /** Has a node kill what is left of its actors: what waits for them becomes dead letters, and is not lost with its thread. */
+  private async endNow(node: number): Promise<void> {
+    if (!(await this.kernel.control.isAnswered(node, { op: 'end-now' }, KILLING_MAX)))
+      this.kernel.host.log.warn({ of: this.kernel.nodeName(node) }, 'a node did not end its actors in time');
   }
 }
 

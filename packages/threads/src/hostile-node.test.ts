@@ -29,11 +29,11 @@ const Patient = defineActor(import.meta, 'Patient', {
 });
 
 const OPS =
-  'spawn child-ended child-gone child-halt child-revive child-discard child-forgo stop link unlink exit monitor demonitor down ask-cancel describe-wait name-claim name-release name-forgo name-find name-awaited name-bind offer withdraw watch-offers offers publish compute compute-cancel recovered end-within event room probe stream-item stream-end stream-credit stream-cancel answer __proto__ constructor no-such'.split(
+  'spawn child-ended child-gone child-halt child-revive child-discard child-forgo stop link unlink exit monitor demonitor down ask-cancel describe-wait name-claim name-release name-forgo name-find name-awaited name-bind offer withdraw watch-offers offers publish compute compute-cancel recovered end-now event room probe stream-item stream-end stream-credit stream-cancel answer __proto__ constructor no-such'.split(
     ' ',
   );
 const FIELDS =
-  'request id parent key url argument name mailbox policy offer reason from watcher ref correlation refs topic payload event node initiator path hops stream value error credit bytes moved time isAwaited'.split(
+  'request id parent key url argument name mailbox policy offer reason from watcher ref correlation refs topic payload event node initiator path hops stream value error credit bytes moved isAwaited'.split(
     ' ',
   );
 const TEXTS = ['', 'ask', 'normal', 'error', '__proto__', 'file:///nowhere.js', 'Patient'];

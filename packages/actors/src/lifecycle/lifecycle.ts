@@ -56,6 +56,17 @@ export class Lifecycle {
     for (const measure of this.limits) measure();
   }
 
+  /** That of a drain: nothing is waited for any more. */
+  get isTimeOver(): boolean {
+    return this.kernel.timers.now() >= this.kernel.endsBy;
+  }
+
+  /** Those whose supervisors, on other nodes, have not stopped them: these have ended, or hang, or were not waited for any longer. */
+  async stopGuests(): Promise<void> {
+    const guests = this.kernel.guests.toArray() as Cell[];
+    await Promise.all(guests.toReversed().map((guest) => this.stop(guest)));
+  }
+
   /** Makes and starts an actor on this node. @throws TROUPE_INIT_FAILED */
   start(parent: Parent, spec: StartSpec): Cell {
     const { kernel } = this;

@@ -26,11 +26,16 @@ interface Entry {
   readonly claim: number;
 }
 
+interface AwaitedChild {
+  readonly ref: ActorRef;
+  readonly supervisor: number;
+}
+
 export class Names {
   private readonly kernel: Kernel;
   private readonly table = new Map<string, Entry>();
   /** Actors that ended with their node, and that a supervisor on another is to start again. Their names are free meanwhile. */
-  private readonly awaited = new Map<string, { readonly ref: ActorRef; readonly supervisor: number }>();
+  private readonly awaited = new Map<string, AwaitedChild>();
   private readonly quota: NodeQuota;
   private claims = 0;
   /** The claims of this node's actors. */
@@ -88,15 +93,8 @@ export class Names {
   }
 
   /** Resolves when all that a node had said has arrived, or the node has ended, or hangs. */
-  private heardFrom(node: number): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.kernel.timers.after(PATIENCE, resolve);
-      const done = (): void => {
-        this.kernel.timers.cancel(timer);
-        resolve();
-      };
-      this.kernel.control.call(node, { op: 'answer-me' }).then(done, done);
-    });
+  private heardFrom(node: number): Promise<boolean> {
+    return this.kernel.control.isAnswered(node, { op: 'answer-me' }, PATIENCE);
   }
 
   /** The actor of this node has started: it is found under the name from now on. */
@@ -223,9 +221,31 @@ export class Names {
 
   /** Whoever starts under one of its names next has it: first of all its actor's own restart. */
   onNodeDown(node: number): void {
-    for (const [name, entry] of this.table)
-      if (entry.node === node || entry.supervisor === node) this.drop(name, entry.node);
     for (const [name, { ref }] of this.awaited) this.setAwaitedFrom(name, ref, false, node);
+    const presumed = new Map<string, AwaitedChild>();
+    for (const [name, { ref, node: of, supervisor }] of this.table) {
+      if (of !== node && supervisor !== node) continue;
+      this.drop(name, of);
+      if (ref !== undefined && supervisor !== node && supervisor !== HOME && !this.awaited.has(name))
+        presumed.set(name, { ref, supervisor });
+    }
+    if (presumed.size > 0) void this.presume(presumed, node);
+  }
+
+  /** Supervisors on workers hear of a node's end later than home: until they can have said otherwise, their children are awaited. */
+  private async presume(presumed: ReadonlyMap<string, AwaitedChild>, node: number): Promise<void> {
+    const supervisors = new Set<number>();
+    for (const [name, child] of presumed) {
+      this.awaited.set(name, child);
+      this.quota.add(child.supervisor);
+      supervisors.add(child.supervisor);
+    }
+    await this.kernel.nodes.whenUp(node).then(
+      () => Promise.all([...supervisors].map((of) => this.heardFrom(of))),
+      () => {},
+    );
+    for (const [name, child] of presumed)
+      if (this.awaited.get(name) === child) this.setAwaitedFrom(name, child.ref, false, child.supervisor);
   }
 }
 

@@ -174,7 +174,7 @@ const FIELDS: { readonly [Op in ControlMessage['op']]: Fields } = {
   'compute-cancel': [['id', isCount]],
   recovered: [],
   'answer-me': [],
-  'end-within': [['time', measure]],
+  'end-now': asked,
   // The list looks at each: one that is wrong takes no other with it.
   'dead-letters': [['letters', Array.isArray]],
   event: [['event', event]],

@@ -74,8 +74,10 @@ export function controlHandlers(kernel: Kernel): ControlHandlers {
     compute: (from, { id, url, name, bytes, moved }) => kernel.compute.orderFrom(from, id, { url, name, bytes, moved }),
     'compute-cancel': (from, { id }) => kernel.compute.cancelFrom(from, id),
     'answer-me': () => {},
-    'end-within': (from, { time }) => {
-      if (from === HOME) kernel.lifecycle.endWithin(time);
+    'end-now': async (from) => {
+      if (from !== HOME) return;
+      kernel.lifecycle.endWithin(0);
+      await kernel.lifecycle.stopGuests();
     },
     recovered: (from) => kernel.recovery.done(from),
     'dead-letters': (from, { letters }) => kernel.deadLetters.list.addFrom(from, letters),

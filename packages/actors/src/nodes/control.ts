@@ -7,6 +7,7 @@
 import type { WorkOrder } from '../compute/work.ts';
 import type { SentLetter } from '../dead-letters/dead-letter.ts';
 import { actorError, nodeBusy } from '../errors.ts';
+import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { MailboxOptions } from '../mailbox/mailbox-policy.ts';
@@ -63,8 +64,8 @@ export type ControlMessage =
   | ({ readonly op: 'compute'; readonly id: number } & WorkOrder)
   | { readonly op: 'compute-cancel'; readonly id: number }
   | { readonly op: 'recovered' | 'answer-me' }
-  /** The system drains: all actors are to have ended within so many milliseconds. */
-  | { readonly op: 'end-within'; readonly time: number }
+  /** The time of a drain is over. Answered when no actor is left. */
+  | { readonly op: 'end-now' }
   | { readonly op: 'dead-letters'; readonly letters: readonly SentLetter[] }
   | { readonly op: 'event'; readonly event: KernelEvent }
   | { readonly op: 'room'; readonly id: number; readonly wait: number }
@@ -129,6 +130,19 @@ export class Control {
   constructor(kernel: Kernel, handlers: ControlHandlers) {
     this.kernel = kernel;
     this.handlers = handlers;
+  }
+
+  /** Whether a node answers within that time, and neither hangs nor ends. */
+  isAnswered(node: number, message: ControlMessage, within: Milliseconds): Promise<boolean> {
+    const { timers } = this.kernel;
+    return new Promise((resolve) => {
+      const timer = timers.after(within, () => resolve(false));
+      const settle = (isAnswered: boolean) => (): void => {
+        timers.cancel(timer);
+        resolve(isAnswered);
+      };
+      this.call(node, message).then(settle(true), settle(false));
+    });
   }
 
   /** Asks another node. @throws (rejects) TROUPE_NODE_DOWN when it ends before it answers */

@@ -25,6 +25,6 @@ export interface Child extends SupervisedChild, Link<Child> {
   discard(reason: StopReason, done: () => void): void;
   /** It has ended and was not revived yet. */
   readonly hasEnded: boolean;
-  /** Settles when its node is up again, or stays down; undefined where it need not be waited for. */
-  readonly whenUp: Promise<void> | undefined;
+  /** Whether its node is on its way up; `then` is called when it is up, or stays down. */
+  awaitsNode(then: () => void): boolean;
 }

@@ -17,8 +17,6 @@ import type { ChildPolicy } from './policy.ts';
 
 /** For so long the node of a child that is stopped may be silent. */
 const SILENCE_MAX: Milliseconds = 5_000;
-/** When the time of a drain is over, nodes kill what is left: for so long they are waited for to say so, all together. */
-const KILLING_MAX: Milliseconds = 1_000;
 
 export class RemoteChild implements Child {
   private readonly kernel: Kernel;
@@ -71,6 +69,8 @@ export class RemoteChild implements Child {
       this.kernel.monitors.refIsDead(this.ref, reason);
       if (!this.isOrdered) return done();
     }
+    // Its node will be told to end all that it has, at once.
+    if (this.kernel.lifecycle.isTimeOver) return done();
     const { leaving } = this.kernel.remoteChildren;
     leaving.add(this.parent, this.ref);
     const once = this.whileItsNodeAnswers(() => {
@@ -90,10 +90,14 @@ export class RemoteChild implements Child {
   private whileItsNodeAnswers(done: () => void): () => void {
     const { kernel, ref } = this;
     const { timers } = kernel;
-    const { limits } = kernel.lifecycle;
+    const { lifecycle } = kernel;
+    const { limits } = lifecycle;
+    const { silent } = kernel.remoteChildren;
+    const node = ref.nodeIndex;
     let isOver = false;
-    let isHeard = true;
-    let since = timers.now();
+    let isHeard = !silent.has(node);
+    // Of a node that is known to be silent not every child is waited for anew.
+    let until = timers.now() + (isHeard ? SILENCE_MAX : 0);
     let timer: Timer | undefined;
     const once = (): void => {
       if (isOver) return;
@@ -103,32 +107,30 @@ export class RemoteChild implements Child {
       done();
     };
     const look = (): void => {
-      if (isHeard && timers.now() < kernel.endsBy + KILLING_MAX) {
-        isHeard = false;
-        const hear = (): void => {
-          isHeard = true;
-        };
-        kernel.control.call(ref.nodeIndex, { op: 'answer-me' }).then(hear, () => {});
-        since = timers.now();
-        measure();
-      } else {
+      if (lifecycle.isTimeOver) return once();
+      if (!isHeard) {
         kernel.host.log.warn({ actor: ref.toString() }, 'an actor on another node did not stop in time');
-        once();
+        return once();
       }
+      isHeard = false;
+      void kernel.remoteChildren.answers(node, SILENCE_MAX).then((answers) => (isHeard = answers));
+      until = timers.now() + SILENCE_MAX;
+      measure();
     };
     const measure = (): void => {
       timers.cancel(timer);
-      timer = timers.set(Math.max(timers.now(), Math.min(since + SILENCE_MAX, kernel.endsBy + KILLING_MAX)), look);
+      timer = timers.set(Math.max(timers.now(), Math.min(until, kernel.endsBy)), look);
     };
     limits.add(measure);
     measure();
     return once;
   }
 
-  get whenUp(): Promise<void> | undefined {
+  awaitsNode(then: () => void): boolean {
     const { nodes } = this.kernel;
-    const node = this.ref.nodeIndex;
-    return nodes.mayComeUp(node) ? nodes.whenUp(node) : undefined;
+    if (!nodes.mayComeUp(this.ref.nodeIndex)) return false;
+    nodes.whenUp(this.ref.nodeIndex).then(then, then);
+    return true;
   }
 
   revive(reason: StopReason, done: (failure?: Failure) => void): void {

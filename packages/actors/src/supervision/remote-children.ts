@@ -5,6 +5,7 @@ import type { Cell } from '../cell.ts';
 import { Chain } from '../chain.ts';
 import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
+import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
@@ -31,6 +32,8 @@ export class RemoteChildren {
   private readonly lost = new SetsByKey<number, RemoteChild>();
   /** By supervisor: those that it has no more, but whose stop is under way. They have their names still. */
   readonly leaving = new SetsByKey<Cell, ActorRef>();
+  /** Nodes that were asked whether they still answer, long ago, and have not. */
+  readonly silent = new Set<number>();
   private readonly onNoneLost: { readonly node: number; readonly resolve: () => void }[] = [];
   /** By node: how many restarts have their turn, and those that wait for it. */
   private readonly restarts: { open: number; readonly waiting: Queue<() => void> }[] = [];
@@ -169,6 +172,19 @@ export class RemoteChildren {
     });
   }
 
+  /** Whether a node answers at all; after so long without a word, and until one comes, it is among the `silent`. */
+  async answers(node: number, patience: Milliseconds): Promise<boolean> {
+    const { timers, control } = this.kernel;
+    const timer = timers.after(patience, () => this.silent.add(node));
+    const answers = await control.call(node, { op: 'answer-me' }).then(
+      () => true,
+      () => false,
+    );
+    timers.cancel(timer);
+    this.silent.delete(node);
+    return answers;
+  }
+
   /** A child that was lost is started again. */
   found(child: RemoteChild): void {
     if (!child.isLost) return;
@@ -194,7 +210,8 @@ export class RemoteChildren {
 
   private lose(child: RemoteChild): void {
     child.isLost = true;
-    if (this.lost.add(child.ref.nodeIndex, child)) this.kernel.names.setAwaited(child.ref, true);
+    if (this.lost.add(child.ref.nodeIndex, child))
+      this.kernel.names.setAwaited(child.ref, child.policy.restart !== 'temporary');
   }
 
   private settle(child: RemoteChild): void {

@@ -156,8 +156,7 @@ export class Supervisor {
   private startAlone(child: Child, reason: StopReason): void {
     if (!this.takesTurns) return this.start([child], child, reason, () => {});
     const start = (): void => this.inTurn((done) => this.start([child], child, reason, done));
-    if (child.whenUp === undefined) start();
-    else child.whenUp.then(start, start);
+    if (!child.awaitsNode(start)) start();
   }
 
   /**
@@ -186,9 +185,8 @@ export class Supervisor {
   private mustRest(child: Child, wake: () => void): boolean {
     const { timers } = this.kernel;
     const until = this.resting.get(child) as Milliseconds;
-    if (until > timers.now()) timers.set(until, wake);
-    else if (child.whenUp !== undefined) child.whenUp.then(wake, wake);
-    else return false;
+    if (until <= timers.now()) return child.awaitsNode(wake);
+    timers.set(until, wake);
     return true;
   }
 
