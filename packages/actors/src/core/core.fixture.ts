@@ -94,7 +94,7 @@ export type Bell = Shape<{
 }>;
 
 /** Answers those who wait when it rings: after a pause, or when another member does. */
-const bell: Core<Bell> = {
+export const bell: Core<Bell> = {
   name: 'bell',
   init({ pause }, durable = 0) {
     assertOption(pause >= 1, 'pause from 1 up', pause);

@@ -7,6 +7,7 @@ import type { ActorRef } from '../ref.ts';
 import { type TestSystem, testSystem } from '../testkit/index.ts';
 import {
   BellNode,
+  bell,
   ChatterNode,
   ForeignNode,
   Listener,
@@ -231,6 +232,25 @@ describe('a core as actors', () => {
     used.isFull = false;
     await system.advance(30_000);
     expect(await member(group, a).ask.status()).toMatchObject({ ready: true });
+  });
+
+  it('fails where its storage throws when asked about the error of a later try', async () => {
+    await using system = testSystem();
+    let tries = 0;
+    const isInUse = (): boolean => {
+      if (++tries === 2) throw new Error('it can not tell');
+      return true;
+    };
+    const storage = () => ({
+      lifetime: 'thread' as const,
+      load: () => Promise.reject(new Error('busy')),
+      isInUse,
+      append: async () => {},
+    });
+    const Unsure = defineCore(import.meta, 'Unsure', bell, { storage });
+    await spawnGroup(system, Unsure, { group: 'g', members: { a: {} }, options: { pause: 1 } });
+    await system.advance(150);
+    expect(system.counters().get('main')?.failed).toBe(1);
   });
 
   it('tells whoever subscribed while it waited for its storage; one that is no actor is refused, and told nothing', async () => {

@@ -46,7 +46,7 @@ export async function loadStorage<S extends CoreShape>(
       if (ctx.now() - usedSince >= PATIENCE) return () => told.failed(stillInUse(error));
       return () => {
         if (timer === undefined) told.waits(error);
-        timer = timers.after(pause, () => void attempt(Math.min(2 * pause, PAUSE_MAX)).then(later));
+        timer = timers.after(pause, () => void attempt(Math.min(2 * pause, PAUSE_MAX)).then(later, failLater));
       };
     }
   };
@@ -56,6 +56,11 @@ export async function loadStorage<S extends CoreShape>(
       if (!ctx.revoked) step();
     });
   };
+  // What a storage throws when asked about its error fails the actor, as at the first try.
+  const failLater = (error: unknown): void =>
+    later(() => {
+      throw error;
+    });
   (await attempt(PAUSE_MIN))();
 }
 
