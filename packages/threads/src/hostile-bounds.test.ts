@@ -132,6 +132,20 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(stage.thrown).toEqual([]);
   });
 
+  it('but no end of a tie is, of which one turn may have one for each actor', async () => {
+    await using stage = new Stage();
+    using other = new HostileNode(stage, 1);
+    const actor = await stage.system.spawn(Full, undefined, { node: 'main' });
+    const id = stage.idOf(actor as never);
+    await say(other, 2 * REPLIES_WAITING_MAX, (i) => ({ op: 'monitor', watcher: i + 1, id }));
+    await stage.system.stop(actor);
+    await other.control({ op: 'name-find', name: 'nobody', request: 1 });
+    await other.isRead();
+    expect(stage.counters.repliesDropped).toBe(0);
+    await stage.until('the ends and the answer', () => told(other).length > 2 * REPLIES_WAITING_MAX);
+    expect(told(other).at(-1)).toMatchObject({ request: 1 });
+  });
+
   it('nor what is published, of which half as much waits: its answers have room', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);

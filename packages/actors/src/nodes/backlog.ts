@@ -12,15 +12,18 @@ import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
 import type { ControlMessage, MessageOf } from './control.ts';
 import { bareErrors } from './departures.ts';
-import { FrameType, ITEM, NEWS } from './wire.ts';
+import { FrameType, ITEM, NEWS, TIE } from './wire.ts';
 
-/** Answers that wait for a node which does not read them. It has as many open asks, and these take more memory there. */
+/**
+ * Answers and ties that wait for a node which does not read them, or not as fast as a tree of actors ends. What each is about has
+ * taken more memory, here or there.
+ */
 const ANSWERS_WAITING_MAX = 1 << 20;
-/** Signals that do. They hold nobody up; a node that hangs is ended by its watchdog long before there are so many. */
+/** Signals that do: all other control frames. A node that hangs is ended by its watchdog long before there are so many. */
 const SIGNALS_WAITING_MAX = 65_536;
 /** Beyond so many no news waits: who publishes a flood leaves room for streams, and for the signals that others wait for. */
 const NEWS_WAITING_MAX = SIGNALS_WAITING_MAX / 2;
-/** Beyond so many no item of a stream does: a flood of them leaves room for the end of the stream. */
+/** Beyond so many no item of a stream does: a flood of them leaves room for requests and their answers. */
 const ITEMS_WAITING_MAX = (SIGNALS_WAITING_MAX / 4) * 3;
 
 /** What stands before the payload of a frame. */
@@ -71,7 +74,7 @@ export class Backlog {
     extra: unknown,
   ): void {
     const { kernel, isData, frames } = this;
-    const isSignal = type === FrameType.Control;
+    const isSignal = isSignalFrame(type, kind);
     const most = isSignal ? mostOf(kind) : ANSWERS_WAITING_MAX;
     if (!isData && (isSignal ? this.signals : frames.length - this.signals) >= most)
       throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'answers'}`);
@@ -103,10 +106,10 @@ export class Backlog {
         if (other === undefined) this.undelivered(frame, refused);
         else {
           frames.splice(done + 1, 0, other);
-          if (other.type === FrameType.Control) this.signals++;
+          if (isSignalFrame(other.type, other.kind)) this.signals++;
         }
       }
-      if (frame.type === FrameType.Control) this.signals--;
+      if (isSignalFrame(frame.type, frame.kind)) this.signals--;
       done++;
     }
     frames.splice(0, done);
@@ -131,18 +134,18 @@ export class Backlog {
    * its stream, whose reader must not go on past it; an error goes as its bones, as it would have without waiting.
    */
   private insteadOf(frame: WaitingFrame, refused: unknown): WaitingFrame | undefined {
-    const { type, kind, payload, isBare } = frame;
+    const { type, payload, isBare } = frame;
     if (isBare) return undefined;
     if (type === FrameType.Failure) return { ...frame, payload: plainError(payload, refused), isBare: true };
     if (type !== FrameType.Control) return undefined;
-    if (kind !== ITEM) {
+    if ((payload as ControlMessage).op !== 'stream-item') {
       const bare = bareErrors(payload as ControlMessage, refused);
       return bare === undefined ? undefined : { ...frame, payload: bare, isBare: true };
     }
     const { stream } = payload as MessageOf<'stream-item'>;
     this.kernel.streams.source(stream, this.node)?.cancel();
     const end: MessageOf<'stream-end'> = { op: 'stream-end', stream, error: fromRoot(refused, 'value.value', 'item') };
-    return { ...frame, kind: 0, payload: end };
+    return { ...frame, kind: TIE, payload: end };
   }
 
   private undelivered({ type, kind, target, sender, correlation, payload }: WaitingFrame, refused?: unknown): void {
@@ -173,6 +176,8 @@ export class Backlog {
     if (this.isData) (this.kernel.stats[Stat.Waiting] as number) += frames;
   }
 }
+
+const isSignalFrame = (type: FrameType, kind: number): boolean => type === FrameType.Control && kind !== TIE;
 
 /** By a control frame's kind. */
 const mostOf = (kind: number): number =>

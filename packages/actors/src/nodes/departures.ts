@@ -14,7 +14,7 @@ import type { Marker } from '../snapshot/snapshot-control.ts';
 import { Stat } from '../stats.ts';
 import type { ControlMessage, Envelope, MessageOf } from './control.ts';
 import { systemStopped } from './nodes.ts';
-import { type Address, FrameType, ITEM, NEWS, NOBODY, packedSender } from './wire.ts';
+import { type Address, FrameType, ITEM, NEWS, NOBODY, packedSender, TIE } from './wire.ts';
 
 /** 32 bits on the wire. */
 const CORRELATION_MAX = 0xffff_fffe;
@@ -32,7 +32,7 @@ export class Departures {
   /** @throws TROUPE_NODE_BUSY where its sender can do something about it */
   control(node: number, message: ControlMessage): void {
     const { transport } = this.kernel.host;
-    const kind = message.op === 'publish' ? NEWS : message.op === 'stream-item' ? ITEM : 0;
+    const kind = KINDS.get(message.op) ?? 0;
     try {
       transport.send(node, FrameType.Control, kind, 0, 0, 0, 0, message, undefined);
     } catch (refused) {
@@ -144,6 +144,34 @@ export class Departures {
     for (const ask of this.pending.values()) ask.fail(systemStopped());
   }
 }
+
+/** How many of them may wait for a full lane: see `Backlog`. */
+const KINDS: ReadonlyMap<ControlMessage['op'], number> = new Map([
+  ['publish', NEWS],
+  ['event', ITEM],
+  ['stream-item', ITEM],
+  ...(
+    [
+      'name-bind',
+      'name-release',
+      'name-forgo',
+      'name-awaited',
+      'offer',
+      'withdraw',
+      'link',
+      'unlink',
+      'exit',
+      'monitor',
+      'demonitor',
+      'down',
+      'child-ended',
+      'child-gone',
+      'child-forgo',
+      'stream-end',
+      'stream-cancel',
+    ] as const
+  ).map((op) => [op, TIE] as const),
+]);
 
 /** Its sender says it again later, or waits for an answer, or for an end in order. */
 const OWN_MATTER: ReadonlySet<string> = new Set<ControlMessage['op']>([

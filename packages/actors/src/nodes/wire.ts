@@ -15,8 +15,10 @@ export const KINDS_MAX = 4_096;
 
 /** In a control frame's kind: news, that nobody waits for. */
 export const NEWS = 1;
-/** The same: an item of a stream. */
+/** The same: an item of a stream, also of that of events. */
 export const ITEM = 2;
+/** The same: it makes or ends a tie between nodes, such as a name or a monitor. One turn may have one for each of its actors. */
+export const TIE = 3;
 
 /** What a kernel says of a frame that it was handed. */
 export const Verdict = { Taken: 0, Leave: 1, Held: 2 } as const;
