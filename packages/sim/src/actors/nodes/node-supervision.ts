@@ -283,6 +283,7 @@ export class NodeSupervision {
   }
 
   private restart(node: Node): void {
+    if (this.isClosed) return;
     const { cluster, main } = this;
     const others = this.nodes.filter(({ index, life }) => index !== node.index && life !== undefined);
     const host = this.newLife(node);
