@@ -208,6 +208,42 @@ it('the name of a child elsewhere that is being stopped is free once the node of
   expect(await simulated(scenario, 'none', 2)).toBe('started');
 });
 
+it('a child is found by its name all along, though its node ends again just after its restart', async () => {
+  const scenario =
+    (wait: number): Scenario =>
+    async ({ system, sleep }) => {
+      const boss = await system.spawn(Impatient, undefined, { node: 'n2' });
+      await boss.ask.admit();
+      const child = await system.whereis('tenant');
+      await system.kill('n1');
+      await system.whenUp('n1');
+      await sleep(wait);
+      await system.kill('n1');
+      for (let looks = 0; looks < 15; looks++, await sleep(1))
+        if ((await system.whereis('tenant')) !== child) return 'missed';
+      return `${child}`;
+    };
+  const told = new Set<unknown>();
+  for (let seed = 0; seed < 200; seed++)
+    told.add(await simulated(scenario(seed % 30), 'none', 2, new RandomChooser(seed)));
+  expect([...told]).toEqual(['n1/tenant']);
+});
+
+it('no node comes up after its system has ended', async () => {
+  const ups = await simulated(async ({ system, sleep }) => {
+    await system.kill('n1');
+    // A life that ends while it starts is followed by the next after a backoff.
+    await sleep(1);
+    await system.kill('n1');
+    let count = 0;
+    system.onEvent(({ type }) => void (type === 'node-up' && count++));
+    await system[Symbol.asyncDispose]();
+    await sleep(900);
+    return count;
+  }, 'none');
+  expect(ups).toBe(0);
+});
+
 it('a node that is silent is waited for once, and not anew for each child on it', async () => {
   let took = 0;
   const simulation = defineActorSimulation({

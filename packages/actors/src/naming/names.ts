@@ -34,7 +34,7 @@ interface AwaitedChild {
 export class Names {
   private readonly kernel: Kernel;
   private readonly table = new Map<string, Entry>();
-  /** Actors that ended with their node, and that a supervisor on another is to start again. Their names are free meanwhile. */
+  /** Actors that have ended with their node, now or earlier, and that their supervisor on another starts again. They hold no name by that. */
   private readonly awaited = new Map<string, AwaitedChild>();
   private readonly quota: NodeQuota;
   private claims = 0;
@@ -121,7 +121,10 @@ export class Names {
   /** On the home node: frees a name of that node's, unless another has it since. */
   releaseFrom(name: string, node: number, claim: number): void {
     const entry = this.table.get(name);
-    if (entry?.node === node && entry.claim === claim) this.drop(name, node);
+    if (entry?.node !== node || entry.claim !== claim) return;
+    this.drop(name, node);
+    // It had started, so it has stopped for good: its supervisor says so only later.
+    if (entry.ref !== undefined) this.setAwaitedFrom(name, entry.ref, false, entry.supervisor);
   }
 
   /** Frees the name of an actor of this node, if it has one. */
@@ -170,6 +173,7 @@ export class Names {
 
   /** Its supervisor gives the name up: whoever starts under it next has it. */
   forgoFrom(name: string, ref: ActorRef, supervisor: number): void {
+    this.setAwaitedFrom(name, ref, false, supervisor);
     const entry = this.table.get(name);
     if (entry?.supervisor !== supervisor || entry.node !== ref.nodeIndex) return;
     // It may not have been bound here yet.
@@ -181,7 +185,7 @@ export class Names {
     this.quota.give(node);
   }
 
-  /** A child of this node's has ended with its own, or is awaited no longer: started again, or given up. */
+  /** A child of this node's has ended with its own, or is its child no longer. */
   setAwaited(ref: ActorRef, isAwaited: boolean): void {
     const { name } = ref;
     if (name === undefined) return;

@@ -31,6 +31,8 @@ export class RemoteChild implements Child {
   hasEnded = false;
   /** Its node ended: a restart is a new start there. Set by `RemoteChildren`, which counts them. */
   isLost = false;
+  /** Now, or ever before. */
+  wasLost = false;
   /** Its stop was ordered on this node, and its own has neither refused that nor said that it is gone. */
   isDiscarded = false;
   /** It was stopped for good, for this reason. */

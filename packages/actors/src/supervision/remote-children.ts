@@ -205,20 +205,21 @@ export class RemoteChildren {
   forget(child: RemoteChild): void {
     child.parent.more?.children?.remove(child);
     this.byNode.get(child.ref.nodeIndex)?.delete(child.ref.id);
+    // Not when it was started again: that word could reach home after the next end of its node, and be taken to be about that.
+    if (child.wasLost) this.kernel.names.setAwaited(child.ref, false);
     this.settle(child);
   }
 
   private lose(child: RemoteChild): void {
     child.isLost = true;
-    if (this.lost.add(child.ref.nodeIndex, child))
-      this.kernel.names.setAwaited(child.ref, child.policy.restart !== 'temporary');
+    this.lost.add(child.ref.nodeIndex, child);
+    if (!child.wasLost) this.kernel.names.setAwaited(child.ref, child.policy.restart !== 'temporary');
+    child.wasLost = true;
   }
 
   private settle(child: RemoteChild): void {
     const node = child.ref.nodeIndex;
-    if (!this.lost.delete(node, child)) return;
-    this.kernel.names.setAwaited(child.ref, false);
-    if (this.lost.of(node).size > 0) return;
+    if (!this.lost.delete(node, child) || this.lost.of(node).size > 0) return;
     for (let at = this.onNoneLost.length - 1; at >= 0; at--)
       if (this.onNoneLost[at]?.node === node) this.onNoneLost.splice(at, 1)[0]?.resolve();
   }
