@@ -147,7 +147,8 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
 
   it('in the time that an answer takes says how to allow more, and whose time was over', async () => {
     const slow = await stage.system.spawn(Worker, undefined, { node: stage.there });
-    const said = /'nap' from .* in time, got none: .*a handler is running, 'nap'\. Allow more by \{ timeout \}/;
+    const said =
+      /'nap' from .* in time, got none: .*a handler is running, 'nap'\. Allow more by ask\.nap\(payload, \{ timeout/;
     // A node that others keep busy may not say in time what runs there.
     await stage.until(() => slow.ask.nap(60_000, { timeout: 20 }).catch(({ message }) => said.test(message)));
   });
