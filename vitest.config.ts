@@ -16,14 +16,19 @@ const PURE = new Set([
   'protocol',
   'quorum',
   'raft',
+  'simulations',
   'snapshot',
+  'state-machine',
+  'dht',
+  'hash-ring',
+  'membership',
+  'pbft',
 ]);
 const ALONE = ['test/soak/**/*.test.ts'];
 
 /** Folders of other packages of which the same is true. */
 const PURE_PARTS: Readonly<Record<string, readonly string[]>> = {
   sim: ['choices', 'explore', 'show', 'world'],
-  troupe: ['simulations'],
 };
 
 /**

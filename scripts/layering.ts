@@ -18,6 +18,8 @@ export interface LayeringInput {
   readonly tools: readonly string[];
 }
 
+const FACADE = 'troupe';
+
 export function checkLayering(input: LayeringInput): Finding[] {
   return [
     ...input.packages.flatMap((pack) => new PackageCheck(pack, input).run()),
@@ -70,7 +72,7 @@ class PackageCheck {
       ? this.#relativeProblems(source, specifier, isTest)
       : builtinModules.includes(specifier)
         ? [`expected node:${specifier}, got ${specifier}`]
-        : this.#packageProblems(specifier, isTest);
+        : this.#packageProblems(source.path, specifier, isTest);
     for (const problem of problems) if (problem !== undefined) this.#found(source.path, use.line, problem);
   }
 
@@ -82,10 +84,12 @@ class PackageCheck {
     return !isTest && isTestMaterial(target) ? [`ships, and imports ${specifier}, which does not`] : [];
   }
 
-  #packageProblems(specifier: string, isTest: boolean): (string | undefined)[] {
+  #packageProblems(path: string, specifier: string, isTest: boolean): (string | undefined)[] {
     const name = packageOf(specifier);
     const sibling = this.#input.packages.find((other) => other.manifest.name === name);
     if (sibling?.id === this.#pack.id) return ['imports itself by name: use a relative path'];
+    // A test may start a system the way users do. Fixtures may not, because they are compiled with their package.
+    if (name === FACADE && path.endsWith('.test.ts')) return [checkEntry(sibling, specifier)];
     if (!isTest) this.#imported.add(name);
     const why = sibling && refusal(this.#input.architecture, this.#pack.id, sibling.id);
     return [

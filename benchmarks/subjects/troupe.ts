@@ -3,8 +3,12 @@ import type { Subject } from './subject.ts';
 import { check } from './troupe.check.ts';
 import { clocks } from './troupe.clocks.ts';
 import { codec, copy } from './troupe.codec.ts';
+import { dht } from './troupe.dht.ts';
 import { explorer } from './troupe.explore.ts';
+import { hashRing } from './troupe.hash-ring.ts';
 import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
+import { membership } from './troupe.membership.ts';
+import { pbft } from './troupe.pbft.ts';
 import { raft } from './troupe.raft.ts';
 import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
@@ -30,6 +34,10 @@ export const subjects: readonly Subject[] = [
       snapshot,
       storage,
       raft,
+      membership,
+      'hash-ring': hashRing,
+      dht,
+      pbft,
     },
   },
   {

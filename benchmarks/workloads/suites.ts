@@ -1,7 +1,11 @@
 import { CHECK } from './check.ts';
 import { CLOCKS } from './clocks.ts';
 import { CODEC } from './codec.ts';
+import { DHT } from './dht.ts';
+import { HASH_RING } from './hash-ring.ts';
 import { LOCAL } from './local.ts';
+import { MEMBERSHIP } from './membership.ts';
+import { PBFT } from './pbft.ts';
 import { RAFT } from './raft.ts';
 import { SIM } from './sim.ts';
 import { SNAPSHOT } from './snapshot.ts';
@@ -22,6 +26,10 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   snapshot: SNAPSHOT,
   storage: STORAGE,
   raft: RAFT,
+  pbft: PBFT,
+  dht: DHT,
+  'hash-ring': HASH_RING,
+  membership: MEMBERSHIP,
 };
 
 export const SUITE_NAMES = Object.keys(SUITES) as readonly SuiteName[];

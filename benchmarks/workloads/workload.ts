@@ -40,7 +40,11 @@ export type SuiteName =
   | 'clocks'
   | 'snapshot'
   | 'storage'
-  | 'raft';
+  | 'raft'
+  | 'membership'
+  | 'hash-ring'
+  | 'dht'
+  | 'pbft';
 
 export function rate(name: string, unit: string): Result {
   return { name, unit, better: 'higher' };

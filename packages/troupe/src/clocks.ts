@@ -1,5 +1,11 @@
 /** Clocks that order what happened, and ids made of time. */
 
 export * from '@troupe/clocks';
-export { MACHINE_ID_DEFAULTS, type MachineIdOptions, MachineIds } from './machine-ids.ts';
-export { type IdTime, SnowflakeIds, type SnowflakeIdsOptions } from './snowflake-ids.ts';
+export {
+  type IdTime,
+  MACHINE_ID_DEFAULTS,
+  type MachineIdOptions,
+  MachineIds,
+  SnowflakeIds,
+  type SnowflakeIdsOptions,
+} from '@troupe/services/ids';

@@ -8,4 +8,4 @@ export {
   isLinearizable,
   newHistory,
   noteCall,
-} from './simulations/client-history.ts';
+} from '@troupe/simulations/client-history';

@@ -1,0 +1,87 @@
+/** The command line: `npx troupe COMMAND`. Exit code 0: well, 1: the command found something wrong, 2: usage. */
+
+import { readFileSync } from 'node:fs';
+import * as module from 'node:module';
+import { type Command, UsageError } from './command.ts';
+
+// Half of a short command would be compiling what it needs. A Node that is too old has none, and is to be told so below.
+module.enableCompileCache?.();
+
+const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
+  doctor: async () => (await import('./doctor.ts')).doctor,
+  sim: async () => (await import('./sim.ts')).sim,
+  explore: async () => (await import('./explore.ts')).explore,
+  check: async () => (await import('./check.ts')).check,
+  raft: async () => (await import('./raft.ts')).raft,
+};
+
+async function help(): Promise<string> {
+  const commands = await Promise.all(Object.values(COMMANDS).map((load) => load()));
+  return `Usage: troupe COMMAND [OPTION …]
+
+${commands.map(({ name, summary }) => `  ${name.padEnd(10)} ${summary}`).join('\n')}
+
+  --help     This text, or with a command, that command's.
+  --version  The version.
+`;
+}
+
+/** From the package's manifest: one folder up from here in the sources, as in what is shipped. */
+function version(): string {
+  const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
+  return (JSON.parse(manifest) as { version: string }).version;
+}
+
+async function main(args: readonly string[]): Promise<number> {
+  const [first, ...rest] = args;
+  if (first === undefined || first === '--help' || first === '-h' || first === 'help') {
+    process.stdout.write(await help());
+    return first === undefined ? 2 : 0;
+  }
+  if (first === '--version') {
+    process.stdout.write(`${version()}\n`);
+    return 0;
+  }
+  const load = Object.hasOwn(COMMANDS, first) ? COMMANDS[first] : undefined;
+  if (load === undefined)
+    throw new UsageError('', `Expected a command (${Object.keys(COMMANDS).join(', ')}), got '${first}'.`);
+  const command = await load();
+  if (rest.includes('--help') || rest.includes('-h')) {
+    process.stdout.write(command.help);
+    return 0;
+  }
+  const { mustBeSupported } = await import('@troupe/threads');
+  mustBeSupported();
+  return await command.run(rest);
+}
+
+/** Runs the command line with the given arguments, and sets `process.exitCode`. */
+export async function runCli(words: readonly string[]): Promise<void> {
+  // Whoever reads has had enough, as with `| head`.
+  for (const stream of [process.stdout, process.stderr])
+    stream.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code !== 'EPIPE') throw error;
+      process.exit();
+    });
+
+  try {
+    process.exitCode = await main(words);
+  } catch (error) {
+    if (words.includes('--json')) tellAsData(error);
+    else if (!(error instanceof UsageError)) throw error;
+    else {
+      process.stderr.write(
+        `troupe: ${error.message} Try: ${['troupe', error.command, '--help'].filter(Boolean).join(' ')}\n`,
+      );
+      process.exitCode = 2;
+    }
+  }
+}
+
+function tellAsData(error: unknown): void {
+  const { name, message } = error instanceof Error ? error : { name: 'Error', message: String(error) };
+  // Undefined is left out.
+  const told = { name, code: (error as { code?: unknown } | null)?.code, message };
+  process.stdout.write(`${JSON.stringify({ ok: false, error: told })}\n`);
+  process.exitCode = error instanceof UsageError ? 2 : 1;
+}

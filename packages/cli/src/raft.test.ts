@@ -1,0 +1,116 @@
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Keyed, nodeId } from '@troupe/protocol';
+import { configurationOf, groupStorage, inspectStore, type Raft, type Term } from '@troupe/services/raft';
+import { afterAll, expect, test } from 'vitest';
+import { raft as command } from './raft.ts';
+import { troupe } from './troupe.fixture.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'troupe-raft-cli-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const directory = join(folder, 'store');
+const bootstrap = ['bootstrap', directory, '--cluster', 'c', '--nodes', 'a,b,c'];
+const recover = ['recover', directory, '--cluster', 'c', '--node', 'a', '--new-cluster', 'd'];
+
+const raft = (...args: readonly string[]) => troupe(['raft', ...args]);
+
+test('an option that there is none of is named', async () => {
+  await expect(command.run(['show', directory, '--fast'])).rejects.toThrow(
+    "Expected the options of raft, got others: Unknown option '--fast'",
+  );
+});
+
+test('an option of another action is refused: a bootstrap by a backup would make an empty cluster', async () => {
+  const target = join(folder, 'never');
+  const words = ['bootstrap', target, '--cluster', 'c', '--nodes', 'a', '--backup', join(folder, 'backup')];
+  await expect(command.run(words)).rejects.toThrow('Expected of bootstrap --cluster, --nodes, got --backup.');
+  expect(existsSync(target)).toBe(false);
+});
+
+test('an option that is given twice is refused', async () => {
+  const words = ['bootstrap', join(folder, 'never'), '--cluster', 'c', '--nodes', 'a', '--nodes', 'b'];
+  await expect(command.run(words)).rejects.toThrow('Expected --nodes once');
+});
+
+test('the stores of a cluster are made once, and shown', async () => {
+  expect(await raft(...bootstrap)).toMatchObject({ code: 0, stdout: expect.stringContaining('bootstrapped c') });
+  expect(await raft(...bootstrap)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('TROUPE_RAFT_STORE_EXISTS: Expected no store in'),
+  });
+  const { stdout } = await raft('show', directory, '--cluster', 'c', '--node', 'b', '--json');
+  expect(JSON.parse(stdout)).toEqual({
+    ok: true,
+    cluster: 'c',
+    self: 'b',
+    term: 0,
+    lastIndex: 0,
+    lastTerm: 0,
+    snapshotIndex: 0,
+    voters: ['a', 'b', 'c'],
+  });
+});
+
+test('recovery is done where the loss is accepted, and says loudly what it was', async () => {
+  const target = ['--new-directory', join(folder, 'new')];
+  expect(await raft(...recover, ...target)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('TROUPE_RAFT_LOSS_NOT_ACCEPTED'),
+  });
+  const done = await raft(...recover, ...target, '--accept-loss');
+  expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining('RECOVERED d from what a of c had') });
+});
+
+test('of many groups each is shown, and recovered by its name', async () => {
+  const [many, anew] = [join(folder, 'many'), join(folder, 'many-anew')];
+  await raft('bootstrap', many, '--cluster', 'c', '--nodes', 'a');
+  const self = nodeId('a');
+  const disk = groupStorage<Keyed<Raft>>({ directory: many, cluster: 'c', self });
+  await disk.load();
+  for (const [term, key] of ['one', 'two'].entries()) {
+    const identity = { kind: 'identity', cluster: 'c', self, bootstrap: configurationOf([self]) } as const;
+    const votes = { kind: 'hard-state', term: term as Term, vote: self } as const;
+    await disk.append([identity, votes].map((record) => ({ kind: 'record', key, record })));
+  }
+  await disk.close?.();
+  const of = ['--cluster', 'c', '--node', 'a'];
+  const [one, two] = [0, 1].map((term) => ({ term, lastIndex: 0, lastTerm: 0, snapshotIndex: 0, voters: ['a'] }));
+  const shown = await raft('show', many, ...of, '--json');
+  expect(JSON.parse(shown.stdout)).toEqual({ ok: true, cluster: 'c', self: 'a', groups: { one, two } });
+  expect((await raft('show', many, ...of)).stdout).toContain('groups:\n  one:\n    term: 0\n');
+  expect((await raft('show', many, ...of, '--group', 'two')).stdout).toContain('term: 1\n');
+  const target = ['--new-cluster', 'd', '--new-directory', anew, '--accept-loss'];
+  const unnamed =
+    'TROUPE_RAFT_GROUP_UNKNOWN: Expected the name of a group in the volume of c/a, got none. It has 2: one, two.';
+  expect(await raft('recover', many, ...of, ...target)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(unnamed),
+  });
+  await expect(inspectStore(many, 'c', 'a', { group: 'three' })).rejects.toMatchObject({
+    code: 'TROUPE_RAFT_GROUP_UNKNOWN',
+    data: { group: 'three', groups: ['one', 'two'] },
+  });
+  for (const group of ['one', 'two']) {
+    const recover = () => raft('recover', many, ...of, ...target, '--group', group);
+    expect(await recover()).toMatchObject({ code: 0 });
+    expect(await recover()).toMatchObject({ code: 1, stderr: expect.stringContaining('TROUPE_RAFT_STORE_EXISTS') });
+  }
+  const recovered = JSON.parse((await raft('show', anew, '--cluster', 'd', '--node', 'a', '--json')).stdout);
+  expect(recovered.groups).toMatchObject({ one: { term: 1, lastIndex: 1 }, two: { term: 2, lastIndex: 1 } });
+});
+
+test('wrong usage says what was expected', async () => {
+  for (const args of [
+    [],
+    ['bootstrap'],
+    ['stranger', directory, '--cluster', 'c'],
+    ['show', directory],
+    ['show', directory, '--no-such'],
+  ])
+    expect(await raft(...args)).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/^troupe: .*troupe raft --help/s),
+    });
+});

@@ -1,0 +1,250 @@
+import { access, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { SANDBOX_DEFAULTS } from '@troupe/sim';
+import { commandAgain, progressText } from '@troupe/simulations';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { UsageError } from './command.ts';
+import { sim as command } from './sim.ts';
+import { troupe, troupeEndedBy } from './troupe.fixture.ts';
+
+const protocol = 'commit';
+let folder = '';
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'troupe-sim-'));
+});
+
+afterAll(() => rm(folder, { recursive: true }));
+
+const sim = (...args: string[]) => troupe(['sim', ...args]);
+
+/** A module of the user's: a counter that must never reach 3, and does. */
+async function module(name: string, body: string): Promise<string> {
+  const path = join(folder, name);
+  await writeFile(
+    path,
+    `const core = { name: 'counter', init: () => ({ n: 0 }), step: (state, event, out) => {
+       if (event.kind === 'timeout') state.n++;
+       out.setTimer('tick', 10);
+     } };
+     const simulation = { name: 'counter', core, nodes: 1, options: () => undefined, safetyTicks: 100,
+       faults: { processes: { crashes: () => 0 } }, always: { small: ({ nodes }) => nodes[0].state.n < 3 || 'it is 3' } };
+     ${body}`,
+  );
+  return path;
+}
+
+describe('troupe sim', () => {
+  test('runs seeds that break nothing: exit code 0, and in JSON what they amounted to', async () => {
+    const { code, stdout } = await sim(protocol, '--seeds', '60', '--from', '40', '--workers', '2', '--json');
+    expect(code).toBe(0);
+    const report = JSON.parse(stdout) as Record<string, unknown>;
+    expect(report).toMatchObject({ simulation: protocol, seeds: 60, violations: 0 });
+    for (const name of ['events', 'simulatedSeconds', 'seconds']) expect(report[name]).toBeGreaterThan(0);
+    const { sometimes, faults } = report['coverage'] as Record<string, Record<string, number>>;
+    expect(sometimes?.['a transaction commits']).toBeGreaterThan(0);
+    expect(faults?.['crash']).toBeGreaterThan(0);
+  });
+
+  test('tells on the way how many seeds, simulated hours an hour, and violations there are', () => {
+    const tally = { seeds: 40, events: 900, ticks: 30_000, sometimes: {}, faults: {} };
+    expect(progressText(tally, 1_000, 1, 2)).toBe('40 of 1000 seeds, 15 simulated hours an hour, 1 violation found');
+    expect(progressText(tally, 1_000, 0, 2)).toContain(', 0 violations found');
+  });
+
+  test('says in words what it did, and names what was never reached', async () => {
+    const path = await module(
+      'calm.mjs',
+      "export default { ...simulation, always: {}, sometimes: { 'n is 99': () => false } };",
+    );
+    const { code, stdout } = await sim(path, '--seeds', '5');
+    expect(code).toBe(0);
+    expect(stdout).toContain('counter: 5 seeds');
+    expect(stdout).toContain("Never reached: 'n is 99'");
+    expect(stdout).toContain('No violation.');
+  });
+
+  test.each([
+    ['SIGINT', 130],
+    ['SIGTERM', 143],
+  ] as const)('ended by %s tells what there was by then: exit code %i', async (signal, code) => {
+    const path = await module(
+      'long.mjs',
+      "console.log('begun'); export default { ...simulation, always: {}, safetyTicks: 100_000 };",
+    );
+    const end = async (...more: string[]) => {
+      const ended = await troupeEndedBy(signal, ['sim', path, '--seeds', '1000000', '--workers', '1', ...more]);
+      expect(ended).toMatchObject({ code, stderr: 'begun\n' });
+      if (more.length > 0)
+        expect(JSON.parse(ended.stdout)).toMatchObject({ simulation: 'counter', violations: 0, endedBy: signal });
+      else expect(ended.stdout).toMatch(/^counter: \d+ seeds[\s\S]*ended before it was through/);
+    };
+    await Promise.all([end(), end('--json')]);
+  });
+
+  test('shows a failure, writes its schedule, and replays it: exit code 1', async () => {
+    const path = await module('wrong.mjs', 'export default simulation;');
+    const file = join(folder, 'failure.json');
+    const { code, stdout } = await sim(path, '--seeds', '20', '--schedule', file);
+    expect(code).toBe(1);
+    expect(stdout).toContain("Seed 0 breaks 'small' at tick 30: it is 3");
+    expect(stdout).toContain(`npx troupe sim ${path} --seed 0\n`);
+    expect((JSON.parse(await readFile(file, 'utf8')) as { simulation: string }).simulation).toBe('counter');
+    const page = join(folder, 'failure.html');
+    const again = await sim(path, '--replay', file, '--html', page);
+    expect(await readFile(page, 'utf8')).toContain(`--replay ${file}`);
+    expect(again).toMatchObject({ code: 1, stdout: expect.stringContaining("breaks 'small' at tick") as unknown });
+    const json = await sim(path, '--replay', file, '--json');
+    expect(JSON.parse(json.stdout)).toMatchObject({
+      simulation: 'counter',
+      violations: 1,
+      violation: { property: 'small' },
+    });
+    const other = await sim(protocol, '--replay', file);
+    expect(other).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('Expected a schedule of commit') as unknown,
+    });
+  });
+
+  test('gives the command that runs it again, with all that it was run with', () => {
+    const asked = { simulation: "./my lock's.ts", strategy: 'mixed', ...SANDBOX_DEFAULTS } as const;
+    expect(commandAgain(asked, '--seed 3')).toBe(`npx troupe sim './my lock'\\''s.ts' --seed 3`);
+    const more = { bug: 'lock-1', strategy: 'random', stallMilliseconds: 60_000, heapMegabytes: 64 } as const;
+    expect(commandAgain({ ...more, simulation: 'lock' }, '--seed 3')).toBe(
+      'npx troupe sim lock --bug lock-1 --strategy random --stall 60 --memory 64 --seed 3',
+    );
+    expect(commandAgain({ ...asked, simulation: 'lock', bug: 'lost update' }, '--seed 3')).toBe(
+      "npx troupe sim lock --bug 'lost update' --seed 3",
+    );
+  });
+
+  test('tells what simulated code logs apart from the report: of the run as it was found, and made small', async () => {
+    const path = await module(
+      'logging.mjs',
+      `const step = (state, event, out) => { console.log(event.kind); core.step(state, event, out); };
+       export default { ...simulation, core: { ...core, step } };`,
+    );
+    const { stdout, stderr } = await sim(path, '--seed', '0', '--json');
+    expect(JSON.parse(stdout)).toMatchObject({ violations: 1 });
+    const [before, found, small] = stderr.split(/^start\n/m);
+    expect([before, small]).toEqual(['', 'timeout\n'.repeat(3)]);
+    expect(found).toContain(small);
+  });
+
+  test('puts in a bug by its id, and finds it by one seed again', async () => {
+    const path = await module(
+      'bug.mjs',
+      `export default { ...simulation, always: {} };
+       export const bugs = [{ id: 'counter-1', what: 'it counts too far', inject: () => simulation }];`,
+    );
+    const { code, stdout } = await sim(path, '--bug', 'counter-1', '--seed', '7', '--strategy', 'random', '--json');
+    expect(code).toBe(1);
+    expect(JSON.parse(stdout)).toMatchObject({
+      bug: 'counter-1',
+      violations: 1,
+      found: {
+        seed: 7,
+        violation: { property: 'small' },
+        replay: `npx troupe sim ${path} --bug counter-1 --strategy random --seed 7`,
+      },
+    });
+    expect(await sim(path, '--seed', '7')).toMatchObject({ code: 0 });
+    expect(await sim(path, '--bug', 'counter-2')).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('(counter-1)') as unknown,
+    });
+  });
+
+  test('lists the protocols', async () => {
+    expect(await sim('--list')).toMatchObject({ code: 0, stdout: expect.stringContaining(protocol) as unknown });
+    const { protocols } = JSON.parse((await sim('--list', '--json')).stdout) as { protocols: { name: string }[] };
+    expect(protocols.map(({ name }) => name)).toContain(protocol);
+  });
+
+  test.each<[string[], string]>([
+    [[], 'Expected one protocol'],
+    [['a', 'b'], 'got 2'],
+    [['no-such-protocol'], "got 'no-such-protocol'"],
+    [['./no-such.mjs'], 'Expected a module that exists'],
+    [[protocol, '--seeds', '0'], "Expected --seeds to be a whole number from 1 to 2147483648, got '0'"],
+    [[protocol, '--seeds', '1e3'], "got '1e3'"],
+    [[protocol, '--seed', '-1'], '--seed'],
+    [[protocol, '--seed', '1', '--seeds', '2'], 'got both'],
+    [[protocol, '--strategy', 'luck'], "got 'luck'"],
+    [[protocol, '--workers', '0'], '--workers'],
+    [[protocol, '--workers', '1000'], 'from 1 to 256'],
+    [[protocol, '--memory', '1'], '--memory'],
+    [[protocol, '--replay', '/no/such/file'], 'Expected a file with a schedule'],
+    [[protocol, '--replay', '/no/such/file', '--seed', '1'], 'got both: --seed.'],
+    [[protocol, '--html', '/no/such/page.html'], 'Expected --html to name a file that can be written'],
+    [[protocol, '--html', ''], "got ''"],
+    [[protocol, '--html', `${fileURLToPath(import.meta.url)}/page.html`], 'ENOTDIR'],
+    [[protocol, '--html', `${'long'.repeat(100)}.html`], 'ENAMETOOLONG'],
+    [[protocol, '--schedule', tmpdir()], 'it is a folder'],
+    [[protocol, '--schedule', './both', '--html', 'both'], "to name two files, got 'both' twice"],
+    [[protocol, '--replay', './both', '--html', 'both'], "Expected --replay and --html to name two files, got 'both'"],
+    [[protocol, '--fast'], "Expected the options of sim, got others: Unknown option '--fast'"],
+    [[protocol, '--seeds', '-5'], "Expected the options of sim, got others: Option '--seeds' argument is ambiguous"],
+  ])('refuses %j, and says what was expected', async (args, text) => {
+    const refused = command.run(args);
+    await expect(refused).rejects.toBeInstanceOf(UsageError);
+    await expect(refused).rejects.toThrow(text);
+  });
+
+  test('refuses modules and schedules that are wrong', async () => {
+    const file = join(folder, 'old.json');
+    await writeFile(file, JSON.stringify({ version: 0 }));
+    const { stderr } = await sim('--fast');
+    expect(stderr).toMatch(/Unknown option '--fast'.* Try: troupe sim --help\n$/);
+    expect(await sim(protocol, '--replay', file)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('version 1, got 0') as unknown,
+    });
+    const none = await module('none.mjs', 'export default { ...simulation, nodes: 0 };');
+    expect(await sim(none)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('nodes to be a count') as unknown,
+    });
+    const broken = await module('broken.mjs', 'export default nothing;');
+    expect(await sim(broken)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('nothing is not defined') as unknown,
+    });
+  });
+
+  test('shows where a property throws, by an error of its own: exit code 2', async () => {
+    const bad = "({ nodes }) => { if (nodes[0].state.n > 1) throw new Error('not today'); return true; }";
+    const path = await module('throwing.mjs', `export default { ...simulation, always: { bad: ${bad} } };`);
+    const { code, stdout } = await sim(path, '--seeds', '1');
+    expect(stdout).toContain("fails with 'TROUPE_SIM_THREW property 'bad''");
+    expect(stdout).toContain('not today');
+    expect(code).toBe(2);
+  });
+
+  test('shows what throws before a run has begun, with the seed that replays it: exit code 2', async () => {
+    const bad = "(self, nodes, choose) => { if (choose('size', 2) === 1) throw new Error('too large'); }";
+    const path = await module('unbegun.mjs', `export default { ...simulation, always: {}, options: ${bad} };`);
+    const { code, stdout } = await sim(path, '--seeds', '20', '--workers', '1');
+    expect(stdout).toMatch(/Seed \d+ fails with 'TROUPE_SIM_THREW the setup of a run'.*too large/);
+    expect(code).toBe(2);
+    const seed = /--seed (\d+)/.exec(stdout)?.[1] as string;
+    expect(await sim(path, '--seed', seed)).toMatchObject({ code: 2 });
+  });
+
+  test('names a handler that never ends, and says that it has no schedule to write', async () => {
+    const path = await module(
+      'endless.mjs',
+      'export default { ...simulation, always: { small: ({ nodes }) => { while (nodes[0].state.n > 1); return true; } } };',
+    );
+    const file = join(folder, 'endless.json');
+    const { code, stdout, stderr } = await sim(path, '--seeds', '1', '--stall', '1', '--schedule', file);
+    expect(code).toBe(1);
+    expect(stdout).toMatch(/TROUPE_SIM_ENDLESS.*longer than 1000 ms: n1 timeout tick/);
+    expect(stdout).toContain('--stall 1 --seed 0\n');
+    expect(stderr).toContain('nothing is written');
+    await expect(access(file)).rejects.toMatchObject({ code: 'ENOENT' });
+  });
+});

@@ -1,0 +1,132 @@
+import type { Ref, System } from '@troupe/actors';
+import { type NodeId, nodeId } from '@troupe/protocol';
+import type { KeyValueCommand, NodeChange, RaftStatus } from '@troupe/raft';
+import { createSystem } from 'troupe';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { startLed } from './fixtures/led.ts';
+import { Store } from './fixtures/store.ts';
+import type { KeyValueHandle } from './key-value-store.ts';
+
+let system: System;
+let handle: KeyValueHandle;
+beforeEach(async () => {
+  system = await createSystem({ logLevel: 'fatal' });
+  handle = await startLed(system, { machine: Store, nodes: { a: 'main' }, storage: 'memory' });
+});
+afterEach(async () => {
+  await system[Symbol.asyncDispose]();
+});
+
+/** What must come, on a machine that others use too. */
+const WAIT = { timeout: 60_000 };
+const command: KeyValueCommand = { kind: 'put', key: 'k', value: 1 };
+const change = (kind: NodeChange['kind'], node: string) =>
+  ({ kind: 'simple', change: { kind, node: nodeId(node) } }) as const;
+
+describe('a vote', () => {
+  it('is given to nobody who does not run: the only member goes on', async () => {
+    for (const kind of ['add-voter', 'add-witness'] as const)
+      await expect(handle.changeMembership(change(kind, 'typo'))).rejects.toMatchObject({
+        code: 'TROUPE_RAFT_MEMBER_UNKNOWN',
+        message: expect.stringContaining('handle.join'),
+      });
+    const joint = { kind: 'joint', autoLeave: true, changes: [change('add-voter', 'typo').change] } as const;
+    await expect(handle.changeMembership(joint)).rejects.toMatchObject({ code: 'TROUPE_RAFT_MEMBER_UNKNOWN' });
+    expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
+  });
+
+  it('is given to no learner that has ended, and later to one that has caught up', async () => {
+    await handle.join('b', { node: 'main', as: 'learner' });
+    await handle.join('c', { node: 'main', as: 'learner' });
+    const ended = await system.whereis('Store/b');
+    if (ended === undefined) throw new Error('unreachable');
+    await system.stop(ended);
+    await handle.propose(command);
+    await expect(handle.changeMembership(change('add-voter', 'b'), { timeout: 1_500 })).rejects.toMatchObject({
+      code: 'TROUPE_RAFT_NOT_CAUGHT_UP',
+      data: { node: 'b' },
+    });
+    expect((await handle.changeMembership(change('add-voter', 'c'))).voters).toEqual(['a', 'c']);
+    expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
+  });
+
+  it('is taken from nobody without whom too few are left that live: the others go on', async () => {
+    for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
+    const [down, live] = handle.nodes.filter((id) => id !== handle.leader) as [NodeId, NodeId];
+    const ended = await system.whereis(`Store/${down}`);
+    if (ended === undefined) throw new Error('unreachable');
+    await system.stop(ended);
+    // It is missed once an election timeout has passed.
+    await vi.waitFor(async () => {
+      const leader = (await handle.status()).get(handle.leader as NodeId) as RaftStatus;
+      expect(leader.progress.find(({ node }) => node === down)?.isActive).toBe(false);
+    }, WAIT);
+    await expect(handle.remove(live, { timeout: 1_500 })).rejects.toMatchObject({
+      code: 'TROUPE_RAFT_QUORUM_SILENT',
+      data: { silent: [down] },
+    });
+    expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
+    await handle.remove(down);
+    expect((await handle.remove(live)).voters).toEqual([handle.leader]);
+  });
+
+  it('is taken from nobody before a new leader has heard of those that are left', async () => {
+    for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
+    const [down, next] = handle.nodes.filter((id) => id !== handle.leader) as [NodeId, NodeId];
+    const before = handle.leader as NodeId;
+    const ended = await system.whereis(`Store/${down}`);
+    if (ended === undefined) throw new Error('unreachable');
+    await system.stop(ended);
+    await handle.transferLeadership(next);
+    await expect(handle.remove(before, { timeout: 1_500 })).rejects.toMatchObject({
+      code: 'TROUPE_RAFT_QUORUM_SILENT',
+      data: { silent: [down] },
+    });
+  });
+
+  it('is taken from one alone of two at once, where too few would live without both', async () => {
+    for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
+    await handle.transferLeadership('b');
+    await handle.join('d', { node: 'main' });
+    await system.stop((await system.whereis('Store/d')) as Ref<never>);
+    // A new leader has not heard of it; of all others it has, once it has committed something.
+    await handle.transferLeadership('a');
+    await handle.propose(command);
+    const removals = await Promise.allSettled(['b', 'c'].map((member) => handle.remove(member, { timeout: 1_500 })));
+    expect(removals.filter(({ status }) => status === 'rejected')).toMatchObject([
+      { reason: { code: 'TROUPE_RAFT_QUORUM_SILENT', data: { silent: ['d'] } } },
+    ]);
+    expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
+  });
+
+  it('that was taken already leaves a member which a removal ends, and which can join again', async () => {
+    await handle.join('b', { node: 'main' });
+    // As a removal that was committed after its caller's time was over.
+    await handle.changeMembership(change('remove', 'b'));
+    expect((await handle.remove('b')).voters).toEqual(['a']);
+    expect(await system.whereis('Store/b')).toBeUndefined();
+    for (const member of ['a', 'typo'])
+      await expect(handle.remove(member)).rejects.toMatchObject({ code: 'TROUPE_RAFT_INVALID_CHANGE' });
+    expect((await handle.join('b', { node: 'main' })).voters).toEqual(['a', 'b']);
+  });
+
+  it('is asked for, and given, at the first try between members that have never heard of one another', async () => {
+    for (const member of ['b', 'c', 'd']) await handle.join(member, { node: 'main' });
+    const termOf = async (member: string) => ((await handle.status()).get(nodeId(member)) as RaftStatus).term;
+    const before = await termOf('a');
+    expect(await handle.transferLeadership('d', WAIT)).toBe('d');
+    expect(await termOf('d')).toBe(before + 1);
+  });
+
+  it('is given to anybody where that is forced', async () => {
+    const given = new AbortController();
+    const { signal } = given;
+    const forced = handle.changeMembership(change('add-voter', 'elsewhere'), { force: true, signal });
+    await vi.waitFor(async () => {
+      const [status] = (await handle.status()).values();
+      expect(status).toMatchObject({ configuration: { voters: ['a', 'elsewhere'] } });
+    }, WAIT);
+    given.abort();
+    await expect(forced).rejects.toMatchObject({ code: 'TROUPE_RAFT_OUTCOME_UNKNOWN' });
+  });
+});

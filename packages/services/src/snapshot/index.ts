@@ -1,0 +1,1 @@
+export { decodeGlobalSnapshot, decodeSnapshot, encodeSnapshot, relocateSnapshot } from './snapshot-bytes.ts';
