@@ -3,9 +3,9 @@
  * still unless the test lets it pass. Nothing here looks into a core but to find its timers and its state.
  */
 import { CoreDriver, clonePlain, type NodeId, nodeId, type RequestId, type Ticks } from '@troupe/protocol';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import type { Configuration, Entry, LogIndex, LogSnapshot, Term } from './entry.ts';
 import type { RaftCommand, RaftResult } from './machine.ts';
-import { plainFromBytes, plainToBytes } from './machines/plain-bytes.ts';
 import type { RaftMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
 import { raft, raftWith } from './raft.ts';

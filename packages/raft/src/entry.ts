@@ -1,11 +1,11 @@
 /** What stands in the log, and who may vote on it. */
 import type { Brand, NodeId, Ticks } from '@troupe/protocol';
+import type { LogIndex } from '@troupe/state-machine';
 
 /** A period with at most one leader. From 1 up; 0 is before any election. */
 export type Term = Brand<number, 'Term'>;
 
-/** A place in the log. The first entry is at 1; 0 is before the log. */
-export type LogIndex = Brand<number, 'LogIndex'>;
+export type { LogIndex };
 
 /** An entry, by what no other has. */
 export interface LogPosition {

@@ -1,7 +1,7 @@
 import { type Effect, EffectRecorder, type Event, nodeId, type Ticks } from '@troupe/protocol';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
 import { type Entry, type LogIndex, type Term, weightOf } from './entry.ts';
-import { plainFromBytes, plainToBytes } from './machines/plain-bytes.ts';
 import { configurationOf } from './membership.ts';
 import type { RaftMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';

@@ -1,3 +1,34 @@
+export type {
+  Applying,
+  Expectation,
+  KeyValueAnswer,
+  KeyValueChange,
+  KeyValueCommand,
+  KeyValueEntry,
+  KeyValueLease,
+  KeyValueQuery,
+  KeyValueRefusal,
+  KeyValueResult,
+  StateMachine,
+} from '@troupe/state-machine';
+export {
+  KEY_VALUE_DEFAULTS,
+  type KeyValueLimits,
+  type KeyValueState,
+  keyValue,
+  plainCopy,
+  plainFromBytes,
+  plainSize,
+  plainToBytes,
+  SESSION_DEFAULTS,
+  type SessionCommand,
+  type SessionOptions,
+  type SessionRefusal,
+  type SessionResult,
+  type Sessions,
+  snapshotsAround,
+  withSessions,
+} from '@troupe/state-machine';
 export { BATCH_MAX, type Coalesced, type CoalescedState, type CoalesceOptions, coalesce } from './coalesce.ts';
 export { isOfWitness } from './durable.ts';
 export type {
@@ -14,33 +45,8 @@ export type {
   Term,
 } from './entry.ts';
 export { RAFT_ERRORS } from './errors.ts';
-export type { Applying, CommittedCommand, RaftCommand, RaftResult, StateMachine } from './machine.ts';
-export { snapshotsAround } from './machines/in-turns.ts';
-export { keyValue } from './machines/key-value.ts';
-export { KEY_VALUE_DEFAULTS, type KeyValueLimits, type KeyValueState } from './machines/key-value-state.ts';
-export type {
-  Expectation,
-  KeyValueAnswer,
-  KeyValueChange,
-  KeyValueCommand,
-  KeyValueEntry,
-  KeyValueLease,
-  KeyValueQuery,
-  KeyValueRefusal,
-  KeyValueResult,
-} from './machines/key-value-types.ts';
-export { type MachineCopy, machineOf, type RunningMachine } from './machines/machine-of.ts';
-export { plainFromBytes, plainToBytes } from './machines/plain-bytes.ts';
-export { plainCopy, plainSize } from './machines/plain-data.ts';
-export {
-  SESSION_DEFAULTS,
-  type SessionCommand,
-  type SessionOptions,
-  type SessionRefusal,
-  type SessionResult,
-  type Sessions,
-  withSessions,
-} from './machines/sessions.ts';
+export type { CommittedCommand, RaftCommand, RaftResult } from './machine.ts';
+export { type MachineCopy, machineOf, type RunningMachine } from './machine-of.ts';
 export {
   type ChangedConfiguration,
   changeConfiguration,

@@ -11,8 +11,8 @@
  */
 import { type NodeId, sortedIds } from '@troupe/protocol';
 import { majorityOf } from '@troupe/quorum';
+import { plainToBytes } from '@troupe/state-machine';
 import type { Configuration, MembershipChange, NodeChange } from './entry.ts';
-import { plainToBytes } from './machines/plain-bytes.ts';
 import { MEMBERS_MAX } from './message-check.ts';
 
 /** It is part of one value of a store, of 64 KiB: a larger one would be committed, and end every member. @units bytes */

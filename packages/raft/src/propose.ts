@@ -1,9 +1,8 @@
 /** Commands into the leader's log. */
 import type { RequestId } from '@troupe/protocol';
+import { plainCopy, plainSize, plainToBytes } from '@troupe/state-machine';
 import { ENTRY_BYTES, type Entry, type LogIndex } from './entry.ts';
 import { lastIndexOf, lastTimeOf } from './log.ts';
-import { plainToBytes } from './machines/plain-bytes.ts';
-import { plainCopy, plainSize } from './machines/plain-data.ts';
 import { isLeaving } from './members.ts';
 import { COMMAND_BYTES_MAX } from './options.ts';
 import { refuse, refuseForDisk } from './refusal.ts';

@@ -1,11 +1,16 @@
 /** What Ongaro's thesis adds to the paper, section by section: leadership transfer, membership, compaction, clients, PreVote. */
 import type { NodeId, RequestId, Ticks } from '@troupe/protocol';
+import type { StateMachine } from '@troupe/state-machine';
+import {
+  plainFromBytes,
+  plainToBytes,
+  type SessionCommand,
+  type SessionResult,
+  withSessions,
+} from '@troupe/state-machine';
 import { describe, expect, test } from 'vitest';
 import { A, at, B, C, D, E, Group, ids, logOf, Member, type Setting, term, votersOnly } from './by-hand.fixture.ts';
 import type { MembershipChange, NodeChange } from './entry.ts';
-import type { StateMachine } from './machine.ts';
-import { plainFromBytes, plainToBytes } from './machines/plain-bytes.ts';
-import { type SessionCommand, type SessionResult, withSessions } from './machines/sessions.ts';
 import type { RaftReply } from './requests.ts';
 
 function add(node: NodeId): MembershipChange {

@@ -1,1 +1,27 @@
-export { IDENTITY } from './identity.ts';
+export { atOnce, join, restoreInTurns, snapshotInTurns, snapshotsAround } from './incremental-snapshots.ts';
+export { keyValue } from './key-value/key-value.ts';
+export { KEY_VALUE_DEFAULTS, type KeyValueLimits, type KeyValueState } from './key-value/key-value-state.ts';
+export type {
+  Expectation,
+  KeyValueAnswer,
+  KeyValueChange,
+  KeyValueCommand,
+  KeyValueEntry,
+  KeyValueLease,
+  KeyValueQuery,
+  KeyValueRefusal,
+  KeyValueResult,
+} from './key-value/key-value-types.ts';
+export { answerCopy } from './plain/answer-copy.ts';
+export { plainFromBytes, plainToBytes } from './plain/plain-bytes.ts';
+export { plainCopy, plainSize } from './plain/plain-data.ts';
+export {
+  SESSION_DEFAULTS,
+  type SessionCommand,
+  type SessionOptions,
+  type SessionRefusal,
+  type SessionResult,
+  type Sessions,
+  withSessions,
+} from './sessions/sessions.ts';
+export type { Applying, LogIndex, StateMachine } from './state-machine.ts';

@@ -15,6 +15,7 @@ import {
   type ReadConsistency,
   type Term,
 } from '@troupe/raft';
+import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { BackupFile } from './backup.ts';
 import { Asker } from './client/asker.ts';
 import { copyFrom } from './client/copier.ts';
@@ -23,7 +24,6 @@ import { listensNoMore, type RaftEvent, type RaftListener } from './client/liste
 import { Members } from './client/members.ts';
 import { Proposer } from './client/proposer.ts';
 import { answerOf, Reader } from './client/reader.ts';
-import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './client/request-options.ts';
 import { raftError } from './errors.ts';
 import { type ChangeOptions, type JoinOptions, Membership } from './membership.ts';
 import { type Cluster, Roster } from './roster.ts';

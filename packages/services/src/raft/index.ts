@@ -1,10 +1,10 @@
 /** Raft: the core and its machines, and clusters of it on the nodes of a system. `import * as raft from 'troupe/raft'`. */
 
 export * from '@troupe/raft';
+export type { RequestOptions } from '@troupe/replication';
 export { type Backup, readBackup, restore } from './backup.ts';
 export { type BootstrapOptions, bootstrap, type MemberBootstrapOptions } from './bootstrap.ts';
 export type { RaftEvent } from './client/listener.ts';
-export type { RequestOptions } from './client/request-options.ts';
 export { defineRaft, type RaftDefinition, type RaftSettings } from './define-raft.ts';
 export { RAFT_HOST_ERRORS, type RaftErrorCode } from './errors.ts';
 export type { RaftHandle, ReadOptions } from './handle.ts';

@@ -10,7 +10,7 @@ import type {
   KeyValueQuery,
   KeyValueResult,
 } from '@troupe/raft';
-import { checkRequestOptions, type RequestOptions } from './client/request-options.ts';
+import { checkRequestOptions, type RequestOptions } from '@troupe/replication';
 import { raftError } from './errors.ts';
 import type { RaftHandle, ReadOptions } from './handle.ts';
 

@@ -18,7 +18,7 @@ import {
   snapshotsAround,
   withSessions,
 } from '@troupe/raft';
-import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
+import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from '@troupe/replication';
 
 export type MemberQuery<Query> =
   /** `mayWait`: whoever asks it asks again where it is put off. */

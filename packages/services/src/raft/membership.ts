@@ -2,6 +2,7 @@
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import type { Configuration, MembershipChange, NodeChange, RaftReply, RaftRequest } from '@troupe/raft';
+import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { type Asker, pause } from './client/asker.ts';
 import {
   committedBefore,
@@ -11,7 +12,6 @@ import {
   votesGivenBy,
 } from './client/fit-to-vote.ts';
 import type { Members } from './client/members.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './client/request-options.ts';
 import { raftError } from './errors.ts';
 import type { Roster } from './roster.ts';
 

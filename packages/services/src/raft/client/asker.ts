@@ -1,10 +1,10 @@
 /** Requests that are no commands and no reads: of one member, or of whoever leads. */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
+import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import { type Members, type Outcome, reasonOf, SILENCE_MILLISECONDS } from './members.ts';
 import { cancelled, finalRefusalError, notInTime, type Refused, refusalError } from './refusals.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 const PAUSE_MILLISECONDS = 10;
 /** A thread that is busy for a moment misses an election timeout, and is no reason to give up; commands wait for each attempt. */

@@ -5,10 +5,10 @@
  */
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
+import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import type { MemberAnswer } from '../member-machine.ts';
 import { isUnsendable, type Members } from './members.ts';
 import { answerOf, type Reader } from './reader.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 type Copy = Extract<MemberAnswer<unknown>, { kind: 'copy' }>;
 

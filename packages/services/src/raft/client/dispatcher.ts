@@ -8,11 +8,10 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
+import { PendingCall, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import { isUnsendable, type Members, SILENCE_MILLISECONDS } from './members.ts';
-import { PendingCall } from './pending-call.ts';
 import { cancelled, notInTime, outcomeUnknown, reasonIn, refusalError } from './refusals.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 /** Within what a session keeps replies for. */
 const OUTSTANDING_MAX = 8_192;

@@ -16,11 +16,11 @@ import {
   type RaftStatus,
   type Term,
 } from '@troupe/raft';
+import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import { pause } from './asker.ts';
 import { type Members, SILENCE_MILLISECONDS } from './members.ts';
 import { cancelled, notInTime } from './refusals.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 /** What is no change at all is for the leader to refuse. */
 function nodeChangesIn(change: MembershipChange): readonly NodeChange[] {

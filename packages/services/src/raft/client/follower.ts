@@ -6,11 +6,11 @@
 import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { ReadConsistency } from '@troupe/raft';
+import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import type { MemberAnswer } from '../member-machine.ts';
 import type { RaftEvent } from './listener.ts';
 import { isUnsendable, type Members, type Outcome } from './members.ts';
-import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 /** A member that says nothing for so long is asked; one that does not answer in as much, at first, is given up for another. @units milliseconds */
 const SILENCE_MILLISECONDS = 1_000;

@@ -8,15 +8,19 @@ import {
   type SessionCommand,
   type SessionResult,
 } from '@troupe/raft';
-import { BlockWriter, sizeOfBlock } from '../block.ts';
+import type { PendingCall } from '@troupe/replication';
+import {
+  BlockWriter,
+  ClientSession,
+  checkRequestOptions,
+  type RequestOptions,
+  refusedPart,
+  sizeOfBlock,
+} from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import { type ReceivedResult, resultReceiver, type SentResult } from '../member-machine.ts';
-import { ClientSession } from './client-session.ts';
 import { Dispatcher, unsettled } from './dispatcher.ts';
 import type { Members } from './members.ts';
-import type { PendingCall } from './pending-call.ts';
-import { refusedPart } from './refused-part.ts';
-import { checkRequestOptions, type RequestOptions } from './request-options.ts';
 
 /** What a command takes beside its data. @units bytes */
 const ENVELOPE_BYTES = 64;

@@ -1,10 +1,10 @@
 /** Linearizable reads: those of one turn share a request, and go again until they are answered. */
 import { plainCopy, type RaftReply, type ReadConsistency } from '@troupe/raft';
+import type { RequestOptions } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { Members } from './members.ts';
-import type { RequestOptions } from './request-options.ts';
 
 /** A read is small; what it is answered with is the machine's to bound, and how many at once the member's. @units bytes */
 const QUERY_BYTES = 256;

@@ -3,6 +3,9 @@
  * on: keys are kept in blocks that are copied before they change, and of entries those that go are kept until they are written.
  */
 import type { Ticks } from '@troupe/protocol';
+import { malformed } from '../plain/plain-bytes.ts';
+import { plainSize } from '../plain/plain-data.ts';
+import { PartsReader, PartsWriter } from '../plain/plain-parts.ts';
 import {
   changesAfter,
   emptyStore,
@@ -12,9 +15,6 @@ import {
   sizeOf,
 } from './key-value-state.ts';
 import type { KeyValueChange } from './key-value-types.ts';
-import { malformed } from './plain-bytes.ts';
-import { plainSize } from './plain-data.ts';
-import { PartsReader, PartsWriter } from './plain-parts.ts';
 
 const FORMAT = 'key-value 2';
 

@@ -6,8 +6,9 @@
  * nothing is committed, `pass-time` must be. Everything is bounded; what goes beyond a bound is refused and changes nothing.
  */
 import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
-import type { Applying, StateMachine } from '../machine.ts';
-import { snapshotsBy } from './in-turns.ts';
+import { snapshotsBy } from '../incremental-snapshots.ts';
+import { isSamePlain, plainSize } from '../plain/plain-data.ts';
+import type { Applying, StateMachine } from '../state-machine.ts';
 import { restored, snapshotOf } from './key-value-snapshot.ts';
 import {
   changesAfter,
@@ -31,7 +32,6 @@ import type {
   KeyValueRefusal,
   KeyValueResult,
 } from './key-value-types.ts';
-import { isSamePlain, plainSize } from './plain-data.ts';
 
 /** @throws TROUPE_CORE_OPTIONS */
 export function keyValue(

@@ -1,8 +1,8 @@
 /** Runs a user's state machine for a member: what the core's `apply` effect is executed by, on every host. */
 import { assertDefined, unreachable } from '@troupe/protocol';
-import type { RaftCommand, RaftResult, StateMachine } from '../machine.ts';
-import { answerCopy } from './answer-copy.ts';
-import { atOnce, join, restoreInTurns, snapshotInTurns } from './in-turns.ts';
+import type { StateMachine } from '@troupe/state-machine';
+import { answerCopy, atOnce, join, restoreInTurns, snapshotInTurns } from '@troupe/state-machine';
+import type { RaftCommand, RaftResult } from './machine.ts';
 
 export interface RunningMachine {
   (command: RaftCommand): RaftResult;

@@ -1,8 +1,7 @@
 import { ticks } from '@troupe/protocol';
+import { keyValue, snapshotsAround } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
-import type { LogIndex } from '../entry.ts';
-import { snapshotsAround } from './in-turns.ts';
-import { keyValue } from './key-value.ts';
+import type { LogIndex } from './entry.ts';
 import { machineOf } from './machine-of.ts';
 
 const put = (index: number, key: string) => ({

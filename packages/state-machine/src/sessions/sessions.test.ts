@@ -1,9 +1,8 @@
 import { type Ticks, ticks } from '@troupe/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { LogIndex } from '../entry.ts';
-import type { StateMachine } from '../machine.ts';
-import { plainFromBytes, plainToBytes } from './plain-bytes.ts';
+import { plainFromBytes, plainToBytes } from '../plain/plain-bytes.ts';
+import type { LogIndex, StateMachine } from '../state-machine.ts';
 import { type SessionCommand, withSessions } from './sessions.ts';
 
 /** Writes down what it applies: each command twice would be seen. */

@@ -3,9 +3,9 @@
  * go on. One that does not is asked at once.
  */
 import { TroupeError } from '@troupe/protocol';
-import type { StateMachine } from '../machine.ts';
-import { malformed } from './plain-bytes.ts';
-import { disclose, enclose } from './plain-parts.ts';
+import { malformed } from './plain/plain-bytes.ts';
+import { disclose, enclose } from './plain/plain-parts.ts';
+import type { StateMachine } from './state-machine.ts';
 
 /** Copied between two pauses. Memory that is touched for the first time costs more than the copying. */
 const PIECE_BYTES = 1 << 19;

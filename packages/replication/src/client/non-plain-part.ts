@@ -1,5 +1,5 @@
 /** Which part of a command is no plain data: looked for only once it was refused, since that takes several walks. */
-import { plainCopy } from '@troupe/raft';
+import { plainCopy } from '@troupe/state-machine';
 
 /** As in `an instance of class Date at command.value.due`. */
 export function refusedPart(command: unknown): string {

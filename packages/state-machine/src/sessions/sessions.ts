@@ -11,9 +11,9 @@
  * @paper Ongaro's thesis §6.3
  */
 import { assertOption, type Ticks, ticks } from '@troupe/protocol';
-import type { Applying, StateMachine } from '../machine.ts';
-import { snapshotsAround } from './in-turns.ts';
-import { plainCopy } from './plain-data.ts';
+import { snapshotsAround } from '../incremental-snapshots.ts';
+import { plainCopy } from '../plain/plain-data.ts';
+import type { Applying, StateMachine } from '../state-machine.ts';
 import { Replies } from './replies.ts';
 
 export type SessionCommand<Command> =

@@ -1,0 +1,186 @@
+/**
+ * Everything that a client takes from its surroundings: time, timers, randomness and access to actors. A client written against
+ * `ClientHost` runs unchanged in the main program, in an actor on any thread, and in the actor simulator.
+ */
+import {
+  actorError,
+  type Context,
+  type Definition,
+  type Kernel,
+  type Logger,
+  type OwnedRef,
+  optionInvalid,
+  type Ref,
+  type SpawnArguments,
+  System,
+} from '@troupe/actors';
+
+/** Cancels a timer or removes a listener. Calling it twice is harmless. */
+export type Cancel = () => void;
+
+/** Time and randomness. It uses callbacks only, so a synchronous simulation can implement it too. */
+export interface Scheduler {
+  /** Returns monotonic milliseconds. */
+  now(): number;
+  /** Calls `fire` once, after `delay` milliseconds. */
+  after(delay: number, fire: () => void): Cancel;
+  /** Calls `run` after the current synchronous work, before time advances. */
+  soon(run: () => void): void;
+  /** Returns an integer in [0, n). `label` is constant text that names the draw in a simulation's schedule. */
+  choose(label: string, n: number): number;
+}
+
+/** The owner of a client: a system, or one incarnation of an actor (its `ctx`). */
+export type ClientOwner = System | Context;
+
+const RANDOM_STEPS = 2 ** 30;
+const hosts = new WeakMap<ClientOwner, ClientHost>();
+
+/**
+ * Returns the host of a system or of an actor's `ctx`. The same owner always gets the same object, so the host can be the key
+ * of a `WeakMap` that caches clients outside the actor's state.
+ *
+ * @throws TROUPE_OPTION_INVALID if `owner` is neither
+ * @example
+ * ```ts
+ * const host = clientHost(ctx);
+ * const server = await host.whereis<RefOf<typeof Server>>('server');
+ * const cancel = host.after(1_000, () => server?.tell.ping());
+ * ```
+ */
+export function clientHost(owner: ClientOwner): ClientHost {
+  let host = hosts.get(owner);
+  if (host === undefined) {
+    host = new ClientHost(owner);
+    hosts.set(owner, host);
+  }
+  return host;
+}
+
+/**
+ * A client's view of its node. The host ends with its owner: when the system ends, or when the actor stops or restarts. Pending
+ * timers are then cancelled. Callbacks run as in `detached`.
+ */
+export class ClientHost implements Scheduler {
+  /** The name of the node that the client runs on. */
+  readonly node: string;
+  readonly log: Logger;
+  private readonly owner: ClientOwner;
+  private readonly kernel: Kernel;
+  private readonly timers = new Set<Cancel>();
+  private readonly endListeners = new Set<() => void>();
+  private readonly runDetached: (body: () => unknown) => void;
+  private ended = false;
+
+  /** @internal Use `clientHost`. */
+  constructor(owner: ClientOwner) {
+    const kernel = owner instanceof System ? owner.kernel : (owner as Partial<Context> | undefined)?.cell?.kernel;
+    if (kernel === undefined) throw optionInvalid('the owner of a client', "a system or an actor's ctx", owner);
+    this.owner = owner;
+    this.kernel = kernel;
+    this.node = kernel.name;
+    this.log = owner instanceof System ? kernel.host.log : owner.log;
+    this.runDetached = kernel.current.outside((body) => body());
+    if (owner instanceof System) void owner.whenEnded.then(() => this.end());
+    else owner.whenOver(() => this.end());
+  }
+
+  /** Whether the owner has ended. */
+  get isEnded(): boolean {
+    return this.ended;
+  }
+
+  now(): number {
+    return this.kernel.timers.now();
+  }
+
+  after(delay: number, fire: () => void): Cancel {
+    if (this.ended) return () => {};
+    const { timers } = this.kernel;
+    const cancel = (): void => {
+      this.timers.delete(cancel);
+      timers.cancel(timer);
+    };
+    const timer = timers.after(delay, () => {
+      this.timers.delete(cancel);
+      this.runDetached(fire);
+    });
+    this.timers.add(cancel);
+    return cancel;
+  }
+
+  soon(run: () => void): void {
+    this.kernel.host.turns.soon(() => this.runDetached(run));
+  }
+
+  choose(label: string, n: number): number {
+    return this.kernel.host.choose(label, n);
+  }
+
+  /** Returns a number in [0, 1). */
+  random(): number {
+    return this.choose('random', RANDOM_STEPS) / RANDOM_STEPS;
+  }
+
+  /**
+   * Resolves after `delay` milliseconds. Unlike `ctx.sleep`, it is not tied to the message being handled.
+   *
+   * @throws (rejects) TROUPE_STOPPED if the owner ends first
+   */
+  sleep(delay: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const removeListener = this.onEnd(() =>
+        reject(
+          actorError('TROUPE_STOPPED', 'Cannot wait any longer: the system or actor that owns this client has ended.'),
+        ),
+      );
+      this.after(delay, () => {
+        removeListener();
+        resolve();
+      });
+    });
+  }
+
+  /**
+   * Runs `body` on behalf of no actor. An ask made there does not inherit the deadline or cancellation of the message being
+   * handled. Use it for requests that serve several callers or outlive the handler.
+   */
+  detached<T>(body: () => T): T {
+    let result: T | undefined;
+    this.runDetached(() => {
+      result = body();
+    });
+    return result as T;
+  }
+
+  /** Finds an actor by the name that it was spawned with. */
+  whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
+    return this.detached(() => this.kernel.names.find(name) as Promise<R | undefined>);
+  }
+
+  /**
+   * Spawns an actor that the owner supervises.
+   *
+   * @throws (rejects) as `system.spawn` and `ctx.spawn` do
+   */
+  spawn<A extends readonly [argument?: unknown], S, P>(
+    definition: Definition<A, S, P>,
+    ...args: SpawnArguments<A>
+  ): Promise<OwnedRef<P>> {
+    return this.owner.spawn(definition, ...args);
+  }
+
+  /** Calls `listener` when the owner ends, or immediately if it has ended. */
+  onEnd(listener: () => void): Cancel {
+    if (this.ended) listener();
+    else this.endListeners.add(listener);
+    return () => void this.endListeners.delete(listener);
+  }
+
+  private end(): void {
+    this.ended = true;
+    for (const cancel of this.timers) cancel();
+    for (const listener of this.endListeners) this.runDetached(listener);
+    this.endListeners.clear();
+  }
+}

@@ -1,0 +1,60 @@
+/**
+ * The replicated state machine that users write: deterministic, synchronous functions over a private state. Every replica
+ * applies the same commands in the same order, so every replica reaches the same state.
+ */
+import type { Brand, Ticks } from '@troupe/protocol';
+
+/** The position of an entry in a replicated log. The first entry has index 1. */
+export type LogIndex = Brand<number, 'LogIndex'>;
+
+/** The log position and time of a command. Both are the same on every replica. */
+export interface Applying {
+  /** The index of the command's log entry. Commands that were proposed together may share an entry. */
+  readonly index: LogIndex;
+  /** Log time. It never decreases, and it advances only when an entry is committed. */
+  readonly time: Ticks;
+}
+
+/**
+ * A deterministic state machine that a consensus protocol replicates.
+ *
+ * @example
+ * ```ts
+ * const counter: StateMachine<{ sum: number }, number, null, number, number> = {
+ *   create: () => ({ sum: 0 }),
+ *   apply: (state, amount) => (state.sum += amount),
+ *   query: (state) => state.sum,
+ *   snapshot: (state) => plainToBytes(state),
+ *   restore: (data) => plainFromBytes(data) as { sum: number },
+ * };
+ * ```
+ */
+export interface StateMachine<State, Command, Query, Result, Answer> {
+  /**
+   * Identifies everything besides the commands that results depend on, such as limits. The log is applied again at each start,
+   * so a store written under another version is rejected. Without a version, changes to `apply` are not detected.
+   */
+  readonly version?: string;
+  /** Returns the initial state. */
+  create(): State;
+  /** Applies a command and returns its result. May mutate the state. Must not throw: report a failed command in the result. */
+  apply(state: State, command: Command, at: Applying): Result;
+  /** Answers a query. Must not change the state. */
+  query(state: State, query: Query): Answer;
+  /** Serializes the whole state to at least one byte. Equal states must give equal bytes. */
+  snapshot(state: State): Uint8Array;
+  /**
+   * Rebuilds a state from the bytes of `snapshot`.
+   *
+   * @throws if another machine or version wrote the bytes
+   */
+  restore(data: Uint8Array): State;
+  /**
+   * Serializes a large state incrementally, because `snapshot` blocks the thread and its heartbeats. Yield about once a
+   * millisecond. The returned parts must add up to the bytes that `snapshot` would have returned at the first step, even if
+   * commands are applied between steps.
+   */
+  snapshotInTurns?(state: State): Generator<void, readonly Uint8Array[], void>;
+  /** Restores a large state incrementally. No other method is called until it ends. `data` may be a view of a larger buffer. */
+  restoreInTurns?(data: Uint8Array): Generator<void, State, void>;
+}
