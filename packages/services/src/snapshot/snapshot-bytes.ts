@@ -1,25 +1,40 @@
-/** Snapshots as bytes, for files: of systems of actors, and of cores. */
+/** Serializes snapshots of actor systems and of protocol cores. */
 
 import * as util from 'node:util';
 import { mustBeRecorded, mustBeSnapshot, recordedOf, relocated, type SystemSnapshot, snapshotOf } from '@troupe/actors';
 import { valueInspector } from '@troupe/codec';
 import { type GlobalSnapshot, openSnapshot, sealSnapshot } from '@troupe/snapshot';
+import { currentModuleUrl } from './moved-modules.ts';
 
 const inspector = valueInspector(util);
 
-/** @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED */
+/**
+ * Serializes a snapshot, with a format version and a checksum.
+ *
+ * @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED
+ */
 export function encodeSnapshot(snapshot: SystemSnapshot | GlobalSnapshot): Uint8Array {
   if (typeof snapshot === 'object' && snapshot !== null && 'parts' in snapshot)
     return sealSnapshot(snapshot, 'cores', inspector);
   return sealSnapshot(recordedOf(snapshot, inspector), 'system', inspector);
 }
 
-/** Of a system of actors. @throws TROUPE_SNAPSHOT_BYTES, TROUPE_SNAPSHOT_INVALID */
+/**
+ * Deserializes the snapshot of an actor system. Pass the result to `createSystem({ restore })`.
+ *
+ * @throws TROUPE_SNAPSHOT_BYTES, TROUPE_SNAPSHOT_INVALID
+ */
 export function decodeSnapshot(bytes: Uint8Array): SystemSnapshot {
-  return mustBeSnapshot(snapshotOf(mustBeRecorded(openSnapshot(bytes, 'system'))));
+  const snapshot = mustBeSnapshot(snapshotOf(mustBeRecorded(openSnapshot(bytes, 'system'))));
+  const urls = snapshot.definitions.map(({ key }) => key.slice(0, key.lastIndexOf('#')));
+  return urls.some((url) => currentModuleUrl(url) !== url) ? relocateSnapshot(snapshot, currentModuleUrl) : snapshot;
 }
 
-/** Of cores: what is in it is for the core to judge that is restored from it. @throws TROUPE_SNAPSHOT_BYTES */
+/**
+ * Deserializes a global snapshot of protocol cores. The core that is restored from it must validate the contents.
+ *
+ * @throws TROUPE_SNAPSHOT_BYTES
+ */
 export function decodeGlobalSnapshot<State = unknown, Message = unknown>(
   bytes: Uint8Array,
 ): GlobalSnapshot<State, Message> {
@@ -27,9 +42,9 @@ export function decodeGlobalSnapshot<State = unknown, Message = unknown>(
 }
 
 /**
- * The same snapshot with modules that stand elsewhere now, as where it is restored on another machine:
- * `relocateSnapshot(snapshot, (url) => url.replace('/app-1/', '/app-2/'))`.
+ * Returns a copy of a snapshot with rewritten module URLs. Use it when the application has moved to another folder.
  *
+ * @param moved returns the new URL for each module URL in the snapshot
  * @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED, TROUPE_OPTION_INVALID
  */
 export function relocateSnapshot(snapshot: SystemSnapshot, moved: (url: string) => string): SystemSnapshot {

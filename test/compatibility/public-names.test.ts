@@ -1,0 +1,23 @@
+/** Programs written against release 0.1.0 keep working: no export, flag or error code may disappear. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import released from './0.1.0/public-names.json' with { type: 'json' };
+import { exportedNames } from './exported-names.ts';
+import { troupe } from './fixtures/troupe.ts';
+
+const missing = (names: string[], present: string[]) => names.filter((name) => !present.includes(name));
+
+describe('release 0.1.0', () => {
+  it.each(Object.entries(released.exports))('%s still exports its values and types', (entry, names) => {
+    expect(missing(names, exportedNames(entry, import.meta.url))).toEqual([]);
+  });
+
+  it.each(Object.entries(released.flags))('troupe %s still has its flags', (command, flags) => {
+    expect(missing(flags, troupe(command, '--help').stdout.match(/--[a-z][a-z-]*/g) ?? [])).toEqual([]);
+  });
+
+  it('still has its error codes', () => {
+    const list = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
+    expect(missing(released.errorCodes, list.match(/TROUPE_[A-Z_]+/g) ?? [])).toEqual([]);
+  });
+});

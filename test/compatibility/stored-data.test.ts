@@ -1,0 +1,79 @@
+/** Data stored by release 0.1.0 opens whole. `record-release.ts` shows what each sample holds. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { gunzipSync } from 'node:zlib';
+import { createSystem, type RefOf } from 'troupe';
+import * as raft from 'troupe/raft';
+import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import files from './0.1.0/files.json' with { type: 'json' };
+import { type Counter, Store } from './fixtures/definitions.ts';
+import { troupe } from './fixtures/troupe.ts';
+
+const nodes = ['n1', 'n2', 'n3'];
+const sample = (name: string) => fileURLToPath(new URL(`./0.1.0/${name}`, import.meta.url));
+let folder: string;
+
+beforeAll(() => {
+  folder = mkdtempSync(join(tmpdir(), 'compatibility-'));
+  for (const [path, packed] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), gunzipSync(Buffer.from(packed, 'base64')));
+  }
+});
+afterAll(() => rmSync(folder, { recursive: true }));
+
+async function expectRecordedKeys(cluster: string, directory: string) {
+  await using system = await createSystem();
+  const onMain = { n1: 'main', n2: 'main', n3: 'main' };
+  await using handle = await raft.start(system, { machine: Store, cluster, nodes: onMain, storage: { directory } });
+  using store = new raft.KeyValueStore(handle);
+  const { entries } = await store.range();
+  const expected = Array.from({ length: 39 }, (_, at) => [`key-${at + 1}`, { index: at + 1, text: 'grüße' }]);
+  expect(Object.fromEntries(entries.map(({ key, value }) => [key, value]))).toEqual({
+    ...Object.fromEntries(expected),
+    'after-compaction': [1n, new Uint8Array([1, 2])],
+  });
+  expect(await store.put('new', 1)).toBe(43);
+}
+
+describe('release 0.1.0', () => {
+  it.each(['store', 'crashed-store'])('opens a compacted three-member Raft %s', async (name) => {
+    await expectRecordedKeys('Store', join(folder, name));
+  });
+
+  it('restores a Raft backup', async () => {
+    const directory = join(folder, 'restored');
+    await raft.restore(join(folder, 'backup'), { cluster: 'Restored', nodes, directory });
+    await expectRecordedKeys('Restored', directory);
+  });
+
+  it('restores a system snapshot that names modules of Troupe which have moved', async () => {
+    const fixtures = new URL('./fixtures/', import.meta.url).href;
+    const stored = decodeSnapshot(readFileSync(join(folder, 'system-snapshot')));
+    const restore = relocateSnapshot(stored, (url) => url.replace(/^file:\/\/\/app\/(?=definitions)/, fixtures));
+    await using system = await createSystem({ nodes: 3, restore });
+    const counter = await system.whereis<RefOf<typeof Counter>>('counter');
+    expect(await counter?.ask.add(1)).toBe(42);
+    expect(await system.whereis('machine-ids')).toBeDefined();
+    await using handle = await raft.attach(system, { machine: Store, nodes, storage: 'memory' });
+    expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value: 1 } });
+    expect(await handle.propose({ kind: 'put', key: 'b', value: 2 })).toMatchObject({ revision: 2 });
+  });
+
+  it.each([
+    ['commit', 'commit.schedule'],
+    ['examples/lost-update/simulation.ts', 'actors.schedule'],
+  ])('replays a schedule of %s to its violation', (simulation, file) => {
+    const { status, stdout } = troupe('sim', simulation, '--replay', sample(file), '--json');
+    expect(JSON.parse(stdout)).toMatchObject({ violation: { property: expect.any(String) } });
+    expect(status).toBe(1);
+  });
+
+  it('reads a history and finds its stale read', () => {
+    const { stdout } = troupe('check', sample('history.jsonl'), '--model', 'register', '--json');
+    expect(JSON.parse(stdout)).toMatchObject({ verdict: 'illegal' });
+  });
+});
