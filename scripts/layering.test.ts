@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { show } from './finding.ts';
-import { readArchitecture } from './floors.ts';
 import { checkLayering } from './layering.ts';
+import { readArchitecture } from './layers.ts';
 import type { Manifest, Member, Package } from './workspace.ts';
 
 const EXPORTS = { '.': './src/index.ts', './internal/*': null };
@@ -54,16 +54,16 @@ describe('layering', () => {
   it('refuses an import that goes up', () => {
     const codec = pack('codec', { 'index.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
     expect(check([codec, pack('actors', {})])).toEqual([
-      'packages/codec/src/index.ts:1  may not import @troupe/actors: imports go down only: codec is on F1, actors on F2',
+      'packages/codec/src/index.ts:1  may not import @troupe/actors: imports go down only: codec is on L1, actors on L2',
     ]);
   });
 
-  it('refuses an import on the same floor, of a type too', () => {
+  it('refuses an import on the same layer, of a type too', () => {
     const raft = pack('raft', { 'raft.ts': "import type { Lock } from '@troupe/lock';" }, on('@troupe/lock'));
-    expect(check([raft, pack('lock', {})])).toEqual([expect.stringContaining('raft is on F3, lock on F3')]);
+    expect(check([raft, pack('lock', {})])).toEqual([expect.stringContaining('raft is on L3, lock on L3')]);
   });
 
-  it('holds tests to the floors', () => {
+  it('holds tests to the layers', () => {
     const codec = pack(
       'codec',
       { 'a.test.ts': "import '@troupe/actors';" },
@@ -74,7 +74,7 @@ describe('layering', () => {
 
   it('refuses a pure package that imports one that is not, from below too', () => {
     const raft = pack('raft', { 'raft.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
-    expect(check([raft, pack('actors', {})])).toEqual([expect.stringContaining('F3 is pure, and actors is not')]);
+    expect(check([raft, pack('actors', {})])).toEqual([expect.stringContaining('L3 is pure, and actors is not')]);
   });
 
   it('refuses a host that imports a protocol, and check importing what it judges', () => {
@@ -91,8 +91,8 @@ describe('layering', () => {
     expect(check([broadcast, pack('codec', {})])).toEqual([expect.stringContaining('broadcast imports protocol only')]);
   });
 
-  it('refuses a package without a floor', () => {
-    expect(check([pack('novel', {})])).toEqual(['scripts/floors.json  gives novel no floor: add it to one']);
+  it('refuses a package without a layer', () => {
+    expect(check([pack('novel', {})])).toEqual(['scripts/layers.json  gives novel no layer: add it to one']);
   });
 
   it('refuses a relative import that leaves the package', () => {
@@ -128,13 +128,13 @@ describe('layering', () => {
   });
 
   it.each(['process.hrtime()', 'crypto.randomUUID()', 'queueMicrotask(a)'])('keeps %s out of the kernel', (text) => {
-    expect(check([pack('actors', { 'a.ts': text })])).toEqual([expect.stringContaining('F2 has only its host')]);
+    expect(check([pack('actors', { 'a.ts': text })])).toEqual([expect.stringContaining('L2 has only its host')]);
   });
 
-  it.each(['Date.now()', 'Math.random()', 'performance.now()', 'setTimeout(a, 1)'])('keeps %s off F0 to F3', (text) => {
+  it.each(['Date.now()', 'Math.random()', 'performance.now()', 'setTimeout(a, 1)'])('keeps %s off L0 to L3', (text) => {
     for (const id of ['protocol', 'codec', 'actors', 'broadcast']) {
       expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
-        expect.stringMatching(/a\.ts:1 {2}F\d takes time and randomness from its host/),
+        expect.stringMatching(/a\.ts:1 {2}L\d takes time and randomness from its host/),
       ]);
     }
     expect(check([pack('threads', { 'a.ts': text })])).toEqual([]);

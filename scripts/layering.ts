@@ -5,7 +5,7 @@
 import { builtinModules } from 'node:module';
 import { posix } from 'node:path';
 import type { Finding } from './finding.ts';
-import { type Architecture, FLOORS_PATH, floorOf, refusal } from './floors.ts';
+import { type Architecture, LAYERS_PATH, layerOf, refusal } from './layers.ts';
 import { type ModuleFacts, readModuleFacts, type Use } from './module-facts.ts';
 import { isTestMaterial, type Member, type Package, type SourceFile } from './workspace.ts';
 
@@ -43,8 +43,8 @@ class PackageCheck {
   }
 
   run(): Finding[] {
-    if (floorOf(this.#input.architecture, this.#pack.id) === undefined) {
-      this.#found(FLOORS_PATH, undefined, `gives ${this.#pack.id} no floor: add it to one`);
+    if (layerOf(this.#input.architecture, this.#pack.id) === undefined) {
+      this.#found(LAYERS_PATH, undefined, `gives ${this.#pack.id} no layer: add it to one`);
     }
     for (const source of this.#pack.sources) this.#checkSource(source);
     this.#checkReach();
@@ -102,33 +102,33 @@ class PackageCheck {
 
   #externalProblem(name: string): string | undefined {
     const { architecture } = this.#input;
-    if (floorOf(architecture, this.#pack.id)?.pure !== true) return undefined;
+    if (layerOf(architecture, this.#pack.id)?.pure !== true) return undefined;
     if (architecture.externals[this.#pack.id]?.includes(name) === true) return undefined;
     return `is a core and may not import ${name}: take it through an interface`;
   }
 
   #checkPurity(source: SourceFile, facts: ModuleFacts): void {
-    const floor = floorOf(this.#input.architecture, this.#pack.id);
+    const layer = layerOf(this.#input.architecture, this.#pack.id);
     const each = (uses: readonly Use[], problem: (what: string) => string) => {
       for (const use of uses) this.#found(source.path, use.line, problem(use.what));
     };
-    if (floor?.timeless === true) {
+    if (layer?.timeless === true) {
       const timers = facts.imports.filter((use) => /^node:(timers|perf_hooks)\b/.test(use.what));
       each(
         [...facts.timing, ...timers],
-        (what) => `${floor.floor} takes time and randomness from its host, not ${what}`,
+        (what) => `${layer.layer} takes time and randomness from its host, not ${what}`,
       );
     }
     const { globals, hosts } = this.#input.architecture;
-    if (floor === undefined || !(floor.pure || floor.timeless) || hosts.some((path) => source.path.startsWith(path)))
+    if (layer === undefined || !(layer.pure || layer.timeless) || hosts.some((path) => source.path.startsWith(path)))
       return;
-    const is = `${floor.floor} ${floor.pure ? 'is pure' : 'has only its host'} and may not`;
+    const is = `${layer.layer} ${layer.pure ? 'is pure' : 'has only its host'} and may not`;
     const builtins = facts.imports.filter((use) => use.what.startsWith('node:'));
     const computed = facts.imports.filter((use) => use.what === '');
     each(builtins, (what) => `${is} import ${what}: take it through an interface`);
     each(computed, () => `${is} import what it computes`);
-    if (floor.pure)
-      each(facts.async, (what) => `${floor.floor} is synchronous and may not use ${what}: a host does what takes time`);
+    if (layer.pure)
+      each(facts.async, (what) => `${layer.layer} is synchronous and may not use ${what}: a host does what takes time`);
     const world = facts.world.filter((use) => globals[this.#pack.id]?.includes(use.what) !== true);
     each(world, (what) => `${is} use ${what}: take it through an interface`);
   }
@@ -175,7 +175,7 @@ class PackageCheck {
   }
 }
 
-/** Private members are on no floor, but declare packages and reach them by their public names only, as users do. */
+/** Private members are on no layer, but declare packages and reach them by their public names only, as users do. */
 function checkMember({ folder, manifest }: Member, source: SourceFile, { packages, tools }: LayeringInput): Finding[] {
   const problemOf = (what: string): string | undefined => {
     if (isRelative(what)) {

@@ -2,8 +2,8 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { floorOf, readArchitecture } from './floors.ts';
 import { checkLayering } from './layering.ts';
+import { layerOf, readArchitecture } from './layers.ts';
 import { checkManifests } from './manifests.ts';
 import { newPackage } from './new-package.ts';
 import { readSnippets } from './snippets.ts';
@@ -13,7 +13,7 @@ let root: string;
 
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'troupe-new-'));
-  for (const path of ['scripts/floors.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(root, path));
+  for (const path of ['scripts/layers.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(root, path));
   mkdirSync(join(root, 'packages'));
 });
 
@@ -40,7 +40,7 @@ describe('a new package', () => {
     ]);
   });
 
-  it('without types of Node where its floor is pure', () => {
+  it('without types of Node where its layer is pure', () => {
     newPackage({ id: 'raft' }, root);
     newPackage({ id: 'storage' }, root);
     const options = (id: string) => readJson<{ compilerOptions: object }>(join(root, `packages/${id}/tsconfig.json`));
@@ -48,13 +48,13 @@ describe('a new package', () => {
     expect(options('storage').compilerOptions).not.toHaveProperty('types');
   });
 
-  it('gets the floor that is asked for, or that of the protocols, where the architecture has none for it', () => {
-    expect(() => newPackage({ id: 'a-host', floor: 'F9' }, root)).toThrow(
-      /Expected --floor to be one of F0, .* got F9/,
+  it('gets the layer that is asked for, or that of the protocols, where the architecture has none for it', () => {
+    expect(() => newPackage({ id: 'a-host', layer: 'L99' }, root)).toThrow(
+      /Expected --layer to be one of L0, .* got L99/,
     );
-    newPackage({ id: 'a-host', floor: 'F4' }, root);
+    newPackage({ id: 'a-host', layer: 'L4' }, root);
     newPackage({ id: 'a-protocol' }, root);
-    expect(['a-host', 'a-protocol'].map((id) => floorOf(readArchitecture(root), id)?.floor)).toEqual(['F4', 'F3']);
+    expect(['a-host', 'a-protocol'].map((id) => layerOf(readArchitecture(root), id)?.layer)).toEqual(['L4', 'L3']);
   });
 
   it('refuses a name that is taken or no name', () => {

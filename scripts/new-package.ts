@@ -1,21 +1,21 @@
-/** `npm run new-package NAME [-- --floor F3] [--description TEXT]`: makes a package of one page, on its floor. */
+/** `npm run new-package NAME [-- --layer L3] [--description TEXT]`: makes a package of one page, on its layer. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Architecture, FLOORS_PATH, type Floor, floorOf, readArchitecture } from './floors.ts';
+import { type Architecture, LAYERS_PATH, type Layer, layerOf, readArchitecture } from './layers.ts';
 import { nameOfPackage, SHARED } from './manifests.ts';
 import { runTool } from './run-tool.ts';
 import { ROOT, readPackages } from './workspace.ts';
 
 export interface NewPackage {
   readonly id: string;
-  /** Counts only where the architecture gives the package no floor yet. Default: that of the protocols. */
-  readonly floor?: string | undefined;
+  /** Counts only where the architecture gives the package no layer yet. Default: that of the protocols. */
+  readonly layer?: string | undefined;
   readonly description?: string | undefined;
 }
 
 /** Writes the package, and returns the paths that it wrote or changed. */
-export function newPackage({ id, floor: wanted = 'F3', description }: NewPackage, root: string = ROOT): string[] {
+export function newPackage({ id, layer: wanted = 'L3', description }: NewPackage, root: string = ROOT): string[] {
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(id)) throw new Error(`Expected a name such as hash-ring, got "${id}".`);
   if (existsSync(join(root, 'packages', id))) throw new Error(`Expected a new name, got ${id}, which packages/ has.`);
   const written: string[] = [];
@@ -25,12 +25,12 @@ export function newPackage({ id, floor: wanted = 'F3', description }: NewPackage
     written.push(path);
   };
   const architecture = readArchitecture(root);
-  const known = floorOf(architecture, id);
-  const floor = known ?? chooseFloor(architecture, id, wanted);
+  const known = layerOf(architecture, id);
+  const layer = known ?? chooseLayer(architecture, id, wanted);
   // On one line: the formatter then breaks it as it was, and the change is the name.
-  if (known === undefined) write(FLOORS_PATH, JSON.stringify(withPackage(architecture, floor, id)));
+  if (known === undefined) write(LAYERS_PATH, JSON.stringify(withPackage(architecture, layer, id)));
   const version = readPackages(root)[0]?.manifest.version ?? '0.1.0';
-  const page = pageOf(id, floor, description ?? `What ${id} is for, in one sentence.`, version);
+  const page = pageOf(id, layer, description ?? `What ${id} is for, in one sentence.`, version);
   for (const [path, text] of Object.entries(page)) write(`packages/${id}/${path}`, text);
   const tsconfig = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as { references: { path: string }[] };
   tsconfig.references.push({ path: `packages/${id}` });
@@ -38,22 +38,22 @@ export function newPackage({ id, floor: wanted = 'F3', description }: NewPackage
   return written;
 }
 
-function chooseFloor({ floors }: Architecture, id: string, wanted: string): Floor {
-  const floor = floors.find((candidate) => candidate.floor === wanted);
-  if (floor !== undefined) return floor;
-  const names = floors.map((candidate) => candidate.floor).join(', ');
-  throw new Error(`Expected --floor to be one of ${names} for the new package ${id}, got ${wanted}.`);
+function chooseLayer({ layers }: Architecture, id: string, wanted: string): Layer {
+  const layer = layers.find((candidate) => candidate.layer === wanted);
+  if (layer !== undefined) return layer;
+  const names = layers.map((candidate) => candidate.layer).join(', ');
+  throw new Error(`Expected --layer to be one of ${names} for the new package ${id}, got ${wanted}.`);
 }
 
-function withPackage(architecture: Architecture, floor: Floor, id: string): Architecture {
-  const floors = architecture.floors.map((each) =>
-    each === floor ? { ...each, packages: [...each.packages, id] } : each,
+function withPackage(architecture: Architecture, layer: Layer, id: string): Architecture {
+  const layers = architecture.layers.map((each) =>
+    each === layer ? { ...each, packages: [...each.packages, id] } : each,
   );
-  return { ...architecture, floors };
+  return { ...architecture, layers };
 }
 
 /** The whole package: what it is, how it is built, and its first name with its test. */
-function pageOf(id: string, floor: Floor, description: string, version: string): Record<string, string> {
+function pageOf(id: string, layer: Layer, description: string, version: string): Record<string, string> {
   const name = nameOfPackage(id);
   const manifest = {
     name,
@@ -74,7 +74,7 @@ function pageOf(id: string, floor: Floor, description: string, version: string):
       rootDir: 'src',
       outDir: 'dist',
       tsBuildInfoFile: 'dist/.tsbuildinfo',
-      ...(floor.pure ? { types: [] } : {}),
+      ...(layer.pure ? { types: [] } : {}),
     },
     include: ['src'],
     exclude: ['src/**/*.test.ts', 'src/**/*.bench.ts'],
@@ -100,7 +100,7 @@ function pageOf(id: string, floor: Floor, description: string, version: string):
       '',
       description,
       '',
-      `Floor ${floor.floor} of the [architecture](../../ARCHITECTURE.md)${floor.pure ? ': pure, it imports no `node:*`.' : '.'}`,
+      `Layer ${layer.layer} of the [architecture](../../ARCHITECTURE.md)${layer.pure ? ': pure, it imports no `node:*`.' : '.'}`,
       '',
       '```ts',
       `import { IDENTITY } from '${name}';`,
@@ -117,7 +117,7 @@ function toJson(value: unknown): string {
 }
 
 if (import.meta.main) {
-  const options = { floor: { type: 'string' }, description: { type: 'string' } } as const;
+  const options = { layer: { type: 'string' }, description: { type: 'string' } } as const;
   try {
     const { positionals, values } = parseArgs({ allowPositionals: true, options });
     const written = newPackage({ id: positionals[0] ?? '', ...values });

@@ -28,7 +28,7 @@ export interface SourceFile {
 }
 
 export interface Package {
-  /** The folder's name below `packages/`, which is also the name on its floor. */
+  /** The folder's name below `packages/`, which is also the name in its layer. */
   readonly id: string;
   readonly manifest: Manifest;
   /** Names of the folders that its tsconfig.json refers to. */
