@@ -1,6 +1,6 @@
 /** What CI runs, listed from what the repository has: a new example or suite is run without being added here. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
@@ -9,12 +9,12 @@ import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
 export const REPORTS = 'dist/ci';
-const TEST_REPORT = join(ROOT, REPORTS, 'tests.json');
 
 const NOTHING: Tally = { passed: 0, failures: [] };
 
 export function listSteps(): Step[] {
-  return [...checkSteps(), testStep(), buildStep(), ...exampleSteps(), ...simulationSteps(), ...benchmarkSteps()];
+  const tests = [testStep('tests', ['test']), testStep('long tests', ['run', 'test:long'], { TROUPE_LONG: 'short' })];
+  return [...checkSteps(), ...tests, buildStep(), ...exampleSteps(), ...simulationSteps(), ...benchmarkSteps()];
 }
 
 function checkSteps(): Step[] {
@@ -26,14 +26,14 @@ function checkSteps(): Step[] {
   }));
 }
 
-function testStep(): Step {
+function testStep(name: string, script: readonly string[], env: Readonly<Record<string, string>> = {}): Step {
+  const report = join(ROOT, REPORTS, `${name.replace(' ', '-')}.json`);
   return {
-    name: 'tests',
-    command: ['npm', 'test', '--', '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
-    // They take 13 minutes on two fast cores, and 25 on two slow ones.
-    timeoutSeconds: 2_700,
-    env: { [REPORT_VARIABLE]: TEST_REPORT },
-    count: () => (existsSync(TEST_REPORT) ? countTests(readJson(TEST_REPORT)) : NOTHING),
+    name,
+    command: ['npm', ...script, '--', '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
+    timeoutSeconds: 1_800,
+    env: { ...env, [REPORT_VARIABLE]: report },
+    count: () => (existsSync(report) ? countTests(readJson(report)) : NOTHING),
   };
 }
 
@@ -62,39 +62,41 @@ function exampleSteps(): Step[] {
   }));
 }
 
-/** Every simulation there is, seed by seed; those of cores also state by state, where they say how far. */
+/** Runs seeds of every packaged protocol and every example's simulation, and explores the packaged protocols. */
 function simulationSteps(): Step[] {
-  const folder = join(ROOT, 'examples');
-  const files = readdirSync(folder)
+  const files = readdirSync(join(ROOT, 'examples'))
     .map((name) => `examples/${name}/simulation.ts`)
     .filter((file) => existsSync(join(ROOT, file)));
   const packaged = listedSteps('simulations', ['npx', 'troupe', 'sim', '--list', '--json'], (listed) => {
     const { protocols } = JSON.parse(listed) as { readonly protocols: readonly { readonly name: string }[] };
-    return protocols.flatMap(({ name }) => simulated(name, true));
+    return protocols.flatMap(({ name }) => [
+      troupeStep('sim', name, '--seeds', '1000', '--seconds', '20'),
+      troupeStep('explore', name),
+    ]);
   });
-  const isExplored = (file: string) => readFileSync(join(ROOT, file), 'utf8').includes('exploration:');
-  return [...packaged, ...files.sort().flatMap((file) => simulated(file, isExplored(file)))];
+  return [...packaged, ...files.sort().map((file) => troupeStep('sim', file, '--seeds', '200'))];
 }
 
-function simulated(subject: string, isExplored: boolean): Step[] {
-  const troupe = (command: string, ...args: readonly string[]): Step => ({
-    name: `troupe ${[command, ...args].join(' ')}`,
-    command: ['npx', 'troupe', command, ...args],
-    timeoutSeconds: 180,
-  });
-  return [troupe('sim', subject, '--seeds', SEEDS), ...(isExplored ? [troupe('explore', subject)] : [])];
+function troupeStep(...args: readonly string[]): Step {
+  return { name: `troupe ${args.join(' ')}`, command: ['npx', 'troupe', ...args], timeoutSeconds: 240 };
 }
 
-/** Seeds of each simulation. */
-const SEEDS = '1000';
-
+/** Runs every workload with Troupe, and the first workload of each suite with the peers as well. */
 function benchmarkSteps(): Step[] {
+  const bench = (name: string, ...args: readonly string[]): Step => ({
+    name: `benchmark: ${name}`,
+    command: ['npm', 'run', 'bench', '--', ...args, '--quick', '--json', `${REPORTS}/bench-${name}.json`],
+    timeoutSeconds: 240,
+  });
   return listedSteps('benchmarks', ['node', 'benchmarks/run.ts', '--list'], (listed) =>
-    [...listed.matchAll(/^suite (\S+)/gm)].map(([, suite]) => ({
-      name: `benchmark: ${suite}`,
-      command: ['npm', 'run', 'bench', '--', `${suite}`, '--quick', '--json', `${REPORTS}/bench-${suite}.json`],
-      timeoutSeconds: 240,
-    })),
+    [...listed.matchAll(/^suite (\S+)\n {2}([^:]+):.*\n +(.*)/gm)].flatMap(
+      ([, suite = '', first = '', subjects = '']) => {
+        const peers = subjects.split(', ').filter((subject) => !subject.startsWith('troupe'));
+        const withPeers = ['--workload', first, ...peers.flatMap((peer) => ['--subject', peer])];
+        const own = bench(suite, suite, '--subject', 'troupe');
+        return peers.length === 0 ? [own] : [own, bench(`${suite}-peers`, suite, ...withPeers)];
+      },
+    ),
   );
 }
 

@@ -248,3 +248,9 @@ describe('troupe sim', () => {
     await expect(access(file)).rejects.toMatchObject({ code: 'ENOENT' });
   });
 });
+
+test('stops at --seconds and exits 0', async () => {
+  const { code, stdout } = await troupe(['sim', 'commit', '--seconds', '1', '--json']);
+  expect(JSON.parse(stdout)).toMatchObject({ simulation: 'commit', violations: 0 });
+  expect(code).toBe(0);
+});

@@ -39,6 +39,8 @@ import { assertWritable } from './output-file.ts';
 const SEEDS_DEFAULT = 1_000;
 /** Seeds and what is added to them stay below 2^32. */
 const COUNT_MAX = 2 ** 31;
+/** Below the longest delay of a Node.js timer. */
+const SECONDS_MAX = 2_000_000;
 
 const HELP = `Usage: troupe sim PROTOCOL|MODULE [--seeds N | --seed N | --replay FILE] [OPTION …]
        troupe sim --list [--json]
@@ -47,6 +49,7 @@ Runs a simulation under faults, once for each seed, until one breaks a property:
 minute at most, and shown, with the command that replays it. What the simulated code logs goes to standard error.
 
   --seeds N       How many seeds. Default ${SEEDS_DEFAULT}.
+  --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
   --from N        The first of them. Default 0.
   --seed N        That seed alone.
   --bug ID        With this defect put in: to see that it is found. Those of PROTOCOLs are in Troupe's repository alone.
@@ -86,6 +89,7 @@ interface Words extends SimulationName {
   readonly json: boolean;
   readonly from: number;
   readonly seeds: number;
+  readonly seconds: number | undefined;
   readonly strategy: Strategy;
   readonly replay: string | undefined;
   readonly schedule: string | undefined;
@@ -101,20 +105,25 @@ async function runSeeds(words: Words): Promise<number> {
   /** Until the last seed: what a failure takes to be made small is no part of the rate. */
   let searched: number | undefined;
   const signal = endingSignal();
+  const timeLimit = new AbortController();
+  const timer = words.seconds === undefined ? undefined : setTimeout(() => timeLimit.abort(), words.seconds * 1_000);
   const live = !words.json && process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
   const options: SimulateOptions = {
     ...inSandbox(words),
     from: words.from,
     seeds: words.seeds,
-    signal,
+    signal: AbortSignal.any([signal, timeLimit.signal]),
     ...(words.workers === undefined ? {} : { workers: words.workers }),
     onProgress(tally, found) {
       searched = elapsed();
+      // The time limit applies to the search. A failure is still shrunk.
+      if (found !== undefined) clearTimeout(timer);
       live?.(progressText(tally, words.seeds, found === undefined ? 0 : 1, searched));
     },
     onShrink: (tries, events) => live?.(`A failure is made small: ${events} events left, after ${tries} runs`),
   };
-  const report = await simulate(options);
+  const outcome = await simulate(options).finally(() => clearTimeout(timer));
+  const report = { ...outcome, isCut: outcome.isCut && signal.aborted };
   live?.clear();
   const seconds = elapsed();
   writeFiles(words, report);
@@ -234,6 +243,7 @@ function parse(args: readonly string[]): Words {
     options: {
       seed: text,
       seeds: text,
+      seconds: text,
       from: text,
       bug: text,
       strategy: text,
@@ -256,7 +266,7 @@ function parse(args: readonly string[]): Words {
     );
   if (values.seed !== undefined && (values.seeds !== undefined || values.from !== undefined))
     throw new UsageError('sim', 'Expected --seed, or --seeds with --from, got both.');
-  const forSeeds = (['seed', 'seeds', 'from', 'strategy', 'schedule'] as const).filter(
+  const forSeeds = (['seed', 'seeds', 'seconds', 'from', 'strategy', 'schedule'] as const).filter(
     (name) => values[name] !== undefined,
   );
   if (values.replay !== undefined && forSeeds.length > 0)
@@ -271,13 +281,15 @@ function parse(args: readonly string[]): Words {
   const count = (name: 'seed' | 'seeds' | 'from' | 'workers' | 'stall' | 'memory', least: number, most = COUNT_MAX) =>
     wholeNumber('sim', `--${name}`, values[name], least, most);
   const seed = count('seed', 0);
+  const seconds = wholeNumber('sim', '--seconds', values.seconds, 1, SECONDS_MAX);
   return {
     simulation,
     bug: values.bug,
     list: isList,
     json: values.json === true,
     from: seed ?? count('from', 0) ?? 0,
-    seeds: seed === undefined ? (count('seeds', 1) ?? SEEDS_DEFAULT) : 1,
+    seeds: seed === undefined ? (count('seeds', 1) ?? (seconds === undefined ? SEEDS_DEFAULT : COUNT_MAX)) : 1,
+    seconds,
     strategy,
     replay: values.replay,
     schedule: values.schedule,

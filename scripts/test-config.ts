@@ -1,0 +1,72 @@
+/** The vitest configuration that `npm test` and `npm run test:long` share. `--project codec` selects one package. */
+import { randomInt } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
+
+/** Packages without process-wide state. Their test files share a process, which saves a start and the imports per file. */
+const STATELESS = new Set([
+  'broadcast',
+  'check',
+  'clocks',
+  'commit',
+  'dht',
+  'hash-ring',
+  'membership',
+  'pbft',
+  'protocol',
+  'quorum',
+  'raft',
+  'snapshot',
+  'state-machine',
+]);
+/** Packages whose tests start no threads and never wait for real time. */
+const SINGLE_THREADED = new Set([...STATELESS, 'actors', 'codec', 'simulations']);
+
+/** How many files run concurrently. The groups run one after another. */
+const GROUPS = {
+  singleThreaded: { maxWorkers: '100%', sequence: { groupOrder: 0 } },
+  threaded: { maxWorkers: 2, sequence: { groupOrder: 1 } },
+  alone: { maxWorkers: 1, sequence: { groupOrder: 2 } },
+} as const;
+
+/** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
+const TIMEOUT_MILLISECONDS = 300_000;
+
+/** Tests that start threads themselves need the V8 flag that `@troupe/threads` sets for its own threads. */
+const GENERIC_WRAPPERS = '--wasm-wrapper-tiering-budget=2000000000';
+
+/**
+ * Returns a configuration with one project per package and per top-level folder.
+ *
+ * @param files a glob for the names of the test files
+ */
+export function testConfig(files: string, exclude: readonly string[]): ViteUserConfig {
+  // Printed before any test runs, because a test that hangs prints nothing.
+  if (process.env['TROUPE_PROPERTY_SEED'] === undefined) {
+    process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
+    console.error(`To repeat the property tests, set TROUPE_PROPERTY_SEED=${process.env['TROUPE_PROPERTY_SEED']}`);
+  }
+  const project = (name: string, folder: string, group: keyof typeof GROUPS): TestProjectInlineConfiguration => ({
+    test: {
+      name,
+      include: [`${folder}/**/${files}`],
+      exclude: ['**/node_modules/**', '**/dist/**', ...exclude, ...(name === 'test' ? ['test/soak/**'] : [])],
+      environment: 'node',
+      // Tests that start worker threads need a process of their own.
+      pool: 'forks',
+      isolate: !STATELESS.has(name),
+      setupFiles: ['test/properties.setup.ts'],
+      execArgv: [GENERIC_WRAPPERS],
+      testTimeout: TIMEOUT_MILLISECONDS,
+      hookTimeout: TIMEOUT_MILLISECONDS,
+      ...GROUPS[group],
+    },
+  });
+  const packages = readdirSync(new URL('../packages/', import.meta.url), { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ name }) =>
+      project(name, `packages/${name}/src`, SINGLE_THREADED.has(name) ? 'singleThreaded' : 'threaded'),
+    );
+  const folders = ['scripts', 'benchmarks', 'examples', 'test'].map((name) => project(name, name, 'threaded'));
+  return { test: { watch: false, projects: [...packages, ...folders, project('soak', 'test/soak', 'alone')] } };
+}

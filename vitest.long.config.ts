@@ -1,0 +1,21 @@
+/**
+ * `npm run test:long`: the `*.long.test.ts` files. With `TROUPE_LONG=short`, as in CI, the tests that have a size run a
+ * small one, and exhaustive searches and long seed runs are left out.
+ */
+import { testConfig } from './scripts/test-config.ts';
+
+const SHORT_SIZES = {
+  TROUPE_SOAK_SECONDS: '10',
+  TROUPE_KILLS: '1',
+  TROUPE_TORTURE_FRAMES: '50000',
+  TROUPE_HOSTILE_FRAMES: '5000',
+  TROUPE_CHECK_RUNS: '200',
+};
+
+/** CI runs `troupe sim` on every protocol instead, and `npm test` has one seed for each injected bug. */
+const FULL_RUN_ONLY = ['packages/simulations/**', 'examples/*/simulation.long.test.ts'];
+
+const isShort = process.env['TROUPE_LONG'] === 'short';
+if (isShort) for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;
+
+export default testConfig('*.long.test.ts', isShort ? FULL_RUN_ONLY : []);
