@@ -1,0 +1,187 @@
+/** Runs batches of operations: quorum reads and writes, read repair, resends and timeouts (Dynamo §4.5, §4.6, §5). */
+import type { NodeId, RequestId } from '@troupe/protocol';
+import { admit, WRITTEN } from './admission.ts';
+import { contextOfEntry, covers, type Entry, valuesOf } from './entry.ts';
+import { failure } from './errors.ts';
+import type { BodyOf } from './messages.ts';
+import type { Result } from './operations.ts';
+import { Outbox } from './outbox.ts';
+import { isQuorum, quorumOf, readTargets, writeTargets } from './quorum.ts';
+import type { BatchRequest } from './requests.ts';
+import type { Batch, Pending, Step } from './state.ts';
+
+/** A made-up token cannot push the clock to the end of its range. */
+const TOKEN_MAX = 2 ** 52;
+
+export function startBatch(step: Step, request: RequestId | null, { operations, token, epoch }: BatchRequest): void {
+  const { state, now } = step;
+  state.clock = Math.max(state.clock, Math.min(token, TOKEN_MAX));
+  const batch: Batch = {
+    id: state.nextId++,
+    request,
+    clientEpoch: epoch,
+    startedAt: now,
+    pending: [],
+    results: [],
+    remaining: operations.length,
+    generation: state.generation,
+    retries: 0,
+    sentAt: now,
+  };
+  state.batches.set(batch.id, batch);
+  const outbox = new Outbox(step, batch);
+  for (const operation of operations) {
+    const index = batch.results.push(null) - 1;
+    const admitted = admit(step, operation);
+    if ('kind' in admitted) finish(step, batch, index, admitted);
+    else dispatch(step, outbox, index, (batch.pending[index] = admitted), 0);
+  }
+  outbox.send();
+  replyIfDone(step, batch);
+}
+
+export function onWritten(step: Step, from: NodeId, { id, indexes }: BodyOf<'written'>): void {
+  const batch = step.state.batches.get(id);
+  if (batch === undefined) return;
+  for (const index of indexes) {
+    const pending = batch.pending[index];
+    if (pending?.phase !== 'write' || pending.answered.includes(from)) continue;
+    pending.answered.push(from);
+    if (isQuorum(step, pending.quorum, pending.answered)) finish(step, batch, index, resultOf(step, pending));
+  }
+  replyIfDone(step, batch);
+}
+
+export function onValues(step: Step, from: NodeId, { id, indexes, entries }: BodyOf<'values'>): void {
+  const batch = step.state.batches.get(id);
+  if (batch === undefined) return;
+  const outbox = new Outbox(step, batch);
+  for (let i = 0; i < indexes.length; i++) {
+    const index = indexes[i] as number;
+    const pending = batch.pending[index];
+    if (pending?.phase !== 'read' || pending.answered.includes(from)) continue;
+    const answer = entries[i] as Entry | null;
+    pending.answered.push(from);
+    pending.answers.push(answer);
+    if (answer !== null) pending.entry = step.rules.mergeAnswer(pending.entry, answer);
+    if (!isQuorum(step, pending.quorum, pending.answered)) continue;
+    if (repair(step, outbox, index, pending)) finish(step, batch, index, resultOf(step, pending));
+  }
+  outbox.send();
+  replyIfDone(step, batch);
+}
+
+/** Resends unanswered operations with a linear backoff, and ends those that have timed out. */
+export function retryBatches(step: Step): void {
+  const { state, now } = step;
+  const { retryTicks, timeoutTicks } = state.settings;
+  for (const batch of state.batches.values()) {
+    if (now - batch.startedAt >= timeoutTicks) expire(step, batch);
+    else if (now - batch.sentAt >= retryTicks * (batch.retries + 1)) resend(step, batch, batch.retries + 1);
+  }
+}
+
+/** Starts every operation again after a ring change. Answers from different epochs do not add up to a quorum. */
+export function restartBatches(step: Step): void {
+  const { state } = step;
+  for (const batch of state.batches.values()) {
+    if (state.view.me === null) {
+      expire(step, batch);
+      continue;
+    }
+    batch.generation = state.generation;
+    for (const pending of batch.pending) {
+      if (pending === null) continue;
+      pending.quorum = quorumOf(step, pending.operation, pending.partition);
+      pending.answered = [];
+      pending.answers = [];
+      if (pending.operation.kind !== 'get') continue;
+      pending.phase = 'read';
+      pending.entry = null;
+    }
+    resend(step, batch, 0);
+  }
+}
+
+function dispatch(step: Step, outbox: Outbox, index: number, pending: Pending, retries: number): void {
+  const { operation, quorum, answered, entry } = pending;
+  if (pending.phase === 'write') {
+    for (const to of writeTargets(step, quorum, answered, retries)) {
+      if (!answered.includes(to)) outbox.write(to, index, operation.key, entry as Entry);
+    }
+    return;
+  }
+  for (const to of retries === 0 ? readTargets(step, quorum) : quorum.holders) {
+    if (!answered.includes(to)) outbox.read(to, index, operation.key, quorum.repair === 'before-reply');
+  }
+}
+
+/** Sends the merged entry to the replicas that lacked part of it. Returns whether the read can finish now. */
+function repair(step: Step, outbox: Outbox, index: number, pending: Pending): boolean {
+  const { operation, quorum, entry, answered, answers } = pending;
+  if (entry === null || quorum.repair === 'none') return true;
+  const isCurrent = (answer: Entry | null): boolean => covers(answer, entry);
+  if (answers.every(isCurrent)) return true;
+  step.state.counters.readRepairs++;
+  const current = answered.filter((_, i) => isCurrent(answers[i] ?? null));
+  if (quorum.repair === 'background') {
+    for (const to of answered) if (!current.includes(to)) outbox.write(to, index, operation.key, entry);
+    return true;
+  }
+  // A later read must not return an older version, so a majority stores this one first (Attiya, Bar-Noy and Dolev).
+  pending.phase = 'write';
+  pending.answered = current;
+  if (isQuorum(step, quorum, current)) return true;
+  dispatch(step, outbox, index, pending, 0);
+  return false;
+}
+
+function resend(step: Step, batch: Batch, retries: number): void {
+  batch.retries = retries;
+  batch.sentAt = step.now;
+  const outbox = new Outbox(step, batch);
+  for (const [index, pending] of batch.pending.entries()) {
+    if (pending !== null) dispatch(step, outbox, index, pending, retries);
+  }
+  outbox.send();
+}
+
+function expire(step: Step, batch: Batch): void {
+  for (const [index, pending] of batch.pending.entries()) {
+    if (pending !== null) finish(step, batch, index, resultOnTimeout(step, pending));
+  }
+  replyIfDone(step, batch);
+}
+
+function resultOnTimeout(step: Step, pending: Pending): Result {
+  const { operation, quorum, answered } = pending;
+  const hasOwner = quorum.owners.some((id) => answered.includes(id));
+  if (operation.kind === 'get' && quorum.isSloppy && hasOwner) return resultOf(step, pending);
+  const missing = quorum.holders.filter((id) => !answered.includes(id)).join(', ');
+  const cause = `The ${operation.kind} of ${JSON.stringify(operation.key)} did not reach a quorum: no answer from ${missing}.`;
+  return step.rules.mayHaveEffect(pending)
+    ? failure('TROUPE_DHT_OUTCOME_UNKNOWN', `${cause} It may still take effect. Read the key or repeat the write.`)
+    : failure('TROUPE_DHT_UNAVAILABLE', `${cause} Retry later.`);
+}
+
+function resultOf({ state }: Step, { operation, entry }: Pending): Result {
+  if (operation.kind !== 'get') return WRITTEN;
+  const context = state.view.ring.layout.conflicts === 'siblings' ? contextOfEntry(entry) : null;
+  return { kind: 'read', values: valuesOf(entry), context };
+}
+
+function finish({ state: { counters } }: Step, batch: Batch, index: number, result: Result): void {
+  batch.pending[index] = null;
+  batch.results[index] = result;
+  batch.remaining--;
+  if (result.kind === 'read') counters.reads++;
+  else if (result.kind === 'written') counters.writes++;
+  else counters.failures++;
+}
+
+function replyIfDone({ state, out }: Step, batch: Batch): void {
+  if (batch.remaining > 0) return;
+  state.batches.delete(batch.id);
+  const ring = state.view.ring.epoch > batch.clientEpoch ? state.view.ring : null;
+  out.reply(batch.request, { kind: 'batch', results: batch.results as Result[], token: state.clock, ring });
+}

@@ -1,0 +1,90 @@
+/**
+ * Changes the store, persists the changes, and holds acknowledgements until they are durable.
+ *
+ * One record is in flight at a time, and a failed record's changes go into the next one. An acknowledgement therefore
+ * vouches for all earlier changes, even when its own write changed nothing.
+ */
+import { hashKey } from '@troupe/hash-ring';
+import type { NodeId } from '@troupe/protocol';
+import { type Entry, mergeEntries } from './entry.ts';
+import { getEntry, setEntry } from './merkle-store.ts';
+import { type Body, type DhtMessage, MESSAGE_VERSION } from './messages.ts';
+import type { Changes, DhtState, Step } from './state.ts';
+
+export function noChanges(): Changes {
+  return { keys: new Set(), hasMeta: false, held: [] };
+}
+
+/** Merges an entry into the store. Returns whether the store changed. */
+export function mergeKey(
+  state: DhtState,
+  key: string,
+  entry: Entry,
+  merge = mergeEntries,
+  hash = hashKey(key),
+): boolean {
+  const ours = getEntry(state.store, key, hash);
+  const merged = merge(ours, entry);
+  if (merged === ours) return false;
+  setEntry(state.store, key, merged, hash);
+  if (state.settings.durable) state.journal.open.keys.add(key);
+  return true;
+}
+
+export function removeKey(state: DhtState, key: string): void {
+  setEntry(state.store, key, null);
+  // The actor's count is gone with the entry. If it restarted at 1, a tombstone elsewhere would cover the next write.
+  state.actors.delete(key);
+  if (state.settings.durable) state.journal.open.keys.add(key);
+}
+
+export function metaChanged(state: DhtState): void {
+  state.journal.open.hasMeta = state.settings.durable;
+}
+
+export function send({ state, out }: Step, to: NodeId, body: Body, generation = state.generation): void {
+  out.send(to, envelope(state, body, generation));
+}
+
+/** Sends a message once every change so far is durable. */
+export function sendWhenDurable({ state, out }: Step, to: NodeId, body: Body): void {
+  const { open, writing } = state.journal;
+  const changes = isEmpty(open) ? writing : open;
+  const message = envelope(state, body, state.generation);
+  if (changes === null) out.send(to, message);
+  else changes.held.push({ to, message });
+}
+
+/** Starts writing the open changes unless a record is in flight. */
+export function flush({ state, out }: Step): void {
+  const { journal, self, incarnation, view, generation, clock } = state;
+  if (journal.writing !== null || isEmpty(journal.open)) return;
+  const keys = [...journal.open.keys];
+  const meta = journal.open.hasMeta ? { self, incarnation, ring: view.ring, generation, clock } : null;
+  out.persist('journal', { meta, keys, entries: keys.map((key) => getEntry(state.store, key)) });
+  journal.writing = journal.open;
+  journal.open = noChanges();
+}
+
+export function onPersisted({ state: { journal }, out }: Step): void {
+  for (const { to, message } of journal.writing?.held ?? []) out.send(to, message);
+  journal.writing = null;
+  journal.failure = null;
+}
+
+/** Drops the held messages, which their recipients request again. The next tick retries the write. */
+export function onPersistFailed({ state: { journal } }: Step, reason: string): void {
+  for (const key of journal.writing?.keys ?? []) journal.open.keys.add(key);
+  journal.open.hasMeta ||= journal.writing?.hasMeta === true;
+  journal.open.held.length = 0;
+  journal.writing = null;
+  journal.failure = reason;
+}
+
+function isEmpty({ keys, hasMeta }: Changes): boolean {
+  return keys.size === 0 && !hasMeta;
+}
+
+function envelope({ view: { ring }, clock }: DhtState, body: Body, generation: number): DhtMessage {
+  return { version: MESSAGE_VERSION, store: ring.layout.store, epoch: ring.epoch, generation, clock, body };
+}

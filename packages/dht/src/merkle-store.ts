@@ -1,0 +1,68 @@
+/**
+ * A member's entries, indexed by one Merkle tree for each partition (Dynamo §4.7). A tree has a root and one level of
+ * leaves. A hash is the sum of the entry hashes below it, so a write updates the tree in constant time.
+ */
+import { hashKey } from '@troupe/hash-ring';
+import { type Entry, HASH_MODULUS, hashEntry, isTombstone } from './entry.ts';
+import { rangeOf } from './placement.ts';
+import type { Layout } from './ring.ts';
+
+interface Leaf {
+  hash: number;
+  readonly entries: Map<string, Entry>;
+}
+
+export interface MerkleStore {
+  readonly leavesPerPartition: number;
+  /** The leaves of all partitions, in hash order. An empty leaf is `null`. */
+  readonly leaves: (Leaf | null)[];
+  readonly roots: number[];
+  /** The number of entries in each partition. */
+  readonly sizes: number[];
+  readonly tombstones: Set<string>;
+}
+
+export function createStore({ partitions, leaves }: Layout): MerkleStore {
+  return {
+    leavesPerPartition: leaves,
+    leaves: new Array(partitions * leaves).fill(null),
+    roots: new Array(partitions).fill(0),
+    sizes: new Array(partitions).fill(0),
+    tombstones: new Set(),
+  };
+}
+
+export function getEntry({ leaves }: MerkleStore, key: string, keyHash = hashKey(key)): Entry | null {
+  return leaves[rangeOf(keyHash, leaves.length)]?.entries.get(key) ?? null;
+}
+
+/** Stores an entry, or removes the key if the entry is `null`. */
+export function setEntry(store: MerkleStore, key: string, entry: Entry | null, keyHash = hashKey(key)): void {
+  const index = rangeOf(keyHash, store.leaves.length);
+  const partition = Math.floor(index / store.leavesPerPartition);
+  const leaf = (store.leaves[index] ??= { hash: 0, entries: new Map() });
+  const old = leaf.entries.get(key);
+  const change = (entry === null ? 0 : hashEntry(keyHash, entry)) - (old === undefined ? 0 : hashEntry(keyHash, old));
+  leaf.hash = wrap(leaf.hash + change);
+  store.roots[partition] = wrap((store.roots[partition] as number) + change);
+  (store.sizes[partition] as number) += Number(entry !== null) - Number(old !== undefined);
+  if (entry !== null && isTombstone(entry)) store.tombstones.add(key);
+  else if (old !== undefined && isTombstone(old)) store.tombstones.delete(key);
+  if (entry !== null) leaf.entries.set(key, entry);
+  else leaf.entries.delete(key);
+  if (leaf.entries.size === 0) store.leaves[index] = null;
+}
+
+/** Returns the leaves of one partition, in order. */
+export function leavesOf({ leaves, leavesPerPartition }: MerkleStore, partition: number): (Leaf | null)[] {
+  return leaves.slice(partition * leavesPerPartition, (partition + 1) * leavesPerPartition);
+}
+
+export function* entriesOf(store: MerkleStore, partition: number): Generator<[key: string, entry: Entry]> {
+  for (const leaf of leavesOf(store, partition)) if (leaf !== null) yield* leaf.entries;
+}
+
+function wrap(sum: number): number {
+  if (sum < 0) return sum + HASH_MODULUS;
+  return sum >= HASH_MODULUS ? sum - HASH_MODULUS : sum;
+}

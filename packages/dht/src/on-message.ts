@@ -1,0 +1,65 @@
+/** Validates a peer's message, compares its epoch and generation with this member's, and dispatches it. */
+import { type NodeId, unreachable } from '@troupe/protocol';
+import { onValues, onWritten } from './coordinator.ts';
+import { onHandedOff, onHandoff } from './handoff.ts';
+import { send } from './journal.ts';
+import { type DhtMessage, isDhtMessage } from './messages.ts';
+import { onPurge, onPurged } from './purge.ts';
+import { onRead, onWrite } from './replica.ts';
+import { checkSameLayout } from './ring.ts';
+import { adoptRing, advanceTransition, onTransferred } from './ring-change.ts';
+import type { Step } from './state.ts';
+import { onChunk, onCompare, onCompared, onPull } from './sync.ts';
+
+export function onMessage(step: Step, from: NodeId, message: DhtMessage): void {
+  const { state, out, rules } = step;
+  const { ring, me, active } = state.view;
+  if (!isDhtMessage(ring.layout, message)) return out.ignore('malformed message');
+  const { store, epoch, generation, clock, body } = message;
+  if (store !== ring.layout.store) return out.ignore('message from another ring');
+  if (clock > state.clock) state.clock = clock;
+  if (body.kind === 'ring') {
+    if (body.ring.epoch <= ring.epoch) return;
+    if (checkSameLayout(ring.layout, body.ring.layout) !== undefined) return out.ignore('message from another ring');
+    return adoptRing(step, body.ring);
+  }
+  // The member that is ahead sends its ring to the other one.
+  if (epoch !== ring.epoch) send(step, from, epoch < ring.epoch ? { kind: 'ring', ring } : { kind: 'ping' });
+  if (body.kind === 'ping') return;
+  if (!rules.acceptsEpoch(epoch, ring.epoch)) return out.ignore('message from another epoch');
+  if (me === null) return out.ignore('message for a member outside the ring');
+  if (!active.includes(from)) return out.ignore('message from outside the ring');
+  if (generation < state.generation - 1) return out.ignore('message from before a purge');
+  switch (body.kind) {
+    case 'write':
+      return onWrite(step, from, body);
+    case 'written':
+      return onWritten(step, from, body);
+    case 'read':
+      return onRead(step, from, body);
+    case 'values':
+      return onValues(step, from, body);
+    case 'handoff':
+      return onHandoff(step, from, body);
+    case 'handed-off':
+      return onHandedOff(step, from, body);
+    case 'compare':
+      return onCompare(step, from, body);
+    case 'compared':
+      onCompared(step, body);
+      return advanceTransition(step);
+    case 'pull':
+      return onPull(step, from, body);
+    case 'chunk':
+      onChunk(step, body);
+      return advanceTransition(step);
+    case 'transferred':
+      return from === state.self ? onTransferred(step) : out.ignore('malformed message');
+    case 'purge':
+      return onPurge(step, from, generation, body);
+    case 'purged':
+      return onPurged(step, from, body);
+    default:
+      return unreachable(body);
+  }
+}

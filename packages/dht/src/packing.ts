@@ -1,0 +1,56 @@
+/** Versioned MessagePack: an array whose first element is the format version. */
+import type { TroupeError } from '@troupe/protocol';
+import { Packr } from 'msgpackr';
+import { errorOf, failure } from './errors.ts';
+
+/** The version of stored records and control snapshots. */
+export const FORMAT_VERSION = 1;
+
+const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, copyBuffers: true });
+
+/** UTF-8 cannot represent a lone surrogate, so such a string is stored as `{ utf16: [code units] }`. */
+interface IllFormedString {
+  readonly utf16: readonly number[];
+}
+
+export function packVersioned(fields: readonly unknown[]): Uint8Array {
+  // The copy keeps a small record from retaining msgpackr's shared buffer.
+  return new Uint8Array(packr.pack([FORMAT_VERSION, ...fields.map(toPackable)]));
+}
+
+/** @throws TROUPE_DHT_RECORD_MALFORMED */
+export function unpackVersioned(bytes: Uint8Array): unknown[] {
+  let fields: unknown;
+  try {
+    // msgpackr attaches a property to its input, so it gets a view of its own.
+    fields = fromPackable(packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)));
+  } catch (error) {
+    throw malformed(`it is not valid MessagePack (${String(error).slice(0, 100)})`);
+  }
+  if (!Array.isArray(fields)) throw malformed('it is not an array');
+  if (fields[0] !== FORMAT_VERSION) throw malformed(`its version is ${String(fields[0])}, not ${FORMAT_VERSION}`);
+  return fields.slice(1);
+}
+
+export function malformed(reason: string): TroupeError {
+  const message = `Cannot read stored DHT data: ${reason}. Restore a backup or start the member with an empty directory.`;
+  return errorOf(failure('TROUPE_DHT_RECORD_MALFORMED', message));
+}
+
+function toPackable(value: unknown): unknown {
+  if (typeof value !== 'string') return mapChildren(value, toPackable);
+  if (value.isWellFormed()) return value;
+  return { utf16: Array.from({ length: value.length }, (_, i) => value.charCodeAt(i)) } satisfies IllFormedString;
+}
+
+function fromPackable(value: unknown): unknown {
+  const units = (value as Partial<IllFormedString> | null)?.utf16;
+  if (units === undefined) return mapChildren(value, fromPackable);
+  return units.map((unit) => String.fromCharCode(unit)).join('');
+}
+
+function mapChildren(value: unknown, convert: (child: unknown) => unknown): unknown {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  if (Array.isArray(value)) return value.map(convert);
+  return Object.fromEntries(Object.entries(value).map(([name, child]) => [name, convert(child)]));
+}

@@ -1,0 +1,91 @@
+/** The durable state of a member. Every record sets or removes keys, so a log compacts to the last entry of each key. */
+import type { NodeId } from '@troupe/protocol';
+import { type Entry, entryBytes, isEntry } from './entry.ts';
+import { isArrayOf, isFields, isInteger, isString } from './guards.ts';
+import { malformed, packVersioned, unpackVersioned } from './packing.ts';
+import { isRing, type Ring } from './ring.ts';
+
+/** The durable state apart from the entries. */
+export interface Meta {
+  readonly self: NodeId;
+  readonly incarnation: number;
+  readonly ring: Ring;
+  /** The purge generation within the ring's epoch. */
+  readonly generation: number;
+  readonly clock: number;
+}
+
+/** One atomic write. A `null` entry removes its key, and a `null` meta leaves the previous one in effect. */
+export interface DhtRecord {
+  readonly meta: Meta | null;
+  readonly keys: readonly string[];
+  readonly entries: readonly (Entry | null)[];
+}
+
+/** The result of folding a member's records. */
+export interface DhtDurable {
+  meta: Meta | null;
+  readonly entries: Map<string, Entry>;
+}
+
+export function foldRecord(durable: DhtDurable | undefined, { meta, keys, entries }: DhtRecord): DhtDurable {
+  const folded = durable ?? { meta: null, entries: new Map() };
+  if (meta !== null) folded.meta = meta;
+  keys.forEach((key, i) => {
+    const entry = entries[i] ?? null;
+    if (entry === null) folded.entries.delete(key);
+    else folded.entries.set(key, entry);
+  });
+  return folded;
+}
+
+/**
+ * Yields records of about `bytes` each that fold to the given state. Use it to compact a log, or to split a large record
+ * into parts that are written in one atomic batch.
+ */
+export function* recordsOf(
+  source: { readonly meta: Meta | null; readonly entries: Iterable<readonly [string, Entry | null]> },
+  bytes: number,
+): Generator<DhtRecord> {
+  let keys: string[] = [];
+  let entries: (Entry | null)[] = [];
+  let size = 0;
+  for (const [key, entry] of source.entries) {
+    keys.push(key);
+    entries.push(entry);
+    size += entryBytes(key, entry);
+    if (size < bytes) continue;
+    yield { meta: null, keys, entries };
+    [keys, entries, size] = [[], [], 0];
+  }
+  yield { meta: source.meta, keys, entries };
+}
+
+/** Encodes a record as the MessagePack array `[version, meta, keys, entries]`. */
+export function encodeRecord({ meta, keys, entries }: DhtRecord): Uint8Array {
+  return packVersioned([meta, keys, entries]);
+}
+
+/**
+ * Decodes the output of {@link encodeRecord}. The record shares no memory with `bytes`.
+ *
+ * @throws TROUPE_DHT_RECORD_MALFORMED
+ */
+export function decodeRecord(bytes: Uint8Array): DhtRecord {
+  const [meta, keys, entries] = unpackVersioned(bytes);
+  if (meta !== null && !isMeta(meta)) throw malformed('the record has invalid metadata');
+  if (!isArrayOf(keys, isString) || !isArrayOf(entries, isStored) || keys.length !== entries.length) {
+    throw malformed('the record has invalid entries');
+  }
+  return { meta, keys, entries };
+}
+
+function isStored(entry: unknown): entry is Entry | null {
+  return entry === null || isEntry('last-writer', entry) || isEntry('siblings', entry);
+}
+
+function isMeta(meta: unknown): meta is Meta {
+  if (!isFields<Meta>(meta)) return false;
+  const { self, incarnation, ring, generation, clock } = meta;
+  return isString(self) && isInteger(incarnation) && isRing(ring) && isInteger(generation) && isInteger(clock);
+}

@@ -1,0 +1,98 @@
+/** Adopts new rings, starts range transfers, and proposes the commands that end a transition. */
+import { type NodeId } from '@troupe/protocol';
+import { restartBatches } from './coordinator.ts';
+import { countHints } from './handoff.ts';
+import { metaChanged, removeKey, send, sendWhenDurable } from './journal.ts';
+import { entriesOf } from './merkle-store.ts';
+import { placementOf } from './placement.ts';
+import { activeMembers, findMember, isLeaving, type Ring, type RingCommand } from './ring.ts';
+import type { Step, Transfer, View } from './state.ts';
+import { abortJobs, progressOf, sourcesOf, startJob } from './sync.ts';
+
+export function viewOf(ring: Ring, self: NodeId, incarnation: number): View {
+  const members = activeMembers(ring);
+  const listed = findMember(members, self);
+  const me = listed?.incarnation === incarnation ? listed : null;
+  const placement = placementOf(ring);
+  const holds = placement.map(({ holders }) => me !== null && holders.includes(self));
+  return { ring, active: members.map(({ id }) => id), me, placement, holds };
+}
+
+export function newTransfer(total: number): Transfer {
+  return { total, done: 0, keys: 0, bytes: 0, requests: [], isReady: false };
+}
+
+/** Switches to a ring of the same store if it is newer. */
+export function adoptRing(step: Step, ring: Ring): void {
+  const { state } = step;
+  const before = state.view;
+  if (ring.epoch <= before.ring.epoch) return;
+  abortJobs(step);
+  state.view = viewOf(ring, state.self, state.incarnation);
+  state.generation = 0;
+  state.purge = null;
+  state.unacknowledgedPurge = null;
+  state.handoff = null;
+  metaChanged(state);
+  dropPartitions(step, before);
+  for (const to of new Set([...state.view.active, ...before.active])) {
+    if (to !== state.self) send(step, to, { kind: 'ring', ring });
+  }
+  enterEpoch(step);
+  restartBatches(step);
+}
+
+/**
+ * A new owner pulls from every old owner, because a write with W = 1 may be on any one of them. An owner that stays also
+ * pulls, because it may have missed a write that only a leaving owner has.
+ */
+export function enterEpoch(step: Step): void {
+  const { state, out, now } = step;
+  const sources = state.view.me === null ? [] : sourcesOf(state, ({ next }) => next?.includes(state.self) === true);
+  state.transfer = newTransfer(sources.reduce((sum, { partitions }) => sum + partitions.length, 0));
+  state.due.proposal = now;
+  out.indicate({ kind: 'ring', ring: state.view.ring, transfer: progressOf(state) });
+  if (sources.length > 0) startJob(step, 'transfer', sources, null);
+  advanceTransition(step);
+}
+
+/** Proposes `rejoin` if this member has lost its data, or `ready` once its part of the transition is complete. */
+export function advanceTransition(step: Step): void {
+  const { state, rules } = step;
+  const { self, view, transfer, incarnation } = state;
+  if (view.me === null) {
+    const listed = findMember(activeMembers(view.ring), self);
+    if (listed !== undefined) propose(step, { kind: 'rejoin', id: self, since: listed.since, incarnation });
+    return;
+  }
+  if (view.ring.next === null || transfer.done < transfer.total) return;
+  // A leaving member admits no operations, and finishes the ones that it has.
+  if (isLeaving(view.ring, self) && state.batches.size > 0) return;
+  if (transfer.isReady) propose(step, { kind: 'ready', id: self, epoch: view.ring.epoch });
+  else if (rules.mayEndTransition(countHints(state))) sendWhenDurable(step, self, { kind: 'transferred' });
+}
+
+export function onTransferred(step: Step): void {
+  step.state.transfer.isReady = true;
+  advanceTransition(step);
+}
+
+function propose({ state, out, now }: Step, command: RingCommand): void {
+  if (now < state.due.proposal) return;
+  state.due.proposal = now + state.settings.timeoutTicks;
+  out.indicate({ kind: 'propose', command });
+}
+
+/**
+ * An old owner drops a partition once the transition has ended, because every new owner has pulled it. A member that was
+ * out of the ring drops everything, because purges have not waited for it and its entries could undo deletes.
+ */
+function dropPartitions({ state }: Step, before: View): void {
+  const { view, store, self } = state;
+  const wasOutside = view.me?.since !== before.me?.since;
+  const hasSettled = view.ring.transitions > before.ring.transitions;
+  for (const [partition, { owners }] of before.placement.entries()) {
+    if (!wasOutside && !(hasSettled && owners.includes(self) && !view.holds[partition])) continue;
+    for (const [key] of entriesOf(store, partition)) removeKey(state, key);
+  }
+}

@@ -1,0 +1,53 @@
+/** The decisions on which safety depends. Tests replace one at a time to show that the simulation detects the bug. */
+import type { NodeId } from '@troupe/protocol';
+import { type Entry, mergeEntries, STAMPS_PER_TICK } from './entry.ts';
+import type { Context } from './operations.ts';
+import type { Replicas } from './placement.ts';
+import type { Pending, Quorum } from './state.ts';
+
+/** The replaceable decisions of the core. */
+export interface Rules {
+  /** Whether a purge phase is complete while these members have not acknowledged it. */
+  isPurgePhaseComplete(waiting: readonly NodeId[]): boolean;
+  /** The entry that an owner stores when it receives a hint. */
+  applyHint(ours: Entry | null, hint: Entry): Entry;
+  /** Whether a transition may end while this member holds this many hints. */
+  mayEndTransition(hints: number): boolean;
+  /** The new owners that an operation must reach during a transition. */
+  nextOwners(replicas: Replicas): readonly NodeId[] | null;
+  /** Whether acknowledgements from fallbacks count toward a write's quorum. */
+  countsFallbacks(quorum: Quorum): boolean;
+  /** The stamp of a new write. */
+  stamp(clock: number, now: number): number;
+  /** The versions that a put replaces. */
+  replacedBy(context: Context): Context;
+  /** Whether an operation that timed out may still take effect. */
+  mayHaveEffect(pending: Pending): boolean;
+  /** Whether a hint may be deleted while these owners have not acknowledged it. */
+  mayDeleteHint(waiting: readonly NodeId[]): boolean;
+  /** Whether a member processes a data message from a peer at this epoch. */
+  acceptsEpoch(theirs: number, ours: number): boolean;
+  /** A new actor for a key for which this member has none. */
+  newActor(prefix: string, id: number): string;
+  /** Adds a replica's answer to the result of a read. */
+  mergeAnswer(merged: Entry | null, answer: Entry): Entry;
+  /** Whether a member must be refilled before it serves. */
+  hasLostData(restarted: boolean, hasRecords: boolean): boolean;
+}
+
+/** The correct decisions. */
+export const RULES: Rules = {
+  isPurgePhaseComplete: (waiting) => waiting.length === 0,
+  applyHint: mergeEntries,
+  mayEndTransition: (hints) => hints === 0,
+  nextOwners: ({ next }) => next,
+  countsFallbacks: ({ isSloppy }) => isSloppy,
+  stamp: (clock, now) => Math.max(clock + 1, now * STAMPS_PER_TICK),
+  replacedBy: (context) => context,
+  mayHaveEffect: ({ operation }) => operation.kind !== 'get',
+  mayDeleteHint: (waiting) => waiting.length === 0,
+  acceptsEpoch: (theirs, ours) => theirs === ours,
+  newActor: (prefix, id) => `${prefix}/${id.toString(36)}`,
+  mergeAnswer: mergeEntries,
+  hasLostData: (restarted, hasRecords) => restarted && !hasRecords,
+};
