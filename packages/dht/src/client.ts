@@ -128,7 +128,8 @@ export class DhtClient {
     else if (layout.conflicts === 'siblings' && operation.kind === 'delete' && operation.context == null) {
       const deleteWhatWasRead = (read: Result): void => {
         if (read.kind !== 'read') done(read);
-        else if (isAbandoned?.()) done(failure('TROUPE_DHT_UNAVAILABLE', 'The delete was abandoned before it started.'));
+        else if (isAbandoned?.())
+          done(failure('TROUPE_DHT_UNAVAILABLE', 'The delete was abandoned before it started.'));
         else this.submit({ ...operation, context: read.context ?? [] }, done, isAbandoned);
       };
       this.submit({ ...operation, kind: 'get' }, deleteWhatWasRead, isAbandoned);

@@ -57,7 +57,12 @@ export function controlMachine(
     },
     restore(data) {
       const [ring, ready, revision, rows] = unpackVersioned(data);
-      if ((ring !== null && !isRing(ring)) || !isArrayOf(ready, isString) || !isInteger(revision) || !isArrayOf(rows, isRow)) {
+      if (
+        (ring !== null && !isRing(ring)) ||
+        !isArrayOf(ready, isString) ||
+        !isInteger(revision) ||
+        !isArrayOf(rows, isRow)
+      ) {
         throw malformed('the snapshot has unexpected fields');
       }
       if (ring !== null && first !== null && ring.layout.store !== first.layout.store) {

@@ -212,7 +212,7 @@ describe('ring changes', () => {
     for (const id of ['n2', 'n3', 'n4', 'n5', 'n6']) cluster.command({ kind: 'join', store: 'test', member: { id } });
     cluster.settle();
     expectOnOwnersOnly(cluster, 100);
-    cluster.command({ kind: 'leave', id: 'n2' });
+    cluster.command({ kind: 'leave', id: 'n2' }, 'n2');
     expect(cluster.status('n2').role).toBe('leaving');
     cluster.settle();
     expect(cluster.status('n2')).toMatchObject({ role: 'outside', keys: 0 });

@@ -1,5 +1,5 @@
 /** Adopts new rings, starts range transfers, and proposes the commands that end a transition. */
-import { type NodeId } from '@troupe/protocol';
+import type { NodeId } from '@troupe/protocol';
 import { restartBatches } from './coordinator.ts';
 import { countHints } from './handoff.ts';
 import { metaChanged, removeKey, send, sendWhenDurable } from './journal.ts';
