@@ -1,1 +1,1 @@
-export {};
+export { swimWith } from '../swim.ts';
