@@ -15,7 +15,7 @@ it('draws the history of a live system on threads, with the end and the new life
     const { stdout } = await run(process.execPath, [fileURLToPath(new URL('./main.ts', import.meta.url)), file]);
     expect(stdout).toMatch(/ms +main +n1 +n2 +n3/);
     expect(stdout).toMatch(/✗ .*it was killed by order of the program/);
-    expect(stdout).toMatch(/◉ .*start of life 2/);
+    expect(stdout).toMatch(/◉ .*start of incarnation 2/);
     expect(stdout).toMatch(/▶● .*n3 ← n2: tell parcel to station-n3/);
     const page = await readFile(file, 'utf8');
     expect(page).toContain('<svg');

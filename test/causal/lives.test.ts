@@ -101,7 +101,7 @@ describe('the lives of a node', () => {
       expect(story.events[0]?.index).toBe(trace.lives.reduce((sum, { dropped }) => sum + dropped, 0));
       const text = drawForTerminal(story, { eventsMax: 10_000 });
       expect(text).toMatch(/✗ .*it was killed by order of the program/);
-      expect(text).toContain('events left out');
+      expect(text).toContain('events omitted');
       expect(drawAsHtml(story)).toContain('data-moment');
       const sent = new Set(story.events.flatMap((event) => event.sent.map(({ id }) => id)));
       const received = story.events.flatMap((event) => (event.received === undefined ? [] : [event.received]));

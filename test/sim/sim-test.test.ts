@@ -4,10 +4,10 @@ import { expect, it } from 'vitest';
 
 const MUTEX = pathToFileURL('examples/mutual-exclusion/simulation.ts');
 
-simTest('two-phase commit holds, as a test of its name', { seeds: 200 }, 'commit');
-simTest('a module by its URL holds', { seeds: 100, workers: 1, strategy: 'random' }, MUTEX);
+simTest('runs a built-in simulation by name', { seeds: 200 }, 'commit');
+simTest('runs a simulation module by URL', { seeds: 100, workers: 1, strategy: 'random' }, MUTEX);
 
-it('fails with the seed, what broke, the diagram and the command that replays it', async () => {
+it('fails with the seed, the violation, the diagram and the replay command', async () => {
   const failing = runSeeds({ seeds: 200, bug: 'wrong-tie', workers: 1 }, MUTEX);
   await expect(failing).rejects.toThrow(/Seed \d+ breaks 'at most one is inside'/);
   await expect(failing).rejects.toThrow(
@@ -15,10 +15,10 @@ it('fails with the seed, what broke, the diagram and the command that replays it
   );
 });
 
-it('simulation-7: fails where what should hold sometimes never did', async () => {
+it('simulation-7: fails if a sometimes condition never held', async () => {
   await expect(runSeeds({ seeds: 1, workers: 1 }, 'commit')).rejects.toThrow(/Never reached: 'a transaction /);
 });
 
-it('refuses what is no simulation', async () => {
+it('rejects an unknown simulation', async () => {
   await expect(runSeeds({ seeds: 1 }, 'nonsense')).rejects.toMatchObject({ code: 'TROUPE_SIM_DEFINITION' });
 });

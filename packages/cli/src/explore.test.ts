@@ -63,7 +63,7 @@ describe('troupe explore', () => {
   it('finds an injected bug, prints the shortest way there, and ends with 1', async () => {
     const { code, stdout } = await explore('commit', '--bug', 'commit-4');
     expect(stdout).toContain("always 'agreement'");
-    expect(stdout).toMatch(/ 1 n1 is asked for begin\n +sends prepare to n2, n3/);
+    expect(stdout).toMatch(/ 1 n1 receives request begin\n +sends prepare to n2, n3/);
     expect(stdout).toContain('n2: timer ask fires');
     expect(code).toBe(1);
   });

@@ -105,7 +105,7 @@ describe('troupe sim', () => {
     const other = await sim(protocol, '--replay', file);
     expect(other).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('Expected a schedule of commit') as unknown,
+      stderr: expect.stringContaining('Cannot replay the schedule in simulation commit') as unknown,
     });
   });
 
@@ -206,7 +206,7 @@ describe('troupe sim', () => {
     const none = await module('none.mjs', 'export default { ...simulation, nodes: 0 };');
     expect(await sim(none)).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining('nodes to be a count') as unknown,
+      stderr: expect.stringContaining('nodes to be an integer') as unknown,
     });
     const broken = await module('broken.mjs', 'export default nothing;');
     expect(await sim(broken)).toMatchObject({
@@ -242,7 +242,7 @@ describe('troupe sim', () => {
     const file = join(folder, 'endless.json');
     const { code, stdout, stderr } = await sim(path, '--seeds', '1', '--stall', '1', '--schedule', file);
     expect(code).toBe(1);
-    expect(stdout).toMatch(/TROUPE_SIM_ENDLESS.*longer than 1000 ms: n1 timeout tick/);
+    expect(stdout).toMatch(/TROUPE_SIM_ENDLESS.*within 1000 ms: n1 timeout tick/);
     expect(stdout).toContain('--stall 1 --seed 0\n');
     expect(stderr).toContain('nothing is written');
     await expect(access(file)).rejects.toMatchObject({ code: 'ENOENT' });

@@ -1,4 +1,4 @@
-/** Refuses definitions that can't be run, before they are: what can be seen without running them. */
+/** Validates simulation definitions, as far as that is possible without running them. */
 import { type CoreShape, isTroupeError } from '@troupe/protocol';
 import type { ActorSimulation } from './actors/actor-simulation.ts';
 import { simError } from './errors.ts';
@@ -9,7 +9,7 @@ import type { Exploration, ExplorationClock, ExplorationInstead, Simulation } fr
 import { faultBounds } from './swarm.ts';
 import { asynchronous } from './system-model.ts';
 
-/** Nodes of a run. Links grow with their square. */
+/** The maximum number of nodes in a run. The number of links grows quadratically. */
 export const NODES_MAX = 1_000;
 
 const SIMULATION: Readonly<Record<keyof Simulation<CoreShape>, true>> = {
@@ -50,7 +50,7 @@ const ACTOR_SIMULATION: Readonly<Record<keyof ActorSimulation, true>> = {
   defect: true,
 };
 
-/** Its parts, and of what type each is. */
+/** The allowed keys of `exploration`, with their types. */
 const EXPLORATION: Readonly<Record<keyof Exploration<CoreShape>, string>> = {
   nodes: 'number',
   instead: 'object',
@@ -79,13 +79,13 @@ const INSTEAD: Readonly<Record<keyof ExplorationInstead<CoreShape, unknown>, str
 };
 const CLOCK: Readonly<Record<keyof ExplorationClock, string>> = { step: 'number', steps: 'number', skew: 'number' };
 
-/** @throws TROUPE_SIM_DEFINITION that names the part */
+/** @throws TROUPE_SIM_DEFINITION naming the invalid field. */
 export function checkDefinition<S extends CoreShape, O>(simulation: Simulation<S, O>): void {
   const { name, core, options, clients, machine, observer, byzantine } = simulation;
   checkNames('the simulation', simulation, SIMULATION);
   demand(typeof name === 'string' && name !== '', 'a name', name);
   demand(typeof core?.init === 'function' && typeof core.step === 'function', 'a core with init and step', core);
-  demand(typeof options === 'function', 'options to be a function of a node', options);
+  demand(typeof options === 'function', 'options to be a function of the node id', options);
   for (const [part, given] of Object.entries({ clients, machine }))
     demand(given === undefined || typeof given === 'function', `${part} to be a function`, given);
   demand(
@@ -96,27 +96,27 @@ export function checkDefinition<S extends CoreShape, O>(simulation: Simulation<S
   const [least, most] = checkNodes(simulation.nodes);
   for (const part of ['safetyTicks', 'livenessTicks'] as const) {
     const ticks = simulation[part];
-    demand(ticks === undefined || isCount(ticks), `${part} in whole ticks from 0 up`, ticks);
+    demand(ticks === undefined || isCount(ticks), `${part} to be a non-negative integer`, ticks);
   }
   for (const part of ['always', 'finally', 'sometimes', 'eventually'] as const) checkProperties(part, simulation[part]);
   const { processes } = checkFaults(simulation);
   for (let size = least; size <= most; size++) {
     const crashes = processes.crashes(size);
-    demand(isCount(crashes, size), `faults.processes.crashes(${size}) to be a count of nodes`, crashes);
+    demand(isCount(crashes, size), `faults.processes.crashes(${size}) to return an integer from 0 to ${size}`, crashes);
     if (byzantine === undefined) continue;
     const liars = byzantine.nodes(size);
-    demand(isCount(liars, size), `byzantine.nodes(${size}) to be a count of nodes`, liars);
+    demand(isCount(liars, size), `byzantine.nodes(${size}) to return an integer from 0 to ${size}`, liars);
     demand(typeof byzantine.adversary === 'function', 'byzantine.adversary to be a function', byzantine.adversary);
   }
 }
 
-/** @throws TROUPE_SIM_DEFINITION that names the part */
+/** @throws TROUPE_SIM_DEFINITION naming the invalid field. */
 export function checkActorDefinition<O>(simulation: ActorSimulation<O>, faults: object): void {
   checkNames('the simulation', simulation, ACTOR_SIMULATION);
   checkFaultNames(simulation.faults, faults);
 }
 
-/** Of what an explorer alone looks at. @throws TROUPE_SIM_DEFINITION that names the part */
+/** Validates the fields that only the explorer uses. @throws TROUPE_SIM_DEFINITION naming the invalid field. */
 export function checkExploration<S extends CoreShape, O>(
   exploration: Exploration<S, O>,
   { always }: Pick<Simulation<S, O>, 'always'>,
@@ -127,13 +127,13 @@ export function checkExploration<S extends CoreShape, O>(
   checkParts('exploration.clock', clock, CLOCK);
   const properties = instead.always ?? always ?? {};
   for (const name of local)
-    demand(Object.hasOwn(properties, name), `exploration.local to name properties of always`, name);
+    demand(Object.hasOwn(properties, name), `exploration.local to list names of always properties`, name);
 }
 
-/** A misspelt part would leave its default: a fault that was asked for would never strike, a property never be looked at. */
+/** Rejects unknown keys. A typo would otherwise silently disable a fault or a property. */
 function checkNames(whole: string, given: object, known: object): void {
   for (const part of Object.keys(given))
-    demand(Object.hasOwn(known, part), `${whole} to be of ${Object.keys(known).join(', ')}`, part);
+    demand(Object.hasOwn(known, part), `every key of ${whole} to be one of ${Object.keys(known).join(', ')}`, part);
 }
 
 function checkParts(whole: string, given: object, known: Readonly<Record<string, string>>): void {
@@ -145,7 +145,8 @@ function checkParts(whole: string, given: object, known: Readonly<Record<string,
 }
 
 /**
- * What a property or a client is wrong in is seen only when it is asked; options, when a core is made with them.
+ * Rethrows a run's violation if it was caused by an invalid definition. Mistakes in properties, clients and core
+ * options only show when the run uses them.
  *
  * @throws TROUPE_SIM_DEFINITION
  */
@@ -158,7 +159,7 @@ function checkNodes(nodes: number | readonly [least: number, most: number]): rea
   const [least, most] = Array.isArray(nodes) && nodes.length === 2 ? (nodes as [number, number]) : [nodes, nodes];
   demand(
     isCount(least, NODES_MAX) && isCount(most, NODES_MAX) && least >= 1 && most >= least,
-    `nodes to be a count from 1 to ${NODES_MAX}, or [least, most]`,
+    `nodes to be an integer from 1 to ${NODES_MAX}, or a range [min, max]`,
     nodes,
   );
   return [least as number, most as number];
@@ -166,7 +167,11 @@ function checkNodes(nodes: number | readonly [least: number, most: number]): rea
 
 function checkProperties(part: string, properties: unknown): void {
   if (properties === undefined) return;
-  demand(typeof properties === 'object' && properties !== null, `${part} to be properties by name`, properties);
+  demand(
+    typeof properties === 'object' && properties !== null,
+    `${part} to be an object of named properties`,
+    properties,
+  );
   for (const [name, property] of Object.entries(properties as object))
     demand(typeof property === 'function', `${part} '${name}' to be a function of the view`, property);
 }
@@ -180,7 +185,7 @@ function checkFaultNames(faults: object = {}, known: object): void {
 function checkFaults<S extends CoreShape, O>({ faults, model = asynchronous }: Simulation<S, O>): FaultBounds {
   checkFaultNames(faults, FAULTS);
   const kinds = ['asynchronous', 'partially-synchronous', 'synchronous'];
-  demand(kinds.includes(model?.kind), `a model that is ${kinds.join(', ')}`, model);
+  demand(kinds.includes(model?.kind), `model.kind to be one of ${kinds.join(', ')}`, model);
   try {
     return faultBounds(faults, model);
   } catch (error) {
@@ -194,7 +199,7 @@ function demand(condition: boolean, expected: string, got: unknown): void {
   const shown = typeof got === 'string' ? `'${got}'` : ((JSON.stringify(got) as string | undefined) ?? String(got));
   throw simError(
     'TROUPE_SIM_DEFINITION',
-    `Expected ${expected} in the definition of a simulation, got ${shown.slice(0, 200)}.`,
+    `Invalid simulation definition: expected ${expected}, got ${shown.slice(0, 200)}.`,
     { data: { expected } },
   );
 }

@@ -1,37 +1,35 @@
 import { type ErrorCode, type ErrorDetails, TroupeError } from '@troupe/protocol';
 
-/** The codes of this package: what each means, and what to do. */
+/** The error codes of this package, each with its cause and remedy. */
 export const SIM_ERRORS = {
   TROUPE_SIM_SCHEDULE:
-    'A schedule to be replayed is no schedule, or one of another version or simulation. Record it again: run the seed that it came from.',
+    'The schedule is malformed, has another version, or belongs to another simulation. Record it again by running the seed it came from.',
   TROUPE_SIM_DEFINITION:
-    'The definition of a simulation is wrong, or a module has none. The message names the part and what is expected there.',
+    'The simulation definition is invalid, or the module does not export one. The message names the field and what it must be.',
   TROUPE_SIM_TIME:
-    'Simulated code read the real clock. An actor has the time from ctx.now(), a core from its events, a program or client from world.now.',
+    'Simulated code read the real clock. Use ctx.now() in an actor, the time on the event in a core, or world.now in a program or client.',
   TROUPE_SIM_TIMER:
-    'Simulated code set a real timer. An actor has ctx.after() and ctx.sleep(), a core out.setTimer(), a program or client world.after().',
+    'Simulated code set a real timer. Use ctx.after() or ctx.sleep() in an actor, out.setTimer() in a core, or world.after() in a program or client.',
   TROUPE_SIM_RANDOM:
-    'Simulated code drew from real randomness. An actor has ctx.random() and ctx.choose(), a core out.choose(), a program or client world.choose().',
+    'Simulated code used real randomness. Use ctx.random() or ctx.choose() in an actor, out.choose() in a core, or world.choose() in a program or client.',
   TROUPE_SIM_NETWORK:
-    'Simulated code called the real network. Put what answers behind an actor, or a node, and simulate that.',
+    'Simulated code used the real network. Model the remote service as an actor or a node, and simulate that instead.',
   TROUPE_SIM_ESCAPE:
-    'Simulated code went on outside of virtual time: an actor awaited something real, such as a file, or began a thread; a core left something for after its step, by a promise, say. Put what is real behind an actor, and simulate that; let a core do all in its step.',
+    'Simulated code ran outside virtual time: an actor awaited real I/O or started a thread, or a core deferred work with a promise, microtask or process.nextTick(). Replace real I/O with a simulated actor, and make a core finish all work within its step.',
   TROUPE_SIM_UNHANDLED:
-    'A promise was rejected in a simulation and nobody handled it: on a thread that ends the whole node. Await it, or catch its error.',
+    'A promise was rejected during a simulation and had no handler. On a real thread this would crash the node. Await the promise or catch its error.',
   TROUPE_SIM_THREW:
-    'A property, an observer, a client, a machine or an adversary of a simulation threw: code of the test, not of what it tests. The message names it.',
+    'Test code (a property, observer, client, state machine or adversary) threw, rather than the code under test. The message says which part to fix.',
   TROUPE_SIM_NONDETERMINISTIC:
-    'The same choices led to another run: something draws from Math.random or a clock, or keeps state outside of its own. The first event that differs is named.',
+    'The same choices produced a different run. Look for Math.random(), real clocks, and state kept outside the simulated system. The message names the first difference.',
   TROUPE_SIM_ZENO:
-    'Time stood still: events set off others within the same tick without end. Look for a timer of 0 ticks that is set again and again.',
+    'Virtual time stopped advancing because events kept scheduling more events in the same tick. Look for a 0-tick timer that is set repeatedly.',
   TROUPE_SIM_ENDED:
-    'The worker thread of a simulation ended by itself: code of the simulation ended its process, perhaps.',
+    'The worker thread running the simulation exited unexpectedly. Look for process.exit() or an uncaught error in the simulated code.',
   TROUPE_SIM_ENDLESS:
-    'A handler, a step or a property did not end. The event that it was at is named: look for a loop there.',
-  TROUPE_SIM_MEMORY:
-    'A run used more memory than the simulation may. The event that it was at is named: look for what grows without bound.',
-  TROUPE_SIM_MODEL:
-    'A model or a property threw while states were searched. The cause is the error; correct the model.',
+    'A handler, step or property did not return in time. Look for an infinite loop in the event that the message names.',
+  TROUPE_SIM_MEMORY: 'A run exceeded its memory limit. Look for unbounded growth in the event that the message names.',
+  TROUPE_SIM_MODEL: 'A model or property threw during state exploration. Fix the error that the message reports.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
 export function simError(code: keyof typeof SIM_ERRORS, message: string, details?: ErrorDetails): TroupeError {

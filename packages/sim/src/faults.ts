@@ -1,80 +1,116 @@
 /**
- * Which faults a simulation may meet, and how hard at most. Each seed draws its own subset of them and its own strengths
- * (swarm testing): uniform faults hide what only calm, or only one kind of trouble, brings out.
+ * The faults a simulation may inject, and their maximum strength. Each seed picks its own subset of faults and their
+ * strengths (swarm testing), because some bugs only appear when other faults are absent.
  *
  * @paper Groce et al.: Swarm testing (ISSTA 2012)
  */
 import type { Ticks } from '@troupe/protocol';
 
+/** Limits on network faults. */
 export interface LinkFaults {
-  /** A message takes 1 tick, or up to so many more: this alone reorders. */
+  /** The maximum extra delay of a message, on top of 1 tick. Varying delays reorder messages unless `fifo` is set. */
   readonly delayMax: Ticks;
-  /** Per thousand messages. */
+  /** The maximum number of messages lost per thousand. */
   readonly lossPerMille: number;
+  /** The maximum number of messages duplicated per thousand. */
   readonly duplicatePerMille: number;
-  /** Messages of a pair of nodes arrive in the order of their sending. */
+  /** Whether messages from one node to another arrive in the order they were sent. */
   readonly fifo: boolean;
-  /** Groups of nodes that can't reach one another for a while; some one way only, some flapping. What is sent then is lost. */
+  /**
+   * Whether the network may partition temporarily, including one-way and flapping partitions. Messages sent across a
+   * partition are lost.
+   */
   readonly partitions: boolean;
 }
 
+/** Limits on process faults. */
 export interface ProcessFaults {
-  /** How many of so many nodes may be down, omit, have a full disk, or be Byzantine at once: with 0, none does any of it. */
+  /**
+   * Returns how many nodes may be faulty at the same time, given the group size. A faulty node is down, omits messages,
+   * has a full disk, or is Byzantine.
+   */
   readonly crashes: (nodes: number) => number;
-  /** How many of them may stay down when faults end; the last may go down just then. Default: as many as `crashes` says. */
+  /**
+   * Returns how many nodes may stay down in the fault-free phase. If set, one node may also crash just as that phase
+   * begins.
+   *
+   * @default the value of `crashes`
+   */
   readonly staysDown?: ((nodes: number) => number) | undefined;
-  /** Whether a crashed node comes back, with what was durable; without, failures are crash-stop. */
+  /**
+   * Whether a crashed node restarts from its durable state (crash-recovery). If `false`, it stays down (crash-stop).
+   */
   readonly recovery: boolean;
-  /** How long it is away, at most. Default: as long as any other fault lasts. */
+  /**
+   * The maximum time a crashed node stays down.
+   *
+   * @default 200, as for other faults
+   */
   readonly downTicksMax?: Ticks | undefined;
-  /** A node goes down right after it has begun to write: what it has said by then, it may have forgotten. Default: by chance alone. */
+  /**
+   * Whether to aim crashes just after the start of a disk write, when a node may lose state that it has already told
+   * others about. By default this happens only by coincidence.
+   */
   readonly crashesInWrites?: boolean | undefined;
-  /** A node that handles nothing for a while, and then everything: any number at once, as on one machine that sleeps. */
+  /**
+   * Whether a node may pause and then process its backlog. Any number of nodes may be paused together, as when their
+   * machine sleeps.
+   */
   readonly pauses: boolean;
-  /** A node whose steps take time. */
+  /** Whether a node may become slow, so that each of its steps takes time. */
   readonly slow: boolean;
-  /** A node whose sends, or receives, are lost for a while (send and receive omission). */
+  /** Whether a node may temporarily lose the messages it sends or receives (send and receive omission). */
   readonly omission: boolean;
 }
 
+/** Limits on disk faults. */
 export interface DiskFaults {
-  /** A record takes 1 tick to be durable, or up to so many more. */
+  /** The maximum extra time for a record to become durable, on top of 1 tick. */
   readonly delayMax: Ticks;
   /**
-   * Records that were not acknowledged are lost at a crash, from a point that is drawn. A record is atomic: one that is
-   * torn shows by its checksum, and counts as lost with all after it.
+   * Whether a crash loses unacknowledged records, from a random one onward. Records are atomic: a torn record fails its
+   * checksum, so it is lost along with all later records.
    */
   readonly loseUnsynced: boolean;
-  /** Per thousand records: their write fails (`persist-failed`); whether they survive a crash is drawn. */
+  /**
+   * The maximum number of writes per thousand that fail with `persist-failed`. A failed record may or may not be
+   * durable.
+   */
   readonly failurePerMille: number;
-  /** Every write fails for a while. */
+  /** Whether a disk may fill up temporarily, so that every write fails. */
   readonly full: boolean;
 }
 
+/** Limits on clock faults. At virtual time t, a node's clock reads αt + β. */
 export interface ClockFaults {
-  /** A node's clock shows αt + β: α is at most so many parts in a million off 1. */
+  /** The maximum deviation of the rate α from 1, in parts per million. */
   readonly driftPerMillion: number;
-  /** The most that β is. */
+  /** The maximum deviation of the offset β from its base value. */
   readonly offsetMax: Ticks;
   /**
-   * A clock jumps by at most so much, forwards or back; 0: it doesn't. Within an incarnation a core's time never goes back:
-   * its driver sees to it. The next may begin earlier than the last one ended.
+   * The maximum size of a clock jump, forward or backward. 0 disables jumps. The driver keeps a core's time monotonic
+   * within an incarnation, but a restarted node may see an earlier time than before its crash.
    */
   readonly jumpMax: Ticks;
 }
 
+/** Limits on all kinds of faults. Each seed picks its faults within these limits. */
 export interface FaultBounds {
+  /** Network faults. */
   readonly links: LinkFaults;
+  /** Crashes, pauses, slow nodes and omissions. */
   readonly processes: ProcessFaults;
+  /** Disk faults. */
   readonly disks: DiskFaults;
+  /** Clock faults. */
   readonly clocks: ClockFaults;
 }
 
 const minority = (nodes: number): number => Math.ceil(nodes / 2) - 1;
 
 /**
- * The strongest that are drawn where a simulation says nothing else: a minority is down, and most else goes wrong. Writes that
- * fail, full disks and clocks that jump are only for those who ask for them: many a core is not made for them.
+ * The default fault limits for simulations of cores. A minority of nodes may be faulty, and most kinds of fault are
+ * enabled. Failed writes, full disks and clock jumps are opt-in, because many cores are not designed to tolerate them.
  */
 export const FAULTS: FaultBounds = {
   links: { delayMax: 20 as Ticks, lossPerMille: 200, duplicatePerMille: 100, fifo: false, partitions: true },
@@ -92,7 +128,7 @@ export const FAULTS: FaultBounds = {
   clocks: { driftPerMillion: 500, offsetMax: 1_000 as Ticks, jumpMax: 0 as Ticks },
 };
 
-/** Nothing goes wrong: every message takes one tick. */
+/** Fault limits that disable all faults. Every message takes one tick. */
 export const NO_FAULTS: FaultBounds = {
   links: { delayMax: 0 as Ticks, lossPerMille: 0, duplicatePerMille: 0, fifo: false, partitions: false },
   processes: { crashes: () => 0, recovery: false, pauses: false, slow: false, omission: false },

@@ -12,7 +12,7 @@ type Sim = Simulation<Mutex, { entries: number }>;
 const run = (part: Partial<Sim>) => new CoreRun({ ...mutexSimulation(), ...part }, new RandomChooser(1)).run();
 
 describe('properties', () => {
-  it('break a run where they say false, or say why', () => {
+  it('fail a run if they return false or a string', () => {
     expect(run({ always: { no: () => false } }).violation).toMatchObject({
       kind: 'always',
       property: 'no',
@@ -27,17 +27,17 @@ describe('properties', () => {
     });
   });
 
-  it('must come to hold in the time of calm, and are told with their reason where they do not', () => {
+  it('under eventually must hold in the fault-free phase, or are reported with their reason', () => {
     const { violation, ticks } = run({ eventually: { never: () => 'still waiting' }, livenessTicks: 50 });
     expect(violation).toMatchObject({
       kind: 'eventually',
       property: 'never',
-      message: 'it did not come to hold within 50 ticks of calm: still waiting',
+      message: 'it did not hold within 50 ticks after faults stopped: still waiting',
     });
     expect(ticks).toBeLessThanOrEqual(350);
   });
 
-  it('are reached once they have held, and not by a text', () => {
+  it('under sometimes are reached by returning true, not a string', () => {
     const outcome = run({
       sometimes: {
         'somebody is in': ({ nodes }) => nodes.some(({ state }) => state.phase === 'in'),
@@ -47,7 +47,7 @@ describe('properties', () => {
     expect(outcome.reached).toEqual(['somebody is in']);
   });
 
-  it('at the end are asked after the whole calm, also where progress has come before', () => {
+  it('under finally are checked after the whole fault-free phase, even if progress came earlier', () => {
     const { violation, ticks } = run({
       clients: (world) => world.after(299, () => world.request(world.nodes[0] as NodeId, { kind: 'enter' })),
       safetyTicks: 300,
@@ -58,7 +58,7 @@ describe('properties', () => {
     expect(ticks).toBeGreaterThan(300);
   });
 
-  it('that throw are told apart from a core that throws', () => {
+  it('that throw are distinguished from a core that throws', () => {
     const bad = (): never => {
       throw new RangeError('oh');
     };
@@ -89,21 +89,21 @@ describe('properties', () => {
     });
   });
 
-  it('that give a promise, or nothing, are refused', () => {
+  it('that return a promise or undefined are rejected', () => {
     for (const part of ['always', 'finally', 'sometimes', 'eventually'] as const) {
       const promising = { [part]: { async: () => Promise.resolve(true) } } as unknown as Partial<Sim>;
       expect(run(promising).violation).toMatchObject({
         property: 'TROUPE_SIM_DEFINITION',
-        message: expect.stringMatching(/property 'async' to give .*, got a promise/) as unknown,
+        message: expect.stringMatching(/Property 'async' returned a promise/) as unknown,
       });
       expect(run({ [part]: { none: () => undefined } } as unknown as Partial<Sim>).violation?.message).toMatch(
-        /got undefined/,
+        /returned undefined/,
       );
     }
   });
 
-  it('simulation-4: find a livelock once faults have ended, which runs without that phase never show', () => {
-    // Of two requests of one time both wait for ever: nothing bad happens, and nothing good either.
+  it('simulation-4: under eventually find a livelock that runs without a fault-free phase miss', () => {
+    // Two requests with the same timestamp both wait forever. That is safe, but makes no progress.
     const { core } = mutexSimulation();
     const stuck: typeof core = {
       ...core,
@@ -131,50 +131,58 @@ describe('properties', () => {
 });
 
 describe('a definition', () => {
-  it('that is right is taken', () => {
+  it('that is valid is accepted', () => {
     expect(() => checkDefinition(mutexSimulation())).not.toThrow();
     expect(() => defineSimulation(mutexSimulation())).not.toThrow();
   });
 
   it.each<[string, object, RegExp]>([
-    ['no name', { name: '' }, /Expected a name in the definition of a simulation, got ''/],
+    ['no name', { name: '' }, /Invalid simulation definition: expected a name, got ''/],
     ['no core', { core: {} }, /a core with init and step/],
     ['no options', { options: 3 }, /options to be a function/],
-    ['no nodes', { nodes: 0 }, /nodes to be a count from 1 to 1000, or \[least, most\].*got 0/],
-    ['nodes the wrong way round', { nodes: [3, 2] }, /nodes to be .* got \[3,2\]/],
+    ['no nodes', { nodes: 0 }, /nodes to be an integer from 1 to 1000, or a range \[min, max\].*got 0/],
+    ['a reversed node range', { nodes: [3, 2] }, /nodes to be .* got \[3,2\]/],
     ['half a node', { nodes: 2.5 }, /nodes to be/],
-    ['time that goes back', { safetyTicks: -1 }, /safetyTicks in whole ticks/],
-    ['a property that is none', { always: { x: true } }, /always 'x' to be a function/],
+    ['a negative duration', { safetyTicks: -1 }, /safetyTicks to be a non-negative integer/],
+    ['a property that is not a function', { always: { x: true } }, /always 'x' to be a function/],
     [
-      'a loss of more than all',
+      'a loss rate above 100%',
       { faults: { links: { lossPerMille: 1_001 } } },
-      /lossPerMille that is a whole number from 0 to 1000/,
+      /lossPerMille to be an integer from 0 to 1000/,
     ],
-    ['a loss in words', { faults: { links: { lossPerMille: '5' } } }, /lossPerMille that is a whole number.* got "5"/],
-    ['a delay below none', { faults: { links: { delayMax: -1 } } }, /delayMax that is a whole number.* got -1/],
-    ['a flag in words', { faults: { disks: { full: 'no' } } }, /full that is true or false, got "no"/],
+    [
+      'a string as the loss rate',
+      { faults: { links: { lossPerMille: '5' } } },
+      /lossPerMille to be an integer.* got "5"/,
+    ],
+    ['a negative delay', { faults: { links: { delayMax: -1 } } }, /delayMax to be an integer.* got -1/],
+    ['a string as a flag', { faults: { disks: { full: 'no' } } }, /full to be a boolean, got "no"/],
     [
       'a drift that stops a clock',
       { faults: { clocks: { driftPerMillion: 1_000_000 } } },
-      /driftPerMillion that is a whole number from 0 to 999999/,
+      /driftPerMillion to be an integer from 0 to 999999/,
     ],
-    ['misspelt properties', { allways: {} }, /the simulation to be of name, .*always, .* got 'allways'/],
-    ['unknown faults', { faults: { link: {} } }, /faults to be of links, processes, disks, clocks.* got 'link'/],
+    ['misspelt properties', { allways: {} }, /the simulation to be one of name, .*always, .* got 'allways'/],
+    ['unknown faults', { faults: { link: {} } }, /faults to be one of links, processes, disks, clocks.* got 'link'/],
     [
       'a misspelt fault',
       { faults: { disks: { failuresPerMille: 9 } } },
-      /faults.disks to be of delayMax, .* got 'failuresPerMille'/,
+      /faults.disks to be one of delayMax, .* got 'failuresPerMille'/,
     ],
     [
       'more crashes than nodes',
       { faults: { processes: { crashes: (n: number) => n + 1 } } },
-      /crashes\(2\) to be a count of nodes.* got 3/,
+      /crashes\(2\) to return an integer from 0 to 2.* got 3/,
     ],
-    ['crashes that are no function', { faults: { processes: { crashes: 1 } } }, /crashes to be a function/],
-    ['an unknown model', { model: { kind: 'quantum' } }, /a model that is asynchronous/],
-    ['more liars than nodes', { byzantine: { nodes: () => -1, adversary: () => [] } }, /byzantine.nodes\(2\)/],
+    ['a crashes field that is not a function', { faults: { processes: { crashes: 1 } } }, /crashes to be a function/],
+    ['an unknown model', { model: { kind: 'quantum' } }, /model.kind to be one of asynchronous/],
+    [
+      'a negative number of Byzantine nodes',
+      { byzantine: { nodes: () => -1, adversary: () => [] } },
+      /byzantine.nodes\(2\)/,
+    ],
     ['an observer without on', { observer: { init: () => ({}) } }, /observer to have init and on/],
-  ])('with %s is refused', (_, part, message) => {
+  ])('with %s is rejected', (_, part, message) => {
     const make = () => coreRunnable({ ...mutexSimulation(), ...part } as Sim);
     expect(make).toThrow(message);
     expect(make).toThrow(expect.objectContaining({ code: 'TROUPE_SIM_DEFINITION' }) as Error);
@@ -182,22 +190,26 @@ describe('a definition', () => {
 
   it.each<[string, Sim['options'], RegExp]>([
     [
-      'among what is no number',
+      'from a range that is NaN',
       (_self, _nodes, draw) => draw('x', Number.NaN) as never,
-      /choose to have a count.* NaN/,
+      /choose\(\) to be an integer.* NaN/,
     ],
-    ['under one label among 5 and 2', (self, _, draw) => draw('x', self === 'n1' ? 5 : 2) as never, /got 5 and 2/],
-  ])('whose options are drawn %s is refused', (_, options, message) => {
+    ['with one label but two ranges', (self, _, draw) => draw('x', self === 'n1' ? 5 : 2) as never, /ranges, 5 and 2/],
+  ])('whose options are drawn %s is rejected', (_, options, message) => {
     expect(() => run({ options })).toThrow(message);
     expect(() => run({ options })).toThrow(expect.objectContaining({ code: 'TROUPE_SIM_DEFINITION' }) as Error);
   });
 
   it.each<[string, (world: Parameters<NonNullable<Sim['clients']>>[0]) => void, RegExp]>([
-    ['waits for half a tick', (world) => world.after(0.5, () => {}), /after to have whole ticks from 0 up, got 0.5/],
+    ['waits for half a tick', (world) => world.after(0.5, () => {}), /a non-negative integer, got 0.5/],
     ['goes back in time', (world) => world.after(-1, () => {}), /got -1/],
-    ['chooses among none', (world) => world.choose('x', 0), /choose to have a count from 1/],
-    ['asks a stranger', (world) => world.request('n99' as never, { kind: 'enter' }), /a node of this run, got n99/],
-  ])('whose client %s is refused when it does', (_, clients, message) => {
+    ['chooses among zero alternatives', (world) => world.choose('x', 0), /choose\(\) to be an integer from 1/],
+    [
+      'asks an unknown node',
+      (world) => world.request('n99' as never, { kind: 'enter' }),
+      /a node in this run, got n99/,
+    ],
+  ])('whose client %s is rejected at run time', (_, clients, message) => {
     expect(run({ clients }).violation).toMatchObject({
       property: 'TROUPE_SIM_DEFINITION',
       message: expect.stringMatching(message) as unknown,

@@ -1,8 +1,8 @@
-/** Holds a run to its simulation's properties. */
+/** Checks a run against the properties of its simulation. */
 import { simError } from './errors.ts';
 import { Broken, threw } from './outcome.ts';
 
-/** True where it holds; a text says what is wrong. */
+/** Returns `true` if the property holds, or else `false` or a description of the problem. */
 type PropertyOf<V> = (view: V) => boolean | string;
 type PropertiesOf<V> = Readonly<Record<string, PropertyOf<V>>>;
 
@@ -15,21 +15,21 @@ interface Judged<V> {
 
 type Named<V> = readonly (readonly [name: string, property: PropertyOf<V>])[];
 
-/** Of cores or of actors: what is looked at is its own matter. */
+/** Works for both cores and actors. `V` is the view that the properties receive. */
 export class Judge<V> {
-  /** Conditions that have held. */
+  /** The `sometimes` conditions that have held so far. */
   readonly reached: string[] = [];
   readonly #view: V;
   readonly #print: (() => string) | undefined;
   #looks = 0;
-  /** The print of what is shown, while it is to be seen that nothing changes there. */
+  /** The fingerprint of the view, set only during checks that also test for mutation. */
   #shown: string | undefined;
   readonly #always: Named<V>;
   readonly #finally: Named<V>;
   #sometimes: Named<V>;
   #eventually: Named<V>;
 
-  /** `print`: where it is worth the time to see that no property changes what it is shown; equal for what is equal. */
+  /** `print` fingerprints the view. Pass it to detect properties that mutate the view, at some cost in speed. */
   constructor(view: V, judged: Judged<V>, print?: () => string) {
     this.#view = view;
     this.#print = print;
@@ -39,7 +39,7 @@ export class Judge<V> {
     this.#eventually = Object.entries(judged.eventually ?? {});
   }
 
-  /** After an event. @throws Broken */
+  /** Checks `always` and `sometimes` after an event. @throws Broken */
   look(): void {
     this.#looks++;
     this.#show();
@@ -50,7 +50,7 @@ export class Judge<V> {
       this.#sometimes = this.#sometimes.filter(([name]) => !this.reached.includes(name));
   }
 
-  /** After an event, once faults have ended. @returns whether all that must come to hold has */
+  /** Checks `eventually` after an event in the fault-free phase. @returns whether all those properties have held. */
   awaitProgress(): boolean {
     if (this.#eventually.length === 0) return true;
     this.#show();
@@ -58,17 +58,17 @@ export class Judge<V> {
     return this.#eventually.length === 0;
   }
 
-  /** The time for progress is over. @throws Broken */
+  /** Fails on any `eventually` property that has not held by the deadline. @throws Broken */
   demandProgress(ticks: number): void {
     this.#show();
     for (const [name, property] of this.#eventually) {
       const holds = this.#ask(name, property);
       const why = typeof holds === 'string' ? `: ${holds}` : '';
-      throw new Broken('eventually', name, `it did not come to hold within ${ticks} ticks of calm${why}`);
+      throw new Broken('eventually', name, `it did not hold within ${ticks} ticks after faults stopped${why}`);
     }
   }
 
-  /** The run is over. @throws Broken */
+  /** Checks `finally` at the end of the run. @throws Broken */
   close(): void {
     this.#show();
     for (const [name, property] of this.#finally) this.#demand('finally', name, property);
@@ -83,7 +83,7 @@ export class Judge<V> {
     if (holds !== true) throw new Broken(kind, name, holds === false ? 'it does not hold' : holds);
   }
 
-  /** At the first look, the second, the fourth, …: a state is large, and a run has many. */
+  /** Fingerprints the view only on checks 1, 2, 4, 8 and so on, because states are large and checks are frequent. */
   #show(): void {
     this.#shown = (this.#looks & (this.#looks - 1)) === 0 ? this.#print?.() : undefined;
   }
@@ -92,22 +92,26 @@ export class Judge<V> {
     try {
       return askProperty(name, property, this.#view);
     } finally {
-      // Whatever else it says: what it has changed itself is no finding.
+      // A mutation overrides the property's result, which may have been caused by the mutation.
       if (this.#shown !== undefined) mustLeave(this.#shown, this.#print?.(), `property '${name}'`);
     }
   }
 }
 
-/** @throws TROUPE_SIM_DEFINITION where properties have changed what they were shown */
+/** @throws TROUPE_SIM_DEFINITION if the fingerprints differ, which means that a property mutated the view. */
 export function mustLeave(before: unknown, after: unknown, who: string): void {
   if (before === after) return;
   throw simError(
     'TROUPE_SIM_DEFINITION',
-    `Expected ${who} to leave the states that it is shown as they are, got a change: the system would go on from it. Copy what is sorted or counted there.`,
+    `Simulated state was mutated by ${who}, which would change the rest of the run. Copy the data before sorting or changing it.`,
   );
 }
 
-/** The explorer asks so too: what is refused in runs by seed must not be a verdict there. @throws TROUPE_SIM_DEFINITION, Broken */
+/**
+ * Evaluates a property. Shared with the explorer, so that both reject the same mistakes.
+ *
+ * @throws TROUPE_SIM_DEFINITION, Broken
+ */
 export function askProperty<V>(name: string, property: PropertyOf<V>, view: V): boolean | string {
   let holds: unknown;
   try {
@@ -119,6 +123,6 @@ export function askProperty<V>(name: string, property: PropertyOf<V>, view: V): 
   const got = holds instanceof Promise ? 'a promise' : String(holds);
   throw simError(
     'TROUPE_SIM_DEFINITION',
-    `Expected property '${name}' to give true, or false or a text that says what is wrong, got ${got}.`,
+    `Property '${name}' returned ${got}. Return true if it holds, or else false or a string that describes the problem.`,
   );
 }

@@ -1,52 +1,59 @@
-/** What came of one run. */
+/** The result of one run. */
 import { isTroupeError } from '@troupe/protocol';
 
+/** A property violation or an error that ended a run. */
 export interface Violation {
-  /** Which sort of promise was broken; `error`: a step, or a property, threw. */
+  /** The kind of property that was violated, or `error` if a step or a property threw. */
   readonly kind: 'always' | 'finally' | 'eventually' | 'error';
   /**
-   * Its name; of an error, its code or class; of an error in the simulation's own code, `TROUPE_SIM_THREW` and the part
-   * that threw.
+   * The name of the property. For an error, its code or class name. For an error in test code, `TROUPE_SIM_THREW`
+   * followed by the part that threw.
    */
   readonly property: string;
+  /** A description of the failure. */
   readonly message: string;
-  /** Virtual ticks. */
+  /** The virtual time of the failure, in ticks. */
   readonly at: number;
-  /** How many events had happened. */
+  /** The number of events up to the failure. */
   readonly events: number;
-  /** The states that broke it, as text, by node. */
+  /** The state of each node at the failure, as text. */
   readonly states: readonly { readonly node: string; readonly isUp: boolean; readonly state: string }[];
 }
 
+/** The result of one simulated run. */
 export interface RunOutcome {
+  /** The failure that ended the run, or `undefined` if it passed. */
   readonly violation: Violation | undefined;
+  /** The number of events in the run. */
   readonly events: number;
-  /** Of these, the ones after faults had ended: of a promise of progress, a wait for what never came. */
+  /** How many of the events happened in the fault-free phase. */
   readonly calmEvents: number;
-  /** Virtual ticks that it took. */
+  /** The duration of the run, in virtual ticks. */
   readonly ticks: number;
-  /** Equal for two runs in which the same happened. */
+  /** A digest of the run's choices and events. Identical runs have the same hash. */
   readonly hash: string;
-  /** Which of the conditions that must hold sometimes did. */
+  /** The names of the `sometimes` conditions that held. */
   readonly reached: readonly string[];
-  /** How often each kind of fault came about. */
+  /** How often each kind of fault occurred. */
   readonly faults: Readonly<Record<string, number>>;
 }
 
 /**
- * Whether the same went wrong in both runs. All assertions share a code: of errors counts what was expected too, but not the
- * numbers in it, nor what was got instead.
+ * Returns whether two runs failed in the same way. All assertions share one error code, so errors are also compared by
+ * message, ignoring numbers, the stack, and everything after ", got". The simulator's own errors are compared by code
+ * alone.
  */
 export function isSameFailure(a: Violation | undefined, b: Violation | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
   return a.kind === b.kind && a.property === b.property && (a.kind !== 'error' || expectedIn(a) === expectedIn(b));
 }
 
-function expectedIn({ message }: Violation): string | undefined {
+function expectedIn({ property, message }: Violation): string | undefined {
+  if (property.startsWith('TROUPE_SIM_')) return undefined;
   return message.split(/, got\b|\n +at /, 1)[0]?.replace(/\d+/g, '#');
 }
 
-/** A run is over at once: thrown where a promise is broken. */
+/** Thrown to end a run immediately when a property is violated. */
 export class Broken extends Error {
   readonly kind: Violation['kind'];
   readonly property: string;
@@ -58,10 +65,10 @@ export class Broken extends Error {
   }
 }
 
-/** Of a definition that is wrong, where it was found says nothing. */
+/** Errors caused by a faulty definition. Their stack traces are of no use, so only the message is kept. */
 const PLAIN: ReadonlySet<string> = new Set(['TROUPE_SIM_DEFINITION', 'TROUPE_SIM_ZENO', 'TROUPE_CORE_OPTIONS']);
 
-/** What ended a run, as its violation. */
+/** Converts the error that ended a run into a violation. */
 export function violationOf(error: unknown, where: Pick<Violation, 'at' | 'events' | 'states'>): Violation {
   if (error instanceof Broken) return { kind: error.kind, property: error.property, message: error.message, ...where };
   const property = isTroupeError(error) ? error.code : error instanceof Error ? error.name : 'thrown';
@@ -76,12 +83,12 @@ export function violationOf(error: unknown, where: Pick<Violation, 'at' | 'event
 
 const THREW = 'TROUPE_SIM_THREW';
 
-/** Of a run in which nothing ever happened: it could not begin, or ended its thread. */
+/** Returns the outcome of a run with no events to report, because it could not start or it killed its thread. */
 export function nothingBut(violation: Violation): RunOutcome {
   return { violation, events: 0, calmEvents: 0, ticks: 0, hash: '', reached: [], faults: {} };
 }
 
-/** A run that could not begin: its simulation threw when it was asked for options, an observer, records. */
+/** Returns the outcome of a run whose definition threw while creating options, an observer or records. */
 export function neverBegun(error: unknown): RunOutcome {
   const { property, message } = isTroupeError(error)
     ? { property: error.code, message: error.message }
@@ -89,14 +96,16 @@ export function neverBegun(error: unknown): RunOutcome {
   return nothingBut({ kind: 'error', property, message, at: 0, events: 0, states: [] });
 }
 
-/** Code of the test threw: that says nothing of what it tests. */
+/** Returns whether the failure was thrown by test code rather than by the code under test. */
 export function isOfTest({ property }: Pick<Violation, 'property'>): boolean {
   return property.startsWith(THREW);
 }
 
-/** An error of the simulation's own code, such as a property or a client, told apart from one of what is simulated. */
+/**
+ * Wraps an error from test code, such as a property or a client, to distinguish it from errors in the code under test.
+ */
 export function threw(part: string, error: unknown): unknown {
   if (error instanceof Broken || (isTroupeError(error) && error.code === 'TROUPE_SIM_DEFINITION')) return error;
   const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return new Broken('error', `${THREW} ${part}`, `Expected ${part} not to throw, got: ${what}`);
+  return new Broken('error', `${THREW} ${part}`, `Error in ${part}: ${what}`);
 }

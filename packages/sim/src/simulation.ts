@@ -1,6 +1,6 @@
 /**
- * What is simulated: a core (or a stack of them), the world that it is to bear, who uses it, and what must hold. One
- * definition serves runs by seed, replay, shrinking, and the explorer.
+ * The definition of a simulation of cores. A core is a protocol state machine that performs no I/O. The same definition
+ * is used for seeded runs, replay, shrinking and exhaustive exploration.
  */
 import type { Core, CoreShape, NodeId, RequestId, Ticks } from '@troupe/protocol';
 import type { SomeFaults } from './swarm.ts';
@@ -8,140 +8,217 @@ import type { SystemModel } from './system-model.ts';
 import type { Observer, Properties } from './view.ts';
 import type { Adversary } from './world/byzantine.ts';
 
-/** A whole number from 0 up to but without `n`, for the run and this label. */
+/** Returns an integer from 0 to `n - 1`. Within one run, the same label always gives the same value. */
 export type DrawOption = (label: string, n: number) => number;
 
+/** Defines a simulation: the core under test, the faults it must tolerate, its clients, and the properties to check. */
 export interface Simulation<S extends CoreShape, O = undefined> {
-  /** For reports; lower case with hyphens. */
+  /** The name used in reports, in lower case with hyphens. */
   readonly name: string;
+  /** The core that every node runs. It may be a stack of cores. */
   readonly core: Core<S>;
-  /** How many nodes, or between how many a seed draws. They are named n1, n2, … */
+  /** The number of nodes, or an inclusive range from which each seed picks it. Nodes are named `n1`, `n2` and so on. */
   readonly nodes: number | readonly [least: number, most: number];
   /**
-   * What a node is made with. `draw` chooses for the run: every node that asks under one label gets the same. In the
-   * explorer it is 0.
+   * Returns the options for a node's core. Use `draw` to vary options between runs: all nodes get the same value for
+   * the same label. In the explorer, `draw` returns 0.
    */
   readonly options: (self: NodeId, nodes: readonly NodeId[], draw: DrawOption) => S['Options'];
-  /** The local state machine of a core that applies; made anew for each incarnation. */
+  /** Creates the state machine that executes the commands a core applies. Called again each time a node restarts. */
   readonly machine?: (self: NodeId) => (command: S['Command']) => S['Result'];
-  /** What each node finds on its disk at the start of a run, as if it came back: a run may begin in the middle of a story. */
+  /**
+   * Returns the records on a node's disk at the start of a run. Use it to start from an existing state, as after a
+   * restart.
+   */
   readonly records?: (self: NodeId) => readonly S['Record'][];
-  /** Default: asynchronous. */
+  /**
+   * The timing assumptions.
+   *
+   * @default asynchronous
+   */
   readonly model?: SystemModel;
-  /** What differs from `FAULTS`. */
+  /** Overrides for the default fault limits in `FAULTS`. */
   readonly faults?: SomeFaults;
-  /** How many of so many nodes may be Byzantine, and what stands between them and the network. The explorer refuses them. */
+  /**
+   * Enables Byzantine nodes. `nodes` returns their maximum number for a group size, and `adversary` rewrites the
+   * messages they send. The explorer does not support Byzantine nodes.
+   */
   readonly byzantine?: { readonly nodes: (nodes: number) => number; readonly adversary: Adversary<S> };
-  /** Uses the system: called once at the start of a run. Without it, nodes are started and left alone. */
+  /** Sets up the clients. Called once at the start of each run. Without clients, nodes receive no requests. */
   readonly clients?: (world: ClientWorld<S>) => void;
+  /** Accumulates a history of the run, which properties read as `view.observed`. */
   readonly observer?: Observer<S, O>;
-  /** Invariants: looked at after every event of a node. */
+  /** Invariants, checked after every event. */
   readonly always?: Properties<S, O>;
   /**
-   * Invariants that are too costly for each event, such as a history's linearizability: looked at when a run ends,
-   * after the whole calm. They must hold wherever it ends, also with messages under way.
+   * Properties checked once, after the whole fault-free phase. Use them for expensive checks such as linearizability.
+   * Messages may still be in flight at that point.
    */
   readonly finally?: Properties<S, O>;
-  /** What some seed must reach, or the simulation shows nothing. */
+  /** Conditions that at least one seed must reach. They show that the simulation exercises the intended behavior. */
   readonly sometimes?: Properties<S, O>;
-  /** What must come to hold once faults have ended, within `livenessTicks`. */
+  /** Liveness properties. Each must hold at least once within `livenessTicks` after faults stop. */
   readonly eventually?: Properties<S, O>;
-  /** How long the phase under faults lasts. Default 1,000. */
+  /**
+   * The length of the phase with faults, in ticks.
+   *
+   * @default 1_000
+   */
   readonly safetyTicks?: number;
   /**
-   * How long the calm lasts, once a quorum is healed. Without `finally` it is over as soon as all of `eventually` has held.
-   * Default 1,000.
+   * The length of the fault-free phase, in ticks. Without `finally` properties, the phase ends as soon as every
+   * `eventually` property has held.
+   *
+   * @default 1_000
    */
   readonly livenessTicks?: number;
-  /** The small configuration that the explorer goes through; without it, `troupe explore` refuses this simulation. */
+  /** A small configuration for exhaustive exploration. Required by `explore` and `troupe explore`. */
   readonly exploration?: Exploration<S, O>;
 }
 
-/** What stands outside the system and uses it. All its time and its luck come from here. */
+/** The API for simulated clients. Clients must get all time and randomness from it. */
 export interface ClientWorld<S extends CoreShape> {
+  /** The ids of all nodes. */
   readonly nodes: readonly NodeId[];
+  /** The virtual time, in ticks. */
   readonly now: number;
+  /** Returns whether the node is running. */
   isUp(node: NodeId): boolean;
-  /** Once, so many ticks from now. */
+  /** Runs `action` once, after `ticks` ticks. */
   after(ticks: number, action: () => void): void;
-  /** Gives undefined where the node is down. `onReply` may never be called. */
+  /**
+   * Sends a request to a node. `onReply` is called only if the node replies.
+   *
+   * @returns The id of the request, or `undefined` if the node is down.
+   */
   request(node: NodeId, request: S['Request'], onReply?: (reply: S['Reply']) => void): RequestId | undefined;
-  /** 0 is the tame choice. */
+  /** Returns an integer from 0 to `n - 1`. Make 0 the simplest case, because shrinking moves choices toward 0. */
   choose(label: string, n: number): number;
 }
 
-/** The bounds of an exhaustive search. */
+/** The configuration and limits of an exhaustive search. */
 export interface Exploration<S extends CoreShape, O = undefined> {
-  /** How many nodes. */
+  /** The number of nodes, from 1 to 16. */
   readonly nodes: number;
-  /** What differs from the simulation: a small configuration has other options, and less that it must remember or reach. */
+  /** Fields that replace those of the simulation during exploration, such as smaller options or a simpler observer. */
   readonly instead?: ExplorationInstead<S, O>;
-  /** What each node finds on its disk at the start, as if it came back: a search may begin in the middle of a story. */
+  /** Returns the records on a node's disk at the start. Use it to search from an existing state, as after a restart. */
   readonly records?: (self: NodeId) => readonly S['Record'][];
-  /** Each may be made once, at any time, in any order. */
+  /** Returns up to 31 client requests. Each may be made once, at any time and in any order. */
   readonly requests?: (
     nodes: readonly NodeId[],
   ) => readonly { readonly node: NodeId; readonly request: S['Request'] }[];
-  /** Steps from the start: what is further is left out, and the verdict says so. Default: as far as it goes. */
+  /** The maximum number of steps from an initial state. If the search reaches it, the verdict is `not exhaustive`. */
   readonly maxDepth?: number;
-  /** How many messages in all may be lost. Default 0. */
+  /**
+   * The total number of messages that may be lost.
+   *
+   * @default 0
+   */
   readonly drops?: number;
+  /**
+   * The total number of messages that may be duplicated.
+   *
+   * @default 0
+   */
   readonly duplicates?: number;
   /**
-   * Of equal messages from one node to another, so many may be on their way at once; what is sent beyond that is lost.
-   * So what is sent again for ever has finitely many states. Default: any number.
+   * How many identical messages may be in flight from one node to another. Further copies are dropped, which keeps the
+   * state space finite for protocols that retransmit forever.
+   *
+   * @default unlimited
    */
   readonly copies?: number;
-  /** How many crashes in all; each node that is down may come back at any time. Default 0. */
+  /**
+   * The total number of crashes. A crashed node may restart at any time.
+   *
+   * @default 0
+   */
   readonly crashes?: number;
-  /** How many timers in all may fire; default: any number, as often as they are set. */
+  /**
+   * The total number of times that timers may fire.
+   *
+   * @default unlimited
+   */
   readonly timeouts?: number;
-  /** How many writes in all may fail; whether such a record is durable all the same, goes both ways. Default 0. */
+  /**
+   * The total number of writes that may fail. The search covers both outcomes: the record is durable, or it is lost.
+   *
+   * @default 0
+   */
   readonly persistFailures?: number;
-  /** Without it there is no time: any timer that is set may fire, and `now` stays 0. */
+  /** Models the passage of time. Without it, `now` stays 0 and any timer that is set may fire at any point. */
   readonly clock?: ExplorationClock;
-  /** Messages of a pair of nodes arrive in order. Default false. */
+  /**
+   * Whether messages from one node to another arrive in order.
+   *
+   * @default false
+   */
   readonly fifo?: boolean;
-  /** Those of `always` that look at one node at a time: with partial-order reduction, these are decided. */
+  /**
+   * The names of the `always` properties that examine one node at a time. Partial-order reduction can still decide
+   * these.
+   */
   readonly local?: readonly string[];
-  /** Nodes that may change places without changing anything: states that differ by that alone are one. */
+  /**
+   * Returns up to 6 interchangeable nodes. With symmetry reduction, states that differ only by a permutation of them
+   * count as one.
+   */
   readonly symmetry?: (nodes: readonly NodeId[]) => readonly NodeId[];
 }
 
+/** The fields of a simulation that `Exploration.instead` can replace. */
 export type ExplorationInstead<S extends CoreShape, O> = Partial<
   Pick<Simulation<S, O>, 'options' | 'machine' | 'observer' | 'always' | 'finally' | 'sometimes' | 'eventually'>
 >;
 
 /**
- * Time that passes by a step of the search, as any other: so much of it, at any moment, or none. A timer fires when it is
- * due, or any time later, since nothing says how fast a node is. Of times between two steps of a clock nothing is known:
- * delays that are whole steps lose nothing by that.
+ * Models time during exploration. Advancing the clock is a step that may happen at any point. A timer may fire when it
+ * is due or at any later time, because nodes can be arbitrarily slow. Delays are rounded up to whole clock steps.
  *
  * @paper Lamport: Real time is really simple (2005)
  */
 export interface ExplorationClock {
-  /** What a clock goes on by. @units ticks */
+  /** How far a clock advances in one step. @units ticks */
   readonly step: Ticks;
-  /** How often, at most: the search ends there. */
+  /** The maximum number of times a clock advances. */
   readonly steps: number;
   /**
-   * How many steps a node's clock may be ahead of another's: so they drift. 0, the default: all clocks go on together, and
-   * show the same.
+   * How many steps one node's clock may be ahead of another's. With 0, all clocks advance together.
+   *
+   * @default 0
    */
   readonly skew?: number;
 }
 
-/** A defect, put into the simulated system to show that its checks find it. Test material: it never ships. */
+/** A deliberate bug that shows that a simulation's properties can detect it. For tests only. */
 export interface InjectedBug<S extends CoreShape, O> {
-  /** As in `raft-1`. */
+  /** The id that `--bug` selects, such as `raft-1`. */
   readonly id: string;
-  /** A line. */
+  /** A one-line description. */
   readonly what: string;
-  /** The same simulation with the defect: as a rule, with another core. */
+  /** Returns the simulation with the bug added, usually by replacing its core. */
   readonly inject: (simulation: Simulation<S, O>) => Simulation<S, O>;
 }
 
-/** Infers the types of a definition. */
+/**
+ * Defines a simulation of cores. Returns its argument, with the types checked. Export the result as a module's default
+ * export to run it with `npx troupe sim ./module.ts`.
+ *
+ * @example
+ * ```ts
+ * export default defineSimulation<Lock>({
+ *   name: 'lock',
+ *   core: lock,
+ *   nodes: 3,
+ *   options: () => ({ server: nodeId('n1') }),
+ *   clients(world) {
+ *     for (const node of world.nodes) world.request(node, { kind: 'acquire' });
+ *   },
+ *   always: { 'one holder': ({ nodes }) => nodes.filter(({ state }) => state.holds).length <= 1 },
+ * });
+ * ```
+ */
 export function defineSimulation<S extends CoreShape, O = undefined>(simulation: Simulation<S, O>): Simulation<S, O> {
   return simulation;
 }

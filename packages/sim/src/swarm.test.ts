@@ -11,7 +11,7 @@ const everything = faultBounds(
 );
 
 describe('a swarm', () => {
-  it('draws no fault by tame choices, nor where none may be', () => {
+  it('enables no faults with default choices, or with NO_FAULTS', () => {
     const tame = drawFaults(everything, () => 0);
     expect(tame.links).toEqual(NO_FAULTS.links);
     expect(tame.clocks).toEqual(NO_FAULTS.clocks);
@@ -26,7 +26,7 @@ describe('a swarm', () => {
     });
   });
 
-  it('draws each kind in about half of the seeds, and every strength up to the bound', () => {
+  it('enables each kind in about half of the seeds, with strengths up to the limit', () => {
     const drawn = Array.from({ length: 400 }, (_, seed) => {
       const chooser = new RandomChooser(seed);
       return drawFaults(everything, (label, n) => chooser.choose(label, n));
@@ -54,7 +54,7 @@ describe('a swarm', () => {
     expect(Math.max(...losses)).toBeGreaterThan(0.9 * FAULTS.links.lossPerMille);
   });
 
-  it('draws sets that differ: no two kinds always come together', () => {
+  it('enables kinds independently of each other', () => {
     const sets = new Set<string>();
     for (let seed = 0; seed < 100; seed++) {
       const chooser = new RandomChooser(seed);
@@ -64,14 +64,14 @@ describe('a swarm', () => {
     expect(sets.size).toBe(16);
   });
 
-  it('keeps to the synchronous model: nothing lost, nothing late, and omission only where it is asked for', () => {
+  it('respects the synchronous model: no loss, bounded delay, and omission only on request', () => {
     const { links, processes } = faultBounds({ links: { lossPerMille: 500 } }, synchronous(4));
     expect(links).toMatchObject({ lossPerMille: 0, partitions: false, delayMax: 3 });
     expect(processes).toMatchObject({ pauses: false, slow: false, omission: false });
     expect(faultBounds({ processes: { omission: true } }, synchronous(4)).processes.omission).toBe(true);
   });
 
-  it('lets a minority be down, where a simulation says nothing', () => {
+  it('lets a minority of nodes be down by default', () => {
     expect([1, 2, 3, 4, 5, 7].map((nodes) => FAULTS.processes.crashes(nodes))).toEqual([0, 0, 1, 1, 2, 3]);
   });
 });

@@ -1,5 +1,5 @@
 /**
- * Draws, at the start of a run, which of the faults that a simulation may meet it does meet, and how hard.
+ * Picks, at the start of a run, which of the allowed faults are enabled and how strong they are.
  *
  * @paper Groce et al.: Swarm testing (ISSTA 2012)
  */
@@ -15,29 +15,32 @@ import {
 import { isCount } from './is-count.ts';
 import type { SystemModel } from './system-model.ts';
 
-/** A clock that is more off would stand still, or go back. */
+/** With more drift, a clock would stop or run backward. */
 const DRIFT_MAX = 999_999;
-/** Of delays, offsets and jumps: twice as many are drawn among. */
+/** The limit for delays, offsets and jumps. Signed values are chosen from a range twice this size. */
 const TICKS_MAX = 2 ** 30;
 
-/** Labels of what is drawn here begin so. */
+/** The prefix of the choice labels used here. */
 export const SWARM = 'swarm ';
 
 type Choose = (label: string, n: number) => number;
 
-/** How delays spread between the least and the most. */
+/** The distribution of message delays. */
 export type DelaySpread = 'even' | 'long-tailed';
 
 export interface DrawnFaults extends FaultBounds {
-  /** Whether nodes go down. `processes.crashes` bounds all that are faulty, so it stays what it is where they don't. */
+  /**
+   * Whether nodes crash in this run. A separate flag, because `processes.crashes` also limits other kinds of faulty
+   * node.
+   */
   readonly hasCrashes: boolean;
   readonly delaySpread: DelaySpread;
 }
 
-/** Some of a record's parts, and some of theirs. */
+/** Overrides for any subset of the fault limits. */
 export type SomeFaults = { readonly [K in keyof FaultBounds]?: Partial<FaultBounds[K]> };
 
-/** The strongest faults of a simulation: what it says, and `FAULTS` for the rest, as far as its model allows. */
+/** Merges a simulation's fault limits with `FAULTS`, and removes the faults that its system model rules out. */
 export function faultBounds(given: SomeFaults | undefined, model: SystemModel): FaultBounds {
   const links = { ...FAULTS.links, ...given?.links };
   const processes = { ...FAULTS.processes, ...given?.processes };
@@ -52,7 +55,7 @@ export function faultBounds(given: SomeFaults | undefined, model: SystemModel): 
       partitions: false,
       delayMax: Math.min(links.delayMax, model.delta - 1) as LinkFaults['delayMax'],
     },
-    // Omission is a failure of processes, which a synchronous system may have: where a simulation asks for it.
+    // Omission is a process failure, so a synchronous system can have it. It is opt-in there.
     processes: { ...processes, pauses: false, slow: false, omission: given?.processes?.omission ?? false },
     disks,
     clocks,
@@ -66,19 +69,19 @@ export function assertBounds(bounds: FaultBounds): void {
     const most = mostOf(name);
     if (name === 'crashes' || name === 'staysDown')
       assertOption(typeof value === 'function', `${name} to be a function of the number of nodes`, value);
-    else if (most === undefined) assertOption(typeof value === 'boolean', `${name} that is true or false`, value);
-    else assertOption(isCount(value, most), `${name} that is a whole number from 0 to ${most}`, value);
+    else if (most === undefined) assertOption(typeof value === 'boolean', `${name} to be a boolean`, value);
+    else assertOption(isCount(value, most), `${name} to be an integer from 0 to ${most}`, value);
   }
 }
 
-/** Undefined: it is there or not. */
+/** Returns the maximum of a numeric fault limit, or `undefined` for a boolean one. */
 function mostOf(fault: string): number | undefined {
   if (fault.endsWith('PerMille')) return 1_000;
   if (fault === 'driftPerMillion') return DRIFT_MAX;
   return fault.endsWith('Max') ? TICKS_MAX : undefined;
 }
 
-/** Tame choices draw no faults at all. */
+/** If every choice is 0, no faults are enabled. */
 export function drawFaults(bounds: FaultBounds, choose: Choose): DrawnFaults {
   const isOn = (label: string, allowed = true) => allowed && choose(`${SWARM}${label}`, 2) === 1;
   const upTo = <T extends number>(label: string, most: T): T =>

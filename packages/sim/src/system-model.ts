@@ -1,34 +1,45 @@
 /**
- * System models, as the textbooks have them: what may be assumed about time.
+ * The standard timing models for distributed systems.
  *
- * Such an assumption is about links and about the speed of processes alike: where delays are bounded no process pauses or
- * is slow, and no network is partitioned; in the partially synchronous model, from the global stabilisation time on.
- * Failures of processes (crashes, omissions, Byzantine acts, disks) are bounded by their number and not by time: they may
- * come after it too. Clocks drift and jump as the faults say, whatever the model.
+ * A timing assumption covers both links and process speed. While delays are bounded, there are no pauses, slow nodes or
+ * partitions. Process failures (crashes, omissions, Byzantine behavior, disk faults) are limited in number but not in
+ * time, so they can also occur after the global stabilization time. Clock drift and jumps are independent of the model.
  *
  * @paper Dwork, Lynch, Stockmeyer: Consensus in the presence of partial synchrony; Cachin, Guerraoui, Rodrigues, ch. 2
  */
 import { assertOption, type Ticks } from '@troupe/protocol';
 
+/** The timing assumptions of a simulation. See `asynchronous`, `partiallySynchronous` and `synchronous`. */
 export type SystemModel =
-  /** No bound on delays: a message that is not lost (by chance, by a partition, by an omission) arrives some time. */
+  /** Delays are unbounded. A message that is not lost arrives eventually. */
   | { readonly kind: 'asynchronous' }
-  /** From `gst` on, the global stabilisation time, every message arrives within `delta`; before, as in the asynchronous. */
+  /** Asynchronous until the global stabilization time `gst`. After that, every message arrives within `delta`. */
   | { readonly kind: 'partially-synchronous'; readonly gst: Ticks; readonly delta: Ticks }
   /** Every message arrives within `delta`. */
   | { readonly kind: 'synchronous'; readonly delta: Ticks };
 
+/** The default system model, in which message delays are unbounded. */
 export const asynchronous: SystemModel = { kind: 'asynchronous' };
 
-/** @units ticks @throws TROUPE_CORE_OPTIONS */
+/**
+ * Returns a system model that is asynchronous until `gst` and synchronous afterward.
+ *
+ * @param gst The global stabilization time, in ticks.
+ * @param delta The maximum message delay after `gst`, in ticks.
+ * @throws TROUPE_CORE_OPTIONS unless `gst` is a non-negative integer and `delta` is a positive integer.
+ */
 export function partiallySynchronous(gst: number, delta: number): SystemModel {
-  assertOption(Number.isSafeInteger(gst) && gst >= 0, 'gst in whole ticks from 0 up', gst);
-  assertOption(Number.isSafeInteger(delta) && delta >= 1, 'delta in whole ticks from 1 up', delta);
+  assertOption(Number.isSafeInteger(gst) && gst >= 0, 'gst to be a non-negative integer', gst);
+  assertOption(Number.isSafeInteger(delta) && delta >= 1, 'delta to be a positive integer', delta);
   return { kind: 'partially-synchronous', gst: gst as Ticks, delta: delta as Ticks };
 }
 
-/** @units ticks @throws TROUPE_CORE_OPTIONS */
+/**
+ * Returns a system model in which every message arrives within `delta` ticks.
+ *
+ * @throws TROUPE_CORE_OPTIONS unless `delta` is a positive integer.
+ */
 export function synchronous(delta: number): SystemModel {
-  assertOption(Number.isSafeInteger(delta) && delta >= 1, 'delta in whole ticks from 1 up', delta);
+  assertOption(Number.isSafeInteger(delta) && delta >= 1, 'delta to be a positive integer', delta);
   return { kind: 'synchronous', delta: delta as Ticks };
 }

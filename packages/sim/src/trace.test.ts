@@ -5,7 +5,7 @@ import { TRACE_EVENTS_MAX, Tracer } from './trace.ts';
 const n1 = nodeId('n1');
 
 describe('a trace', () => {
-  it('takes a restart for a part of its own event, or makes one of it', () => {
+  it('adds a crash or restart to the current event of its node, or else to a new event', () => {
     const tracer = new Tracer();
     tracer.open(1, { node: n1, kind: 'fault', text: 'crash' });
     tracer.life(1, n1, 'crash');
@@ -19,7 +19,7 @@ describe('a trace', () => {
     ]);
   });
 
-  it('keeps the end of what is too long, by its index', () => {
+  it('keeps the end of a long run, with the original indexes', () => {
     const tracer = new Tracer();
     for (let at = 0; at < TRACE_EVENTS_MAX + 3; at++) tracer.open(at, { node: n1, kind: 'other', text: '' });
     expect(tracer.events).toHaveLength(TRACE_EVENTS_MAX);

@@ -1,66 +1,74 @@
 /**
- * What happened in a run, for people: events by node, and the messages between them. Recorded only for a run that is to be
- * shown.
+ * A human-readable record of a run: each node's events and the messages between them. Ordinary runs record no trace.
  */
 import type { NodeId } from '@troupe/protocol';
 import type { WorldEvent } from './world/agenda.ts';
 
+/** A message sent during a traced event. */
 export interface TracedSend {
-  /** Of the message: its delivery carries the same number. */
+  /** The message id. The event that delivers the message has the same value in `received`. */
   readonly id: number;
+  /** The destination node. */
   readonly to: NodeId;
+  /** The message, as text. */
   readonly text: string;
+  /** Whether the network accepted or dropped the message. */
   readonly fate: 'sent' | 'lost';
 }
 
-/** A part of a node's state, by its path: `peers.n2.acked`. */
+/** One field of a node's state, named by a path such as `peers.n2.acked`. */
 export interface StateField {
   readonly name: string;
   readonly text: string;
 }
 
-/** What an event says of itself to whoever records it. */
+/** The description that an event gives to the tracer. */
 export interface EventDescription {
-  /** Where it happened; undefined for what concerns the world: a partition. */
+  /** The node on which the event happened, or `undefined` for a global event such as a partition. */
   readonly node: NodeId | undefined;
+  /** The kind of event. */
   readonly kind: 'start' | 'deliver' | 'timeout' | 'request' | 'disk' | 'applied' | 'client' | 'fault' | 'other';
-  /** A line. */
+  /** A one-line description. */
   readonly text: string;
-  /** The message that was delivered, and who had sent it. */
+  /** The id of the delivered message. */
   readonly received?: number;
+  /** The sender of the delivered message. */
   readonly from?: NodeId;
-  /** What was delivered reached nobody: the node was down. */
+  /** Whether the message was dropped because the destination node was down. */
   readonly missed?: boolean;
 }
 
+/** One event in the trace of a run. */
 export interface TracedEvent extends EventDescription {
+  /** The position of the event in the run, starting at 0. */
   readonly index: number;
-  /** Virtual ticks; of a live system, milliseconds since its history begins. */
+  /** The time in virtual ticks. For a live system, milliseconds since the first recorded event. */
   readonly at: number;
-  /** The node went down here, or came back. */
+  /** Set if the node crashed or restarted in this event. */
   readonly life?: 'crash' | 'restart';
+  /** The messages that the node sent. */
   readonly sent: readonly TracedSend[];
-  /** What the node told: replies, indications, as text. */
+  /** The node's outputs (replies and indications), as text. */
   readonly told: readonly string[];
-  /** The state of the node afterwards, as text, where it changed. */
+  /** The node's state after the event, as text, if it was recorded. */
   readonly state?: string;
-  /** The same by its parts. */
+  /** The same state, split into fields. */
   readonly fields?: readonly StateField[];
 }
 
-/** An event that can be shown. */
+/** An event that can appear in a trace. */
 export interface Describable {
   describe(): EventDescription;
 }
 
-/** Bounds what is kept: of a longer run, the end. */
+/** A longer run keeps only its last events. */
 export const TRACE_EVENTS_MAX = 10_000;
 
 type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { sent: TracedSend[]; told: string[] };
 
 export class Tracer {
   readonly #events: Draft[] = [];
-  /** The last event of each node that has its state. */
+  /** For each node, the last event that recorded its state. */
   readonly #states = new Map<NodeId, Draft>();
   #index = 0;
   #nextMessage = 0;
@@ -78,13 +86,15 @@ export class Tracer {
     this.open(at, described);
   }
 
-  /** What follows belongs to this: also what happens outside of events, as a node's start. */
+  /**
+   * Starts a trace entry, to which later calls add. Also used for things that are not events, such as a node starting.
+   */
   open(at: number, described: EventDescription): void {
     this.#events.push({ index: this.#index++, at, ...described, sent: [], told: [] });
     if (this.#events.length > TRACE_EVENTS_MAX) this.#events.shift();
   }
 
-  /** @returns the message's number */
+  /** @returns the message id. */
   send(to: NodeId, text: string, fate: TracedSend['fate']): number {
     const id = this.#nextMessage++;
     this.#events.at(-1)?.sent.push({ id, to, text, fate });
@@ -95,7 +105,7 @@ export class Tracer {
     this.#events.at(-1)?.told.push(text);
   }
 
-  /** A node went down or came back: as a part of its own event, or as one that something else brought about. */
+  /** Marks a crash or restart on the node's current entry, or on a new entry if the current one is not the node's. */
   life(at: number, node: NodeId, life: NonNullable<TracedEvent['life']>): void {
     if (this.#events.at(-1)?.node !== node) this.open(at, { node, kind: 'fault', text: life });
     const last = this.#events.at(-1);
@@ -105,7 +115,7 @@ export class Tracer {
   state(text: string, fields?: readonly StateField[]): void {
     const last = this.#events.at(-1);
     if (last === undefined) return;
-    // Most of a state is as it was at the node's last event: kept once, not for every event.
+    // Most of a state is unchanged since the node's previous event, so reuse those strings to save memory.
     const before = last.node === undefined ? undefined : this.#states.get(last.node);
     last.state = before?.state === text ? before.state : text;
     if (fields !== undefined) last.fields = fields.map((field, at) => sameField(before?.fields?.[at], field) ?? field);

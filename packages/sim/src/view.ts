@@ -1,34 +1,40 @@
-/** What properties are asked about: all nodes at one instant, as nobody inside the system could see them. */
+/** The input to properties: a global view of all nodes at one instant. */
 import type { CoreShape, NodeId, RequestId, Ticks } from '@troupe/protocol';
 
+/** One node, as properties see it. */
 export interface NodeView<S extends CoreShape> {
+  /** The id of the node. */
   readonly id: NodeId;
+  /** Whether the node is running. */
   readonly isUp: boolean;
-  /** Has never crashed in this run, and is not Byzantine: what the textbooks call a correct process. */
+  /**
+   * Whether the node is a correct process: it has not crashed or omitted messages in this run, and is not Byzantine.
+   */
   readonly isCorrect: boolean;
   /**
-   * How often anything has happened to it, starts and crashes included: while this is as it was, so is all of it but its clock.
-   * Stays 0 in the explorer.
+   * Counts the node's events, including starts and crashes. If it is unchanged, so is everything else about the node
+   * except its clock. Always 0 in the explorer.
    */
   readonly steps: number;
-  /** What its clock shows. Stays 0 in the explorer, but with `exploration.clock`. */
+  /** The node's local time. Always 0 in the explorer unless `exploration.clock` is set. */
   readonly now: Ticks;
-  /** The state of the incarnation that runs, or of the last that ran. Nothing may mutate it. */
+  /** The core's state, or its last state if the node is down. Do not mutate it. */
   readonly state: S['State'];
-  /** What it would find after a crash, if nothing of what is still being written survived. Nothing may mutate it. */
+  /** The state the node would recover if it crashed now and lost all unacknowledged writes. Do not mutate it. */
   readonly durable: S['Durable'] | undefined;
 }
 
+/** The whole system at one instant, as properties see it. */
 export interface View<S extends CoreShape, O> {
-  /** Virtual time, which no node knows. Stays 0 in the explorer. */
+  /** The global virtual time, which nodes cannot read. Always 0 in the explorer. */
   readonly now: Ticks;
-  /** In the order of their ids. */
+  /** All nodes, in id order. */
   readonly nodes: readonly NodeView<S>[];
-  /** What the simulation's observer made of everything that happened so far; undefined without one. */
+  /** The observer's accumulated value, or `undefined` if the simulation has no observer. */
   readonly observed: O;
 }
 
-/** What can be seen from outside, in the order of events. */
+/** An externally visible event, as reported to an `Observer`. */
 export type Occurrence<S extends CoreShape> =
   | { readonly kind: 'request'; readonly node: NodeId; readonly id: RequestId; readonly request: S['Request'] }
   | { readonly kind: 'reply'; readonly node: NodeId; readonly id: RequestId; readonly reply: S['Reply'] }
@@ -38,17 +44,18 @@ export type Occurrence<S extends CoreShape> =
   | { readonly kind: 'restart'; readonly node: NodeId };
 
 /**
- * A history variable: what a property needs to know of the past. Plain data, since the explorer clones and fingerprints
- * it as a part of the system's state: keep it as small as the properties allow.
+ * Maintains a history variable: the facts about the past that properties need. The value must be plain data. Keep it
+ * small, because the explorer clones and fingerprints it as part of every state.
  */
 export interface Observer<S extends CoreShape, O> {
+  /** Returns the initial value. */
   readonly init: (nodes: readonly NodeId[]) => O;
-  /** May mutate `observed`. `now` is virtual time; 0 in the explorer, which knows the clocks of nodes alone. */
+  /** Updates `observed` in place for each occurrence, in order. `now` is the virtual time, or 0 in the explorer. */
   readonly on: (observed: O, occurrence: Occurrence<S>, now: Ticks) => void;
 }
 
-/** True where it holds; a text says what is wrong. */
+/** A check on the system. Returns `true` if it holds, or else `false` or a description of the problem. */
 export type Property<S extends CoreShape, O> = (view: View<S, O>) => boolean | string;
 
-/** Properties by name. */
+/** Properties, keyed by the names used in reports. */
 export type Properties<S extends CoreShape, O> = Readonly<Record<string, Property<S, O>>>;

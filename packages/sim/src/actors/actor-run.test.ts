@@ -33,7 +33,7 @@ test('actors on two nodes tell, ask and set timers under virtual time', async ()
   expect(outcome.events).toBeGreaterThan(200);
 });
 
-test('what must hold in the end is asked after the whole calm, also where progress has come before', async () => {
+test('checks finally properties after the whole fault-free phase, even if eventually properties held earlier', async () => {
   const late = defineActorSimulation({
     name: 'late',
     nodes: 1,
@@ -49,27 +49,27 @@ test('what must hold in the end is asked after the whole calm, also where progre
   expect((await runActors(late, tameChooser)).violation).toBeUndefined();
 });
 
-test('faults whose strength is no number are refused', async () => {
+test('rejects a fault limit that is not a number', async () => {
   const wrong = { ...walking, faults: { links: { delayMax: '5' as never } } };
-  await expect(runActors(wrong, tameChooser)).rejects.toThrow('Expected delayMax that is a whole number');
+  await expect(runActors(wrong, tameChooser)).rejects.toThrow('Expected delayMax to be an integer');
 });
 
-test('what a simulation can not have is refused: a property would never be looked at, a fault never strike', async () => {
+test('rejects unknown fields, which would silently disable a property or a fault', async () => {
   const misspelt = { ...walking, allways: { fails: () => false } };
-  await expect(runActors(misspelt, tameChooser)).rejects.toThrow(/the simulation to be of name, .* got 'allways'/);
+  await expect(runActors(misspelt, tameChooser)).rejects.toThrow(/the simulation to be one of name, .* got 'allways'/);
   const lossy = { ...walking, faults: { links: { lossPerMille: 5 } as never } };
-  await expect(runActors(lossy, tameChooser)).rejects.toThrow('faults.links to be of delayMax in the definition');
+  await expect(runActors(lossy, tameChooser)).rejects.toThrow('faults.links to be one of delayMax, got');
 });
 
-test('a program that chooses among none is refused', async () => {
+test('rejects a program that chooses among zero alternatives', async () => {
   const choosing = defineActorSimulation({ name: 'choosing', nodes: 1, run: (_, world) => void world.choose('x', 0) });
   expect((await runActors(choosing, new RandomChooser(1))).violation).toMatchObject({
     property: 'TROUPE_SIM_DEFINITION',
-    message: 'Expected choose to have a count from 1 to 4294967296, got 0.',
+    message: 'Expected the n of choose() to be an integer from 1 to 4294967296, got 0.',
   });
 });
 
-test('an actor that has failed is not shown until it has a state again', async () => {
+test('hides a failed actor from properties until it has restarted', async () => {
   const failing = defineActorSimulation({
     name: 'failing',
     nodes: 1,
@@ -87,7 +87,7 @@ test('an actor that has failed is not shown until it has a state again', async (
   expect(reached).toEqual(['it is away']);
 });
 
-test('a property that changes the state of an actor is refused where it is watched', async () => {
+test('rejects a property that mutates the state of an actor, in traced runs and in the explorer', async () => {
   const adding: NonNullable<typeof walking.always> = {
     adds: ({ actors }) => actors(Counter).every(({ state }) => ++state.count > 0),
   };
@@ -101,10 +101,10 @@ test('a property that changes the state of an actor is refused where it is watch
     property: 'TROUPE_SIM_DEFINITION',
   });
   const exploration = { ...walking, always: adding, exploration: { nodes: 2 } };
-  await expect(exploreActors(exploration, { maxRuns: 3 })).rejects.toThrow("property 'adds' to leave the states");
+  await expect(exploreActors(exploration, { maxRuns: 3 })).rejects.toThrow("mutated by property 'adds'");
 });
 
-test('a text that is too large for any frame is refused where it is sent, as on threads', async () => {
+test('rejects a string that exceeds the frame size limit at the sender, as threads do', async () => {
   const telling = defineActorSimulation({
     name: 'telling',
     nodes: 1,
@@ -131,7 +131,7 @@ test('the same choices give the same trace', async () => {
   expect(new Set(hashes).size).toBeGreaterThan(15);
 });
 
-test('what is rare is done in some runs, while faults last, and never on another host', async () => {
+test('enables buggify in some runs during the fault phase, and never outside the simulator', async () => {
   const asking = defineActorSimulation({
     name: 'rare',
     nodes: 1,

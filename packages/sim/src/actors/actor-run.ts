@@ -1,8 +1,8 @@
 /**
- * One run of a simulation of actors: a safety phase under the faults that were drawn for it, then a liveness phase, in which
- * nodes are healed and progress demanded. What it does depends on its chooser alone.
+ * One run of a simulation of actors. A safety phase injects the faults chosen for the run. A fault-free phase then
+ * heals the nodes and requires progress. The run depends only on its chooser.
  *
- * Runs of one thread follow one another: guards, and what runs now, are the thread's.
+ * Runs on one thread are serialized, because the guards and the currently running actor are global to the thread.
  */
 import { inspect } from 'node:util';
 import {
@@ -33,10 +33,10 @@ import { NodeFaults } from './nodes/node-faults.ts';
 import { NodeSupervision } from './nodes/node-supervision.ts';
 import { OpenAgenda, type Order } from './open-agenda.ts';
 
-/** Ticks of each phase, where a simulation doesn't say: programs wait for whole timeouts of asks. */
+/** The default phase lengths, in ticks. The fault-free phase is long because programs may wait for ask timeouts. */
 const SAFETY_TICKS = 1_000;
 const LIVENESS_TICKS = 10_000;
-/** As on threads. */
+/** The same defaults as for a system on threads. */
 const SYSTEM_DEFAULTS = {
   restarts: 5,
   restartPeriod: 10_000,
@@ -45,7 +45,7 @@ const SYSTEM_DEFAULTS = {
   laneBytes: 262_144,
   redeliver: 'none',
 } as const;
-/** A state is shown with at most so many characters. */
+/** The maximum length of a state's text, in characters. */
 const STATE_TEXT_MAX = 2_000;
 const STATE_SHOWN = {
   depth: 4,
@@ -53,22 +53,22 @@ const STATE_SHOWN = {
   maxArrayLength: 50,
   maxStringLength: 200,
 } as const;
-/** Ticks between two looks whether a system is quiet. */
+/** The interval between checks for whether the system is idle, in ticks. */
 const LOOK_TICKS = 2;
-/** Real time in which a program that has not ended may still show that it awaits something real. */
+/** How long to wait in real time for an unfinished program to reveal that it awaited real I/O. */
 const ESCAPE_MILLISECONDS = 20;
-/** What actors use in the place of what is real. */
+/** The alternative to recommend for each guard error. */
 const INSTEAD: Readonly<Record<GuardCode, string>> = {
   TROUPE_SIM_TIME: 'Use ctx.now(), or world.now outside actors',
   TROUPE_SIM_TIMER: 'Use ctx.sleep() or ctx.after(), or world.sleep() and world.after() outside actors',
   TROUPE_SIM_RANDOM: 'Use ctx.random() or ctx.choose(), or world.choose() outside actors',
-  TROUPE_SIM_NETWORK: 'Put what answers behind an actor, and simulate that',
-  TROUPE_SIM_ESCAPE: 'Put what is done there into an actor, and simulate that',
+  TROUPE_SIM_NETWORK: 'Model the remote service as an actor, and simulate that instead',
+  TROUPE_SIM_ESCAPE: 'Move that work into an actor, and simulate that instead',
 };
 
 /**
- * The strongest that are drawn where a simulation says nothing else. Main never ends, so more than a minority may. Clocks of
- * one machine's threads agree.
+ * The default fault limits for simulations of actors. Half of the worker nodes (rounded up) may be down, because the
+ * main node never fails. Clocks agree, as they do between threads on one machine.
  */
 export const ACTOR_FAULTS = {
   links: { delayMax: FAULTS.links.delayMax },
@@ -76,18 +76,32 @@ export const ACTOR_FAULTS = {
   clocks: { driftPerMillion: 0, offsetMax: 0 },
 } as const;
 
+/** The result of one run of a simulation of actors. */
 export interface ActorRunOutcome extends RunOutcome {
-  /** What was logged last, oldest first. */
+  /** The last 1,000 log entries, oldest first. */
   readonly logs: readonly LogEntry[];
 }
 
 let last: Promise<unknown> = Promise.resolve();
 
+/**
+ * Performs one run of a simulation of actors on the current thread. Concurrent calls run one after another. A property
+ * violation is returned in the outcome, not thrown.
+ *
+ * @param chooser Makes all nondeterministic decisions.
+ * @param tracer Records the events of the run, if given.
+ * @throws TROUPE_SIM_DEFINITION if the definition is invalid.
+ * @example
+ * ```ts
+ * const { violation } = await runActors(simulation, new RandomChooser(7));
+ * if (violation !== undefined) console.log(violation.property, violation.message);
+ * ```
+ */
 export function runActors<O>(
   simulation: ActorSimulation<O>,
   chooser: Chooser,
   tracer?: Tracer,
-  /** Says what comes next, in the place of time. */
+  /** Chooses the order of events instead of virtual time. Used by the explorer. */
   order?: Order,
 ): Promise<ActorRunOutcome> {
   const run = last.then(() => new ActorRun(simulation, chooser, tracer, order).run());
@@ -106,14 +120,14 @@ class ActorRun<O> {
   private readonly judge: Judge<ActorView<O>>;
   private readonly observed: O;
   private readonly isExplored: boolean;
-  /** Fails the run, as soon as its event is over. */
+  /** An error that fails the run when the current event finishes. */
   private failure: { readonly error: unknown } | undefined = undefined;
   private hasEnded = false;
   private phase: 'setup' | 'safety' | 'liveness' = 'setup';
   private hasProgressed = false;
-  /** Events that had happened when faults ended. */
+  /** The event count when the fault-free phase began. */
   private eventsUnderFaults: number | undefined = undefined;
-  /** Half of the actors may be there already: nothing is judged. */
+  /** Properties are not checked while a snapshot is being restored, because some actors are still missing. */
   private isRestoring = false;
 
   constructor(simulation: ActorSimulation<O>, chooser: Chooser, tracer?: Tracer, order?: Order) {
@@ -146,10 +160,10 @@ class ActorRun<O> {
       this.fail(
         simError(
           'TROUPE_SIM_ESCAPE',
-          `Expected actors of ${host.name} to await virtual time only, got one that went on outside of any event: it had awaited something real.`,
+          `An actor on ${host.name} resumed outside virtual time because it awaited something real, such as file I/O. Replace the I/O with a simulated actor.`,
         ),
       );
-    // An exploration has no time: jitter would only multiply its runs.
+    // Exploration does not model time, so jitter would only multiply the number of runs.
     const delays = order === undefined ? backoff : { ...backoff, jitter: 0 };
     const rules = { restarts, restartPeriod, backoff: delays, hangTimeout };
     this.supervision = new NodeSupervision(this.cluster, rules, options as Partial<KernelOptions> & CausalityOptions);
@@ -166,9 +180,9 @@ class ActorRun<O> {
     process.on('unhandledRejection', unhandled);
     try {
       await this.loop.run({ step: () => this.step(), rested: () => this.rested() });
-      // What was rejected in the last events is known after a turn.
+      // Unhandled rejections from the last events are reported one turn of the event loop later.
       await new Promise<void>((resolve) => setImmediate(resolve));
-      // An explorer cuts most runs short, and asks nothing of them.
+      // Skip the wait during exploration, which cuts most runs short and ignores their result.
       if (!this.hasEnded && !this.isExplored) await this.awaitEscape();
       if (this.failure !== undefined) throw this.failure.error;
       if (this.phase === 'liveness') this.demandProgress();
@@ -192,7 +206,9 @@ class ActorRun<O> {
     };
   }
 
-  /** All virtual time may pass before a file is read: who awaits one would be told of a program that does not end. */
+  /**
+   * Waits briefly for real I/O to complete. Virtual time can run out first, which would misreport an escape as a hang.
+   */
   private async awaitEscape(): Promise<void> {
     for (let waited = 0; waited < ESCAPE_MILLISECONDS && this.failure === undefined; waited++)
       await new Promise<void>((resolve) => setTimeout(resolve, 1));
@@ -227,7 +243,7 @@ class ActorRun<O> {
     if (this.isRestoring) return;
     this.judge.look();
     if (this.phase !== 'liveness' || !this.hasEnded) return;
-    // What is asked at the end is asked after all that was planned.
+    // With `finally` properties, the fault-free phase runs to its end.
     this.hasProgressed = this.judge.awaitProgress() && !this.judge.hasFinally;
   }
 
@@ -239,7 +255,7 @@ class ActorRun<O> {
     cluster.enter(supervision.main, () => {
       if (simulation.from === undefined) return this.runProgram(system);
       this.isRestoring = true;
-      // What is explored begins when all actors are there, and none has gone on yet.
+      // Exploration begins after all actors are restored and before any of them resumes.
       const ready = (): void => this.chooser.ready?.();
       system.restore(simulation.from, ready).then(
         () => {
@@ -269,7 +285,11 @@ class ActorRun<O> {
   private demandProgress(): void {
     const { livenessTicks = LIVENESS_TICKS } = this.simulation;
     if (!this.hasEnded)
-      throw new Broken('eventually', 'the program ends', `it did not end within ${livenessTicks} ticks of calm`);
+      throw new Broken(
+        'eventually',
+        'the program ends',
+        `it did not finish within ${livenessTicks} ticks after faults stopped`,
+      );
     this.judge.demandProgress(livenessTicks);
   }
 
@@ -284,7 +304,7 @@ class ActorRun<O> {
     if (!(Number.isSafeInteger(least) && Number.isSafeInteger(most) && least >= 0 && most >= least))
       throw simError(
         'TROUPE_SIM_DEFINITION',
-        `Expected nodes to be a count, or [least, most], got ${JSON.stringify(nodes)}.`,
+        `Expected nodes to be a non-negative integer or a range [min, max], got ${JSON.stringify(nodes)}.`,
       );
     const size = least + this.world.choose('nodes', most - least + 1);
     return ['main', ...Array.from({ length: size }, (_, index) => `n${index + 1}`)];
@@ -326,7 +346,9 @@ class ActorRun<O> {
     };
   }
 
-  /** A shrinker may leave out what the program plans, but not that it wakes up. */
+  /**
+   * Unlike `world.after`, this schedules a node event, so the shrinker cannot remove the wake-up as a client action.
+   */
   private sleep(ticks: number): Promise<void> {
     return new Promise((resolve) => {
       this.cluster.plan(this.supervision.main, this.world.now + ticks, WAKES, resolve);
@@ -338,7 +360,7 @@ class ActorRun<O> {
     if (index < 1)
       throw actorError(
         'TROUPE_NODE_UNKNOWN',
-        `Expected one of the nodes [${this.cluster.names.slice(1).join(', ')}], got '${node}'.`,
+        `Unknown worker node '${node}'. Use one of [${this.cluster.names.slice(1).join(', ')}].`,
         { node },
       );
     return index;
@@ -417,7 +439,7 @@ function bounds(given: ActorFaults | undefined): FaultBounds {
 
 function unhandledRejection(error: unknown): Error {
   const message = error instanceof Error ? error.message : String(error);
-  return simError('TROUPE_SIM_UNHANDLED', `Expected every rejection to be handled, got one that was not: ${message}`, {
+  return simError('TROUPE_SIM_UNHANDLED', `Unhandled promise rejection in a simulated run: ${message}`, {
     cause: error,
   });
 }

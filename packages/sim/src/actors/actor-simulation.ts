@@ -1,6 +1,6 @@
 /**
- * What is simulated: a system of actors on several nodes, the program that uses it, the faults that it is to bear, and what
- * must hold. Any definition that takes time and randomness from its context runs as it is.
+ * The definition of a simulation of actors. Any actor that gets its time and randomness from its context runs
+ * unchanged.
  */
 import type {
   CausalityOptions,
@@ -15,121 +15,200 @@ import type {
 import type { ClockFaults, LinkFaults, ProcessFaults } from '../faults.ts';
 import type { HostDefect } from './nodes/host-defect.ts';
 
+/**
+ * Defines a simulation of an actor system: its nodes, the program that uses it, its faults, and the properties to
+ * check.
+ */
 export interface ActorSimulation<O = undefined> {
-  /** For reports; lower case with hyphens. */
+  /** The name used in reports, in lower case with hyphens. */
   readonly name: string;
-  /** How many nodes besides main, or between how many a seed draws. They are named n1, n2, … */
+  /**
+   * The number of nodes besides `main`, or an inclusive range from which each seed picks it. They are named `n1`, `n2`
+   * and so on.
+   */
   readonly nodes: number | readonly [least: number, most: number];
+  /** Options for the simulated system. */
   readonly options?: SimulatedSystemOptions;
   /**
-   * What the system goes on from: a snapshot of a running one, say, to see what could have happened next. The nodes are those
-   * of the snapshot, whatever `nodes` says. `run` finds the actors by `system.whereis` and `system.actorAt`.
+   * A snapshot to restore at the start of each run, for example to see what a live system could have done next. The
+   * snapshot's nodes override `nodes`. In `run`, find the restored actors with `system.whereis` or `system.actorAt`.
    */
   readonly from?: SystemSnapshot;
-  /** What differs from `ACTOR_FAULTS`. */
+  /** Overrides for the default fault limits in `ACTOR_FAULTS`. */
   readonly faults?: ActorFaults;
-  /** A history variable, made anew for each run: what `run` writes and properties read. */
+  /** Creates a history variable for each run. The program writes to it, and properties read it. */
   readonly observed?: () => O;
   /**
-   * The program: it runs on node main, which never fails, and awaits virtual time only. It must come to its end, or be
-   * synchronous and leave what follows to `world.after`.
+   * The program under test. It runs on the `main` node, which never fails, and must not await real I/O or timers. An
+   * async program must finish before the run ends. A synchronous one can schedule more work with `world.after`.
    */
   readonly run: (system: System, world: ActorWorld<O>) => Promise<void> | void;
-  /** Invariants: looked at after every event of a node. */
+  /** Invariants, checked after every event. */
   readonly always?: ActorProperties<O>;
-  /** Looked at when a run ends. */
+  /** Properties checked once, at the end of the run. */
   readonly finally?: ActorProperties<O>;
-  /** What some seed must reach, or the simulation shows nothing. */
+  /** Conditions that at least one seed must reach. They show that the simulation exercises the intended behavior. */
   readonly sometimes?: ActorProperties<O>;
-  /** What must come to hold once faults have ended, within `livenessTicks`. */
+  /** Liveness properties. Each must hold at least once within `livenessTicks` after faults stop. */
   readonly eventually?: ActorProperties<O>;
-  /** How long the phase under faults lasts. Default 1,000. */
+  /**
+   * The length of the phase with faults, in ticks.
+   *
+   * @default 1_000
+   */
   readonly safetyTicks?: number;
-  /** How long the system has, once nodes are healed, until its program has ended and all of `eventually` has held. Default 10,000. */
+  /**
+   * The time allowed, after faults stop, for the program to finish and every `eventually` property to hold, in ticks.
+   *
+   * @default 10_000
+   */
   readonly livenessTicks?: number;
-  /** The small system that is explored whole: without it, `troupe explore` refuses this simulation. */
+  /** A small configuration for exhaustive exploration. Required by `exploreActors` and `troupe explore`. */
   readonly exploration?: ActorExploration;
-  /** A defect of the host, to show that the checks find it. Test material. */
+  /** Creates a deliberate bug in the simulated host, to show that the properties detect it. For tests only. */
   readonly defect?: () => HostDefect;
 }
 
+/** The configuration and fault limits for an exhaustive search of an actor system. */
 export interface ActorExploration {
-  /** How many nodes besides main. */
+  /** The number of nodes besides `main`. */
   readonly nodes: number;
-  /** How many times in all a node may crash. It is restarted, as its supervisor allows. Default 0. */
+  /**
+   * The total number of node crashes. A crashed node restarts if its restart limit allows.
+   *
+   * @default 0
+   */
   readonly crashes?: number;
-  /** How many messages in all may be lost on their way. Between threads none is, unless a node ends. Default 0. */
+  /**
+   * The total number of messages that may be lost in transit. Real threads lose messages only when a node exits.
+   *
+   * @default 0
+   */
   readonly drops?: number;
-  /** How many times in all a timer may fire while messages are on their way: time goes on only after them. Default 0. */
+  /**
+   * The total number of times a timer may fire while messages are in flight. Otherwise time advances only after all
+   * messages have arrived.
+   *
+   * @default 0
+   */
   readonly timeouts?: number;
 }
 
+/**
+ * Options for a simulated actor system. They mirror the options of a system on threads, with one tick per millisecond.
+ */
 export interface SimulatedSystemOptions
   extends SystemOptions,
     CausalityOptions,
     Partial<KernelOptions>,
     Partial<NodeRestarts> {
-  /** A node that is paused for longer is ended by its watchdog. Ticks, default 5,000; false: never. */
+  /**
+   * How long a node may be paused before the watchdog terminates it, in ticks. `false` disables the watchdog.
+   *
+   * @default 5_000
+   */
   readonly hangTimeout?: number | false;
-  /** Bytes on their way between two nodes before senders are slowed. Default 262,144. */
+  /**
+   * How many bytes may be in flight from one node to another before senders get backpressure.
+   *
+   * @default 262_144
+   */
   readonly laneBytes?: number;
-  /** What a restarted node gets again of what other nodes had told it. Default `none`. */
+  /**
+   * Which messages from other nodes are redelivered to a node after it restarts.
+   *
+   * @default 'none'
+   */
   readonly redeliver?: Redelivery;
 }
 
-/** Between threads nothing is lost, doubled or reordered on its way: only what is said of them can go wrong. */
+/**
+ * Fault limits for a simulation of actors. Links between threads never lose, duplicate or reorder messages, so those
+ * faults are not available.
+ */
 export interface ActorFaults {
+  /** Message delays. */
   readonly links?: Partial<Pick<LinkFaults, 'delayMax'>>;
+  /** Node crashes, pauses and slow nodes. */
   readonly processes?: Partial<Pick<ProcessFaults, 'crashes' | 'pauses' | 'slow'>>;
+  /** Clock drift and offsets. */
   readonly clocks?: Partial<Pick<ClockFaults, 'driftPerMillion' | 'offsetMax'>>;
 }
 
-/** What stands outside the actors and uses them. All its time and its luck come from here. */
+/** The API for the simulated program. The program must get all time and randomness from it. */
 export interface ActorWorld<O = undefined> {
-  /** The nodes besides main. */
+  /** The names of all nodes except `main`. */
   readonly nodes: readonly string[];
-  /** Ticks since the run began. */
+  /** The virtual time since the start of the run, in ticks. */
   readonly now: number;
+  /** The history variable created by `ActorSimulation.observed`. */
   readonly observed: O;
-  /** Whether the node's thread lives, whatever others know of it. */
+  /** Returns whether the node is running. Other nodes may not have noticed a change yet. */
   isUp(node: string): boolean;
-  /** Once, so many ticks from now. */
+  /** Runs `action` once, after `ticks` ticks. */
   after(ticks: number, action: () => void): void;
+  /** Resolves after `ticks` ticks. */
   sleep(ticks: number): Promise<void>;
-  /** 0 is the tame choice. */
+  /** Returns an integer from 0 to `n - 1`. Make 0 the simplest case, because shrinking moves choices toward 0. */
   choose(label: string, n: number): number;
-  /** What was done so far is set-up: the explorer varies only what comes after. Elsewhere it does nothing. */
+  /** Marks the end of the setup. The explorer varies only what follows. Has no effect in seeded runs. */
   ready(): void;
-  /** Ends the node's thread, wherever it is. It is restarted, as its supervisor allows. */
+  /** Crashes a node immediately. It restarts if its restart limit allows. */
   crash(node: string): void;
-  /** The node's thread does nothing for so long. */
+  /** Pauses a node for `ticks` ticks. */
   pause(node: string, ticks: number): void;
 }
 
+/** The whole actor system at one instant, as properties see it. */
 export interface ActorView<O> {
+  /** The virtual time, in ticks. */
   readonly now: number;
+  /** All nodes except `main`, and whether each is running. */
   readonly nodes: readonly { readonly id: string; readonly isUp: boolean }[];
+  /** The history variable created by `ActorSimulation.observed`. */
   readonly observed: O;
   /**
-   * The actors of this definition that have not stopped, on nodes that are up, with their states. Nothing may mutate them.
-   * One that has failed has none until it is restarted, and is left out.
+   * Returns the live actors of a definition on all running nodes, with their states. Do not mutate the states. An actor
+   * that has failed and is waiting to restart has no state, and is omitted.
    */
   actors<A extends readonly [argument?: unknown], S, P>(definition: Definition<A, S, P>): readonly ActorState<S>[];
 }
 
+/** One actor, as properties see it. */
 export interface ActorState<S> {
-  /** As in `n2/Counter#17`. */
+  /** The actor's ref as text, such as `n2/Counter#17`. */
   readonly actor: string;
+  /** The name of the node that hosts the actor. */
   readonly node: string;
+  /** The actor's name, if it has one. */
   readonly name: string | undefined;
+  /** The actor's current state. Do not mutate it. */
   readonly state: S;
 }
 
-/** True where it holds; a text says what is wrong. */
+/** A check on an actor system. Returns `true` if it holds, or else `false` or a description of the problem. */
 export type ActorProperty<O> = (view: ActorView<O>) => boolean | string;
+/** Actor properties, keyed by the names used in reports. */
 export type ActorProperties<O> = Readonly<Record<string, ActorProperty<O>>>;
 
-/** Infers the types of a definition. */
+/**
+ * Defines a simulation of actors. Returns its argument, with the types checked. Export the result as a module's default
+ * export to run it with `npx troupe sim ./module.ts`.
+ *
+ * @example
+ * ```ts
+ * export default defineActorSimulation({
+ *   name: 'counting',
+ *   nodes: 2,
+ *   async run(system, world) {
+ *     const counter = await system.spawn(Counter, undefined, { node: 'n1' });
+ *     counter.tell.add(1);
+ *     await world.sleep(100);
+ *   },
+ *   always: { 'counts at most once': ({ actors }) => actors(Counter).every(({ state }) => state.count <= 1) },
+ * });
+ * ```
+ */
 export function defineActorSimulation<O = undefined>(simulation: ActorSimulation<O>): ActorSimulation<O> {
   return simulation;
 }

@@ -1,4 +1,4 @@
-/** Actors that simulations are tried on. They know nothing of simulation. */
+/** Ordinary actors for testing the simulator. */
 import { defineActor, type Ref } from '@troupe/actors';
 
 interface CounterProtocol {
@@ -23,13 +23,13 @@ export const Counter = defineActor(import.meta, 'counter', {
   },
 });
 
-/** Does now and then what is allowed but rare. */
+/** Reports the result of `ctx.buggify`. */
 export const Rare = defineActor(import.meta, 'rare', {
   init: () => ({}),
   on: { isRare: (_state, label: string, ctx) => ctx.buggify(label) },
 });
 
-/** Tells another, at a pace, and asks it in between. */
+/** Periodically sends a counter a tell and an ask. */
 export const Walker = defineActor(import.meta, 'walker', {
   init: (other: Ref<CounterProtocol>) => ({ other, steps: 0, seen: 0 }),
   on: {

@@ -1,4 +1,4 @@
-/** Two that add one to what they read: as two clerks do at one book. */
+/** Actors with a read-modify-write race: two clerks that update one book. */
 import { defineActor, type Ref } from '@troupe/actors';
 
 interface BookProtocol {
@@ -22,7 +22,7 @@ export const Book = defineActor(import.meta, 'Book', {
 export const Clerk = defineActor(import.meta, 'Clerk', {
   init: (book: Ref<BookProtocol>) => ({ book }),
   on: {
-    /** Between reading and writing, another may write. */
+    /** Another clerk may write between the read and the write. */
     async addOne({ book }) {
       await book.ask.write((await book.ask.read()) + 1);
     },
@@ -37,7 +37,7 @@ interface KeeperState {
   kept: number;
 }
 
-/** Keeps a value in a book elsewhere, since a crash takes its own. */
+/** Stores a value in a book on another node, because a crash loses its own state. */
 export const Keeper = defineActor(import.meta, 'Keeper', {
   init: (book: Ref<BookProtocol>): KeeperState => ({ book, kept: 0 }),
   on: {
@@ -45,7 +45,7 @@ export const Keeper = defineActor(import.meta, 'Keeper', {
       await book.ask.write(value);
       return value;
     },
-    /** As it is got wrong: it writes a little later, all at once. */
+    /** Buggy on purpose: acknowledges first and writes later. */
     keepLazily(state: KeeperState, value: number, ctx) {
       state.kept = value;
       ctx.after(10, 'flush');

@@ -3,7 +3,7 @@ import { type ActorExploration, type ActorSimulation, defineActorSimulation } fr
 import { Book, Clerk, Keeper } from './explore-actors.fixture.ts';
 import { exploreActors } from './explore-actors.ts';
 
-/** Two clerks, each on a node of its own: one after the other, or at once. */
+/** Two clerks on separate nodes, running sequentially or concurrently. */
 function clerks(isInTurn: boolean): ActorSimulation<{ value: number }> {
   return defineActorSimulation({
     name: 'clerks',
@@ -27,7 +27,7 @@ function clerks(isInTurn: boolean): ActorSimulation<{ value: number }> {
   });
 }
 
-/** What was acknowledged is to be in the book, whether or not the keeper's node crashes. */
+/** An acknowledged value must be in the book, even if the keeper's node crashes. */
 function keeping(kind: 'keep' | 'keepLazily', faults: Omit<ActorExploration, 'nodes'>) {
   return defineActorSimulation({
     name: 'keeping',
@@ -53,7 +53,7 @@ function keeping(kind: 'keep' | 'keepLazily', faults: Omit<ActorExploration, 'no
   });
 }
 
-/** Two tellers on nodes of their own; the end shows in which order a third heard them. */
+/** Two clerks on separate nodes write to a book on a third node. */
 function telling(each: number, seen: Set<string>): ActorSimulation<{ read: number[] }> {
   return defineActorSimulation({
     name: 'telling',
@@ -67,7 +67,7 @@ function telling(each: number, seen: Set<string>): ActorSimulation<{ read: numbe
         for (let nth = 0; nth < each; nth++) clerk.tell.write(10 * at + nth);
       });
     },
-    // Whatever several nodes show at one moment.
+    // Records every combination of actor states.
     always: {
       note: ({ actors }) =>
         seen.add(
@@ -78,13 +78,13 @@ function telling(each: number, seen: Set<string>): ActorSimulation<{ read: numbe
   });
 }
 
-describe('the explorer of actors', () => {
-  it('goes through every run, and says so', async () => {
+describe('exploreActors', () => {
+  it('performs every run and reports the counts', async () => {
     const report = await exploreActors(clerks(true));
     expect(report).toMatchObject({ verdict: 'holds', violations: 0, neverHeld: [], runs: 12, states: 29 });
   });
 
-  it('leaves out orders that differ by what commutes, and no situation', async () => {
+  it('skips equivalent orders without missing a state', async () => {
     const counts: [runs: number, inEveryOrder: number, situations: number][] = [];
     for (const each of [1, 2]) {
       const [some, all] = [new Set<string>(), new Set<string>()];
@@ -100,7 +100,7 @@ describe('the explorer of actors', () => {
     ]);
   });
 
-  it('finds what a crash at a bad moment loses, and shows it', async () => {
+  it('finds a write that a badly timed crash loses, and returns the trace', async () => {
     const { verdict, violation, trace } = await exploreActors(keeping('keepLazily', { crashes: 1 }));
     expect(verdict).toBe('violated');
     expect(violation?.property).toBe('what is acknowledged is kept');
@@ -108,7 +108,7 @@ describe('the explorer of actors', () => {
     expect(await exploreActors(keeping('keepLazily', {}))).toMatchObject({ verdict: 'holds' });
   });
 
-  it('says that nothing is lost where it is so, whenever the node crashes; counts are pinned', async () => {
+  it('passes a correct actor under every fault, with the expected run counts', async () => {
     const faults: Omit<ActorExploration, 'nodes'>[] = [{}, { crashes: 1 }, { drops: 1 }, { timeouts: 1 }];
     const reports = [];
     for (const budget of faults) reports.push(await exploreActors(keeping('keep', budget)));
@@ -116,7 +116,7 @@ describe('the explorer of actors', () => {
     expect(reports.map(({ runs }) => runs)).toEqual([1, 56, 27, 157]);
   });
 
-  it('finds that what a node said last ends with it, though the message that made it say so comes again', async () => {
+  it('finds that a crash can lose the last message a node sent, even with redelivery', async () => {
     const passing = defineActorSimulation({
       name: 'passing',
       nodes: 1,
@@ -135,7 +135,7 @@ describe('the explorer of actors', () => {
     expect(await exploreActors(crashing)).toMatchObject({ violation: { property: 'it is written' } });
   });
 
-  it('finds the interleaving that loses an update, and shows it', async () => {
+  it('finds the interleaving that loses an update, and returns the trace', async () => {
     const report = await exploreActors(clerks(false));
     expect(report).toMatchObject({
       verdict: 'violated',
@@ -145,7 +145,7 @@ describe('the explorer of actors', () => {
     expect(report.trace.length).toBeGreaterThan(5);
   });
 
-  it('says what never held, and where a bound left something out', async () => {
+  it('reports conditions that never held and limits that were hit', async () => {
     const never = { ...clerks(true), sometimes: { 'the book says 3': () => false } };
     expect(await exploreActors(never)).toMatchObject({ verdict: 'vacuous', neverHeld: ['the book says 3'] });
     expect(await exploreActors(clerks(true), { maxRuns: 3 })).toMatchObject({
@@ -167,11 +167,11 @@ describe('the explorer of actors', () => {
       'TROUPE_SIM_MODEL',
     ],
     ['gives a promise', () => Promise.resolve(true) as unknown as boolean, 'TROUPE_SIM_DEFINITION'],
-  ])('takes a property that %s for no finding', async (_, wrong, code) => {
+  ])('throws instead of reporting a violation if a property %s', async (_, wrong, code) => {
     await expect(exploreActors({ ...clerks(true), always: { wrong } })).rejects.toMatchObject({ code });
   });
 
-  it('refuses a simulation that says nothing of it', async () => {
+  it('rejects a simulation without an exploration field', async () => {
     const { exploration: _none, ...without } = clerks(true);
     await expect(exploreActors(without)).rejects.toMatchObject({ code: 'TROUPE_SIM_DEFINITION' });
   });

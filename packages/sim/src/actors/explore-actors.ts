@@ -1,10 +1,10 @@
 /**
- * Every run of a small system of actors, each by replay from the start, since actors can't be cloned: messages arrive in every
- * order, timers fire, faults strike as often as they may, and actors draw whatever they can.
+ * Enumerates the runs of a small actor system: every message order, timer firing, allowed fault and random value.
+ * Actors cannot be cloned, so each run is replayed from the start.
  *
- * What two nodes do at once commutes, so of the orders that differ by that alone one is run: sleep sets. They leave no
- * situation of the system out, so that every sort of property is decided. A run whose next steps have all been taken in
- * another order ends there.
+ * Concurrent steps on different nodes commute, so sleep sets are used to run only one of the equivalent orders. Sleep
+ * sets skip no reachable state, so every kind of property is decided. A run stops early if all its possible next steps
+ * were already covered in another order.
  *
  * @paper Godefroid: Partial-order methods for the verification of concurrent systems (1996), ch. 5
  */
@@ -21,33 +21,48 @@ import { runActors } from './actor-run.ts';
 import type { ActorSimulation } from './actor-simulation.ts';
 import { EVERYWHERE, type Order, type OrderBudgets, type Step } from './open-agenda.ts';
 
+/** The result of `exploreActors`. */
 export interface ActorExplorationReport {
+  /** The name of the simulation. */
   readonly name: string;
-  /** `not exhaustive`: a bound left something out. `vacuous`: a condition that is to hold sometimes never did. */
+  /**
+   * The overall result. `vacuous` means that a `sometimes` condition never held. `not exhaustive` means that the search
+   * hit a limit.
+   */
   readonly verdict: 'holds' | 'violated' | 'vacuous' | 'not exhaustive';
-  /** What ended a search that is not exhaustive; `cut`: it was asked to end. */
+  /** The limit that the search hit, or `cut` if `isCut` stopped it. */
   readonly bound?: 'maxRuns' | 'maxChoices' | 'cut';
+  /** The number of runs performed. */
   readonly runs: number;
-  /** Situations that were met in them, by the way there: those that runs have in common count once. */
+  /** The number of choice points visited. A prefix shared by several runs counts once. */
   readonly states: number;
-  /** The most choices that a run had: what comes next, and what is drawn. */
+  /** The largest number of choices in one run, counting both scheduling decisions and random values. */
   readonly depth: number;
+  /** The number of violations found. The search stops at the first. */
   readonly violations: 0 | 1;
+  /** The violation, if one was found. */
   readonly violation: Violation | undefined;
-  /** Of the run that failed. */
+  /** The events of the failing run, or an empty array. */
   readonly trace: readonly TracedEvent[];
-  /** Conditions that are to hold sometimes and never did. */
+  /** The names of the `sometimes` conditions that never held. */
   readonly neverHeld: readonly string[];
+  /** The real time that the search took, in seconds. */
   readonly seconds: number;
 }
 
+/** Options for `exploreActors`. */
 export interface ActorExploreOptions extends ExhaustiveBounds {
-  /** Called before everything that happens, with what it is: it may never end. */
+  /** Called before every event and handler, so that a monitor can name one that hangs. `what` returns its label. */
   readonly onBeat?: (what: () => string) => void;
-  /** Runs orders that differ by what commutes as well: to see that nothing is left out without them. Default false. */
+  /**
+   * Disables sleep sets and runs equivalent orders too. Use it to verify the reduction.
+   *
+   * @default false
+   */
   readonly everyOrder?: boolean;
+  /** Called every 500 runs. */
   readonly onProgress?: (progress: ActorExploreProgress) => void;
-  /** Asked before every run: true ends the search there. */
+  /** Called before every run. Return `true` to stop the search. */
   readonly isCut?: () => boolean;
 }
 
@@ -56,14 +71,21 @@ export interface ActorExploreProgress {
   readonly states: number;
 }
 
-/** Runs between two reports of progress. */
+/** The number of runs between progress reports. */
 const PROGRESS_EVERY = 500;
 const ALL = Number.MAX_SAFE_INTEGER;
 const NO_FAULTS: OrderBudgets = { crashes: 0, drops: 0, timeouts: 0 };
 
 /**
- * @throws TROUPE_SIM_DEFINITION where the simulation says nothing of an exploration, or depends on more than its choices
- * @throws TROUPE_SIM_MODEL where a property throws
+ * Checks a small actor system under every order of events and every fault that `simulation.exploration` allows.
+ *
+ * @throws TROUPE_SIM_DEFINITION if the simulation has no `exploration`, or is not deterministic.
+ * @throws TROUPE_SIM_MODEL if a property throws.
+ * @example
+ * ```ts
+ * const report = await exploreActors({ ...simulation, exploration: { nodes: 2, crashes: 1 } });
+ * console.log(report.verdict, report.runs);
+ * ```
  */
 export async function exploreActors<O>(
   simulation: ActorSimulation<O>,
@@ -116,17 +138,21 @@ export async function exploreActors<O>(
   };
 }
 
-/** As many nodes as the exploration says, on which nothing goes wrong by itself. */
+/** Returns the simulation with the exploration's node count and all random faults disabled. */
 function smallest<O>(simulation: ActorSimulation<O>): ActorSimulation<O> {
   const { exploration, name } = simulation;
   if (exploration === undefined)
     throw simError(
       'TROUPE_SIM_DEFINITION',
-      `Expected an exploration in the simulation ${name}, got none: give it a number of nodes, { nodes: 1 }.`,
+      `Cannot explore ${name}: the simulation has no exploration field. Add one, such as exploration: { nodes: 1 }.`,
     );
   const { nodes, ...budgets } = exploration;
   for (const [fault, count] of Object.entries(budgets))
-    assertOption(fault in NO_FAULTS && isCount(count), `exploration.${fault} as a count`, count);
+    assertOption(
+      fault in NO_FAULTS && isCount(count),
+      `exploration.${fault} to be a known fault limit and a non-negative integer`,
+      count,
+    );
   return {
     ...simulation,
     nodes,
@@ -143,18 +169,18 @@ interface TreeChooserOptions {
   readonly onBeat?: ActorExploreOptions['onBeat'];
 }
 
-/** Goes the way of the tree, from the beginning or, where the program says when it is ready, from there. */
+/** Follows the current path of the choice tree, starting at `world.ready()` if the program calls it. */
 class TreeChooser implements Chooser, Order {
-  /** The program has said so, in this run. */
+  /** Whether the program has called `world.ready()` in this run. */
   isReady = false;
-  /** What could come next had all been taken in another order. */
+  /** Whether the run stopped because all possible next steps were covered in another order. */
   isCutShort = false;
   readonly #tree: ChoiceTree;
   readonly #waits: boolean;
   readonly #budgets: OrderBudgets;
   readonly #everyOrder: boolean;
   readonly #onBeat: ActorExploreOptions['onBeat'];
-  /** Steps that lead nowhere new from here: they were taken before what was taken since, which commutes with them. */
+  /** The sleep set: steps that were already explored before the steps taken since, and that commute with them. */
   #asleep: ReadonlyMap<string, Step> = new Map();
 
   constructor(tree: ChoiceTree, waits: boolean, budgets: OrderBudgets, options: TreeChooserOptions = {}) {
@@ -170,7 +196,7 @@ class TreeChooser implements Chooser, Order {
   }
 
   choose(label: string, n: number): number {
-    // Order is chosen, not time.
+    // The explorer varies the order of events, so delays are always 0.
     if (n === 1 || !this.#isSetUp || label.startsWith(DELAY)) return 0;
     return this.#tree.choose(label, n);
   }
@@ -213,13 +239,13 @@ function commute(a: Step, b: Step): boolean {
   return a.node !== b.node && a.node !== EVERYWHERE && b.node !== EVERYWHERE;
 }
 
-/** Whether the program says when it is ready. */
+/** Performs one run to find out whether the program calls `world.ready()`. */
 async function saysWhenReady<O>(
   simulation: ActorSimulation<O>,
   onBeat: ActorExploreOptions['onBeat'],
 ): Promise<boolean> {
   const chooser = new TreeChooser(new ChoiceTree(), false, NO_FAULTS, { onBeat });
-  // With a tracer, which has properties watched too.
+  // The tracer enables the check for properties that mutate the view.
   refuseDefinition((await runActors(simulation, chooser, new Tracer(), chooser)).violation);
   return chooser.isReady;
 }

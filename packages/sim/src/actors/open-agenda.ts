@@ -1,35 +1,35 @@
 /**
- * What is to happen, in whatever order it can: for an exploration. Messages take no time and arrive in any order, but for
- * those of one lane; time goes on to the next timer when nothing else can happen, or before that as often as timers may be
- * early. Faults strike as often as they may. Which of all that comes next is another's choice.
+ * The event queue for exploring actors, in which an `Order` picks the next event. Messages take no time and can arrive
+ * in any order, except that each lane is FIFO. Time advances to the next timer when nothing else can happen, or earlier
+ * within the `timeouts` budget. Faults are offered as steps while their budgets last.
  */
 import { FaultAct } from '../world/acts.ts';
 import type { Plan, WorldEvent } from '../world/agenda.ts';
 import { type Cluster, PlannedEvent, PROGRAM, TIMER, TURN, WAKES } from './nodes/cluster.ts';
 import type { NodeSupervision } from './nodes/node-supervision.ts';
 
-/** Commutes with no other step. */
+/** The `node` of a step that commutes with no other step. */
 export const EVERYWHERE = -1;
 
 export interface Step {
-  /** The same step of another order has the same key. */
+  /** Identifies the same step across different orders. */
   readonly key: string;
-  /** Steps of two nodes commute. */
+  /** The node index. Steps on different nodes commute. */
   readonly node: number;
 }
 
-/** Faults that may strike in a run. */
+/** The number of faults allowed in one run. */
 export interface OrderBudgets {
   readonly crashes: number;
   readonly drops: number;
-  /** Timers that fire although something else could happen. */
+  /** How often a timer may fire while other events are possible. */
   readonly timeouts: number;
 }
 
 export interface Order {
-  /** None until what is explored begins. */
+  /** All zero until the setup has finished. */
   readonly budgets: OrderBudgets;
-  /** Which comes next; undefined: none, the run is over. */
+  /** Returns the index of the next step, or `undefined` to end the run. */
   next(steps: readonly Step[]): number | undefined;
 }
 
@@ -38,11 +38,11 @@ interface Candidate extends Step {
   readonly fault?: keyof OrderBudgets;
 }
 
-/** Of a node, these take their time; everything else happens as soon as it may. */
+/** Node events with these labels wait for their scheduled time. All others can happen immediately. */
 const TIMED: ReadonlySet<string> = new Set([TIMER, WAKES, PROGRAM]);
 
 export class OpenAgenda implements Plan {
-  /** In the order of their planning. */
+  /** The pending events, in the order they were scheduled. */
   private readonly planned = new Set<WorldEvent>();
   private readonly keys = new Map<WorldEvent, string>();
   private readonly counts = new Map<string, number>();

@@ -1,43 +1,47 @@
 /**
- * The choice point: everything that could go one way or another in a run (how long a message takes, whether it is lost,
- * who crashes, what a core draws) is one call of `choose`. So a run is the list of its choices, and a strategy is whatever
- * makes that list: drawing it, replaying it, varying it, going through all of them.
+ * The source of all nondeterminism in a run. Every decision (how long a message takes, whether it is lost, which node
+ * crashes, which random value a core gets) is one call to `choose`, so a run is fully described by its list of choices.
+ * A chooser can generate that list at random, replay it, vary it, or enumerate all such lists.
  */
 
-/** Whose event it is: of a node, of a client outside, or a fault. */
+/** The source of an event: a node, an external client, or an injected fault. */
 export type Origin = 'node' | 'client' | 'fault';
 
-/** What happens next, as far as a strategy can know it. */
+/** Describes the next event to a `Chooser`. */
 export interface Occasion {
+  /** The source of the event. */
   readonly origin: Origin;
-  /** The span of the event that planned it, counted from that of the setup, 0. */
+  /** The index of the span in which this event was scheduled. The setup span has index 0. */
   readonly cause?: number;
-  /** The system model lets it come no later: whoever replays can't leave it out. */
+  /** Whether the system model forbids delaying the event any further. If so, a chooser cannot skip it. */
   readonly mustHappen?: boolean;
   /**
-   * Names events of one sort: the same one in another run of the same simulation. It is asked for only by strategies that
-   * keep or match what happened, so that a plain run makes no text.
+   * Returns a name that identifies the same kind of event in other runs of the simulation. The name is built on demand,
+   * so runs that neither record nor replay allocate no strings for it.
    */
   label(): string;
 }
 
+/** Makes every nondeterministic decision in a simulated run. */
 export interface Chooser {
-  /** A whole number from 0 up to but without `n`; 0 is the tame choice: nothing unusual happens. */
+  /** Returns an integer from 0 to `n - 1`. The value 0 is the default choice, in which nothing unusual happens. */
   choose(label: string, n: number): number;
   /**
-   * An event is about to happen; what is chosen until the next belongs to its span. False: it is not to happen at all.
+   * Called before each event. The choices made until the next call belong to this event's span.
+   *
+   * @returns `false` to skip the event.
    */
   begin(occasion: Occasion): boolean;
   /**
-   * Faults have ended, and progress is demanded. For those that are tame where they know nothing: from now on such choices must
-   * be fair, since protocols may promise progress only where not all of them draw alike for ever.
+   * Called when the fault-free phase begins. A chooser that would otherwise answer 0 must choose fairly from here on,
+   * because randomized protocols only guarantee progress if their nodes do not get the same values forever.
    */
   calm?(): void;
-  /** What was set up is ready: what comes now is what matters. For those who go through all of it. */
+  /** Called when the program has finished its setup. An exhaustive search varies only the choices after this call. */
   ready?(): void;
-  /** Something begins within the event: one of its messages is about to be handled. For those who watch. */
+  /** Called during an event, before an actor handles a message. Lets a chooser monitor the run. */
   within?(occasion: Occasion): void;
 }
 
-/** Everything tame, and everything happens. */
+/** A chooser that always makes the default choice (0) and skips no event, which gives a run without faults. */
 export const tameChooser: Chooser = { choose: () => 0, begin: () => true };

@@ -1,6 +1,6 @@
 import type { Chooser, Occasion } from './chooser.ts';
 
-/** Lets another strategy choose. What is to differ from it, or is to be seen of it, is for those who extend this. */
+/** Forwards calls to another chooser. Subclasses override the calls that they change or observe. */
 export abstract class DelegatingChooser implements Chooser {
   protected readonly inner: Chooser;
 

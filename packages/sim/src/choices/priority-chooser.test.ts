@@ -11,7 +11,9 @@ type Race = Shape<{
   Message: { kind: 'hop' | 'direct'; left: number };
 }>;
 
-/** n1 tells n3 at once, and by way of n2 and back, many times over: the long way is quicker only if one link is held up. */
+/**
+ * n1 sends to n3 directly, and also through several round trips with n2. The long path wins only if one link is slow.
+ */
 const core: Core<Race> = {
   name: 'race',
   init: ({ self, nodes }) => ({ self, nodes, early: 0, isBroken: false }),
@@ -42,8 +44,8 @@ const race = defineSimulation<Race>({
   always: { 'the direct way is quicker': ({ nodes }) => nodes.every(({ state }) => !state.isBroken) },
 });
 
-describe('choices by priorities', () => {
-  it('give one label of delays one priority, but for the points at which it changes', () => {
+describe('PriorityChooser', () => {
+  it('gives each delay label a fixed priority, except at the change points', () => {
     for (let seed = 0; seed < 20; seed++) {
       const chooser = new PriorityChooser(seed, 3);
       const runs = new Map<string, number[]>();
@@ -59,13 +61,13 @@ describe('choices by priorities', () => {
     }
   });
 
-  it('leave all else to even draws', () => {
+  it('chooses uniformly for other labels', () => {
     const chooser = new PriorityChooser(1);
     const drawn = new Set(Array.from({ length: 200 }, () => chooser.choose('lose', 10)));
     expect(drawn.size).toBe(10);
   });
 
-  it('find a bug that needs one link to be slow throughout, which even draws find far less often', () => {
+  it('finds a bug that needs one consistently slow link far more often than uniform choices do', () => {
     const found = (make: (seed: number) => RandomChooser | PriorityChooser) => {
       let count = 0;
       for (let seed = 0; seed < 6_000; seed++) if (new CoreRun(race, make(seed)).run().violation !== undefined) count++;

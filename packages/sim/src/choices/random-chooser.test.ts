@@ -6,8 +6,8 @@ const draw = (seed: number, count: number, n: number): number[] => {
   return Array.from({ length: count }, () => chooser.choose('x', n));
 };
 
-describe('choices drawn from a seed', () => {
-  it('begin with the same draws in every version', () => {
+describe('RandomChooser', () => {
+  it('produces the same first values in every version', () => {
     expect([0, 1, 42, SEEDS_MAX - 1].map((seed) => draw(seed, 4, 1_000))).toMatchInlineSnapshot(`
       [
         [
@@ -38,12 +38,12 @@ describe('choices drawn from a seed', () => {
     `);
   });
 
-  it('are alike for equal seeds, whatever the labels, and differ for others', () => {
+  it('produces the same values for the same seed, and different values for another', () => {
     expect(draw(7, 100, 1_000)).toEqual(draw(7, 100, 1_000));
     expect(draw(7, 100, 1_000)).not.toEqual(draw(8, 100, 1_000));
   });
 
-  it('stay below n, and are even to a few per cent, within a seed and over the first draws of seeds', () => {
+  it('is uniform to within a few percent, both within a seed and across the first values of seeds', () => {
     for (const n of [2, 3, 10]) {
       const counts = new Array<number>(n).fill(0);
       for (const value of draw(1, 10_000 * n, n)) counts[value] = (counts[value] as number) + 1;
@@ -55,13 +55,13 @@ describe('choices drawn from a seed', () => {
     }
   });
 
-  it('draw nothing where there is one way to go', () => {
+  it('consumes no randomness for a choice with one alternative', () => {
     const chooser = new RandomChooser(3);
     expect(chooser.choose('one', 1)).toBe(0);
     expect(chooser.choose('x', 1_000)).toBe(draw(3, 1, 1_000)[0]);
   });
 
-  it.each([-1, 0.5, SEEDS_MAX, Number.NaN])('refuse the seed %d', (seed) => {
-    expect(() => new RandomChooser(seed)).toThrow(/^Expected a seed that is a whole number/);
+  it.each([-1, 0.5, SEEDS_MAX, Number.NaN])('rejects the seed %d', (seed) => {
+    expect(() => new RandomChooser(seed)).toThrow(/^Expected seed to be an integer/);
   });
 });

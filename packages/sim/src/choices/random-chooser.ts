@@ -1,26 +1,31 @@
 /**
- * Draws choices from a seed: equal seeds draw alike, on every machine and in every version of this package.
+ * Generates choices from a seed. A seed gives the same choices on every machine and in every version of this package.
  *
- * @paper the generator is sfc32, of Doty-Humphrey's PractRand
+ * @paper The generator is sfc32, from Doty-Humphrey's PractRand.
  */
 import { assertOption } from '@troupe/protocol';
 import type { Chooser } from './chooser.ts';
 
-/** Seeds are whole numbers below this. */
+/** The exclusive upper bound for seeds. */
 export const SEEDS_MAX = 2 ** 32;
-/** The generator's first words hang together with the seed's bits: thrown away. */
+/** How many initial outputs are discarded because they correlate with the seed. */
 const WARM_UP = 12;
 
+/** A chooser that makes uniform pseudorandom choices. The same seed always gives the same choices. */
 export class RandomChooser implements Chooser {
   #a: number;
   #b = 0x9e3779b9 | 0;
   #c = 0x243f6a88 | 0;
   #counter = 1;
 
+  /**
+   * @param seed An integer from 0 to 2^32 - 1.
+   * @throws TROUPE_CORE_OPTIONS if the seed is out of range.
+   */
   constructor(seed: number) {
     assertOption(
       Number.isSafeInteger(seed) && seed >= 0 && seed < SEEDS_MAX,
-      `a seed that is a whole number from 0 up to but without ${SEEDS_MAX}`,
+      `seed to be an integer from 0 to ${SEEDS_MAX - 1}`,
       seed,
     );
     this.#a = seed | 0;
@@ -28,7 +33,7 @@ export class RandomChooser implements Chooser {
   }
 
   choose(_label: string, n: number): number {
-    // By multiplication: less than n in 2^32 off an even draw.
+    // Scaling by multiplication has a bias of less than n in 2^32.
     return n === 1 ? 0 : Math.floor((this.#word() * n) / SEEDS_MAX);
   }
 

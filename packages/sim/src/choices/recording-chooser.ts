@@ -1,9 +1,9 @@
-/** Lets another strategy choose, and writes the choices down. */
+/** Records the choices that another chooser makes. */
 import type { Occasion } from './chooser.ts';
 import { DelegatingChooser } from './delegating-chooser.ts';
 import type { Choice, Span } from './schedule.ts';
 
-/** The span before the first event. */
+/** The label of the span before the first event. */
 export const SETUP = 'setup';
 
 export class RecordingChooser extends DelegatingChooser {

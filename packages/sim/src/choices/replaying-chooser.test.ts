@@ -15,7 +15,7 @@ const span = (label: string, ...values: (readonly [label: string, value: number]
 });
 
 describe('a replayed schedule', () => {
-  it('leads to the run that it was recorded from, for every strategy', async () => {
+  it('reproduces the recorded run, for every strategy', async () => {
     const runnable = coreRunnable(mutexSimulation());
     for (let seed = 0; seed < 40; seed++) {
       const recorder = new RecordingChooser(chooserOf(seed, 'mixed'));
@@ -25,7 +25,7 @@ describe('a replayed schedule', () => {
     }
   });
 
-  it('is tame where it says nothing, but in the calm draws: two that are equally patient for ever would never agree', () => {
+  it('makes unrecorded choices 0, but pseudorandom in the fault-free phase so that nodes can break ties', () => {
     const drawn = () => {
       const chooser = new ReplayingChooser([span('a', ['x', 2])]);
       const before = chooser.choose('x', 10);
@@ -39,11 +39,11 @@ describe('a replayed schedule', () => {
     expect(drawn()).toEqual([before, said, ...others]);
   });
 
-  it('gives each event the span of its label and number, so that a cut leaves the others as they were', () => {
+  it('matches events to spans by label and count, so a missing event does not shift the others', () => {
     const spans = [span(SETUP, ['s', 1]), span('a', ['x', 2]), span('b', ['x', 3]), span('a', ['x', 4])];
     const chooser = new ReplayingChooser(spans);
     expect(chooser.choose('s', 10)).toBe(1);
-    // The event b does not come at all this time.
+    // Event b does not occur this time.
     chooser.begin(event('a'));
     expect(chooser.choose('x', 10)).toBe(2);
     chooser.begin(event('a'));
@@ -52,7 +52,7 @@ describe('a replayed schedule', () => {
     expect(chooser.choose('x', 10)).toBe(0);
   });
 
-  it('matches choices within an event by label, in any order, and is tame for what is missing or out of bounds', () => {
+  it('matches choices within an event by label, and uses 0 if one is missing or out of range', () => {
     const chooser = new ReplayingChooser([span('a', ['x', 5], ['y', 6], ['x', 7])]);
     chooser.begin(event('a'));
     expect(chooser.choose('y', 10)).toBe(6);
@@ -62,7 +62,7 @@ describe('a replayed schedule', () => {
     expect(chooser.choose('x', 10)).toBe(0);
   });
 
-  it('leaves out what was cut, but for what must happen, and writes down which it was', () => {
+  it('skips the events marked as skipped unless they must happen, and records which were skipped', () => {
     const cut: Span = { ...span('a'), skipped: true };
     const recorder = new RecordingChooser(new ReplayingChooser([cut, cut, span('a')]));
     expect(recorder.begin(event('a'))).toBe(false);

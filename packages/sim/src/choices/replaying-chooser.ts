@@ -1,7 +1,8 @@
 /**
- * Chooses as a schedule says. The schedule may have been cut and changed: the k-th event of a label takes the k-th span of
- * that label, the next choice of a label in an event takes the next of that label in its span, and whatever finds nothing
- * is tame, and in the calm drawn. So a change to one place leaves the others as they were, as far as the run allows.
+ * Replays a schedule, which the shrinker may have edited. The k-th event with a label uses the k-th span with that
+ * label. Within an event, each choice uses the span's next unused choice with the same label. A choice with no match is
+ * 0, or pseudorandom in the fault-free phase. Matching by label keeps an edit in one part of a schedule from shifting
+ * the rest.
  */
 import { type Chooser, type Occasion, tameChooser } from './chooser.ts';
 import { RandomChooser } from './random-chooser.ts';
@@ -13,7 +14,7 @@ export class ReplayingChooser implements Chooser {
   #choices: readonly (Choice | undefined)[] = [];
   #taken: boolean[] = [];
   #first = 0;
-  /** For what the schedule does not say. */
+  /** Makes the choices that the schedule does not contain. */
   #others: Chooser = tameChooser;
 
   constructor(spans: readonly Span[]) {

@@ -6,7 +6,7 @@ const span = { label: 'n1 disk', choices: [] };
 const text = (value: unknown) => JSON.stringify(value);
 
 describe('a schedule as text', () => {
-  it('is read as it was written', () => {
+  it('survives a round trip', () => {
     const schedule: Schedule = {
       simulation: 'mutex',
       bug: 'mutex-1',
@@ -21,13 +21,13 @@ describe('a schedule as text', () => {
   });
 
   it.each([
-    ['no JSON', '{', /with JSON, got /],
+    ['no JSON', '{', /expected JSON, got /],
     ['a list', '[]', /version 1, got undefined/],
     ['null', 'null', /an object, got null/],
     ['a number', '7', /an object, got 7/],
     ['another version', text({ version: 99, simulation: 'x', spans: [] }), /version 1, got 99/],
-    ['no name', text({ version, spans: [] }), /the name of a simulation, got undefined/],
-    ['a bug that is no id', text({ version, simulation: 'x', bug: 1, spans: [] }), /the id of a bug, got 1/],
+    ['no name', text({ version, spans: [] }), /a simulation name, got undefined/],
+    ['a bug that is no id', text({ version, simulation: 'x', bug: 1, spans: [] }), /a string as the bug id, got 1/],
     ['no spans', text({ version, simulation: 'x', spans: {} }), /a list of spans, got {}/],
     [
       'a span without a label',
@@ -42,7 +42,7 @@ describe('a schedule as text', () => {
     [
       'a span of an unknown origin',
       text({ version, simulation: 'x', spans: [{ ...span, origin: 'god' }] }),
-      /span 0 to be of node, client, fault/,
+      /span 0 to have one of the origins node, client, fault/,
     ],
     [
       'a choice of two parts',
@@ -60,11 +60,11 @@ describe('a schedule as text', () => {
       /in span 0/,
     ],
     [
-      'a choice between wholes',
+      'a fractional choice',
       text({ version, simulation: 'x', spans: [{ ...span, choices: [['a', 2, 0.5]] }] }),
       /in span 0/,
     ],
-  ])('is refused where it is %s', (_, given, message) => {
+  ])('is rejected if it has %s', (_, given, message) => {
     expect(() => readSchedule(given)).toThrow(message);
     expect(() => readSchedule(given)).toThrow(expect.objectContaining({ code: 'TROUPE_SIM_SCHEDULE' }) as Error);
   });

@@ -1,43 +1,51 @@
 /**
- * A run as the list of its choices, by spans: one for what is chosen before anything happens, then one for each event. It
- * can be written to a file and replayed, and it is what a shrinker makes smaller.
+ * A schedule lists the choices of a run, grouped into spans: one for the setup, then one per event. Schedules can be
+ * saved, replayed and shrunk.
  */
 import { simError } from '../errors.ts';
 import { isCount } from '../is-count.ts';
 import type { Origin } from './chooser.ts';
 
-/** Of another version, a schedule means something else: it is refused. */
+/** The version of the schedule file format. `readSchedule` rejects any other version. */
 export const SCHEDULE_VERSION = 1;
 
+/** One recorded call to `Chooser.choose`. */
 export interface Choice {
+  /** The name of the decision. */
   readonly label: string;
+  /** The number of alternatives. */
   readonly n: number;
+  /** The chosen alternative, from 0 to `n - 1`. */
   readonly value: number;
 }
 
+/** The choices made during one event, or during the setup of a run. */
 export interface Span {
-  /** Of the event that it belongs to. */
+  /** The label of the event. */
   readonly label: string;
-  /** Undefined for what is chosen before the first event. */
+  /** The source of the event, or `undefined` for the setup span. */
   readonly origin: Origin | undefined;
-  /** The place of the span whose event planned this one; not kept in files. */
+  /** The index of the span that scheduled this event. Not stored in schedule files. */
   readonly cause?: number;
+  /** The choices, in the order they were made. */
   readonly choices: readonly Choice[];
-  /** The system model lets it come no later: it can't be left out. Not kept in files. */
+  /** Whether the system model forbids skipping or delaying the event. Not stored in schedule files. */
   readonly mustHappen?: boolean;
-  /** The event is not to happen: its message stays under way, its timer does not fire, its client does not ask. */
+  /** Whether the event is skipped: the message stays in flight, the timer does not fire, or the client does not act. */
   readonly skipped?: boolean;
 }
 
+/** All the choices of one run, which is enough to replay it. */
 export interface Schedule {
-  /** Whose run it is. */
+  /** The name of the simulation. */
   readonly simulation: string;
-  /** The defect that was in it, where there was one. */
+  /** The id of the injected bug, if the run had one. */
   readonly bug?: string;
+  /** The setup span, followed by one span per event. */
   readonly spans: readonly Span[];
 }
 
-/** As JSON text. */
+/** Serializes a schedule as JSON text that `readSchedule` accepts. */
 export function writeSchedule(schedule: Schedule): string {
   const spans = schedule.spans.map(({ label, origin, choices, skipped }) => ({
     label,
@@ -49,7 +57,11 @@ export function writeSchedule(schedule: Schedule): string {
   return `${JSON.stringify({ version: SCHEDULE_VERSION, simulation, ...(bug === undefined ? {} : { bug }), spans })}\n`;
 }
 
-/** @throws TROUPE_SIM_SCHEDULE where the text is no schedule, or one of another version */
+/**
+ * Parses the text produced by `writeSchedule`.
+ *
+ * @throws TROUPE_SIM_SCHEDULE if the text is not a schedule or has another version.
+ */
 export function readSchedule(text: string): Schedule {
   let value: unknown;
   try {
@@ -60,8 +72,8 @@ export function readSchedule(text: string): Schedule {
   if (!isRecord(value)) throw malformed('an object', value);
   if (value['version'] !== SCHEDULE_VERSION) throw malformed(`version ${SCHEDULE_VERSION}`, value['version']);
   const { simulation, bug, spans } = value;
-  if (typeof simulation !== 'string') throw malformed('the name of a simulation', simulation);
-  if (bug !== undefined && typeof bug !== 'string') throw malformed('the id of a bug', bug);
+  if (typeof simulation !== 'string') throw malformed('a simulation name', simulation);
+  if (bug !== undefined && typeof bug !== 'string') throw malformed('a string as the bug id', bug);
   if (!Array.isArray(spans)) throw malformed('a list of spans', spans);
   return { simulation, ...(bug === undefined ? {} : { bug }), spans: spans.map(readSpan) };
 }
@@ -77,7 +89,7 @@ function readSpan(value: unknown, index: number): Span {
   });
   const origin = ORIGINS.find((known) => known === value['origin']);
   if (origin === undefined && value['origin'] !== undefined)
-    throw malformed(`span ${index} to be of ${ORIGINS.join(', ')}`, value['origin']);
+    throw malformed(`span ${index} to have one of the origins ${ORIGINS.join(', ')}`, value['origin']);
   return { label: value['label'], origin, choices, ...(value['skipped'] === true ? { skipped: true } : {}) };
 }
 
@@ -95,6 +107,6 @@ function malformed(expected: string, got: unknown): Error {
   const shown = typeof got === 'string' ? got : (JSON.stringify(got) ?? String(got));
   return simError(
     'TROUPE_SIM_SCHEDULE',
-    `Expected a schedule with ${expected}, got ${shown.slice(0, 200)}. Record it again with this version.`,
+    `Cannot read the schedule: expected ${expected}, got ${shown.slice(0, 200)}. Record it again with this version of Troupe.`,
   );
 }

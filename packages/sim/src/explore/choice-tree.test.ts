@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ChoiceTree, exhaust } from './choice-tree.ts';
 
-it('goes through every list of choices once, where the number of choices hangs on earlier ones', () => {
+it('visits every choice sequence once, even if the number of choices depends on earlier ones', () => {
   const seen: string[] = [];
   const report = exhaust((choose) => {
     const first = choose('first', 3);
@@ -13,7 +13,7 @@ it('goes through every list of choices once, where the number of choices hangs o
   expect(report).toEqual({ violation: undefined, choices: [], runs: 7, depth: 3, exhaustive: true });
 });
 
-it('stops at the first violation, and its choices lead there again', () => {
+it('stops at the first violation and returns choices that reproduce it', () => {
   const run = (choose: (label: string, n: number) => number) => {
     const sum = choose('a', 4) + choose('b', 4);
     return sum === 5 ? `sum ${sum}` : undefined;
@@ -24,7 +24,7 @@ it('stops at the first violation, and its choices lead there again', () => {
   expect(run(() => again.shift() ?? 0)).toBe('sum 5');
 });
 
-it('says that it is not exhaustive where choices or runs are bounded', () => {
+it('reports a search as not exhaustive if it hits maxChoices or maxRuns', () => {
   const run = (choose: (label: string, n: number) => number): undefined => {
     for (let i = 0; i < 5; i++) choose('bit', 2);
   };
@@ -33,7 +33,7 @@ it('says that it is not exhaustive where choices or runs are bounded', () => {
   expect(exhaust(run, { maxRuns: 10 })).toMatchObject({ runs: 10, exhaustive: false });
 });
 
-it('refuses a run that does not choose as it did before', () => {
+it('rejects a nondeterministic run', () => {
   let calls = 0;
   expect(() =>
     exhaust((choose) => {
@@ -44,7 +44,7 @@ it('refuses a run that does not choose as it did before', () => {
   ).toThrow(expect.objectContaining({ code: 'TROUPE_SIM_DEFINITION' }));
 });
 
-it('keeps the path of the run that goes on', () => {
+it('tracks the path of the current run', () => {
   const tree = new ChoiceTree();
   expect([tree.choose('a', 2), tree.choose('b', 2)]).toEqual([0, 0]);
   expect(tree.next()).toBe(true);

@@ -1,38 +1,59 @@
 /**
- * Every way that something can go which depends on its choices alone: a search by replay from the start, for what can't
- * be cloned (an actor system, one step of a core). The choices of a run are a path in a tree; each run but the first
- * keeps all of the last one's but the deepest that has another value left, takes that, and goes on tamely from there.
- * So it goes depth first, each path once, and needs no memory but the path.
+ * Enumerates all choice sequences of a deterministic function by rerunning it from the start. It is used where state
+ * cannot be cloned: in an actor system, or within one step of a core.
+ *
+ * The choices of a run form a path in a tree. Each run repeats the previous path up to the deepest choice with an
+ * untried value, takes that value, and continues with default choices. This depth-first search visits each path once
+ * and stores only the current path.
  */
 import type { Choose } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 
+/** Limits for a search by replay. */
 export interface ExhaustiveBounds {
-  /** Choices of a run that are varied; what comes after them is tame, and the search not exhaustive. */
+  /**
+   * The number of choices varied in each run. Later choices get their default, which makes the search non-exhaustive.
+   *
+   * @default 10_000
+   */
   readonly maxChoices?: number;
+  /**
+   * The maximum number of runs.
+   *
+   * @default 1_000_000
+   */
   readonly maxRuns?: number;
 }
 
+/** The default limits for `exhaust` and `exploreActors`. */
 export const EXHAUSTIVE_DEFAULTS = {
   maxChoices: 10_000,
   maxRuns: 1_000_000,
 } as const satisfies ExhaustiveBounds;
 
+/** The result of `exhaust`. */
 export interface ExhaustiveReport<V> {
-  /** What a run gave first that was not undefined, and the choices that lead there. */
+  /** The first value other than `undefined` that a run returned. */
   readonly violation: V | undefined;
+  /** The choices that produced the violation. */
   readonly choices: readonly number[];
+  /** The number of runs performed. */
   readonly runs: number;
-  /** The most choices that a run had. */
+  /** The largest number of choices in one run. */
   readonly depth: number;
-  /** False where a bound left something out, or a violation ended it. */
+  /** Whether every sequence was tried. `false` if the search hit a limit or found a violation. */
   readonly exhaustive: boolean;
 }
 
 /**
- * Runs it once for each list of choices that it can be given, until a run gives something: a violation.
+ * Calls `run` once for every possible sequence of choices, until it returns a value other than `undefined`.
  *
- * @throws TROUPE_SIM_DEFINITION where a run does not choose as it did before: it depends on something else as well
+ * @throws TROUPE_SIM_DEFINITION if `run` is not deterministic given its choices.
+ * @example
+ * ```ts
+ * const { choices } = exhaust((choose) => (choose('a', 3) + choose('b', 3) === 4 ? 'sum is 4' : undefined));
+ * console.log(choices); // [2, 2]
+ * ```
  */
 export function exhaust<V>(run: (choose: Choose) => V | undefined, bounds: ExhaustiveBounds = {}): ExhaustiveReport<V> {
   const { maxChoices, maxRuns } = { ...EXHAUSTIVE_DEFAULTS, ...bounds };
@@ -49,41 +70,41 @@ export function exhaust<V>(run: (choose: Choose) => V | undefined, bounds: Exhau
   return { violation: undefined, choices: [], runs, depth, exhaustive: !tree.wasCut };
 }
 
-/** The path of the run that goes on, and what is left of the tree. */
+/** The current path through the tree of choices, and the alternatives that remain. */
 export class ChoiceTree {
-  /** Some run had more choices than are varied. */
+  /** Whether any run had more than `maxChoices` choices. */
   wasCut = false;
   readonly #maxChoices: number;
   readonly #values: number[] = [];
   readonly #widths: number[] = [];
   readonly #labels: string[] = [];
-  /** Of each choice, the values that are not to be taken. */
+  /** For each choice, a predicate for the values to skip. */
   readonly #outs: ((value: number) => boolean)[] = [];
   readonly #given: readonly number[];
   #at = 0;
 
-  /** `path`: the first run goes there, and not the tamest way. */
+  /** The first run follows `path` instead of the default choices. */
   constructor(maxChoices: number = EXHAUSTIVE_DEFAULTS.maxChoices, path: readonly number[] = []) {
     this.#maxChoices = maxChoices;
     this.#given = path;
   }
 
-  /** Choices that were new to a run, of all runs. */
+  /** The number of distinct choice points visited over all runs. */
   met = 0;
 
-  /** Choices of this run so far. */
+  /** The number of choices so far in this run. */
   get depth(): number {
     return this.#at;
   }
 
-  /** Those of them that are varied. */
+  /** Returns the values of the varied choices in this run. */
   path(): number[] {
     return this.#values.slice(0, this.#at);
   }
 
   readonly choose: Choose = (label, n) => this.pick(label, n, nothing) as number;
 
-  /** The same, without the values that are `out`; undefined where all are. */
+  /** Like `choose`, but skips the values for which `out` is true. Returns `undefined` if that is all of them. */
   pick(label: string, n: number, out: (value: number) => boolean): number | undefined {
     const at = this.#at;
     const first = firstOf(n, out, 0);
@@ -105,14 +126,14 @@ export class ChoiceTree {
     if (this.#widths[at] !== n || this.#labels[at] !== label) {
       throw simError(
         'TROUPE_SIM_DEFINITION',
-        `Expected the same choices to lead to the same choice, '${this.#labels[at]}' of ${this.#widths[at]}, got ` +
-          `'${label}' of ${n}. Take time and randomness from the simulation alone.`,
+        `The run is not deterministic: the same choices led first to '${this.#labels[at]}' of ${this.#widths[at]}, then to ` +
+          `'${label}' of ${n}. Get all time and randomness from the simulation.`,
       );
     }
     return this.#values[at] as number;
   }
 
-  /** Goes to the next path; false where there is none. */
+  /** Advances to the next path. Returns `false` if none is left. */
   next(): boolean {
     this.#at = 0;
     for (let last = this.#values.length - 1; last >= 0; last--) {
@@ -130,7 +151,7 @@ export class ChoiceTree {
 
 const nothing = (): boolean => false;
 
-/** The first value from there on that is not out. */
+/** Returns the first value, starting at `from`, that is not skipped. */
 function firstOf(n: number, out: (value: number) => boolean, from: number): number | undefined {
   for (let value = from; value < n; value++) if (!out(value)) return value;
   return undefined;

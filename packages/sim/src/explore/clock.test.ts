@@ -1,4 +1,7 @@
-/** A lease: who has been granted it holds it for a while, by its own clock; who granted it grants again after as long. */
+/**
+ * A lease protocol. The holder times the lease by its own clock, and the server grants it again after the same
+ * duration.
+ */
 import type { Core, NodeId, Shape, Ticks } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import { defineSimulation, type ExplorationClock } from '../simulation.ts';
@@ -14,7 +17,7 @@ type Lease = Shape<{
   Request: 'ask';
 }>;
 
-/** `from`: a lease counts from when it was asked for, or (wrongly) from when it arrives. */
+/** `from` sets when the lease starts: at the request (correct) or when the grant arrives (wrong). */
 const lease = (from: 'asked' | 'granted'): Core<Lease> => ({
   name: 'lease',
   init: ({ server }) => ({ server, isGranted: false, until: 0 }),
@@ -56,47 +59,47 @@ const leasing = (from: 'asked' | 'granted', clock: ExplorationClock) =>
 const step = 10 as Ticks;
 
 describe('an exploration with clocks', () => {
-  it('shows that a lease counted from when it was asked for has one holder, where clocks agree', () => {
+  it('shows that a lease timed from its request has one holder if clocks agree', () => {
     const report = explore(leasing('asked', { step, steps: 5 }));
     expect(report).toMatchObject({ verdict: 'holds', neverHeld: [] });
     expect(report.states).toBe(2_275);
   });
 
-  it('finds that one counted from its arrival has two: by time alone, in the fewest steps', () => {
+  it('finds the shortest trace in which a lease timed from its arrival has two holders', () => {
     const { verdict, violation } = explore(leasing('granted', { step, steps: 5 }));
     expect(verdict).toBe('violated');
     expect(violation?.trace.steps.map(({ action }) => action)).toEqual([
-      'n2 is asked for ask',
+      'n2 receives request ask',
       'n1 receives ask {asked: 0} from n2',
-      'n3 is asked for ask',
-      'time passes: it was 0',
+      'n3 receives request ask',
+      'time advances from 0',
       'n2 receives grant {asked: 0} from n1',
-      'time passes: it was 10',
+      'time advances from 10',
       'n1: timer over fires',
       'n1 receives ask {asked: 0} from n3',
       'n3 receives grant {asked: 0} from n1',
     ]);
   });
 
-  it('finds that one that allows for no drift has two where clocks drift', () => {
+  it('finds two holders if clocks drift and the lease does not allow for it', () => {
     const { violation } = explore(leasing('asked', { step, steps: 5, skew: 1 }));
     expect(violation?.property).toBe('one holder');
-    expect(violation?.trace.steps.some(({ action }) => action.includes('its clock goes on'))).toBe(true);
+    expect(violation?.trace.steps.some(({ action }) => action.includes('its clock advances'))).toBe(true);
   });
 
   it('fires no timer before it is due', () => {
-    // Nothing is granted again.
+    // The lease is never granted a second time.
     expect(explore(leasing('asked', { step, steps: 1 })).neverHeld).toEqual(['and held by another']);
   });
 
-  it('does not decide what must come to hold, and leaves nothing out', () => {
+  it('does not decide eventually properties, and disables reduction', () => {
     const timed = { ...leasing('asked', { step, steps: 2 }), eventually: { never: () => false } };
     const report = explore(timed);
-    expect(report.undecided).toEqual({ never: 'exploration.clock ends' });
+    expect(report.undecided).toEqual({ never: 'exploration.clock limits how far time advances' });
     expect(explore(timed, { reduction: true }).states).toBe(report.states);
   });
 
-  it('refuses a clock that stands still', () => {
+  it('rejects a clock step of 0', () => {
     expect(() => explore(leasing('asked', { step: 0 as Ticks, steps: 1 }))).toThrow(
       expect.objectContaining({ code: 'TROUPE_CORE_OPTIONS' }),
     );

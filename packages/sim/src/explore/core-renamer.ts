@@ -1,4 +1,4 @@
-/** Renames the parts of a system of cores, for symmetry. */
+/** Applies node permutations to the parts of a system state, for symmetry reduction. */
 import { type CoreShape, fingerprint, type NodeId } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 import type { InFlight } from './in-flight.ts';
@@ -12,7 +12,7 @@ export class CoreRenamer<S extends CoreShape, O> implements Renamer {
   readonly #stepper: Stepper<S>;
   readonly #inFlight: InFlight;
   readonly #observations: Observations<S, O>;
-  /** Of each node, as its first state has them. */
+  /** For each node, the sorted id lists in its first state. */
   readonly #fixed: (FixedLists | undefined)[];
 
   constructor(nodes: readonly NodeId[], stepper: Stepper<S>, inFlight: InFlight, observations: Observations<S, O>) {
@@ -53,7 +53,7 @@ export class CoreRenamer<S extends CoreShape, O> implements Renamer {
       if (other === -1) {
         throw simError(
           'TROUPE_SIM_DEFINITION',
-          `Expected the requests of nodes that are symmetric to be alike, got ${wanted} of one alone.`,
+          `Symmetric nodes must have the same requests, but no request matches ${wanted}. Add it, or change exploration.symmetry.`,
         );
       }
       renamed |= 1 << other;

@@ -6,7 +6,7 @@ import { withhold } from '../world/byzantine.ts';
 import { explore } from './explore.ts';
 import { exploreNaively } from './fixtures/naive-exploration.ts';
 
-/** Uses every effect, and hears every event. */
+/** Uses every kind of effect and receives every kind of event. */
 const chatting = defineSimulation({
   name: 'chatting',
   core: chatter('c'),
@@ -43,7 +43,7 @@ type Flooding = Shape<{
   Timer: 'again';
 }>;
 
-/** Whoever hears of an origin first passes it on. */
+/** Each node forwards an origin the first time it receives it. */
 const flooding: Core<Flooding> = {
   name: 'flooding',
   init: ({ self, nodes }) => ({ self, nodes: sortedIds(nodes), from: new Set() }),
@@ -68,7 +68,7 @@ const flood = defineSimulation({
 describe('the states of cores', () => {
   const faults: [string, Partial<Exploration<never>>][] = [
     ['without faults', {}],
-    ['with a message lost and one doubled', { drops: 1, duplicates: 1 }],
+    ['with one message lost and one duplicated', { drops: 1, duplicates: 1 }],
     ['with a crash and a restart', { crashes: 1 }],
     ['with one timeout', { timeouts: 1 }],
     ['with a write that fails, and a crash', { persistFailures: 1, crashes: 1 }],
@@ -76,7 +76,7 @@ describe('the states of cores', () => {
     ['with clocks that drift', { clock: { step: 4 as Ticks, steps: 2, skew: 1 } }],
   ];
   for (const [name, bounds] of faults) {
-    it(`are those of a search that copies everything, ${name}`, () => {
+    it(`match those of a naive search, ${name}`, () => {
       const simulation = { ...chatting, exploration: { ...chatting.exploration, ...bounds } } as typeof chatting;
       const { states } = exploreNaively(simulation);
       expect(states).toBeGreaterThan(20);
@@ -84,17 +84,17 @@ describe('the states of cores', () => {
     });
   }
 
-  it('are those of a search that copies everything, where many messages are on their way', () => {
+  it('match those of a naive search with many messages in flight', () => {
     const two = { ...flood, exploration: { nodes: 3, requests: fromTwo } };
     expect(explore(two).states).toBe(exploreNaively(two).states);
   });
 
-  it('are pinned for a flood of three nodes', () => {
+  it('have the expected count for flooding among three nodes', () => {
     expect(explore(flood)).toMatchObject({ verdict: 'holds', states: 54_872 });
     expect(explore(everyoneAlike(flood), { symmetry: true })).toMatchObject({ verdict: 'holds', states: 9_272 });
   });
 
-  it('have nothing overtaken where links are FIFO', () => {
+  it('include no reordering on FIFO links', () => {
     const inOrder = {
       'first comes first': ({ nodes }: { nodes: readonly { state: Flood }[] }) =>
         nodes.every(({ state }) => [...state.from].join() !== 'b'),
@@ -119,7 +119,7 @@ describe('the states of cores', () => {
   });
 });
 
-it('does not decide what is demanded at the end, where a timer never ends', () => {
+it('does not decide finally properties if a timer repeats forever', () => {
   const core: Core<Shape<{ State: object; Timer: 'beat' }>> = {
     name: 'beating',
     init: () => ({}),
@@ -131,7 +131,7 @@ it('does not decide what is demanded at the end, where a timer never ends', () =
 });
 
 describe('symmetry', () => {
-  it('leaves one state of each class of states that differ by names alone', () => {
+  it('keeps one state per class of states that differ only in node names', () => {
     const two = {
       ...flood,
       exploration: { nodes: 3, requests: fromTwo, symmetry: (nodes: readonly NodeId[]) => nodes.slice(0, 2) },
@@ -145,7 +145,7 @@ describe('symmetry', () => {
     expect(reduced.states).toBeLessThan(explore(two).states * 0.6);
   });
 
-  it('does not hide what is wrong', () => {
+  it('still finds violations', () => {
     const always = {
       'not all heard of n3': ({ nodes }: { nodes: readonly { state: Flood }[] }) =>
         !nodes.every(({ state }) => state.from.size === 3),
@@ -156,18 +156,18 @@ describe('symmetry', () => {
     expect(reduced.violation?.trace.steps.length).toBe(full.violation?.trace.steps.length);
   });
 
-  it('leaves nothing out where a duplicate is one more than there may be copies', () => {
+  it('misses no state when a duplicate exceeds the copies limit', () => {
     const exploration = { nodes: 3, copies: 1, duplicates: 1 };
     const words = () => ['a', 'b'];
     expect(whatIsHeard(words, exploration, true)).toEqual(whatIsHeard(words, exploration, false));
   });
 
-  it('tells buffers apart by what they hold', () => {
+  it('distinguishes buffers by their contents', () => {
     const words = (choose: () => number) => [Uint8Array.of(choose()).buffer];
     expect(whatIsHeard(words, { nodes: 3 }, true)).toEqual(whatIsHeard(words, { nodes: 3 }, false));
   });
 
-  it('refuses a list of ids that changes', () => {
+  it('rejects a list of node ids that changes', () => {
     const shrinking: Core<Flooding> = {
       ...flooding,
       step: (state, event, out) => {
@@ -183,7 +183,7 @@ describe('symmetry', () => {
 });
 
 describe('an exploration', () => {
-  it('takes a step that throws for a violation, with the way there', () => {
+  it('reports a step that throws as a violation, with its trace', () => {
     const broken: Core<Flooding> = {
       ...flooding,
       step: (state, event, out) => {
@@ -197,7 +197,7 @@ describe('an exploration', () => {
     expect(violation?.trace.steps.at(-1)?.effects[0]).toContain('throws TypeError: two already');
   });
 
-  it('says what threw where a node has no first state', () => {
+  it('rethrows the error of a node that cannot initialize', () => {
     const init = () => {
       throw new TypeError('no such option');
     };
@@ -205,7 +205,7 @@ describe('an exploration', () => {
     expect(() => explore({ ...flood, options: init })).toThrow('no such option');
   });
 
-  it('judges what is demanded at the end where nothing can happen any more', () => {
+  it('checks finally properties in terminal states', () => {
     const { violation } = explore({
       ...flood,
       finally: { 'all have heard of two': ({ nodes }) => nodes.every(({ state }) => state.from.size === 2) },
@@ -221,19 +221,19 @@ describe('an exploration', () => {
     ).toBe('holds');
   });
 
-  it('tells a machine that throws from a core that does: it is the code of the test', () => {
+  it('treats an error in the state machine as an error in test code', () => {
     const machine = () => () => {
       throw new Error('no such command');
     };
     expect(() => explore({ ...chatting, machine })).toThrow(
       expect.objectContaining({
         code: 'TROUPE_SIM_MODEL',
-        message: expect.stringContaining('Expected the machine not to throw, got: Error: no such command') as unknown,
+        message: expect.stringContaining('Error in the machine: Error: no such command') as unknown,
       }),
     );
   });
 
-  it('refuses nodes that lie: without them it would prove nothing of what they do', () => {
+  it('rejects Byzantine nodes rather than ignoring them', () => {
     const lying = {
       ...flood,
       byzantine: { nodes: (nodes: number) => Math.ceil(nodes / 3) - 1, adversary: withhold<Flooding>() },
@@ -241,13 +241,13 @@ describe('an exploration', () => {
     expect(() => explore({ ...lying, exploration: { nodes: 4 } })).toThrow(
       expect.objectContaining({
         code: 'TROUPE_SIM_DEFINITION',
-        message: expect.stringContaining('got 1 of 4') as unknown,
+        message: expect.stringContaining('1 of its 4 nodes') as unknown,
       }),
     );
     expect(explore({ ...lying, exploration: { nodes: 3 } }).verdict).toBe('holds');
   });
 
-  it('refuses a simulation without bounds, and bounds that are none', () => {
+  it('rejects missing or invalid limits', () => {
     const { exploration: _bounds, ...unbounded } = flood;
     expect(() => explore(unbounded)).toThrow(expect.objectContaining({ code: 'TROUPE_SIM_DEFINITION' }));
     for (const bounds of [{ nodes: 0 }, { nodes: 2, drops: -1 }, { nodes: 2, copies: 0 }, { nodes: 2, copies: 1.5 }])
@@ -257,23 +257,23 @@ describe('an exploration', () => {
   });
 
   it.each<[object, string]>([
-    [{ crashs: 1 }, "exploration to be of nodes, .*, got 'crashs'"],
+    [{ crashs: 1 }, "exploration to be one of nodes, .*, got 'crashs'"],
     [{ fifo: 'no' }, "exploration.fifo to be of type boolean.* got 'no'"],
-    [{ local: ['nope'] }, "exploration.local to name properties of always.* got 'nope'"],
-    [{ instead: { option: () => ({}) } }, "exploration.instead to be of options, .* got 'option'"],
-    [{ clock: { step: 1, steps: 1, skwe: 1 } }, "exploration.clock to be of step, steps, skew.* got 'skwe'"],
-  ])('refuses %j: it would be ignored', (part, message) => {
+    [{ local: ['nope'] }, "exploration.local to list names of always properties.* got 'nope'"],
+    [{ instead: { option: () => ({}) } }, "exploration.instead to be one of options, .* got 'option'"],
+    [{ clock: { step: 1, steps: 1, skwe: 1 } }, "exploration.clock to be one of step, steps, skew.* got 'skwe'"],
+  ])('rejects %j, which would otherwise be ignored', (part, message) => {
     const wrong = { ...flood, exploration: { nodes: 2, ...part } };
     expect(() => explore(wrong)).toThrow(new RegExp(message));
     expect(() => explore(wrong)).toThrow(expect.objectContaining({ code: 'TROUPE_SIM_DEFINITION' }));
   });
 
-  it('refuses a property that changes what it is shown, also where there is no end of states then', () => {
+  it('rejects a property that mutates the view, even if that makes the state space infinite', () => {
     const exploration = { nodes: 2, requests: fromTwo };
     const changing = (always: NonNullable<typeof flood.always>) => () => explore({ ...flood, exploration, always });
     const refused = expect.objectContaining({
       code: 'TROUPE_SIM_DEFINITION',
-      message: expect.stringContaining('to leave the states that it is shown as they are') as unknown,
+      message: expect.stringContaining('was mutated by a property') as unknown,
     });
     const seen = (view: { nodes: readonly { state: Flood }[] }) => view.nodes[0]?.state.from as Set<string>;
     expect(changing({ adds: (view) => seen(view).add('me') !== undefined })).toThrow(refused);
@@ -302,18 +302,18 @@ describe('an exploration', () => {
         return { init: (options) => ({ ...flooding.init(options, undefined), made: made++ }) };
       },
     ],
-  ])('finds a core that keeps state outside of its own, %s', (_, part) => {
+  ])('detects a core that keeps data outside its state, %s', (_, part) => {
     const core = { ...flooding, ...part() };
     expect(() => explore({ ...flood, core, exploration: { nodes: 2, requests: fromTwo } })).toThrow(
       expect.objectContaining({ code: 'TROUPE_SIM_NONDETERMINISTIC' }),
     );
   });
 
-  it('has either symmetry or reduction, also where no nodes are alike', () => {
+  it('rejects symmetry combined with reduction, even without symmetric nodes', () => {
     expect(() => explore(flood, { symmetry: true, reduction: true })).toThrow('Expected either reduction or symmetry');
   });
 
-  it('fails writes, of which nobody knows whether they are durable, as often as it may', () => {
+  it('fails writes within the budget, with the record either durable or lost', () => {
     const writing: Core<Writing> = {
       name: 'writing',
       init: (_options, durable = 0) => ({ found: durable, told: '' }),
@@ -344,7 +344,7 @@ describe('an exploration', () => {
     expect(explore(never).neverHeld).toEqual(['it is told of a failure']);
   });
 
-  it('begins with what is on the disks, by the options and properties of the small configuration, and ends where it is told to', () => {
+  it('applies the records, instead and maxDepth fields of the exploration', () => {
     const counting: Core<Counting> = {
       name: 'counting',
       init: ({ most }, durable = 0) => ({ count: durable, most, isRestarted: false }),
@@ -381,7 +381,7 @@ describe('an exploration', () => {
     expect(explore(short)).toMatchObject({ verdict: 'not exhaustive', bound: 'maxDepth', depth: 2 });
   });
 
-  it('does not decide what must come to hold where timers may fire so often only', () => {
+  it('does not decide eventually properties if timeouts are limited', () => {
     const report = explore({
       ...flood,
       eventually: { never: () => false },
@@ -391,7 +391,7 @@ describe('an exploration', () => {
     expect(Object.keys(report.undecided)).toEqual(['never']);
   });
 
-  it('keeps finitely many states of what is sent again for ever, by its bound of copies', () => {
+  it('keeps the state space of endless retransmission finite with the copies limit', () => {
     const again: Core<Flooding> = {
       ...flooding,
       step: (state, event, out) => {
@@ -435,7 +435,7 @@ type Writing = Shape<{
 
 type Telling = Shape<{ Options: NodeId; State: { readonly self: NodeId; heard: unknown[] }; Message: unknown }>;
 
-/** All that the others may have heard, whichever of them it was, where the first tells each some words. */
+/** Returns every combination of messages that n2 and n3 can receive from n1, ignoring which node is which. */
 function whatIsHeard(
   words: (choose: () => number) => readonly unknown[],
   bounds: Exploration<Telling>,

@@ -1,8 +1,9 @@
 /**
- * The states of a system of cores: a row of numbers each, for the state of every node, for what is on its way, for what
- * the observer made of the past, for the requests that were made, and for the faults that are spent. Whatever may
- * happen next does: any message arrives, any timer that is set and due fires, time passes (where there is any), a record
- * becomes durable, a request is made, a fault strikes. A step of a node is taken once, however many states of the system it is met in.
+ * The state space of a system of cores. A state is a row of integers: one per node state, then the messages in flight,
+ * the observer's value, the requests made, and the faults used.
+ *
+ * A transition delivers a message, fires a due timer, advances a clock, completes a write, makes a request, or injects
+ * a fault. Each step of a node is computed once and cached, however many system states it occurs in.
  */
 import { assertOption, type CoreShape, type NodeId, nodeId, type RequestId, type Ticks } from '@troupe/protocol';
 import { isCount } from '../is-count.ts';
@@ -27,7 +28,7 @@ import type { SpaceProperties, SpaceProperty, StateSpace, StepWords, Visit } fro
 import { type NodeRequest, Stepper } from './stepper.ts';
 import { Symmetry } from './symmetry.ts';
 
-/** One bit each. */
+/** Each request takes one bit of an integer. */
 const REQUESTS_MAX = 31;
 export const NODES_MAX = 16;
 
@@ -49,18 +50,18 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   readonly #onBeat: ExploreOptions['onBeat'];
   #reduction: Reduction<S> | undefined;
   #spent: SpentMessages<S> | undefined;
-  /** Orders of steps were left out, and with them states of several nodes. */
+  /** Whether reduction skipped any interleavings, and therefore some combinations of node states. */
   #hasLeftOut = false;
   #rows: StateRows;
   #views: RowSet;
   readonly #words: CoreWords<S>;
   readonly #obligations = new Interner<undefined>();
-  /** The columns behind those of the nodes. */
+  /** The indexes of the columns after the node columns. */
   readonly #flightAt: number;
   readonly #observedAt: number;
   readonly #madeAt: number;
   readonly #usedAt: number;
-  /** The row that is gone from, the one that is made of it, and the one that is looked up as a view. */
+  /** Scratch rows: the state being expanded, its successor, and a view to look up. */
   readonly #from: Int32Array;
   readonly #next: Int32Array;
   readonly #view: Int32Array;
@@ -79,9 +80,9 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     assertOption(Number.isInteger(count) && count >= 1 && count <= NODES_MAX, `1 to ${NODES_MAX} nodes`, count);
     const nodes = Array.from({ length: count }, (_, index) => nodeId(`n${index + 1}`));
     const { fifo = false, copies = Number.POSITIVE_INFINITY } = exploration;
-    // With none, every message would be lost, and the search would prove nothing.
+    // With 0 copies every message would be lost, and the search would prove nothing.
     const isCopies = copies === Number.POSITIVE_INFINITY || (isCount(copies) && copies > 0);
-    assertOption(isCopies, 'exploration.copies from 1 up', copies);
+    assertOption(isCopies, 'exploration.copies to be a positive integer', copies);
     this.#nodes = nodes;
     this.#budgets = budgetsOf(exploration);
     this.#inFlight = new InFlight(nodes, { fifo, copies });
@@ -121,7 +122,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   start(): void {
     this.#next.fill(0);
     this.#startFrom(0);
-    // A clock that goes on depends on every node, and every node on it.
+    // Reduction does not apply with a clock, because advancing it depends on every node and affects every node.
     if (!this.#isReduced || this.#exploration.clock !== undefined) return;
     this.#spent = new SpentMessages(this.#stepper);
     const futures = new Futures(this.#nodes, this.#stepper, this.#inFlight);
@@ -145,7 +146,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   }
 
   check(): void {
-    mustLeave(true, this.#stepper.isIntact && this.#observations.isIntact, 'every property');
+    mustLeave(true, this.#stepper.isIntact && this.#observations.isIntact, 'a property');
     stepAgain(this.#stepper, this.#nodes.length, this.#words);
   }
 
@@ -157,13 +158,13 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   undecided(kind: keyof SpaceProperties, property: string): string | undefined {
     const { timeouts, local, clock } = this.#exploration;
     if (this.#hasLeftOut && kind === 'always' && local?.includes(property) !== true)
-      return 'it may look at several nodes at once, and reduction leaves such states out: see exploration.local';
-    if (this.#isReduced && kind === 'eventually') return 'reduction leaves states out';
-    if (this.#hasLeftOut && kind === 'sometimes') return 'reduction leaves states out';
+      return 'reduction skips combinations of node states; list the property in exploration.local if it examines one node at a time';
+    if (this.#isReduced && kind === 'eventually') return 'reduction skips states';
+    if (this.#hasLeftOut && kind === 'sometimes') return 'reduction skips states';
     if (kind !== 'eventually') return undefined;
-    if (timeouts !== undefined) return 'exploration.timeouts bounds how often timers fire';
-    if (clock !== undefined) return 'exploration.clock ends';
-    return this.#rows.isQuotient ? 'states that differ by names are one, with symmetry' : undefined;
+    if (timeouts !== undefined) return 'exploration.timeouts limits how often timers fire';
+    if (clock !== undefined) return 'exploration.clock limits how far time advances';
+    return this.#rows.isQuotient ? 'symmetry reduction merges states' : undefined;
   }
 
   viewOf(state: number): number {
@@ -189,7 +190,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
       if (reached === to && words === undefined)
         words = this.#words.step(step, node, outcome, this.#localOf(from, node));
     });
-    return words ?? { action: 'nothing leads there', effects: [] };
+    return words ?? { action: 'no step leads to this state', effects: [] };
   }
 
   describeStart(state: number): string {
@@ -205,7 +206,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     return undefined;
   }
 
-  /** All nodes start before anything else happens, each in every way that its choices allow. */
+  /** Adds the initial states. All nodes start before any other step, with every combination of their choices. */
   #startFrom(node: number): void {
     if (node === this.#nodes.length) {
       this.#rows.add(this.#next);
@@ -219,7 +220,9 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     }
   }
 
-  /** With reduction: the steps of one node, where they stand for all. False where there is no such node. */
+  /**
+   * With reduction, expands only one node's steps if they form a persistent set. Returns `false` if no node qualifies.
+   */
   #expandOneNode(from: number, reduction: Reduction<S>, visit: Visit): boolean {
     const row = this.#from;
     const nodes = this.#nodes.length;
@@ -250,7 +253,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     this.#requests(emit, node);
   }
 
-  /** Every transition out of a state. */
+  /** Emits every transition from a state. */
   #moves(from: number, emit: Emit): void {
     this.#onBeat?.();
     this.#rows.read(from, this.#from);
@@ -260,7 +263,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     if (this.#exploration.clock !== undefined) this.#timePasses(this.#exploration.clock, emit);
   }
 
-  /** For all nodes at once, or for one whose clock is not too far ahead. */
+  /** Advances all clocks together or, with skew, any one clock that is not too far ahead. */
   #timePasses({ steps, skew = 0 }: ExplorationClock, emit: Emit): void {
     const row = this.#from;
     const clocks = this.#nodes.map((_, node) => this.#local(node, row[node] as number).situation.clock);
@@ -293,7 +296,8 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
         const step = { kind: 'message', envelope } as const;
         for (const outcome of this.#stepper.deliver(local, envelope)) this.#go(to, rest, outcome, used, step, emit);
       }
-      // What comes to a node that is down is lost, or waits for it on the way. A node does not lose what it tells itself.
+      // A message to a node that is down may be lost without using the budget, or stay in flight. A running node never
+      // loses a message to itself.
       const lost = isUp ? (from === to ? undefined : spend(this.#budgets, used, 'drops')) : used;
       if (lost !== undefined) this.#strike(to, rest, lost, { kind: 'lose', envelope }, emit);
       const doubled = from === to ? undefined : spend(this.#budgets, used, 'duplicates');
@@ -334,7 +338,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     }
   }
 
-  /** A node takes a step. */
+  /** Emits the transition for a node's step. */
   #go(node: number, flight: number, outcome: Outcome, used: number, step: LocalStep, emit: Emit): void {
     this.#next.set(this.#from);
     this.#next[this.#usedAt] = used;
@@ -342,7 +346,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     emit(this.#rows.add(this.#next), !NO_PROGRESS.has(step.kind), step, node, outcome);
   }
 
-  /** A link fails. */
+  /** Emits the transition for a lost or duplicated message. */
   #strike(node: number, flight: number, used: number, step: CoreStep, emit: Emit): void {
     this.#next.set(this.#from);
     this.#next[this.#flightAt] = flight;
@@ -360,7 +364,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     if (spent !== undefined) next[this.#flightAt] = this.#without(spent, next[this.#flightAt] as number);
   }
 
-  /** What is on its way, without what can change nothing any more. */
+  /** Removes the in-flight messages that can no longer have any effect. */
   #without(spent: SpentMessages<S>, flight: number): number {
     let left = flight;
     for (const envelope of this.#inFlight.envelopesOf(flight)) {
@@ -405,11 +409,15 @@ function checkedClock(clock: ExplorationClock | undefined): ExplorationClock | u
   if (clock === undefined) return undefined;
   const { step, steps, skew = 0 } = clock;
   const isClock = isCount(step) && step > 0 && isCount(steps) && isCount(skew);
-  assertOption(isClock, 'exploration.clock with a step of 1 tick or more, and whole steps and skew from 0 up', clock);
+  assertOption(
+    isClock,
+    'exploration.clock to have a positive integer step, and non-negative integer steps and skew',
+    clock,
+  );
   return clock;
 }
 
-/** Each is named by its node, and by how many of that node's come before it. */
+/** Gives each request an id made of its node and its position among that node's requests. */
 function numberRequests<S extends CoreShape>(
   exploration: Pick<Exploration<S>, 'requests'>,
   nodes: readonly NodeId[],
@@ -417,7 +425,7 @@ function numberRequests<S extends CoreShape>(
   const given = exploration.requests?.(nodes) ?? [];
   assertOption(given.length <= REQUESTS_MAX, `at most ${REQUESTS_MAX} requests`, given.length);
   return given.map(({ node, request }, index) => {
-    assertOption(nodes.includes(node), 'requests to nodes that there are', node);
+    assertOption(nodes.includes(node), 'each request to name an existing node', node);
     const generation = given.slice(0, index).filter((earlier) => earlier.node === node).length;
     const id: RequestId = { key: node, generation, name: 'request' };
     return { node: nodes.indexOf(node), id, request };

@@ -1,4 +1,4 @@
-/** Transitions of a system of cores in words. */
+/** Describes the transitions of a system of cores as text. */
 import { type CoreShape, fingerprint, type NodeId } from '@troupe/protocol';
 import type { Occurrence } from '../view.ts';
 import { textOf } from '../world/message-text.ts';
@@ -10,7 +10,7 @@ import type { Stepper } from './stepper.ts';
 export type CoreStep =
   | LocalStep
   | { readonly kind: 'lose' | 'duplicate'; readonly envelope: number }
-  /** All clocks go on, or one. */
+  /** `time` advances all clocks, and `clock` advances one. */
   | { readonly kind: 'time' | 'clock' };
 
 const TEXT_MAX = 400;
@@ -28,7 +28,7 @@ export class CoreWords<S extends CoreShape> {
 
   start(flight: number): string {
     const envelopes = this.#inFlight.envelopesOf(flight).map((envelope) => this.#message(envelope));
-    return `${this.#nodes.join(', ')} have started${envelopes.length === 0 ? '' : `; on the way: ${envelopes.join('; ')}`}`;
+    return `${this.#nodes.join(', ')} have started${envelopes.length === 0 ? '' : `; in flight: ${envelopes.join('; ')}`}`;
   }
 
   step(step: CoreStep, node: number, outcome: Outcome | undefined, before: LocalState<S>): StepWords {
@@ -38,7 +38,7 @@ export class CoreWords<S extends CoreShape> {
     };
   }
 
-  /** `before`: where clocks are told of. */
+  /** `before` supplies the time for clock steps. */
   action(step: CoreStep, node: number, before?: LocalState<S>): string {
     const id = this.#nodes[node] as NodeId;
     switch (step.kind) {
@@ -49,9 +49,9 @@ export class CoreWords<S extends CoreShape> {
       case 'lose':
         return `lost: ${this.#message(step.envelope)}`;
       case 'duplicate':
-        return `doubled: ${this.#message(step.envelope)}`;
+        return `duplicated: ${this.#message(step.envelope)}`;
       case 'request':
-        return `${id} is asked for ${text(this.#stepper.requests[step.index]?.request)}`;
+        return `${id} receives request ${text(this.#stepper.requests[step.index]?.request)}`;
       case 'timeout':
         return `${id}: timer ${step.label} fires`;
       case 'persisted':
@@ -59,9 +59,9 @@ export class CoreWords<S extends CoreShape> {
       case 'persist-failed':
         return `${id}: the write of its oldest record fails`;
       case 'time':
-        return `time passes: it was ${before?.view.now}`;
+        return `time advances from ${before?.view.now}`;
       case 'clock':
-        return `${id}: its clock goes on from ${before?.view.now}`;
+        return `${id}: its clock advances from ${before?.view.now}`;
       case 'applied':
         return `${id}: its command is applied`;
       case 'crash':
@@ -92,7 +92,7 @@ export class CoreWords<S extends CoreShape> {
     const { unsynced, isUp } = before.situation;
     if (!isUp || after.situation.isUp || unsynced.length === 0) return [];
     return [
-      `${unsynced.length} record${unsynced.length === 1 ? '' : 's'} under way; durable now: ${text(after.situation.durable)}`,
+      `${unsynced.length} record${unsynced.length === 1 ? '' : 's'} being written; durable now: ${text(after.situation.durable)}`,
     ];
   }
 
@@ -107,7 +107,7 @@ function telling<S extends CoreShape>(occurrence: Occurrence<S>): string[] {
     case 'reply':
       return [`replies ${text(occurrence.reply)}`];
     case 'indication':
-      return [`tells ${text(occurrence.indication)}`];
+      return [`indicates ${text(occurrence.indication)}`];
     case 'applied':
       return [`applies ${text(occurrence.command)}: ${text(occurrence.result)}`];
     case 'request':
@@ -117,7 +117,7 @@ function telling<S extends CoreShape>(occurrence: Occurrence<S>): string[] {
   }
 }
 
-/** What a step has changed of a record, field by field. */
+/** Lists the top-level state fields that a step changed. */
 function changes(before: unknown, after: unknown): string[] {
   if (typeof before !== 'object' || before === null || typeof after !== 'object' || after === null) return [];
   const old = before as Readonly<Record<string, unknown>>;

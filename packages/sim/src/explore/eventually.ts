@@ -1,12 +1,12 @@
 /**
- * Does a property come to hold on every way that is long enough: on every one that goes on fairly until nothing more can
- * happen, or for ever? Faults may come first, and end: what counts is what follows the last of them.
+ * Decides `eventually` properties. The property must hold at some point after the last fault on every fair path,
+ * whether the path terminates or is infinite.
  *
- * So it fails where states without it lead, by progress alone, from a start (an initial state, or one that a fault led
- * to) either to an end, or round a cycle that is weakly fair: no transition stays possible all around it without being
- * taken. Cycles are found as strongly connected components; a whole component is weakly fair exactly where some cycle
- * in it is, since what a cycle leaves out is left out by none that is larger. This decides what searches that only know
- * a state again, such as stateright's, leave open.
+ * A counterexample starts at an initial state or just after a fault, and takes only non-fault steps through states
+ * where the property is false. It ends in a terminal state or in a weakly fair cycle: one in which no transition is
+ * always enabled but never taken. Cycles are found as strongly connected components. A component contains a weakly fair
+ * cycle exactly if it is weakly fair as a whole, because extending a cycle never makes it less fair. Searches that only
+ * detect revisited states, such as stateright's, leave this case undecided.
  *
  * @paper Tarjan: Depth-first search and linear graph algorithms (1972); Lichtenstein, Pnueli (1985)
  */
@@ -15,13 +15,15 @@ import type { SpaceProperty, StateSpace } from './state-space.ts';
 import { pathTo } from './traces.ts';
 
 export interface Unmet {
-  /** States up to where it ends, or to where the loop begins. */
+  /** The states up to the terminal state or the start of the loop. */
   readonly path: readonly number[];
-  /** States once round, the first again at the end; empty where nothing happens any more. */
+  /** The states of the loop, with the first repeated at the end. Empty for a terminal state. */
   readonly loop: readonly number[];
 }
 
-/** A way on which it never holds, or undefined where it comes to hold on all. Needs a space that was searched in full. */
+/**
+ * Returns a path on which the property never holds, or `undefined` if there is none. The space must be fully explored.
+ */
 export function findUnmet(space: StateSpace, holds: SpaceProperty, parents: IntList): Unmet | undefined {
   const region = new Region(space, holds, parents);
   for (const state of region.order) {
@@ -37,17 +39,17 @@ export function findUnmet(space: StateSpace, holds: SpaceProperty, parents: IntL
 
 const OUTSIDE = -2;
 
-/** The states without the property that progress alone leads to from a start, and the transitions between them. */
+/** The subgraph of states where the property is false that are reachable from a start without further faults. */
 class Region {
-  /** Breadth first from the starts. */
+  /** The states in breadth-first order from the starts. */
   readonly order: number[] = [];
   readonly #space: StateSpace;
   readonly #parents: IntList;
-  /** Where the transitions of a state begin in `#targets`; progress alone, and inside alone. */
+  /** Each state's offset in `#targets`, which lists only non-fault transitions within the region. */
   readonly #offsets: Int32Array;
   readonly #targets = new IntList();
   readonly #ends: Uint8Array;
-  /** The state before it on a way from a start; -1 for starts. */
+  /** Each state's predecessor on a path from a start, or -1 for a start. */
   readonly #before: Int32Array;
 
   constructor(space: StateSpace, holds: SpaceProperty, parents: IntList) {
@@ -81,13 +83,13 @@ class Region {
     return this.#ends[state] === 1;
   }
 
-  /** The one of them that is reached first. */
+  /** Returns the component's first state in breadth-first order. */
   nearest(component: readonly number[]): number {
     const members = new Set(component);
     return this.order.find((state) => members.has(state)) as number;
   }
 
-  /** From an initial state to a start, and from there through states without the property. */
+  /** Returns the path from an initial state to a start, and from there through the region to `state`. */
   pathTo(state: number): number[] {
     const inside: number[] = [];
     let at = state;
@@ -95,7 +97,7 @@ class Region {
     return [...pathTo(at, this.#parents), ...inside.reverse()];
   }
 
-  /** Once round from here, inside the component. */
+  /** Returns a cycle from `entry` back to itself within the component. */
   loopAt(entry: number, component: ReadonlySet<number>): number[] {
     const before = new Map<number, number>();
     const queue = [entry];
@@ -114,7 +116,7 @@ class Region {
     return [];
   }
 
-  /** No transition stays possible in all of it, leads nowhere in it, and is so never taken. */
+  /** Returns whether every transition that is enabled throughout the component is also taken within it. */
   isFair(component: readonly number[]): boolean {
     const inside = new Set(component);
     const taken = new Set<number>();
@@ -130,7 +132,7 @@ class Region {
     return possible?.isSubsetOf(taken) ?? true;
   }
 
-  /** Strongly connected components that have a cycle. Tarjan's algorithm, without recursion. */
+  /** Yields the strongly connected components that contain a cycle, using an iterative form of Tarjan's algorithm. */
   *components(): Iterable<number[]> {
     const index = new Int32Array(this.#space.size).fill(-1);
     const low = new Int32Array(this.#space.size);
@@ -179,7 +181,7 @@ class Region {
     return lacks;
   }
 
-  /** By length of the whole way, so that what is found first has the shortest. */
+  /** Visits states in order of total path length, so that the first counterexample found is the shortest. */
   #walk(starts: Uint8Array, lacks: Uint8Array): void {
     const startsAt = new Map<number, number[]>();
     const depths = new Int32Array(starts.length);

@@ -8,10 +8,17 @@ import type { ExplorationReport, ExploreOptions } from './report.ts';
 import { search } from './search.ts';
 
 /**
- * Goes through every state of a simulation's small configuration: every order of deliveries, timeouts and writes, and
- * every place for the faults that `exploration` allows.
+ * Model-checks a simulation's `exploration` configuration on the current thread. The breadth-first search covers every
+ * order of deliveries, timeouts and writes, and every placement of the allowed faults.
  *
- * @throws TROUPE_SIM_DEFINITION where it has none, or a wrong one, or nodes that lie @throws TROUPE_SIM_MODEL where a property throws
+ * @throws TROUPE_SIM_DEFINITION if `exploration` is missing or invalid, or the configuration has Byzantine nodes.
+ * @throws TROUPE_SIM_MODEL if a property throws.
+ * @throws TROUPE_SIM_NONDETERMINISTIC if repeating a step gives a different result.
+ * @example
+ * ```ts
+ * const { verdict, violation } = explore({ ...simulation, exploration: { nodes: 3, crashes: 1 } });
+ * console.log(verdict, violation?.trace.steps.map(({ action }) => action));
+ * ```
  */
 export function explore<S extends CoreShape, O>(
   simulation: Simulation<S, O>,
@@ -21,7 +28,7 @@ export function explore<S extends CoreShape, O>(
   if (exploration === undefined) {
     throw simError(
       'TROUPE_SIM_DEFINITION',
-      `Expected the exploration of ${name} to be defined, got none: it has no bounds.`,
+      `Cannot explore ${name}: the simulation has no exploration field. Add one, such as exploration: { nodes: 2 }.`,
     );
   }
   checkExploration(exploration, simulation);
@@ -29,7 +36,7 @@ export function explore<S extends CoreShape, O>(
   if (liars > 0) {
     throw simError(
       'TROUPE_SIM_DEFINITION',
-      `Expected no Byzantine nodes in the exploration of ${name}, got ${liars} of ${exploration.nodes}. Only runs by seed have them: explore so few nodes that none lies, or the simulation without byzantine.`,
+      `Cannot explore ${name}: ${liars} of its ${exploration.nodes} nodes may be Byzantine, which only seeded runs support. Use fewer nodes, or remove the byzantine field.`,
     );
   }
   const { maxDepth } = exploration;

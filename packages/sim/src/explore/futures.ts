@@ -1,30 +1,30 @@
 /**
- * Whom a node may still send to, whatever happens: for partial-order reduction. Found by taking every step of every state
- * that each node can come to if anyone of the others may do what it ever does, at any time. That is more than can happen,
- * and it is worked out node by node: far fewer states than those of the system.
+ * Over-approximates which nodes each node may still send to, for partial-order reduction. It explores each node
+ * separately, assuming that any message ever sent to the node can arrive at any time. That takes far fewer states than
+ * exploring the whole system.
  */
 import type { CoreShape, NodeId } from '@troupe/protocol';
 import type { InFlight } from './in-flight.ts';
 import type { Outcome } from './local-state.ts';
 import type { Stepper } from './stepper.ts';
 
-/** States of nodes, each with its requests made; with more, nothing is known, and nothing is left out. */
+/** The limit on node states to analyze. Beyond it, the analysis gives up and no interleavings are skipped. */
 const FUTURES_MAX = 500;
 
-/** A state of a node, and which of its requests were made. */
+/** A node's state, together with the set of its requests that have been made. */
 interface Place {
   readonly node: number;
   readonly local: number;
   readonly made: number;
   readonly next: Set<Place>;
-  /** Nodes that it may send to from here on, a bit each. */
+  /** A bitmask of the nodes that it may send to, now or later. */
   reach: number;
 }
 
 export class Futures<S extends CoreShape> {
   readonly #stepper: Stepper<S>;
   readonly #inFlight: InFlight;
-  /** By node, then by state and requests. */
+  /** Indexed by node, then keyed by state and requests. */
   readonly #places: readonly Map<string, Place>[];
   readonly #arrivals: readonly Set<number>[];
   readonly #all: Place[] = [];
@@ -42,14 +42,14 @@ export class Futures<S extends CoreShape> {
     this.#sum();
   }
 
-  /** Nodes that it may send to from this state on, a bit each; all, where that is not known. */
+  /** Returns a bitmask of the nodes that `node` may send to from this state on. All bits are set if that is unknown. */
   reach(node: number, local: number, made: number): number {
     if (!this.#isKnown) return -1;
     return this.#places[node]?.get(`${local}/${made & this.#ownRequests(node)}`)?.reach ?? -1;
   }
 
   #takeAll(): void {
-    // A message that is new to a node may arrive in every state that it has been in: all are gone through again.
+    // A newly found message may arrive in any known state of its receiver, so repeat until nothing changes.
     for (let messages = -1; this.#isKnown && messages !== this.#messages(); ) {
       messages = this.#messages();
       for (let i = 0; i < this.#all.length && this.#isKnown; i++) this.#take(this.#all[i] as Place);

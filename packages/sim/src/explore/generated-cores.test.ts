@@ -7,12 +7,12 @@ import { type Generated, generatedCore } from './fixtures/generated-core.ts';
 import { exploreNaively } from './fixtures/naive-exploration.ts';
 
 const CORES = Number(process.env['TROUPE_GENERATED_CORES'] ?? 80);
-/** Of a larger system the naive search would take too long. */
+/** The naive search would take too long on larger systems. */
 const STATES_MAX = 400;
 
 type Told = { readonly count: number } | undefined;
 
-/** A core that nobody thought of, in a system with faults that nobody chose. */
+/** Generates a random core with random fault budgets. */
 function generate(seed: number): Simulation<Generated, Told> {
   const chooser = new RandomChooser(seed);
   const draw = (n: number): number => chooser.choose('rule', n);
@@ -44,7 +44,7 @@ function generate(seed: number): Simulation<Generated, Told> {
   });
 }
 
-/** What each node came to, and all ends of the system. A search that begins again forgets what it has seen. */
+/** Collects all node states and terminal states. The sets are cleared when the search restarts. */
 function seen(simulation: Simulation<Generated, Told>, reduction: boolean) {
   const [local, ends] = [new Set<string>(), new Set<string>()];
   const show = ({ nodes, observed }: View<Generated, Told>) =>
@@ -69,7 +69,7 @@ function seen(simulation: Simulation<Generated, Told>, reduction: boolean) {
 }
 
 describe(`${CORES} generated cores`, () => {
-  it('have the states that a search has which copies everything; and reduced, all that a node may come to, and all ends', () => {
+  it('have the same states as in a naive search, and reduction keeps all node states and terminal states', () => {
     let [compared, reduced] = [0, 0];
     for (let seed = 0; seed < CORES; seed++) {
       const simulation = generate(seed);

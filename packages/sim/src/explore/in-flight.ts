@@ -1,6 +1,6 @@
 /**
- * Messages on their way, as numbers: each envelope has one, and so has each multiset of envelopes that came about, or
- * each set of queues where links are FIFO. What taking one out and putting some in leads to is worked out once.
+ * Interns in-flight messages as integers. Each envelope has a number, and so does each multiset of envelopes (or set of
+ * queues, for FIFO links). The results of removing an envelope and of adding a batch are cached.
  */
 import { fingerprint, type NodeId } from '@troupe/protocol';
 import { Interner } from './interner.ts';
@@ -9,14 +9,14 @@ export interface Envelope {
   readonly from: number;
   readonly to: number;
   readonly message: unknown;
-  /** Those of the same pair of nodes share it. */
+  /** Identifies the ordered pair of nodes. */
   readonly channel: number;
 }
 
 interface Flight {
-  /** By channel where links are FIFO, else by number. */
+  /** Sorted by channel for FIFO links, or else by envelope number. */
   readonly envelopes: readonly number[];
-  /** What may arrive next, each once. */
+  /** The distinct envelopes that may arrive next. */
   readonly next: readonly number[];
   readonly without: Map<number, number>;
   readonly withBatch: Map<number, number>;
@@ -28,7 +28,7 @@ export class InFlight {
   readonly #copies: number;
   readonly #envelopes = new Interner<Envelope>();
   readonly #flights = new Interner<Flight>();
-  /** Lists of envelopes that a step sends; the empty one is 0. */
+  /** The lists of envelopes that steps send. The empty list is number 0. */
   readonly #batches = new Interner<readonly number[]>();
 
   constructor(nodes: readonly NodeId[], { fifo, copies }: { readonly fifo: boolean; readonly copies: number }) {
@@ -60,7 +60,7 @@ export class InFlight {
     return this.#batches.at(number);
   }
 
-  /** What may arrive next. */
+  /** Returns the envelopes that may arrive next. */
   next(flight: number): readonly number[] {
     return this.#flights.at(flight).next;
   }
@@ -79,7 +79,7 @@ export class InFlight {
     return left;
   }
 
-  /** One more of an envelope that is under way, right behind it. */
+  /** Inserts a duplicate right behind an in-flight envelope. */
   repeated(flight: number, envelope: number): number {
     const { envelopes } = this.#flights.at(flight);
     return this.of(envelopes.toSpliced(envelopes.indexOf(envelope), 0, envelope));
@@ -96,7 +96,7 @@ export class InFlight {
     return more;
   }
 
-  /** Those that are under way, and these behind them; of equal ones no more than there may be. */
+  /** Appends envelopes to those in flight, dropping any that exceed the `copies` limit. */
   #joined(added: readonly number[], envelopes: readonly number[]): number {
     const all = [...envelopes];
     for (const envelope of added) {
@@ -105,7 +105,7 @@ export class InFlight {
     return this.of(all);
   }
 
-  /** Exactly these: with duplicates they may be more than the copies that can be sent. */
+  /** Interns exactly these envelopes. It ignores the `copies` limit, which duplication may exceed. */
   of(unsorted: readonly number[]): number {
     const order = (envelope: number): number => (this.#fifo ? this.envelope(envelope).channel : envelope);
     const envelopes = unsorted.toSorted((a, b) => order(a) - order(b));

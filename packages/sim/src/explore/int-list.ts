@@ -1,4 +1,4 @@
-/** A list of 32-bit integers that grows: a million of them are four megabytes. */
+/** A growable list of 32-bit integers, using four bytes per item. */
 export class IntList {
   #items = new Int32Array(1_024);
   #length = 0;

@@ -1,6 +1,6 @@
 const LOOKED_AT_MAX = 100;
 
-/** Numbers what is equal: 0, 1, 2, … in the order of coming. */
+/** Assigns consecutive numbers, starting at 0, to distinct keys. */
 export class Interner<T> {
   readonly #items: T[] = [];
   readonly #numbers = new Map<string, number>();
@@ -9,7 +9,7 @@ export class Interner<T> {
     return this.#items.length;
   }
 
-  /** `make` is called where the key is new. */
+  /** Returns the key's number. Calls `make` to create the item if the key is new. */
   number(key: string, make: () => T): number {
     const known = this.#numbers.get(key);
     if (known !== undefined) return known;
@@ -23,7 +23,7 @@ export class Interner<T> {
     return this.#items[number] as T;
   }
 
-  /** Whether items still have the keys that they came with: all of them or, of more than `LOOKED_AT_MAX`, some all over. */
+  /** Returns whether items still match their original keys. Checks an even sample of at most `LOOKED_AT_MAX` items. */
   isIntact(keyOf: (item: T) => string): boolean {
     const stride = Math.ceil(this.size / LOOKED_AT_MAX);
     for (let number = 0; number < this.size; number += stride)

@@ -1,39 +1,39 @@
-/** One node as the search knows it: everything but what is on its way. */
+/** The state of one node during a search, excluding messages in flight. */
 import type { CoreShape, DriverSituation, NodeId, Ticks } from '@troupe/protocol';
 import type { NodeView } from '../view.ts';
 import type { MessageFacts } from './spent-messages.ts';
 
-/** Plain data, and never mutated once it has a number: the node's steps work on copies. */
+/** Plain data that is never mutated once interned. Steps work on copies. */
 export interface Situation<S extends CoreShape> {
   readonly isUp: boolean;
   readonly isCorrect: boolean;
-  /** Of the incarnation that runs, or of the last. */
+  /** The driver state of the current incarnation, or of the last one if the node is down. */
   readonly driver: DriverSituation<S>;
-  /** The fold of what is durable. */
+  /** The fold of all durable records. */
   readonly durable: S['Durable'] | undefined;
-  /** Under way to the disk, oldest first. */
+  /** The records being written, oldest first. */
   readonly unsynced: readonly S['Record'][];
-  /** What the machine was given in this incarnation: to be given to it again. */
+  /** The commands applied in this incarnation. They are replayed to rebuild the state machine. */
   readonly commands: readonly S['Command'][];
-  /** Results that the core has not been told yet, oldest first. */
+  /** The results not yet delivered to the core, oldest first. */
   readonly results: readonly { readonly token: S['Token']; readonly result: S['Result'] }[];
-  /** How often its clock has gone on. */
+  /** The number of steps that the node's clock has advanced. */
   readonly clock: number;
-  /** When timers are due, by ticket; empty where there is no time. */
+  /** The clock step at which each timer is due, by ticket. Empty if the search has no clock. */
   readonly due: ReadonlyMap<number, number>;
 }
 
-/** What a step of a node led to. */
+/** The result of one step of a node. */
 export interface Outcome {
-  /** The number of the node's state after it. */
+  /** The interned number of the node's next state. */
   readonly to: number;
-  /** The number of the batch that it sent. */
+  /** The interned number of the batch of messages sent. */
   readonly sends: number;
-  /** The number of what could be seen of it from outside. */
+  /** The interned number of the list of occurrences for the observer. */
   readonly told: number;
 }
 
-/** A step that a node may take by itself. */
+/** A step that needs no incoming message or request. */
 export type OwnStep =
   | { readonly kind: 'timeout'; readonly label: string | number }
   | { readonly kind: 'persisted' }
@@ -50,19 +50,19 @@ export type LocalStep =
 export class LocalState<S extends CoreShape> {
   readonly node: number;
   readonly situation: Situation<S>;
-  /** Its step threw: the node speaks no more. */
+  /** The error, if the step into this state threw. The node then sends nothing more. */
   readonly failure: string | undefined;
-  /** Equal for states that properties can't tell apart. */
+  /** Equal for states that properties cannot distinguish. */
   readonly viewNumber: number;
   readonly view: NodeView<S>;
-  /** Worked out when it is asked for. */
+  /** The node's own steps, computed lazily. */
   own: readonly { readonly step: OwnStep; readonly outcomes: readonly Outcome[] }[] | undefined;
-  /** By the number of the envelope that arrives. */
+  /** Cached outcomes, indexed by envelope number. */
   readonly deliveries: (readonly Outcome[] | undefined)[] = [];
   readonly requests: (readonly Outcome[] | undefined)[] = [];
-  /** With reduction. */
+  /** Used only with reduction. */
   facts: MessageFacts<S> | undefined;
-  /** Its number once its clock has gone on. */
+  /** The number of this state after one clock step. */
   later: number | undefined;
 
   constructor(
@@ -82,10 +82,10 @@ export class LocalState<S extends CoreShape> {
   }
 }
 
-/** What of a situation its future depends on: two of the same essence go on alike. */
+/** Returns the parts of a node's state that determine its future behavior. States with equal results are merged. */
 export function essenceOf<S extends CoreShape>(situation: Situation<S>): unknown {
   const { driver, isUp, isCorrect, durable, unsynced, commands, results, clock, due } = situation;
-  // A node that is down goes on from what is durable; its last state is there for properties alone.
+  // A crashed node restarts from its durable state. Its last volatile state is kept only for properties.
   if (!isUp) return [isCorrect, driver.state, durable, clock];
   const timers = new Map([...driver.timers].map(([label, { ticket }]) => [label, due.get(ticket)]));
   const persists = driver.persists.map(({ token }) => token);

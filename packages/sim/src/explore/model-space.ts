@@ -1,4 +1,4 @@
-/** The states of a model by number: each is kept as it is, and found by its key. */
+/** The state space of a `Model`. States are stored unchanged and looked up by key. */
 import { fingerprint } from '@troupe/protocol';
 import { askProperty } from '../judge.ts';
 import type { Model, ModelProperties } from './model.ts';
@@ -40,7 +40,7 @@ export class ModelSpace<State, Action> implements StateSpace {
     return state;
   }
 
-  /** A model's actions are owed fairness by their names. */
+  /** Fairness applies per action name. */
   fairness(from: number, visit: (to: number, obligation: number) => void): void {
     this.#model.steps(this.#state(from), (action, to) => visit(this.#meet(to), this.#obligation(action)));
   }
@@ -50,7 +50,7 @@ export class ModelSpace<State, Action> implements StateSpace {
     this.#model.steps(this.#state(from), (action, next) => {
       if (words === undefined && this.#meet(next) === to) words = this.#showAction(action);
     });
-    return { action: words ?? 'a step that is not taken twice alike', effects: [this.#show(to)] };
+    return { action: words ?? 'a nondeterministic step', effects: [this.#show(to)] };
   }
 
   describeStart(state: number): string {
@@ -59,7 +59,7 @@ export class ModelSpace<State, Action> implements StateSpace {
 
   undecided(kind: keyof SpaceProperties): string | undefined {
     const isQuotient = this.#model.representative !== undefined;
-    return kind === 'eventually' && isQuotient ? 'states that differ by names are one' : undefined;
+    return kind === 'eventually' && isQuotient ? 'symmetry reduction merges states' : undefined;
   }
 
   failureOf(): undefined {

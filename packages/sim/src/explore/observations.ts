@@ -1,4 +1,4 @@
-/** What an observer makes of the past, by number: each value once, and what each occurrence makes of it once. */
+/** Interns the observer's values, and caches the result of applying each list of occurrences to each value. */
 import { type CoreShape, clonePlain, fingerprint, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Observer, Occurrence } from '../view.ts';
 import { Interner } from './interner.ts';
@@ -7,7 +7,7 @@ const NOW = 0 as Ticks;
 
 interface Observed<O> {
   readonly value: O;
-  /** By the number of what was told. */
+  /** The next value's number, keyed by the number of the list of occurrences. */
   readonly after: Map<number, number>;
 }
 
@@ -38,7 +38,7 @@ export class Observations<S extends CoreShape, O> {
     return this.#observed.number(fingerprint(value), () => ({ value, after: new Map() }));
   }
 
-  /** Of what was observed, and of what a step told since. */
+  /** Returns the number of the value that results from applying the occurrences `told` to the value `number`. */
   after(number: number, told: number): number {
     if (told === 0 || this.#observer === undefined) return number;
     const observed = this.#observed.at(number);

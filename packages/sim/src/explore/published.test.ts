@@ -4,7 +4,7 @@ import { dieHard } from './models/die-hard.ts';
 import { transactionCommit } from './models/transaction-commit.ts';
 import { twoPhase } from './models/two-phase.ts';
 
-// TLC counts initial states among those generated, and states rather than steps in its depth.
+// TLC counts the initial state as generated, and measures depth in states rather than steps.
 const asTlc = ({ states, transitions, depth }: ReturnType<typeof exploreModel>) => ({
   generated: transitions + 1,
   distinct: states,
@@ -17,11 +17,11 @@ it('two-phase commit of Gray and Lamport has the published 288 states with 3 res
   expect(asTlc(report)).toMatchObject({ distinct: 288, depth: 11 });
 });
 
-it('and 8,832 with 5', () => {
+it('two-phase commit has the published 8,832 states with 5 resource managers', () => {
   expect(exploreModel(twoPhase(5))).toMatchObject({ verdict: 'holds', states: 8_832 });
 });
 
-it('with symmetry it has one state for each set of those that differ by names alone', () => {
+it('two-phase commit with symmetry has one state per equivalence class', () => {
   const orbits = (managers: number): number => {
     const found = new Set<string>();
     const model = twoPhase(managers);
@@ -45,10 +45,10 @@ it('with symmetry it has one state for each set of those that differ by names al
   expect(exploreModel(twoPhase(5, { symmetry: true })).states).toBe(314);
 });
 
-it('sorted by their state alone, as stateright does it, they have the published 665: which depends on the order of the search', () => {
+it('two-phase commit has the published 665 states with the partial symmetry of stateright, in depth-first order', () => {
   const managers = 5;
   const model = twoPhase(managers);
-  /** The other parts of a resource manager go with it; among equals they stay as they are. */
+  /** Sorts resource managers by state only. Their other bits move with them, and ties keep their order. */
   const sorted = (state: number): string => {
     const bit = (place: number) => Math.floor(state / 2 ** place) % 2;
     const each = Array.from({ length: managers }, (_, r) => ({

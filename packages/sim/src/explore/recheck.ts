@@ -1,6 +1,6 @@
 /**
- * Whether what a search rests on still holds: that a step leads again where it has led. A core that keeps state outside of its own
- * has been searched through other states than it has.
+ * Verifies that cached steps give the same result when repeated. If a core keeps state elsewhere, such as in a module
+ * variable, the search has not covered its real states.
  */
 import type { CoreShape } from '@troupe/protocol';
 import { simError } from '../errors.ts';
@@ -8,10 +8,12 @@ import type { CoreWords } from './core-words.ts';
 import type { LocalState, LocalStep, Outcome } from './local-state.ts';
 import type { Stepper } from './stepper.ts';
 
-/** Of each node so many steps are taken again, the first ones: what is kept elsewhere was new then. */
+/**
+ * The number of steps repeated per node. The earliest are used, because any hidden state has changed most since then.
+ */
 const STEPS_AGAIN_MAX = 100;
 
-/** @throws TROUPE_SIM_NONDETERMINISTIC that names the step */
+/** @throws TROUPE_SIM_NONDETERMINISTIC naming the step. */
 export function stepAgain<S extends CoreShape>(stepper: Stepper<S>, nodes: number, words: CoreWords<S>): void {
   for (let node = 0; node < nodes; node++) {
     const met = stepper.size(node);
@@ -29,7 +31,7 @@ export function stepAgain<S extends CoreShape>(stepper: Stepper<S>, nodes: numbe
   }
 }
 
-/** The steps that were taken from a state, and where they led. */
+/** Yields the cached steps of a state, with their outcomes. */
 function* taken<S extends CoreShape>(local: LocalState<S>): Iterable<readonly [LocalStep, readonly Outcome[]]> {
   for (const { step, outcomes } of local.own ?? []) yield [step, outcomes];
   for (const [envelope, outcomes] of local.deliveries.entries())
@@ -41,6 +43,6 @@ function* taken<S extends CoreShape>(local: LocalState<S>): Iterable<readonly [L
 function differs(step: string): Error {
   return simError(
     'TROUPE_SIM_NONDETERMINISTIC',
-    `Expected a step to lead again where it has led, got another outcome: ${step}. Look for state that is kept outside of the core's own.`,
+    `Repeating a step gave a different result: ${step}. Look for data that the core keeps outside its state, such as a module variable.`,
   );
 }

@@ -18,7 +18,7 @@ type Spreading = Shape<{
   Indication: { readonly kind: 'heard' };
 }>;
 
-/** `relays`: whoever hears a word from its origin passes it on. */
+/** With `relays`, a node that receives a word from its origin forwards it. */
 const spreading = (relays: boolean): Core<Spreading> => ({
   name: 'spreading',
   init: ({ self, nodes }) => ({ self, nodes: sortedIds(nodes), heard: [] }),
@@ -57,7 +57,7 @@ const firstTeller = {
   on: (list: string[], told: Told) => void (list.length === 0 && everyTeller.on(list, told)),
 };
 
-/** Verdict and states, in full and reduced. */
+/** Explores with and without reduction. */
 function both(simulation: Simulation<Spreading>) {
   const [full, reduced] = [explore(simulation), explore(simulation, { reduction: true })];
   return { full, reduced, states: [full.states, reduced.states] };
@@ -71,12 +71,12 @@ describe('partial-order reduction', () => {
     ['two words that are passed on', spread(true, 3, ['a', 'b']), 3_052, 49],
   ];
   for (const [name, simulation, full, reduced] of systems) {
-    it(`goes through fewer states, and they are pinned: ${name}`, () => {
+    it(`visits the expected smaller number of states: ${name}`, () => {
       expect(both(simulation).states).toEqual([full, reduced]);
     });
 
-    it(`agrees with the whole search about what a node may come to: ${name}`, () => {
-      // Every list of words that any node may come to have heard: each is taken for wrong once.
+    it(`agrees with the full search on the reachable states of each node: ${name}`, () => {
+      // Collect every list of words that a node can reach, then forbid each one in turn.
       const lists = new Set<string>();
       const note = {
         local: ({ nodes }: { nodes: readonly { state: State }[] }) =>
@@ -94,7 +94,7 @@ describe('partial-order reduction', () => {
       }
     });
 
-    it(`reaches every end: ${name}`, () => {
+    it(`reaches every terminal state: ${name}`, () => {
       const ends = (reduction: boolean): Set<string> => {
         const found = new Set<string>();
         explore(
@@ -112,7 +112,7 @@ describe('partial-order reduction', () => {
     });
   }
 
-  it('says of what looks at several nodes that it is not decided', () => {
+  it('reports properties that examine several nodes as undecided', () => {
     const global = ({ nodes }: { nodes: readonly { state: State }[] }) => nodes.length > 0;
     const { undecided, verdict } = explore(
       { ...spread(false, 3, ['a']), always: { global }, sometimes: { never: () => false } },
@@ -122,8 +122,8 @@ describe('partial-order reduction', () => {
     expect(verdict).toBe('holds');
   });
 
-  it('keeps every state of the nodes, and of what was observed, where it only leaves out messages that are spent', () => {
-    // Whoever has heard a word does nothing on it any more. Crashes make it forget, and then it does.
+  it('keeps all node and observer states when it only drops spent messages', () => {
+    // A node ignores a word that it already knows, until a crash makes it forget.
     for (const faults of [{}, { drops: 1 }, { duplicates: 1 }, { crashes: 1 }, { crashes: 1, drops: 1, copies: 1 }]) {
       const simulation = spread(true, 3, ['a', 'b']);
       const exploration = { ...simulation.exploration, nodes: 3, ...faults };
@@ -148,8 +148,8 @@ describe('partial-order reduction', () => {
     }
   });
 
-  it('takes no message for spent that its node waits for in a state further on', () => {
-    // n1 does nothing on a word until it is asked for one: one may be there before.
+  it('does not treat a message as spent if its receiver acts on it in a later state', () => {
+    // n1 ignores words until it gets a request, and a word may be in flight before that.
     const late: Core<Spreading> = {
       ...spreading(false),
       step: (state, event, out) => {
@@ -173,7 +173,7 @@ describe('partial-order reduction', () => {
     }
   });
 
-  it('leaves nothing out where the order in which nodes tell is observed, or faults may still strike', () => {
+  it('skips no states if an observer sees the order of outputs, or faults remain', () => {
     // Words that are passed on are never spent before they arrive.
     const observed = { ...spread(false, 4, ['a']), observer: everyTeller } as unknown as Simulation<
       Spreading,
@@ -189,7 +189,7 @@ describe('partial-order reduction', () => {
     expect(reduced).toBe(full);
   });
 
-  it('ends at its bound, and does not come to it again and again, where crashes make old messages count once more', () => {
+  it('stops at its limit instead of restarting when crashes invalidate spent messages', () => {
     const simulation = spread(true, 3, ['a', 'b']);
     const forgetful = { ...simulation, exploration: { ...simulation.exploration, nodes: 3, crashes: 1 } };
     let gone = 0;

@@ -1,24 +1,25 @@
 /**
- * Partial-order reduction: steps of different nodes commute, so that of many orders one is enough. In a state in which a
- * node can't hear anything new before it takes a step of its own, its steps alone are taken, and the others' later.
+ * Partial-order reduction. Steps on different nodes commute, so one of their orders is enough. If a node cannot receive
+ * any new message before its next step, only that node's steps are expanded.
  *
- * The node's steps are a persistent set: whatever the others do meanwhile is independent of them (C1), since none of them
- * may send to it, ever (`Futures`), no count of faults is shared any more, and nothing that is observed in order is told.
- * One successor at least has not been gone from yet, so that nobody waits for ever (C3, as it is for breadth first). Kept are
- * all ends, and all states of each single node: hence `finally`, properties that look at one node at a time
- * (`exploration.local`), and steps that throw. States of several nodes at once are left out: that is the reduction.
+ * Those steps form a persistent set (condition C1): no other node can ever send to the node (`Futures`), the fault
+ * budgets are exhausted, and the steps report nothing to the observer. At least one successor must be unexpanded, so
+ * that no node is ignored forever (condition C3 for breadth-first search).
+ *
+ * The reduction preserves all terminal states and all states of each individual node. It therefore decides `finally`,
+ * the properties in `exploration.local`, and whether a step throws. It skips some combinations of node states.
  *
  * @paper Clarke, Grumberg, Peled: Model checking, ch. 10; Godefroid: Partial-order methods (1996); Bošnački, Holzmann:
- *   Improving Spin's partial-order reduction for breadth-first search (2005)
+ * Improving Spin's partial-order reduction for breadth-first search (2005)
  */
 import type { CoreShape } from '@troupe/protocol';
 import type { Futures } from './futures.ts';
 import type { Outcome } from './local-state.ts';
 
 export interface ReductionOptions {
-  /** What is told is kept in order. */
+  /** Whether there is an observer, which sees the order of occurrences. */
   readonly isObserved: boolean;
-  /** Equal messages under way are counted. */
+  /** Whether `exploration.copies` limits identical messages in flight. */
   readonly countsCopies: boolean;
 }
 
@@ -31,7 +32,7 @@ export class Reduction<S extends CoreShape> {
     this.#options = options;
   }
 
-  /** None of the others may send to it. */
+  /** Returns whether no other node can send to `node` any more. */
   hearsNothingNew(node: number, row: Int32Array, nodes: number, made: number): boolean {
     for (let other = 0; other < nodes; other++) {
       if (other !== node && (this.#futures.reach(other, row[other] as number, made) & (1 << node)) !== 0) return false;
@@ -39,7 +40,7 @@ export class Reduction<S extends CoreShape> {
     return true;
   }
 
-  /** Nothing of this step can be told from a step of another node that comes before or after it. */
+  /** Returns whether the step commutes with the steps of all other nodes. */
   isIndependent({ sends, told }: Outcome): boolean {
     return !(this.#options.isObserved && told !== 0) && !(this.#options.countsCopies && sends !== 0);
   }

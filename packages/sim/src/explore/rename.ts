@@ -1,14 +1,16 @@
-/** The same plain data with nodes under other names. */
+/** Copies plain data with node ids replaced. */
 import { type CoreShape, fingerprint, labelOf, type Name } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 import type { Situation } from './local-state.ts';
 
 export type Names = ReadonlyMap<string, string>;
 
-/** By their paths, lists of ids that never change: they are sets in the order of ids, and stay so. */
+/**
+ * Fingerprints of the constant, sorted id lists in a state, by path. They represent sets, so renaming sorts them again.
+ */
 export type FixedLists = ReadonlyMap<string, string>;
 
-/** Names stand alone: as strings, as keys of records and maps, as members of sets. Parts of strings are left alone. */
+/** Replaces ids that appear as whole strings, object or map keys, or set members. Substrings are not replaced. */
 export function rename(value: unknown, names: Names, fixed?: FixedLists, path = ''): unknown {
   if (typeof value === 'string') return names.get(value) ?? value;
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
@@ -25,7 +27,7 @@ export function rename(value: unknown, names: Names, fixed?: FixedLists, path = 
   return Object.fromEntries(Object.entries(value).map(([key, part]) => [names.get(key) ?? key, inside(part, key)]));
 }
 
-/** Labels are made of names, and hold them inside. */
+/** Also recomputes timer and write labels, because those contain ids as substrings. */
 export function renameSituation<S extends CoreShape>(
   situation: Situation<S>,
   names: Names,
@@ -50,7 +52,7 @@ export function renameSituation<S extends CoreShape>(
   };
 }
 
-/** The lists of two or more ids in order that a state has at first. */
+/** Finds the sorted lists of two or more node ids in a node's first state. */
 export function listsOfIds(state: unknown, ids: ReadonlySet<string>): Map<string, string> {
   const lists = new Map<string, string>();
   walkLists(state, '', (path, list) => {
@@ -61,15 +63,15 @@ export function listsOfIds(state: unknown, ids: ReadonlySet<string>): Map<string
   return lists;
 }
 
-/** @throws TROUPE_SIM_DEFINITION where a list that was taken for fixed is none */
+/** @throws TROUPE_SIM_DEFINITION if a list that was assumed constant has changed. */
 export function checkFixed(state: unknown, fixed: FixedLists): void {
   walkLists(state, '', (path, list) => {
     const expected = fixed.get(path);
     if (expected === undefined || fingerprint(list) === expected) return;
     throw simError(
       'TROUPE_SIM_DEFINITION',
-      `Expected lists of ids that never change, for symmetry, got one that does: state${path}. ` +
-        'Keep a set there, or leave exploration.symmetry out.',
+      `Cannot apply symmetry reduction: the list of node ids at state${path} changed. ` +
+        'Use a Set there, or remove exploration.symmetry.',
     );
   });
 }

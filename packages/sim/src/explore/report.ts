@@ -1,33 +1,56 @@
-/** What a search found, as data: for the command line, for tests, and for whoever reads JSON. */
+/** The options and results of a search. Results are plain data, suitable for JSON output. */
 import type { StepWords } from './state-space.ts';
 
-/** `cut`: it was asked to end. */
+/** The limit that stopped a search, or `cut` if the caller stopped it. */
 export type Bound = 'maxStates' | 'maxDepth' | 'maxMegabytes' | 'cut';
 
+/** Options for `explore` and `exploreModel`. */
 export interface ExploreOptions {
+  /**
+   * The maximum number of distinct states.
+   *
+   * @default 50_000_000
+   */
   readonly maxStates?: number;
-  /** Steps from an initial state. */
+  /**
+   * The maximum number of steps from an initial state.
+   *
+   * @default 1_000_000
+   */
   readonly maxDepth?: number;
-  /** What the process may grow by. */
+  /**
+   * How much the process's resident memory may grow, in megabytes.
+   *
+   * @default 2_048
+   */
   readonly maxMegabytes?: number;
   /**
-   * Takes states for one that differ by the names of `exploration.symmetry` alone: fewer states, and `eventually` is not
-   * decided. Default false.
+   * Enables symmetry reduction, which merges states that differ only by a permutation of the nodes in
+   * `exploration.symmetry`. `eventually` properties are then not decided.
+   *
+   * @default false
    */
   readonly symmetry?: boolean;
   /**
-   * Leaves out messages that can change nothing any more, and orders of steps that commute. Where it left out orders,
-   * decided are `finally` and what `exploration.local` names; `eventually` never is. Not with symmetry. Default false.
+   * Enables partial-order reduction, which skips equivalent orders of steps and messages that can have no effect.
+   * `eventually` properties are then not decided. If any order was skipped, only `finally` and the properties in
+   * `exploration.local` are decided. Cannot be combined with `symmetry`.
+   *
+   * @default false
    */
   readonly reduction?: boolean;
-  /** Called about once a second. */
+  /** Called about once per second. */
   readonly onProgress?: (progress: ExploreProgress) => void;
-  /** Called for every state that is gone from, and before every step of a node that is new, with what it is. */
+  /**
+   * Called for every state expanded and before every uncached step, so that a monitor can detect and name a step that
+   * hangs.
+   */
   readonly onBeat?: (what?: () => string) => void;
-  /** Asked before every state that is gone from: true ends the search there. */
+  /** Called before each state is expanded. Return `true` to stop the search. */
   readonly isCut?: () => boolean;
 }
 
+/** The default values of `ExploreOptions`. */
 export const EXPLORE_DEFAULTS = {
   maxStates: 50_000_000,
   maxDepth: 1_000_000,
@@ -36,54 +59,74 @@ export const EXPLORE_DEFAULTS = {
   reduction: false,
 } as const satisfies ExploreOptions;
 
+/** The progress of a running search. */
 export interface ExploreProgress {
+  /** The number of distinct states found. */
   readonly states: number;
+  /** The number of transitions taken. */
   readonly transitions: number;
+  /** The current depth. */
   readonly depth: number;
-  /** Met, and not gone from yet. */
+  /** The number of states found but not yet expanded. */
   readonly waiting: number;
+  /** The real time elapsed, in seconds. */
   readonly seconds: number;
 }
 
+/** The result of `explore` or `exploreModel`. */
 export interface ExplorationReport {
+  /** The name of the simulation or model. */
   readonly name: string;
   /**
-   * `holds`: every state was reached and none breaks a property; `vacuous`: the same, and something of `sometimes` never
-   * held; `not exhaustive`: no violation up to a bound, which proves nothing.
+   * The overall result.
+   * - `holds`: all states were explored and no property was violated.
+   * - `violated`: a property was violated, or a step threw.
+   * - `vacuous`: as `holds`, but a `sometimes` condition never held.
+   * - `not exhaustive`: no violation was found before the search hit a limit. Unexplored states may have one.
    */
   readonly verdict: 'holds' | 'violated' | 'vacuous' | 'not exhaustive';
-  /** What ended a search that is not exhaustive. */
+  /** The limit that stopped the search, if any. */
   readonly bound?: Bound;
+  /** The violation, if one was found. */
   readonly violation?: Violation;
-  /** Distinct states; with symmetry, of those that differ by names alone one. */
+  /** The number of distinct states. With symmetry reduction, equivalent states count once. */
   readonly states: number;
-  /** Steps taken from them; some lead to the same state. */
+  /** The number of transitions taken, including those that led to a known state. */
   readonly transitions: number;
-  /** The most steps that a shortest way to a state has. */
+  /** The greatest distance from an initial state that the search reached, in steps. */
   readonly depth: number;
-  /** States after which nothing but faults can happen. */
+  /** The number of terminal states, in which only faults can still happen. */
   readonly terminals: number;
+  /** The real time that the search took, in seconds. */
   readonly seconds: number;
+  /** The number of distinct states found per second. */
   readonly statesPerSecond: number;
-  /** After how many steps each of `sometimes` held first. */
+  /** For each `sometimes` condition that held, the number of steps to the first state where it did. */
   readonly reached: Readonly<Record<string, number>>;
+  /** The names of the `sometimes` conditions that never held. */
   readonly neverHeld: readonly string[];
-  /** Properties that this search does not decide, and why. */
+  /** The properties that this search could not decide, each with the reason. */
   readonly undecided: Readonly<Record<string, string>>;
 }
 
+/** A counterexample found by a search. */
 export interface Violation {
+  /** The kind of property that was violated, or `throws` if a step threw. */
   readonly kind: 'always' | 'finally' | 'eventually' | 'throws';
-  /** The property's name. */
+  /** The name of the property. */
   readonly property: string;
+  /** A description of the failure. */
   readonly why: string;
-  /** The shortest way there. */
+  /** The shortest path to the violation, or a path to the start of `loop`. */
   readonly trace: Trace;
-  /** Of `eventually`: what may go on for ever after it. Empty where nothing happens any more. */
+  /** For `eventually`, the steps that can repeat forever after `trace`. Empty if `trace` ends in a terminal state. */
   readonly loop: readonly StepWords[];
 }
 
+/** A path through the state space, as text. */
 export interface Trace {
+  /** A description of the initial state. */
   readonly start: string;
+  /** The steps, in order. */
   readonly steps: readonly StepWords[];
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { RowSet } from './row-set.ts';
 
-it('numbers rows as a map of their texts does, in the order of their coming', () => {
+it('numbers rows in insertion order, like a map keyed by their text', () => {
   const row = fc.array(fc.integer({ min: -2, max: 3 }), { minLength: 3, maxLength: 3 });
   fc.assert(
     fc.property(fc.array(row, { maxLength: 300 }), (rows) => {
@@ -18,7 +18,7 @@ it('numbers rows as a map of their texts does, in the order of their coming', ()
   );
 });
 
-it('gives every row back after it has grown many times', () => {
+it('returns every row after growing many times', () => {
   const set = new RowSet(2);
   const count = 50_000;
   for (let i = 0; i < count; i++) expect(set.add(Int32Array.of(i, -i - 1))).toBe(i);

@@ -1,7 +1,7 @@
 /**
- * An exact set of rows of a fixed number of integers, each with its number in the order of their coming. States of a
- * search are such rows once their parts have numbers: a few bytes a state, no objects, and no two states taken for one,
- * as with sets of hashes. Open addressing with linear probing, at most half full.
+ * A set of fixed-width integer rows, numbered in insertion order. It stores search states in a few bytes each, without
+ * objects. Whole rows are compared, so hash collisions never merge two states. It uses open addressing with linear
+ * probing, at a load factor of at most 0.5.
  */
 
 const ROWS_AT_FIRST = 1_024;
@@ -10,7 +10,7 @@ export class RowSet {
   readonly width: number;
   #size = 0;
   #rows: Int32Array;
-  /** Numbers of rows plus 1; 0 where there is none. */
+  /** The hash table. Each slot holds a row number plus 1, or 0 if empty. */
   #slots: Int32Array;
 
   constructor(width: number) {
@@ -23,7 +23,7 @@ export class RowSet {
     return this.#size;
   }
 
-  /** The number of this row, which is added where it is new: then it is the size from before. */
+  /** Returns the row's number, adding the row if it is new. A new row's number is the previous `size`. */
   add(row: Int32Array): number {
     const { width } = this;
     const rows = this.#rows;
@@ -47,14 +47,14 @@ export class RowSet {
     return number;
   }
 
-  /** Copies a row out. */
+  /** Copies a row into `into`. */
   read(number: number, into: Int32Array): void {
     const at = number * this.width;
     const rows = this.#rows;
     for (let i = 0; i < this.width; i++) into[i] = rows[at + i] as number;
   }
 
-  /** One integer of a row. */
+  /** Returns one column of a row. */
   part(number: number, column: number): number {
     return this.#rows[number * this.width + column] as number;
   }
@@ -77,7 +77,7 @@ export class RowSet {
   }
 }
 
-/** Multiplies and folds; the last folds bring what is high into the low bits, which choose the slot. */
+/** A multiply-xorshift hash. The final shift mixes high bits into the low bits, which select the slot. */
 function hash(row: Int32Array, at: number, width: number): number {
   let h = width;
   for (let i = at; i < at + width; i++) {

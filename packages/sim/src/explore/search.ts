@@ -1,6 +1,6 @@
 /**
- * The exhaustive search: breadth first, so that the first violation of `always` has the shortest trace. It goes through
- * every state, or says which bound ended it.
+ * The exhaustive search. It is breadth-first, so the first `always` violation has the shortest trace. It either visits
+ * every state or reports the limit that stopped it.
  */
 import { performance } from 'node:perf_hooks';
 import { isTroupeError } from '@troupe/protocol';
@@ -12,14 +12,14 @@ import { type Bound, EXPLORE_DEFAULTS, type ExplorationReport, type ExploreOptio
 import type { SpaceProperties, SpaceProperty, StateSpace } from './state-space.ts';
 import { Traces } from './traces.ts';
 
-/** States between two looks at the clock and at the memory. */
+/** The number of states between checks of elapsed time and memory use. */
 const CHECK_EVERY = 16_384;
 const PROGRESS_MILLISECONDS = 1_000;
-/** A search of fewer states costs nothing. */
+/** A stale search continues for at least this many more states, which costs little. */
 const STALE_STATES_MIN = 2_000;
-const NO_END = 'it is asked where nothing happens any more, and no such state was met';
+const NO_END = 'it is checked only in terminal states, and the search found none';
 
-/** They say all that there is to say. */
+/** Errors that are rethrown unchanged, because their message is already complete. */
 const PLAIN: ReadonlySet<string> = new Set([
   'TROUPE_SIM_DEFINITION',
   'TROUPE_CORE_OPTIONS',
@@ -40,14 +40,14 @@ export function search(name: string, space: StateSpace, options: ExploreOptions 
     }
   } catch (cause) {
     if (isTroupeError(cause) && PLAIN.has(cause.code)) throw cause;
-    // It names the part of the simulation that threw.
+    // The message already names the part of the simulation that threw.
     if (cause instanceof Broken) throw simError('TROUPE_SIM_MODEL', cause.message, { cause });
     const got = cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
-    throw simError('TROUPE_SIM_MODEL', `Expected ${name} to step and to judge every state, got ${got}.`, { cause });
+    throw simError('TROUPE_SIM_MODEL', `Exploring ${name} failed because a step or property threw ${got}.`, { cause });
   }
 }
 
-/** Where the first search began: bounds and times are those of all searches together. */
+/** The time and memory use at the start of the first search. Limits and timings cover all restarts together. */
 interface Beginning {
   readonly at: number;
   readonly memory: number;
@@ -58,7 +58,7 @@ class Search {
   readonly #space: StateSpace;
   readonly #options: ExploreOptions & Required<Omit<ExploreOptions, 'onProgress' | 'onBeat' | 'isCut'>>;
   readonly #traces: Traces;
-  /** The state from which each was met first; -1 for initial ones. */
+  /** The state from which each state was first reached, or -1 for an initial state. */
   readonly #parents = new IntList();
   readonly #reached: Record<string, number> = {};
   readonly #awaited: Map<string, SpaceProperty>;
@@ -84,7 +84,7 @@ class Search {
     this.#awaited = new Map(space.properties.sometimes);
   }
 
-  /** Undefined where the space has turned out stale, and is to be searched again. */
+  /** Returns `undefined` if the space became stale and must be searched again. */
   run(): ExplorationReport | undefined {
     for (let state = 0; state < this.#space.size && this.#violation === undefined; state++) this.#meet(state);
     this.#expandAll();
@@ -98,7 +98,9 @@ class Search {
     return this.#report(undecided);
   }
 
-  /** Another search would end there too, as would the one after it. Up to a depth each search is whole, and ends. */
+  /**
+   * Whether the search hit a limit that a restart would hit too. `maxDepth` is excluded: restarts converge within it.
+   */
   get #isUsedUp(): boolean {
     return this.#bound !== undefined && this.#bound !== 'maxDepth';
   }
@@ -112,7 +114,9 @@ class Search {
       this.#meetUpTo(to);
     };
     let levelEnd = space.size;
-    /** Of a space that is stale: until then it goes on, to find what else is wrong. So all searches together cost little more. */
+    /**
+     * A stale search continues up to this size to find more wrong assumptions, which keeps the number of restarts low.
+     */
     let staleEnd = Number.POSITIVE_INFINITY;
     for (let from = 0; from < space.size; from++) {
       if (this.#violation !== undefined || this.#bound !== undefined) return;
@@ -130,7 +134,7 @@ class Search {
       this.#from = from;
       this.#mayProgress = false;
       space.expand(from, visit);
-      // Also those that were looked at, and then left to others.
+      // Include states that reduction generated but did not visit as successors.
       this.#meetUpTo(space.size - 1);
       if (!this.#mayProgress) this.#end(from);
     }
@@ -140,7 +144,7 @@ class Search {
     while (this.#parents.length <= state) this.#meet(this.#parents.length);
   }
 
-  /** A state that was not known. */
+  /** Records a new state and checks the properties in it. */
   #meet(state: number): void {
     this.#parents.push(this.#from);
     if (this.#violation !== undefined) return;
@@ -163,7 +167,7 @@ class Search {
     }
   }
 
-  /** A state after which nothing but faults can happen. */
+  /** Checks a terminal state, in which only faults can still happen. */
   #end(state: number): void {
     this.#terminals++;
     for (const [property, holds] of this.#space.properties.finally) {
@@ -189,7 +193,7 @@ class Search {
       const obstacle =
         this.#bound === undefined
           ? this.#space.undecided('eventually', property)
-          : `the search ended at ${this.#bound}`;
+          : `the search stopped at ${this.#bound}`;
       if (obstacle !== undefined) {
         undecided[property] = obstacle;
         continue;
@@ -200,8 +204,8 @@ class Search {
       const loop = this.#traces.along(unmet.loop).steps;
       const why =
         loop.length === 0
-          ? 'nothing but faults can happen any more, and it does not hold'
-          : 'it may go on for ever without it';
+          ? 'it does not hold in a state where only faults can still happen'
+          : 'the system can loop forever without it holding';
       this.#violation = { kind: 'eventually', property, why, trace, loop };
       return;
     }
@@ -209,7 +213,7 @@ class Search {
 
   #look(from: number): void {
     const looks = from / CHECK_EVERY;
-    // Each time that there are twice as many: states that change may never come to an end.
+    // Check for mutation each time the state count doubles, because mutated states can make the search infinite.
     if ((looks & (looks - 1)) === 0) this.#space.check?.();
     const now = performance.now();
     const megabytes = (process.memoryUsage.rss() - this.#begun.memory) / 2 ** 20;

@@ -1,29 +1,29 @@
 /**
- * Messages under way that can change nothing any more: their node does nothing on them in its state, nor in any that it can
- * come to. Whether one is there or has arrived is the same to everyone, so states that differ by such messages alone are
- * one. That keeps every state of the nodes and of what was observed, whatever faults are left to strike.
+ * Finds spent messages: in-flight messages that the receiver ignores in its current state and in every state it can
+ * reach. States that differ only in spent messages are merged. This preserves every state of the nodes and the
+ * observer, whatever faults remain.
  *
- * What a node can come to is not known before it is searched. So a message is taken for spent until a step is met that leads
- * to a state in which it does something: then what was searched is void (`isStale`), and is searched again with what is known
- * now. The last search has met every step of every node, and found nothing against what it took for spent.
+ * A node's reachable states are unknown before the search. A message is therefore assumed spent until a step leads to a
+ * state in which it has an effect. The search is then stale (`isStale`) and restarts with the new knowledge. The final
+ * search has seen every step of every node without contradicting an assumption.
  *
- * As partial-order reduction it is the persistent set of one delivery that commutes with all that its node may ever do.
+ * In partial-order terms, this is a persistent set of one delivery that commutes with all future steps of its node.
  */
 import type { CoreShape } from '@troupe/protocol';
 import type { LocalState } from './local-state.ts';
 import type { Stepper } from './stepper.ts';
 
-/** What is known of a node's state. */
+/** What is known about spent messages in one state of a node. */
 export class MessageFacts<S extends CoreShape> {
-  /** By envelope, whether it is spent there. */
+  /** Whether each envelope is spent in this state. */
   readonly spent = new Map<number, boolean>();
-  /** States one step away. */
+  /** The direct predecessors and successors of this state. */
   readonly before = new Set<LocalState<S>>();
   readonly after = new Set<LocalState<S>>();
 }
 
 export class SpentMessages<S extends CoreShape> {
-  /** Something was taken for spent that is not. */
+  /** Whether a message that was assumed spent has turned out not to be. */
   isStale = false;
   readonly #stepper: Stepper<S>;
 
@@ -40,7 +40,7 @@ export class SpentMessages<S extends CoreShape> {
     return spent.get(envelope) as boolean;
   }
 
-  /** A step was met. */
+  /** Records a step between two states of a node. */
   follow(from: LocalState<S>, to: LocalState<S>): void {
     const { spent, after } = factsOf(from);
     if (from === to || after.has(to)) return;
@@ -49,7 +49,7 @@ export class SpentMessages<S extends CoreShape> {
     for (const [envelope, isSpent] of spent) if (isSpent && !this.isSpent(to, envelope)) this.#refute(from, envelope);
   }
 
-  /** Nor is it spent in any state that leads here. */
+  /** Marks a message as not spent in this state and in all states that lead to it. */
   #refute(local: LocalState<S>, envelope: number): void {
     const { spent, before } = factsOf(local);
     if (spent.get(envelope) !== true) return;
@@ -59,7 +59,7 @@ export class SpentMessages<S extends CoreShape> {
   }
 
   #changesNothing(local: LocalState<S>, envelope: number): boolean {
-    // What comes to a node that is down is lost.
+    // A message to a node that is down is lost.
     if (!local.situation.isUp) return true;
     const [outcome, ...others] = this.#stepper.deliver(local, envelope);
     if (outcome === undefined || others.length > 0 || outcome.sends !== 0 || outcome.told !== 0) return false;

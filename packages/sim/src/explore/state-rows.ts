@@ -1,4 +1,4 @@
-/** The states of a system as rows, each once; with symmetry, one for each class of states that differ by names alone. */
+/** The set of system states, stored as rows. With symmetry, it keeps one row per class of equivalent states. */
 import { IntList } from './int-list.ts';
 import { RowSet } from './row-set.ts';
 import type { Symmetry } from './symmetry.ts';
@@ -6,9 +6,9 @@ import type { Symmetry } from './symmetry.ts';
 export class StateRows {
   readonly #width: number;
   readonly #symmetry: Symmetry | undefined;
-  /** The rows; with symmetry, their representatives. */
+  /** The rows or, with symmetry, their canonical forms. */
   readonly #known: RowSet;
-  /** With symmetry, the rows that were met, one after another. */
+  /** With symmetry, the first original row of each class, concatenated. */
   readonly #met = new IntList();
   readonly #representative: Int32Array;
 
@@ -23,7 +23,7 @@ export class StateRows {
     return this.#known.size;
   }
 
-  /** A row stands for others. */
+  /** Whether each row represents a class of states. */
   get isQuotient(): boolean {
     return this.#symmetry !== undefined;
   }

@@ -1,57 +1,58 @@
 /**
- * What a search goes through: states by number, in the order in which they were first met. So a search breadth first is
- * a count from 0 up, whoever stands behind the numbers: a model of the literature, or cores with everything between them.
+ * The interface between the search and a model or a system of cores. States are numbered in order of discovery, so a
+ * breadth-first search simply expands them in numeric order.
  */
 
-/** Told once for each transition. */
+/** Called once for each transition. */
 export type Visit = (to: number, progress: boolean) => void;
 
 export interface StateSpace {
-  /** How many states have been met. */
+  /** The number of states discovered. */
   readonly size: number;
-  /** Meets the initial states: they are numbered from 0 up. Called once. */
+  /** Adds the initial states, numbered from 0. Called once. */
   start(): void;
-  /**
-   * Goes from a state to all that may follow. A transition that isn't `progress` is a fault: it may happen, and never
-   * has to.
-   */
+  /** Visits all successors of a state. `progress` is `false` for a fault, which may happen but never has to. */
   expand(from: number, visit: Visit): void;
-  /** What was met rests on something that has turned out wrong: it is to be searched again, after `restart`. */
+  /** Whether the discovered states rest on a wrong assumption. If so, call `restart` and search again. */
   readonly isStale?: boolean;
-  /** Forgets all states, and meets the initial ones. */
+  /** Discards all states and adds the initial ones again. */
   restart?(): void;
-  /** Sees whether what was met can be relied on. @throws TROUPE_SIM_DEFINITION, TROUPE_SIM_NONDETERMINISTIC */
+  /**
+   * Checks for mutated states and nondeterministic steps. @throws TROUPE_SIM_DEFINITION, TROUPE_SIM_NONDETERMINISTIC
+   */
   check?(): void;
-  /** Properties are judged by what they look at: states of the same view are judged once. Numbered from 0 up. */
+  /** Returns the number, from 0, of the part of a state that properties can see. Each view is checked only once. */
   viewOf(state: number): number;
   readonly properties: SpaceProperties;
-  /** Why a property can't be decided here, if so. A violation that is found is one all the same. */
+  /** Returns the reason if this space cannot decide a property. Any violation found is still real. */
   undecided(kind: keyof SpaceProperties, property: string): string | undefined;
   /**
-   * What fairness is owed to: of two transitions of a state with the same number, taking one serves both. Called with a
-   * state and told each transition out of it.
+   * Visits each non-fault transition from a state with the number of its fairness obligation. Taking a transition
+   * satisfies all others with the same number.
    */
   fairness(from: number, visit: (to: number, obligation: number) => void): void;
-  /** One transition between the two, in words. */
+  /** Describes one transition between two states. */
   describe(from: number, to: number): StepWords;
-  /** The initial state in words. */
+  /** Describes an initial state. */
   describeStart(state: number): string;
-  /** Where every step of the system works; else what broke, as after a step that threw. */
+  /** Returns the error if a step threw on the path to this state. */
   failureOf(state: number): string | undefined;
 }
 
+/** One step of a counterexample, as text. */
 export interface StepWords {
+  /** What happened, such as a message delivery. */
   readonly action: string;
-  /** What it brought about, a line each. */
+  /** The effects of the step, one per line. */
   readonly effects: readonly string[];
 }
 
-/** Each is asked about a state; a text says what is wrong. */
+/** Returns `true` if the property holds in the state, or else `false` or a description of the problem. */
 export type SpaceProperty = (state: number) => boolean | string;
 
 export interface SpaceProperties {
   readonly always: ReadonlyMap<string, SpaceProperty>;
-  /** Asked where nothing but faults can happen any more. */
+  /** Checked in terminal states, where only faults can still happen. */
   readonly finally: ReadonlyMap<string, SpaceProperty>;
   readonly sometimes: ReadonlyMap<string, SpaceProperty>;
   readonly eventually: ReadonlyMap<string, SpaceProperty>;

@@ -1,6 +1,6 @@
 /**
- * Takes the steps of nodes: each step of each state of a node once, in all the ways that its core's choices allow. What a
- * step leads to depends on the node's state and the event alone, so the search of the whole system looks it up.
+ * Computes the steps of individual nodes, with every outcome that the core's choices allow. A step depends only on the
+ * node's state and the event, so the system-wide search computes each one once and then looks it up.
  */
 import {
   CoreDriver,
@@ -25,25 +25,25 @@ import type { InFlight } from './in-flight.ts';
 import { Interner } from './interner.ts';
 import { essenceOf, LocalState, type LocalStep, type Outcome, type OwnStep, type Situation } from './local-state.ts';
 
-/** What the steps of nodes need to know of a search. */
+/** The search settings that affect a node's steps. */
 export interface StepRules<S extends CoreShape = CoreShape> {
-  /** Which of their own steps that are faults may be met at all. */
+  /** Whether crashes and failed writes are enabled. */
   readonly mayCrash: boolean;
   readonly mayFailToPersist: boolean;
   readonly clock: ExplorationClock | undefined;
   readonly records: ((self: NodeId) => readonly S['Record'][]) | undefined;
-  /** Told of each step before it is taken: it may never end. */
+  /** Called before each step is computed, so that a monitor can name a step that hangs. */
   readonly onStep?: ((node: number, step: LocalStep) => void) | undefined;
 }
 
 export interface NodeRequest<S extends CoreShape> {
   readonly node: number;
-  /** Names the node, so that renaming nodes renames it too. */
+  /** Contains the node id, so that renaming nodes renames the request too. */
   readonly id: RequestId;
   readonly request: S['Request'];
 }
 
-/** A situation that a step is working on. */
+/** The mutable copy of a node's state that a step works on. */
 type Draft<S extends CoreShape> = { -readonly [K in keyof Situation<S>]: Situation<S>[K] } & {
   unsynced: S['Record'][];
   commands: S['Command'][];
@@ -52,14 +52,14 @@ type Draft<S extends CoreShape> = { -readonly [K in keyof Situation<S>]: Situati
 };
 
 export class Stepper<S extends CoreShape> {
-  /** What could be seen of a step; nothing is 0. */
+  /** The interned lists of occurrences that steps produce. The empty list is number 0. */
   readonly told = new Interner<readonly Occurrence<S>[]>();
   readonly requests: readonly NodeRequest<S>[];
   readonly #simulation: Pick<Simulation<S, unknown>, 'core' | 'options' | 'machine'>;
   readonly #nodes: readonly NodeId[];
   readonly #inFlight: InFlight;
   readonly #rules: StepRules<S>;
-  /** The states of each node. */
+  /** The interned states of each node. */
   readonly #locals: readonly Interner<LocalState<S>>[];
   readonly #views = new Interner<undefined>();
   #hasFailed = false;
@@ -84,22 +84,22 @@ export class Stepper<S extends CoreShape> {
     return (this.#locals[node] as Interner<LocalState<S>>).at(number);
   }
 
-  /** How many states of a node were met. */
+  /** Returns the number of states discovered for a node. */
   size(node: number): number {
     return (this.#locals[node] as Interner<LocalState<S>>).size;
   }
 
-  /** Whether states of nodes are still what they were numbered as. */
+  /** Whether the sampled node states are unchanged since they were interned. */
   get isIntact(): boolean {
     return this.#locals.every((locals) => locals.isIntact(({ situation, failure }) => keyOf(situation, failure)));
   }
 
-  /** Some step of some node threw. */
+  /** Whether any step has thrown. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }
 
-  /** The first incarnation of a node. */
+  /** Returns the outcomes of starting a node's first incarnation. */
   start(node: number): readonly Outcome[] {
     return this.#inAllWays(node, undefined, (run) => run.start(false));
   }
@@ -112,18 +112,18 @@ export class Stepper<S extends CoreShape> {
     return (local.requests[index] ??= this.take(local, { kind: 'request', index }));
   }
 
-  /** What a node may do by itself, crash and restart included. */
+  /** Returns the steps that need no message or request, including crash and restart. */
   own(local: LocalState<S>): NonNullable<LocalState<S>['own']> {
     return (local.own ??= this.#ownSteps(local).map((step) => ({ step, outcomes: this.take(local, step) })));
   }
 
-  /** Its clock goes on. @returns the number of the node's state after it */
+  /** Advances the node's clock by one step. @returns the number of the resulting state. */
   later(local: LocalState<S>): number {
     const { node, situation, failure } = local;
     return (local.later ??= this.intern(node, { ...situation, clock: situation.clock + 1 }, failure));
   }
 
-  /** Numbers a state of a node. */
+  /** Interns a node state and returns its number. */
   intern(node: number, situation: Situation<S>, failure?: string): number {
     if (failure !== undefined) this.#hasFailed = true;
     const id = this.#nodes[node] as NodeId;
@@ -135,7 +135,7 @@ export class Stepper<S extends CoreShape> {
     });
   }
 
-  /** Anew: the others look it up. */
+  /** Computes a step without using the cache. */
   take(local: LocalState<S>, step: LocalStep): readonly Outcome[] {
     const { node } = local;
     this.#rules.onStep?.(node, step);
@@ -175,10 +175,10 @@ export class Stepper<S extends CoreShape> {
         take(run);
         coreCode.mustBeThrough();
       } catch (error) {
-        // Of the simulation's own code: no finding.
+        // An error in test code is not a violation by the core.
         if (error instanceof Broken) throw error;
         if (isTroupeError(error, 'TROUPE_SIM_DEFINITION') || isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw error;
-        // Without a first state there is nothing to explore.
+        // Without an initial state there is nothing to explore.
         if (!run.hasState) throw threw(`the options or init of ${this.#nodes[node]}`, error);
         failure = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
       } finally {
@@ -225,7 +225,7 @@ const keyOf = <S extends CoreShape>(situation: Situation<S>, failure: string | u
 const timeAt = (clock: number, { clock: rules }: Pick<StepRules, 'clock'>): Ticks =>
   (clock * (rules?.step ?? 0)) as Ticks;
 
-/** One step of one node, on a copy of its situation. */
+/** Executes one step of one node on a copy of its state. */
 class StepRun<S extends CoreShape> {
   readonly sends: { readonly to: NodeId; readonly message: S['Message'] }[] = [];
   readonly told: Occurrence<S>[] = [];
@@ -257,7 +257,7 @@ class StepRun<S extends CoreShape> {
     return this.#draft !== undefined;
   }
 
-  /** What the step has made of it. */
+  /** The state after the step. */
   get situation(): Situation<S> {
     return this.#now;
   }
@@ -282,7 +282,7 @@ class StepRun<S extends CoreShape> {
     driver.start(this.#time, restarted || durable !== undefined);
   }
 
-  /** What is on its disk before anything happens. */
+  /** Folds the initial records on the node's disk. */
   #found(): S['Durable'] | undefined {
     let durable: S['Durable'] | undefined;
     for (const record of this.#rules.records?.(this.#node) ?? [])
@@ -291,7 +291,7 @@ class StepRun<S extends CoreShape> {
   }
 
   message(from: NodeId, message: S['Message']): void {
-    // A step may not mutate its event; a copy sees to it that one which does can't spoil the search.
+    // Steps must not mutate their event. Copy it so that one that does cannot corrupt the search.
     this.#resume().message(this.#time, from, clonePlain(message));
   }
 
@@ -315,7 +315,7 @@ class StepRun<S extends CoreShape> {
     this.#resume().persisted(this.#time, oldest.sequence);
   }
 
-  /** Nobody knows whether a record survives whose write has failed. */
+  /** A record whose write failed may still have reached the disk. */
   persistFailed(): void {
     const draft = this.#now;
     const [oldest] = draft.driver.persists;
@@ -330,7 +330,7 @@ class StepRun<S extends CoreShape> {
     if (first !== undefined) this.#resume().applied(this.#time, first.token, first.result);
   }
 
-  /** Of the records that are under way, any number may have reached the disk, the first ones first. */
+  /** Any prefix of the records being written may survive. */
   crash(): void {
     const draft = this.#now;
     const survive = draft.unsynced.length === 0 ? 0 : this.#tree.choose('survive', draft.unsynced.length + 1);
@@ -345,8 +345,7 @@ class StepRun<S extends CoreShape> {
   }
 
   get #now(): Draft<S> {
-    if (this.#draft === undefined)
-      throw simError('TROUPE_SIM_DEFINITION', 'Expected a node that was started, got none.');
+    if (this.#draft === undefined) throw simError('TROUPE_SIM_DEFINITION', 'Cannot step a node that has not started.');
     return this.#draft;
   }
 
@@ -354,7 +353,7 @@ class StepRun<S extends CoreShape> {
     return timeAt(this.#now.clock, this.#rules);
   }
 
-  /** Those that are due after the last step of the clock are all alike: they never fire. */
+  /** Timers due after the last clock step never fire, so they all get the same due time. */
   #setTimer(ticket: number, delay: Ticks): void {
     const { clock } = this.#rules;
     if (clock === undefined) return;
@@ -379,7 +378,10 @@ class StepRun<S extends CoreShape> {
         for (const earlier of draft.commands) askMachine(this.#machine, clonePlain(earlier));
     }
     if (this.#machine === undefined) {
-      throw simError('TROUPE_SIM_DEFINITION', `Expected a machine for ${this.#simulation.core.name}, got none.`);
+      throw simError(
+        'TROUPE_SIM_DEFINITION',
+        `Core ${this.#simulation.core.name} applied a command, but the simulation has no state machine. Add a machine field.`,
+      );
     }
     const result = askMachine(this.#machine, clonePlain(command));
     draft.commands.push(command);
@@ -390,7 +392,7 @@ class StepRun<S extends CoreShape> {
   readonly #host: DriverHost<S> = {
     choose: (label, n) => this.#tree.choose(label, n),
     send: (to, message) => {
-      // What goes to a node outside of the system is lost.
+      // A message to a node outside the system is lost.
       if (this.#nodes.includes(to)) this.sends.push({ to, message });
     },
     setTimer: (ticket, delay) => this.#setTimer(ticket, delay),

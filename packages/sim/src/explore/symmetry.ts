@@ -1,32 +1,32 @@
 /**
- * Which states are one but for the names of nodes: a representative of each such class, the least row of those that
- * renaming leads to. A search keeps the states it met and goes on from these; it takes a state for known where its
- * representative is. So every trace is one that can happen.
+ * Symmetry reduction. States that differ only by a permutation of nodes share a representative: the smallest row that
+ * any permutation produces. The search deduplicates by representative but continues from the original states, so every
+ * trace is a real execution.
  *
- * Sound where the nodes asked for may indeed change places: nothing in the core, the options, the requests and the
- * properties may depend on which of them is which, nor on the order in which a step walks over them.
+ * This is sound only if the nodes really are interchangeable. The core, options, requests and properties must not
+ * depend on which node is which, or on the order in which a step iterates over them.
  *
  * @paper Ip, Dill: Better verification through symmetry (1996)
  */
 import { assertOption, type NodeId } from '@troupe/protocol';
 import type { Names } from './rename.ts';
 
-/** Of the nodes that may change places: they have 720 orders. */
+/** Six nodes already have 720 permutations. */
 const SYMMETRIC_NODES_MAX = 6;
 
-/** What a renaming makes of the parts of a row. */
+/** Applies a permutation to each part of a row. */
 export interface Renamer {
-  /** The number among the states of the node that it becomes. */
+  /** Returns the renamed state's number among the states of the target node. */
   local(node: number, local: number, renaming: Renaming): number;
   flight(flight: number, renaming: Renaming): number;
   observed(observed: number, renaming: Renaming): number;
-  /** Of the requests that were made, a bit each. */
+  /** Renames the bitmask of requests made. */
   requests(made: number, renaming: Renaming): number;
 }
 
 export class Renaming {
   readonly names: Names;
-  /** Which node each becomes. */
+  /** The index that each node maps to. */
   readonly places: readonly number[];
   readonly locals: readonly number[][];
   readonly flights: number[] = [];
@@ -51,7 +51,7 @@ export class Symmetry {
       asked.length <= SYMMETRIC_NODES_MAX &&
         new Set(asked).size === asked.length &&
         asked.every((id) => nodes.includes(id)),
-      `exploration.symmetry to give at most ${SYMMETRIC_NODES_MAX} of the nodes, each once`,
+      `exploration.symmetry to return at most ${SYMMETRIC_NODES_MAX} distinct existing nodes`,
       asked,
     );
     this.#nodes = nodes.length;
@@ -69,7 +69,7 @@ export class Symmetry {
       });
   }
 
-  /** Writes the representative of a row. */
+  /** Writes the representative of `row` to `into`. */
   represent(row: Int32Array, into: Int32Array): void {
     into.set(row);
     for (const renaming of this.#renamings) {
@@ -111,7 +111,7 @@ function isLess(a: Int32Array, b: Int32Array): boolean {
   return false;
 }
 
-/** The order as it is comes first. */
+/** The identity permutation comes first. */
 function permutations(items: readonly number[]): number[][] {
   if (items.length <= 1) return [[...items]];
   return items.flatMap((item, index) => permutations(items.toSpliced(index, 1)).map((rest) => [item, ...rest]));

@@ -1,4 +1,4 @@
-/** Ways through the states, by number and in words. */
+/** Reconstructs paths through the state space and describes them. */
 import type { IntList } from './int-list.ts';
 import type { Trace } from './report.ts';
 import type { StateSpace } from './state-space.ts';
@@ -12,7 +12,7 @@ export class Traces {
     this.#parents = parents;
   }
 
-  /** The states of a shortest way, from an initial one up to this. */
+  /** Returns the states on a shortest path from an initial state to `state`. */
   path(state: number): number[] {
     return pathTo(state, this.#parents);
   }

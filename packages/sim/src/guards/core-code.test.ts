@@ -12,7 +12,7 @@ import { guardCores } from './core-code.ts';
 
 const right = mutexSimulation();
 
-/** The same, with a core that does something real in each of its steps. */
+/** Returns the simulation with a core that calls `act` in every step. */
 const doing = (act: () => unknown): Simulation<Mutex, { entries: number }> => ({
   ...right,
   core: {
@@ -24,8 +24,8 @@ const doing = (act: () => unknown): Simulation<Mutex, { entries: number }> => ({
   },
 });
 
-describe('simulation-2: nothing real gets into a core', () => {
-  it('by seed, in worker threads', async () => {
+describe('simulation-2: the guards for cores', () => {
+  it('reject real randomness in seeded runs on worker threads', async () => {
     const { found, shrunk } = await simulate({
       ...SANDBOX_DEFAULTS,
       loader: new URL('../testing/loader.fixture.ts', import.meta.url).href,
@@ -36,7 +36,9 @@ describe('simulation-2: nothing real gets into a core', () => {
       workers: 1,
     });
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_RANDOM' });
-    expect(shrunk?.violation.message).toContain('got a call of Math.random. A core draws by out.choose()');
+    expect(shrunk?.violation.message).toContain(
+      'Cannot call Math.random in a simulated run. Use out.choose() in a core',
+    );
   });
 
   it.each<[string, () => unknown]>([
@@ -46,10 +48,10 @@ describe('simulation-2: nothing real gets into a core', () => {
     ['setTimeout', () => setTimeout(() => {}, 1)],
     ['crypto.randomUUID', () => crypto.randomUUID()],
     ['worker_threads.Worker', () => new Worker('', { eval: true })],
-  ])('where it is explored, or what hangs on chance would pass for proven: %s', (name, act) => {
+  ])('reject %s in the explorer', (name, act) => {
     const { verdict, violation } = explore(doing(act));
     expect(verdict).toBe('violated');
-    expect(violation?.why).toContain(`Expected nothing real in a simulated run, got a call of ${name}.`);
+    expect(violation?.why).toContain(`Cannot call ${name} in a simulated run.`);
   });
 
   const later: [string, () => unknown][] = [
@@ -58,28 +60,28 @@ describe('simulation-2: nothing real gets into a core', () => {
     ['a microtask', () => queueMicrotask(() => {})],
     ['a tick', () => process.nextTick(() => {})],
   ];
-  it.each(later)('nor goes anything on behind its step, when nobody looks any more: %s', (_, act) => {
+  it.each(later)('reject work deferred past the step with %s', (_, act) => {
     const { verdict, violation } = explore(doing(act));
     expect(verdict).toBe('violated');
-    expect(violation?.why).toContain('Expected nothing that goes on after its event');
+    expect(violation?.why).toContain('Simulated code deferred work past its event');
     const lower = guardCores();
     try {
       const outcome = coreRunnable(doing(act)).run(tameChooser) as RunOutcome;
       expect(outcome.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_ESCAPE' });
-      // The first line of its stack that is somebody's is the one to correct.
+      // The first stack frame in user code is the line to fix.
       expect(outcome.violation?.message).toMatch(/^.*\n( +at .*<anonymous>\)\n)? +at .*core-code\.test\.ts/);
     } finally {
       lower();
     }
   });
 
-  it('and what it caught of a refusal is no way out: nowhere else does it go that way', () => {
+  it('fail the run even if the core catches the error', () => {
     const act = () => {
       try {
         Math.random();
       } catch {}
     };
-    expect(explore(doing(act)).violation?.why).toContain('got a call of Math.random');
+    expect(explore(doing(act)).violation?.why).toContain('Cannot call Math.random');
     const lower = guardCores();
     try {
       const { violation } = coreRunnable(doing(act)).run(tameChooser) as RunOutcome;
@@ -89,11 +91,11 @@ describe('simulation-2: nothing real gets into a core', () => {
     }
   });
 
-  it('but it may log, for which Node needs ticks of its own', () => {
+  it('allow logging, although Node.js streams use process.nextTick', () => {
     expect(explore(doing(() => process.stderr.write(''))).verdict).toBe('holds');
   });
 
-  it('and after an exploration nothing of the guards is left', () => {
+  it('are removed after an exploration', () => {
     const before = [Date, Math.random, setTimeout, performance.now];
     expect(explore(right).verdict).toBe('holds');
     expect([Date, Math.random, setTimeout, performance.now]).toEqual(before);

@@ -1,56 +1,56 @@
 /**
- * Cores read no clock, draw by their effects alone, and are through when their step returns. One that does otherwise is refused
- * it, in threads in which these guards are up: else a state that hung on chance would pass for proven, a seed would not repeat,
- * and what a promise does, which is after the whole run, would be seen by nobody.
+ * Enforces that cores are pure: they read no clock, get randomness only from `out.choose`, and finish all work within
+ * their step. Without these guards a seed would not reproduce its run, the explorer could pass a core that depends on
+ * real randomness, and work deferred with a promise would run unchecked after the run has finished.
  */
 import { promiseHooks } from 'node:v8';
 import { simError } from '../errors.ts';
 import { type AnyFunction, type GuardCode, type Guarded, raiseGuards } from './guards.ts';
 
 const INSTEAD: Readonly<Record<GuardCode, string>> = {
-  TROUPE_SIM_TIME: 'A core has the time from its events, as now; clients have world.now',
-  TROUPE_SIM_TIMER: 'A core sets timers by out.setTimer(), clients by world.after()',
-  TROUPE_SIM_RANDOM: 'A core draws by out.choose(), clients by world.choose()',
-  TROUPE_SIM_NETWORK: 'A core sends by out.send()',
-  TROUPE_SIM_ESCAPE: 'A core does all in the step that it is in, clients plan by world.after()',
+  TROUPE_SIM_TIME: 'Use the now field of the event in a core, or world.now in a client',
+  TROUPE_SIM_TIMER: 'Use out.setTimer() in a core, or world.after() in a client',
+  TROUPE_SIM_RANDOM: 'Use out.choose() in a core, or world.choose() in a client',
+  TROUPE_SIM_NETWORK: 'Use out.send() in a core',
+  TROUPE_SIM_ESCAPE: 'Finish all work within the step in a core, or use world.after() in a client',
 };
 
-/** A stack that begins in Node itself: its streams tick where a core logs. */
+/** Matches a stack whose top frame is in Node.js itself. Its streams call `process.nextTick` when a core logs. */
 const OF_NODE = /^.*\n +at .*\(node:/;
 
-/** Code of a simulation of cores: its cores, clients, machines and observers. */
+/** Tracks guard violations by the code of a core simulation: its cores, clients, state machines and observers. */
 class CoreCode implements Guarded {
   isRunning = false;
   #breach: Error | undefined;
 
-  /** Whoever calls it says so. */
+  /** Called before simulated code runs. */
   begin(): void {
     this.isRunning = true;
     this.#breach = undefined;
   }
 
-  /** Told of what was refused: the core may have caught it, and gone a way that it goes nowhere else. */
+  /** Records a rejected call. The core may catch the error and take a path that it would never take in production. */
   refused(error: Error): void {
     this.#breach ??= error;
   }
 
-  /** Told of what it leaves for later. Who makes a promise can't be thrown at: so `mustBeThrough` does. */
+  /** Records deferred work. A promise hook cannot throw to the caller, so `mustBeThrough` throws the error later. */
   disturb(entry: AnyFunction): void {
     if (!this.isRunning || this.#breach !== undefined) return;
     const error = simError(
       'TROUPE_SIM_ESCAPE',
-      `Expected nothing that goes on after its event, got a promise, a microtask or a tick. ${INSTEAD.TROUPE_SIM_ESCAPE}.`,
+      `Simulated code deferred work past its event with a promise, a microtask or process.nextTick(). ${INSTEAD.TROUPE_SIM_ESCAPE}.`,
     );
     Error.captureStackTrace(error, entry);
     if (!OF_NODE.test(error.stack ?? '')) this.#breach = error;
   }
 
-  /** After an event. @throws what was refused in it, and TROUPE_SIM_ESCAPE where it has left something for later */
+  /** Called after each event. @throws the first guard error of the event, or TROUPE_SIM_ESCAPE if it deferred work. */
   mustBeThrough(): void {
     if (this.#breach !== undefined) throw this.#breach;
   }
 
-  /** Sees promises too, from now on. @returns what ends that */
+  /** Starts detecting promise creation. @returns a function that stops it. */
   watch(): () => void {
     const onInit = (): void => this.disturb(onInit);
     return promiseHooks.onInit(onInit) as () => void;
@@ -59,7 +59,7 @@ class CoreCode implements Guarded {
 
 export const coreCode = new CoreCode();
 
-/** @returns what takes them down */
+/** Installs the guards for cores. @returns a function that removes them. */
 export function guardCores(): () => void {
   return raiseGuards(coreCode, INSTEAD, (error) => coreCode.refused(error));
 }

@@ -1,11 +1,11 @@
-/** An actor that does what no simulated actor may. */
+/** An actor that calls the APIs that simulations forbid. */
 import { randomBytes, randomInt } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { scheduler, setTimeout as wait } from 'node:timers/promises';
 import { defineActor } from '@troupe/actors';
 
-// As libraries do, when they are loaded.
+// Capture the functions at load time, as libraries do.
 const { random } = Math;
 const { now } = Date;
 const { randomFillSync } = createRequire(import.meta.url)('node:crypto') as typeof import('node:crypto');

@@ -42,15 +42,15 @@ test.each<[Act, string]>([
 ])('an actor that calls %s fails its run with %s', async (what, code) => {
   const { violation } = await doing(what);
   expect(violation).toMatchObject({ kind: 'error', property: code });
-  // The first line of its stack is the one to correct.
-  expect(violation?.message).toMatch(/^TroupeError: Expected nothing real.*\n +at .*guards\.fixture\.ts/);
+  // The first stack frame is the line to fix.
+  expect(violation?.message).toMatch(/^TroupeError: Cannot call.*\n +at .*guards\.fixture\.ts/);
 });
 
 test.each<Act>(['a date of its own', 'microtask', 'tick'])('an actor may use %s', async (what) => {
   expect((await doing(what)).violation).toBeUndefined();
 });
 
-test('an actor that goes on after it awaited a real file fails its run with TROUPE_SIM_ESCAPE', async () => {
+test('an actor that resumes after real file I/O fails its run with TROUPE_SIM_ESCAPE', async () => {
   const { violation } = await runActors(
     defineActorSimulation({
       name: 'escape',
@@ -71,7 +71,7 @@ test('an actor that goes on after it awaited a real file fails its run with TROU
   expect(violation?.property).toBe('TROUPE_SIM_ESCAPE');
 });
 
-test('a real file that is not read before all virtual time has passed is TROUPE_SIM_ESCAPE, and no program without end', async () => {
+test('file I/O that completes after virtual time has run out is reported as TROUPE_SIM_ESCAPE, not as a hang', async () => {
   const { violation } = await runActors(
     defineActorSimulation({
       name: 'late-escape',
@@ -86,8 +86,8 @@ test('a real file that is not read before all virtual time has passed is TROUPE_
   expect(violation?.property).toBe('TROUPE_SIM_ESCAPE');
 });
 
-test('a rejection that nobody handles fails its run with TROUPE_SIM_UNHANDLED', async () => {
-  // The test runner listens too, and would take it for its own.
+test('an unhandled rejection fails its run with TROUPE_SIM_UNHANDLED', async () => {
+  // Remove the test runner's listener, which would report the rejection as a test failure.
   const others = process.listeners('unhandledRejection');
   process.removeAllListeners('unhandledRejection');
   try {
@@ -109,7 +109,7 @@ test('a rejection that nobody handles fails its run with TROUPE_SIM_UNHANDLED', 
   }
 });
 
-test('after a run nothing of the guards is left', async () => {
+test('the guards are removed after a run', async () => {
   const before = [Date, Date.now, Math.random, setTimeout, fetch, performance.now, process.nextTick];
   await doing('Math.random');
   expect([Date, Date.now, Math.random, setTimeout, fetch, performance.now, process.nextTick]).toEqual(before);
@@ -117,7 +117,7 @@ test('after a run nothing of the guards is left', async () => {
   expect(Date.now()).toBeGreaterThan(0);
 });
 
-/** One seed, in a worker thread. */
+/** Runs one seed on a worker thread. */
 const simulated = (argument: Act | 'loop') =>
   simulate({
     ...SANDBOX_DEFAULTS,
@@ -133,13 +133,13 @@ test.each<[Act, string]>([
   ['Math.random, kept', 'TROUPE_SIM_RANDOM'],
   ['Date.now, kept', 'TROUPE_SIM_TIME'],
   ['randomFillSync, kept', 'TROUPE_SIM_RANDOM'],
-])('what an actor has kept since its module was loaded is refused too: %s', async (what, code) => {
+])('a function captured at module load time is guarded too: %s', async (what, code) => {
   const { found } = await simulated(what);
   expect(found?.violation).toMatchObject({ kind: 'error', property: code });
   expect(found?.violation.message).toMatch(/ctx\./);
 });
 
-test('a handler that never ends is reported with its node, its actor and its message', async () => {
+test('a handler that hangs is reported with its node, actor and message', async () => {
   const { found } = await simulated('loop');
   expect(found?.violation.property).toBe('TROUPE_SIM_ENDLESS');
   expect(found?.violation.message).toMatch(/n1\/offender#\d+ handling 'loop'/);

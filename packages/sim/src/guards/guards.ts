@@ -1,6 +1,6 @@
 /**
- * While a simulation's events happen, what would let in real time or chance throws: clocks, timers, randomness, the network.
- * Between events, for the machinery of the process, everything is as it was; after the run nothing of this is left.
+ * Replaces real clocks, timers, randomness and network calls with guards that throw while simulated code runs. Between
+ * events the guards forward to the originals, and after the run they are removed.
  */
 import { createRequire, syncBuiltinESMExports } from 'node:module';
 import { scheduler } from 'node:timers/promises';
@@ -14,19 +14,22 @@ export type GuardCode =
   | 'TROUPE_SIM_ESCAPE';
 export type AnyFunction = (...args: unknown[]) => unknown;
 
-/** What is simulated, as the guards see it. */
+/** The simulated code that the guards watch. */
 export interface Guarded {
-  /** Its own code runs, and not the machinery around it. */
+  /** Whether simulated code is running now, as opposed to the simulator or the rest of the process. */
   readonly isRunning: boolean;
-  /** It planned something that no promise tells of: a tick, or a microtask. `entry`: the function that took the call. */
+  /**
+   * Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. `entry` is the guard's stack
+   * frame.
+   */
   disturb(entry: AnyFunction): void;
 }
 
 const require = createRequire(import.meta.url);
-/** Builtin modules as CommonJS sees them: what is changed here is changed for `import` too, once it is synchronised. */
+/** Returns a built-in module's CommonJS exports. Changes to them reach `import` after `syncBuiltinESMExports`. */
 const builtin = (name: string): object => require(name) as object;
 
-/** What is guarded: where it stands, its names, and the code of what it throws. */
+/** The guarded functions: their owner's name, the owner, the error code, and the function names. */
 const GUARDED: readonly (readonly [where: string, holder: () => object, code: GuardCode, names: readonly string[]])[] =
   [
     ['Math', () => Math, 'TROUPE_SIM_RANDOM', ['random']],
@@ -67,7 +70,10 @@ const GUARDED: readonly (readonly [where: string, holder: () => object, code: Gu
     ],
   ];
 
-/** Calls that are part of JavaScript's own turns: who is guarded is told, and waits for them or refuses them. */
+/**
+ * Functions that defer work without real time. Calls are reported to `Guarded.disturb`, which waits for or rejects
+ * them.
+ */
 const AWAITED: readonly (readonly [holder: () => object, name: string])[] = [
   [() => globalThis, 'queueMicrotask'],
   [() => process, 'nextTick'],
@@ -75,23 +81,23 @@ const AWAITED: readonly (readonly [holder: () => object, name: string])[] = [
 
 interface Guarding {
   readonly guarded: Guarded;
-  /** What to use in the place of what is real. */
+  /** The alternative to recommend for each error code. */
   readonly instead: Readonly<Record<GuardCode, string>>;
   readonly onBreach: (error: Error) => void;
 }
 
 /**
- * Whom the guards ask. There is one set of them in a thread, whatever it simulates: what a module has kept of them since it was
- * loaded, as in `const { random } = Math`, guards each run after that.
+ * The current target of the guards. It is shared by the whole thread, so a guard that a module captured earlier (as in
+ * `const { random } = Math`) still works in later runs.
  */
 let guarding: Guarding | undefined;
 
 /**
- * Puts the guards up, or has those that are up guard something else for a while.
+ * Installs the guards, or temporarily points installed guards at other code.
  *
- * @param instead what to use, by code
- * @param onBreach told of every call that is refused, as who called may catch what it throws
- * @returns what undoes it
+ * @param instead The alternative to recommend for each error code.
+ * @param onBreach Called for every rejected call, because simulated code may catch the error.
+ * @returns A function that restores the previous state.
  */
 export function raiseGuards(
   guarded: Guarded,
@@ -110,19 +116,19 @@ export function raiseGuards(
 function refuse(what: string, code: GuardCode, entry: AnyFunction): void {
   if (guarding?.guarded.isRunning !== true) return;
   const instead = guarding.instead[code];
-  const error = simError(code, `Expected nothing real in a simulated run, got a call of ${what}. ${instead}.`);
+  const error = simError(code, `Cannot call ${what} in a simulated run. ${instead}.`);
   Error.captureStackTrace(error, entry);
   guarding.onBreach(error);
   throw error;
 }
 
-/** @returns what puts the originals back */
+/** @returns a function that restores the originals. */
 function replaceAll(): () => void {
   const undo: (() => void)[] = [];
   const replace = (holder: object, name: string, make: (original: AnyFunction) => unknown): void => {
     const own = Object.getOwnPropertyDescriptor(holder, name);
     const original = (holder as Record<string, unknown>)[name];
-    // What can't be replaced calls what is: `getRandomValues` of node:crypto is that of globalThis.crypto.
+    // A non-configurable function forwards to a guarded one: `getRandomValues` in node:crypto calls globalThis.crypto.
     if (typeof original !== 'function' || own?.configurable === false) return;
     Object.defineProperty(holder, name, {
       value: make(original as AnyFunction),
@@ -157,10 +163,13 @@ function replaceAll(): () => void {
   };
 }
 
-/** Told of a call, with the function that took it: what stands above that in the stack is the caller's. */
+/** Checks a call. `entry` is the guard function, used to make stack traces start at its caller. */
 type Check = (entry: AnyFunction) => void;
 
-/** With the original's own properties: `process.hrtime.bigint`, `setTimeout[promisify.custom]`. */
+/**
+ * Wraps a function in a proxy, which keeps properties such as `process.hrtime.bigint` and
+ * `setTimeout[promisify.custom]`.
+ */
 function checked(original: AnyFunction, check: Check): AnyFunction {
   const handler = {
     apply(target: AnyFunction, self: unknown, args: unknown[]): unknown {
@@ -179,7 +188,7 @@ function checked(original: AnyFunction, check: Check): AnyFunction {
   return new Proxy(original, handler);
 }
 
-/** `new Date(value)` makes what it says; without a value it would read the clock. */
+/** Guards only the uses of `Date` that read the clock. `new Date(value)` is allowed. */
 function guardedDate(original: AnyFunction): unknown {
   const now = checked((original as unknown as DateConstructor).now as AnyFunction, (entry) =>
     refuse('Date.now', 'TROUPE_SIM_TIME', entry),

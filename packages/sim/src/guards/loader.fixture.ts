@@ -1,4 +1,4 @@
-/** Loads a simulation whose actor does what it must not, or never ends, for the tests of the sandbox. */
+/** Loads a simulation whose actor calls a forbidden API or hangs, for the sandbox tests. */
 
 import { defineActorSimulation } from '../actors/actor-simulation.ts';
 import { actorRunnable, type Runnable } from '../run/runnable.ts';

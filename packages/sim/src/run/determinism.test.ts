@@ -26,14 +26,14 @@ describe('the same seed', () => {
   it.each([
     ['mutual exclusion', coreRunnable(mutexSimulation())],
     ['the probe', coreRunnable(probeSimulation)],
-  ])('does the same twice, in all that can be seen (%s)', async (_, runnable) => {
+  ])('produces identical runs (%s)', async (_, runnable) => {
     for (let seed = 0; seed < 12; seed++) {
       expect(await runnable.run(chooserOf(seed, 'mixed'))).toEqual(await runnable.run(chooserOf(seed, 'mixed')));
       if (seed < 4) expect(await firstDifference(runnable, () => chooserOf(seed, 'mixed'))).toBeUndefined();
     }
   });
 
-  it.each(STRATEGIES)('simulation-1: is drawn from its beginning, whatever ran before it (%s)', async (strategy) => {
+  it.each(STRATEGIES)('simulation-1: produces the same run regardless of earlier runs (%s)', async (strategy) => {
     const hashes = async (seeds: readonly number[]): Promise<Map<number, string>> => {
       const runnable = coreRunnable(mutexSimulation());
       const found = new Map<number, string>();
@@ -45,14 +45,14 @@ describe('the same seed', () => {
     expect(new Set(there.values()).size).toBe(6);
   });
 
-  it('is reported where a core draws from elsewhere, with the first event that differs', async () => {
+  it('is reported as nondeterministic if a core uses Math.random, with the first differing event', async () => {
     const runnable = coreRunnable(withStep((kind) => (kind === 'request' ? Math.random() : 0)));
     const { found } = await runSeeds(runnable, 0, 1, 'random');
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_NONDETERMINISTIC' });
-    expect(found?.violation.message).toMatch(/got first what came of 'request enter'.*Math\.random/);
+    expect(found?.violation.message).toMatch(/runs: first result of 'request enter'.*Math\.random/);
   });
 
-  it('is not the core’s matter where a property changes what it is shown: that is refused, and no finding', async () => {
+  it('reports a property that mutates node state as a definition error, not a violation', async () => {
     const simulation: Simulation<Mutex, { entries: number }> = {
       ...mutexSimulation(),
       always: { 'asked less than 10 times': ({ nodes: [first] }) => first !== undefined && first.state.clock++ < 10 },
@@ -61,12 +61,12 @@ describe('the same seed', () => {
       const { found } = await runSeeds(coreRunnable(simulation), seed, seed + 1, 'random');
       expect(found?.violation).toMatchObject({
         property: 'TROUPE_SIM_DEFINITION',
-        message: expect.stringContaining("property 'asked less than 10 times' to leave the states") as unknown,
+        message: expect.stringContaining("mutated by property 'asked less than 10 times'") as unknown,
       });
     }
   });
 
-  it('is not judged by properties that change what was observed', async () => {
+  it('reports a property that mutates the observed value as a definition error', async () => {
     const simulation: Simulation<Mutex, { entries: number }> = {
       ...mutexSimulation(),
       always: { 'nobody came in since': ({ observed }) => observed.entries++ >= 0 },
@@ -77,11 +77,11 @@ describe('the same seed', () => {
 
   it.each([
     ['before it arrived', 'request'],
-    ['in the step that took it', 'message'],
-  ])('is refused where a core changes a message, which nodes share: %s', async (when, changesOn) => {
+    ['in the step that received it', 'message'],
+  ])('reports a core that mutates a shared message %s', async (when, changesOn) => {
     const right = mutexSimulation();
     const step: typeof right.core.step = ({ nodes, deferred }, event, out) => {
-      // What is sent is a part of the state, and no copy.
+      // The message shares an array with the state instead of copying it.
       const message = { kind: 'request', at: 1, deferred } as const;
       if (event.kind === 'request') for (const node of nodes) out.send(node, message);
       if (event.kind !== changesOn) return;
@@ -91,11 +91,11 @@ describe('the same seed', () => {
     const { found } = await runSeeds(coreRunnable({ ...right, core: { ...right.core, step } }), 0, 1, 'random');
     expect(found?.violation).toMatchObject({
       property: 'TROUPE_SIM_DEFINITION',
-      message: expect.stringMatching(`message n.→n. request to stay as it was sent, got a change ${when}`) as unknown,
+      message: expect.stringMatching(`Message n.→n. request was mutated ${when}`) as unknown,
     });
   });
 
-  it('is reported where a core keeps state outside of its own', async () => {
+  it('is reported as nondeterministic if a core keeps data outside its state', async () => {
     let kept = 0;
     const runnable = coreRunnable(withStep((kind) => (kind === 'timeout' && ++kept % 37 === 0 ? 7 : 0)));
     const { found } = await runSeeds(runnable, 0, 2_000, 'random');

@@ -1,6 +1,6 @@
 /**
- * Is a run its list of choices? The same choices must lead to the same run; where they don't, something draws from
- * elsewhere, or keeps state that outlives the run.
+ * Checks that the same choices produce the same run. If they do not, the simulated code uses another source of
+ * randomness or keeps state between runs.
  */
 import type { Chooser, Occasion } from '../choices/chooser.ts';
 import { DelegatingChooser } from '../choices/delegating-chooser.ts';
@@ -9,14 +9,14 @@ import { Tracer } from '../trace.ts';
 import { quietly } from './logs.ts';
 import type { Runnable } from './runnable.ts';
 
-/** Every so many seeds are run twice. */
+/** One seed in this many is run twice, and the outcomes are compared. */
 const AGAIN_EVERY = 50;
-/** And of every so many also messages and states are compared, which is slow. */
+/** For one seed in this many, messages and states are compared too, which is slow. */
 const CLOSELY_EVERY = 1_000;
-/** What is said of a run that is looked at closely. */
+/** The maximum number of lines compared in a detailed comparison. */
 const LINES_MAX = 200_000;
 
-/** @returns what is wrong, where a run of this seed is to be repeated and is not the same again */
+/** Reruns the seed if it is due for a check. @returns the nondeterminism or definition error found, if any. */
 export async function checkAgain(
   runnable: Runnable,
   seed: number,
@@ -24,14 +24,14 @@ export async function checkAgain(
   outcome: RunOutcome,
 ): Promise<Violation | undefined> {
   const isClose = seed % CLOSELY_EVERY === 0;
-  // What properties have changed themselves they may find wrong, and it is no finding.
+  // A property that mutates the view can cause a false violation, so rule that out first.
   const mayBeSpoilt = isClose || outcome.violation !== undefined;
   const spoilt = mayBeSpoilt ? await quietly(() => wrongDefinition(runnable, chooser())) : undefined;
   if (spoilt !== undefined || seed % AGAIN_EVERY !== 0) return spoilt;
   return await quietly(() => compare(runnable, chooser, outcome, isClose));
 }
 
-/** With a tracer it is seen whether properties change what they are shown. */
+/** Reruns with a tracer, which enables the check for properties that mutate the view. */
 async function wrongDefinition(runnable: Runnable, chooser: Chooser): Promise<Violation | undefined> {
   const { violation } = await runnable.run(chooser, new Tracer());
   return violation?.property === 'TROUPE_SIM_DEFINITION' ? violation : undefined;
@@ -49,16 +49,16 @@ async function compare(
   if (isSame && !isClose) return undefined;
   const difference = await firstDifference(runnable, chooser);
   if (difference === undefined && isSame) return undefined;
-  return nondeterministic(difference ?? 'it happens rarely', outcome);
+  return nondeterministic(difference ?? 'a difference that did not recur', outcome);
 }
 
-/** Runs it twice, and compares all that can be seen. @returns the first that differs */
+/** Runs twice and compares every choice, event and state. @returns the first difference, if any. */
 export async function firstDifference(runnable: Runnable, chooser: () => Chooser): Promise<string | undefined> {
   const first: string[] = [];
   await watch(runnable, chooser(), (line) => first.push(line));
   let difference: string | undefined;
   let at = 0;
-  // Compared as it comes: the text of one run is large enough.
+  // Compare line by line to avoid keeping the text of both runs in memory.
   const compared = (line: string): void => {
     const before = first[at++] ?? 'the end';
     if (line !== before) difference ??= `first ${before}, then ${line}`;
@@ -75,7 +75,7 @@ export function nondeterministic(
   return {
     kind: 'error',
     property: 'TROUPE_SIM_NONDETERMINISTIC',
-    message: `Expected the same choices to lead to the same run, got ${difference}. Look for Math.random, clocks, and state that is kept outside of what is simulated.`,
+    message: `The same choices produced different runs: ${difference}. Look for Math.random(), real clocks, and state kept outside the simulated system.`,
     at: ticks,
     events,
     states: [],
@@ -90,7 +90,7 @@ async function watch(runnable: Runnable, chooser: Chooser, say: (line: string) =
   say(violation === undefined ? 'no violation' : `${violation.kind} '${violation.property}'`);
 }
 
-/** Says what is chosen and what begins, and before the next begins, what came of the last. */
+/** Emits a line for each choice and event, and for each event's result before the next one begins. */
 class WatchingChooser extends DelegatingChooser {
   readonly #tracer: Tracer;
   readonly #say: (line: string) => void;
@@ -117,7 +117,7 @@ class WatchingChooser extends DelegatingChooser {
   close(): void {
     this.#write(() => {
       const last = this.#tracer.events.at(-1);
-      return last === undefined ? 'nothing' : `what came of '${last.text}': ${JSON.stringify(last)}`;
+      return last === undefined ? 'nothing' : `result of '${last.text}': ${JSON.stringify(last)}`;
     });
   }
 

@@ -11,7 +11,7 @@ const options = (argument: string, more: Partial<SandboxOptions> = {}): SandboxO
 });
 
 describe('an exploration in a worker thread', () => {
-  it('goes through every state, as it does in this one', async () => {
+  it('gives the same verdicts as on the main thread', async () => {
     expect(await exploreInSandbox(options('right'), {})).toMatchObject({ verdict: 'holds', neverHeld: [] });
     expect(await exploreInSandbox(options('right'), { maxStates: 5 })).toMatchObject({ bound: 'maxStates' });
     expect(await exploreInSandbox(options('wrong'), {})).toMatchObject({
@@ -20,20 +20,20 @@ describe('an exploration in a worker thread', () => {
     });
   });
 
-  it('ends a step that never ends, and names it', async () => {
+  it('terminates a step that hangs, and names it', async () => {
     await expect(exploreInSandbox(options('endless', { stallMilliseconds: 500 }), {})).rejects.toMatchObject({
       code: 'TROUPE_SIM_ENDLESS',
-      message: expect.stringMatching(/longer than 500 ms: n\d receives .*grant.* from n\d/),
+      message: expect.stringMatching(/within 500 ms: n\d receives .*grant.* from n\d/),
     });
   });
 
-  it('ends one that allocates without bound', async () => {
+  it('terminates a step that allocates without bound', async () => {
     await expect(exploreInSandbox(options('greedy', { heapMegabytes: 128 }), {})).rejects.toMatchObject({
       code: 'TROUPE_SIM_MEMORY',
     });
   });
 
-  it('reports a promise that a step leaves to be rejected, as runs by seed do, and not now and then', async () => {
+  it('reliably reports an unhandled rejection from a step, as seeded runs do', async () => {
     for (let time = 0; time < 5; time++)
       await expect(exploreInSandbox(options('rejects'), {})).rejects.toMatchObject({
         code: 'TROUPE_SIM_ENDED',
@@ -41,7 +41,7 @@ describe('an exploration in a worker thread', () => {
       });
   });
 
-  it('refuses what is no definition', async () => {
+  it('rejects an invalid definition', async () => {
     await expect(exploreInSandbox(options('malformed'), {})).rejects.toMatchObject({ code: 'TROUPE_SIM_DEFINITION' });
   });
 });

@@ -1,4 +1,4 @@
-/** Explores in a worker thread that is watched: a step that never ends, or takes all memory, is ended and named. */
+/** Runs the explorer in a monitored worker thread, which is terminated if a step hangs or uses too much memory. */
 import * as Comlink from 'comlink';
 import type { ActorExplorationReport } from '../actors/explore-actors.ts';
 import { simError } from '../errors.ts';
@@ -8,18 +8,28 @@ import type { ExploreBounds, ExploreWatch } from './runnable.ts';
 import { Fatal, Sandbox } from './sandbox.ts';
 import type { SandboxOptions } from './sandbox-options.ts';
 
-/** A search keeps what it has met, and looks through all of it at its end. */
+/**
+ * The default limits for `exploreInSandbox`. They are higher than `SANDBOX_DEFAULTS` because a search keeps all visited
+ * states and analyzes them at the end.
+ */
 export const EXPLORE_SANDBOX_DEFAULTS = { stallMilliseconds: 30_000, heapMegabytes: 4_096 } as const;
 
 export interface ExploreInSandbox {
+  /** Called periodically with the progress of the search. */
   readonly onProgress?: ExploreWatch['onProgress'];
-  /** Ends it where it is: the report tells what there was by then. */
+  /** Stops the search early. The report covers what was explored until then. */
   readonly signal?: AbortSignal;
 }
 
 /**
- * @throws TROUPE_SIM_DEFINITION, TROUPE_SIM_MODEL, TROUPE_CORE_OPTIONS
- * @throws TROUPE_SIM_ENDLESS, TROUPE_SIM_MEMORY with the step
+ * Explores a simulation's state space in a monitored worker thread.
+ *
+ * @param sandboxed How to load the simulation, and the worker's time and memory limits.
+ * @param bounds Limits and options for the search.
+ * @throws TROUPE_SIM_DEFINITION if the simulation does not load, or its definition or options are invalid.
+ * @throws TROUPE_SIM_NONDETERMINISTIC if repeating a step gives a different result.
+ * @throws TROUPE_SIM_ENDLESS, TROUPE_SIM_MEMORY or TROUPE_SIM_ENDED if a step hangs, uses too much memory or exits the
+ * thread. The message names the step.
  */
 export async function exploreInSandbox(
   sandboxed: SandboxOptions,

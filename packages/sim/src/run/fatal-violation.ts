@@ -1,4 +1,4 @@
-/** What a worker's end says of the simulation that ran in it, and what an error that it told of does. */
+/** Converts a worker's death, or an error that it reported, into a violation or an error for the caller. */
 import { simError } from '../errors.ts';
 import type { Violation } from '../outcome.ts';
 import type { Fatal } from './sandbox.ts';
@@ -12,23 +12,20 @@ export function fatalViolation({ kind, message: why }: Fatal, label: string, opt
   const [property, message] = {
     endless: [
       'TROUPE_SIM_ENDLESS',
-      `Expected every event to end, got one that took longer than ${options.stallMilliseconds} ms: ${label}.`,
+      `An event did not finish within ${options.stallMilliseconds} ms: ${label}. Look for an infinite loop there.`,
     ] as const,
     memory: [
       'TROUPE_SIM_MEMORY',
-      `Expected a run to need at most ${options.heapMegabytes} MB, got more at this event: ${label}.`,
+      `The run used more than ${options.heapMegabytes} MB of memory at this event: ${label}. Look for unbounded growth there.`,
     ] as const,
-    ended: [
-      'TROUPE_SIM_ENDED',
-      `Expected a run to leave its thread alone, got at this event: ${label}: ${why}`,
-    ] as const,
+    ended: ['TROUPE_SIM_ENDED', `The simulation thread exited at this event: ${label}: ${why}`] as const,
   }[kind];
   return { kind: 'error', property, message, at: 0, events: 0, states: [] };
 }
 
 export function loadFailure({ code, message }: { readonly code: string | undefined; readonly message: string }): Error {
-  // Of Troupe's own: it says what was expected.
+  // A Troupe error already has a complete message.
   if (code === 'TROUPE_SIM_NONDETERMINISTIC') return simError(code, message);
   if (code !== undefined) return simError('TROUPE_SIM_DEFINITION', message);
-  return simError('TROUPE_SIM_DEFINITION', `Expected a module that loads, got: ${message}`);
+  return simError('TROUPE_SIM_DEFINITION', `Cannot load the simulation module: ${message}`);
 }

@@ -1,9 +1,9 @@
 /**
- * What simulated code logs. A run is repeated where it is made small, and where it is compared with itself: that is not told
- * again, or nobody would find in it what belongs to the run that is shown.
+ * Controls the output of simulated code. Shrinking and determinism checks repeat a run many times. Their output is
+ * suppressed so that it does not bury the output of the reported run.
  */
 
-/** Without a word of what `work` logs. */
+/** Runs `work` with stdout and stderr suppressed. */
 export async function quietly<T>(work: () => Promise<T>): Promise<T> {
   const loud = [process.stdout, process.stderr].map((stream) => [stream, stream.write] as const);
   for (const [stream] of loud) stream.write = () => true;
@@ -14,7 +14,7 @@ export async function quietly<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Resolves when it has left this thread, which may then be ended. */
+/** Resolves once buffered output has been flushed, after which the thread can be terminated. */
 export async function logsToLeave(): Promise<void> {
   for (const stream of [process.stdout, process.stderr])
     if (stream.writableLength > 0) await new Promise<void>((resolve) => stream.write('', () => resolve()));

@@ -13,7 +13,7 @@ type Relay = Shape<{
   Timer: 'idle';
 }>;
 
-/** What anybody is asked to say goes to the last node, once. Each has a timer that does nothing, as heartbeats do. */
+/** Each request sends one message to the last node. Every node also has an idle timer, like a heartbeat. */
 const relay: Core<Relay> = {
   name: 'relay',
   init: ({ last }) => ({ last, asked: 0, heard: 0 }),
@@ -26,7 +26,7 @@ const relay: Core<Relay> = {
   },
 };
 
-/** It forgets what it was asked. */
+/** A buggy relay that never sends. */
 const mute: Core<Relay> = {
   ...relay,
   step(state, event, out) {
@@ -60,7 +60,7 @@ const isAnswered: Properties<Relay, unknown> = {
     nodes.every(({ state }) => state.asked === 0) || nodes.some(({ state }) => state.heard > 0),
 };
 
-/** Of a failure made small: events before the calm, what clients still do, and how many messages are lost. */
+/** Shrinks the first failure, and returns its events before the fault-free phase, its client actions and its faults. */
 async function leaves(more: Partial<Simulation<Relay>>) {
   const { spans, outcome, violation, before, isDone } = await smallest(coreRunnable({ ...simulation, ...more }));
   const acts = spans.filter(({ origin, skipped }) => origin === 'client' && skipped !== true).length;
@@ -69,34 +69,31 @@ async function leaves(more: Partial<Simulation<Relay>>) {
   return { events: violation.events - outcome.calmEvents, acts, faults: outcome.faults };
 }
 
-describe('a promise of progress, made small where it is broken', () => {
+describe('shrinking a progress failure', () => {
   const links = { lossPerMille: 900, duplicatePerMille: 0, partitions: false };
   const processes = { crashes: () => 0, pauses: false, slow: false, omission: false };
 
   it.each([
     ['eventually', { eventually: isHeard }],
     ['finally', { finally: isHeard }],
-  ])('%s: one who asks stays, and the loss that breaks it: without faults he would be heard', async (_, promise) => {
+  ])('%s: keeps one request and the loss that causes the failure', async (_, promise) => {
     const { events, acts, faults } = await leaves({ ...promise, faults: { links, processes } });
     expect(acts).toBe(1);
     expect(faults).toEqual({ loss: 1 });
-    // He acts, and his node is asked; the timers wait for the calm.
+    // The client acts and its node receives the request. Timers are postponed to the fault-free phase.
     expect(events).toBe(2);
   });
 
   it.each([
     ['eventually', { eventually: isAnswered }],
     ['finally', { finally: isAnswered }],
-  ])(
-    '%s: one who asks stays where it is broken without faults, since it is kept where nobody asks',
-    async (_, promise) => {
-      const { acts, faults } = await leaves({ ...promise, core: mute });
-      expect(acts).toBe(1);
-      expect(faults).toEqual({});
-    },
-  );
+  ])('%s: keeps one request if the property fails without faults but holds without clients', async (_, promise) => {
+    const { acts, faults } = await leaves({ ...promise, core: mute });
+    expect(acts).toBe(1);
+    expect(faults).toEqual({});
+  });
 
-  it('all who ask stay where it is never kept: nothing says which of them are needed', async () => {
+  it('keeps all requests if the property also fails without clients', async () => {
     const { acts } = await leaves({ core: mute, eventually: isHeard });
     expect(acts).toBe(CLIENTS);
   });

@@ -1,10 +1,11 @@
 /**
- * Tells a promise of progress that is broken from one that is not due. What clients do may be what progress comes from: to
- * leave it out can break the promise in a way of its own, and that would be another failure.
+ * Keeps shrinking from replacing a real `finally` or `eventually` failure with a trivial one. Progress may depend on
+ * client actions, so removing them can violate the property for a different reason.
  *
- * So there is a control: the same clients in a world without faults. Where the promise is kept there, faults have broken
- * it, and whatever is left out must leave the control as it is. Where it is not kept there either, but is where no client
- * does anything, it binds only those who ask: then they may ask for less. Where it is never kept, clients stay as they are.
+ * The control experiment runs the same clients without faults. There are three cases:
+ * - The property holds in the control, so faults caused the failure. Every shrunk run must still pass its control.
+ * - It fails in the control but holds with no clients, so client actions trigger the failure. They may be removed.
+ * - It fails in both. Client actions are kept.
  */
 import type { Chooser, Occasion } from '../choices/chooser.ts';
 import { DelegatingChooser } from '../choices/delegating-chooser.ts';
@@ -16,7 +17,7 @@ import { BUGGIFY } from '../world/buggify.ts';
 import { BYZANTINE_NODES } from '../world/core-run.ts';
 import type { Runnable } from './runnable.ts';
 
-/** A promise that is looked at when a run has come to rest. */
+/** Returns whether the violated property is one that is decided at the end of a run. */
 export function isOfProgress({ kind }: Violation): boolean {
   return kind === 'finally' || kind === 'eventually';
 }
@@ -43,7 +44,7 @@ export class ProgressControl {
     return this.#kept !== 'never';
   }
 
-  /** Whether the promise that these break is due in them. */
+  /** Returns whether a candidate schedule still passes the control experiment, if it is required to. */
   async isDue(spans: readonly Span[]): Promise<boolean> {
     return this.#kept !== 'without faults' || isKept(this.#runnable, new ReplayingChooser(withoutFaults(spans)));
   }
@@ -53,7 +54,7 @@ async function isKept(runnable: Runnable, chooser: Chooser): Promise<boolean> {
   return (await runnable.run(chooser)).violation === undefined;
 }
 
-/** What clients and cores choose stays; nothing is drawn that goes wrong, and nothing of a node is late. */
+/** Keeps the choices of clients and cores, but disables all faults and restores skipped node events. */
 function withoutFaults(spans: readonly Span[]): Span[] {
   return spans.map(({ skipped, ...span }) => ({
     ...span,

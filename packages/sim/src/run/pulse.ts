@@ -1,8 +1,9 @@
 /**
- * Signs of life of a worker that simulates, in shared memory: which seed, and how many events; and the other way, that a
- * search is to end where it is. A worker that hangs or runs
- * out of memory can't be asked what it was doing; so the run is repeated, which is the same again, and writes down what
- * each event is before it happens.
+ * A simulation worker's heartbeat in shared memory: its current seed and event count. In the other direction, a flag
+ * asks a search to stop.
+ *
+ * A worker that hangs or runs out of memory cannot report what it was doing. The parent therefore repeats the run,
+ * which is deterministic, with each event's label written here before the event happens.
  */
 import type { Chooser, Occasion } from '../choices/chooser.ts';
 import { DelegatingChooser } from '../choices/delegating-chooser.ts';
@@ -16,9 +17,9 @@ const TEXT_MAX = 512;
 
 export interface Beat {
   readonly seed: number;
-  /** That have begun; goes round at 2^32. */
+  /** The number of events started, modulo 2^32. */
   readonly events: number;
-  /** What the last event was, where it is written down. */
+  /** The label of the last event, if labels are being recorded. */
   readonly label: string;
 }
 
@@ -42,7 +43,7 @@ export class Pulse {
     };
   }
 
-  /** Asks a search to end where it is: a thread that is busy hears no message. */
+  /** Asks a search to stop. This uses shared memory because a busy thread receives no messages. */
   cut(): void {
     this.#words[CUT] = 1;
   }
@@ -66,12 +67,12 @@ export class Pulse {
   }
 }
 
-/** Shows that the run goes on. */
+/** Updates the heartbeat on every event. */
 export class PulsingChooser extends DelegatingChooser {
   readonly #pulse: Pulse;
   readonly #isCareful: boolean;
 
-  /** `isCareful`: each event is written down. */
+  /** With `isCareful`, also records the label of each event. */
   constructor(inner: Chooser, pulse: Pulse, isCareful: boolean) {
     super(inner);
     this.#pulse = pulse;

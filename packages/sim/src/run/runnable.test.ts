@@ -3,7 +3,7 @@ import { defineActorSimulation } from '../actors/actor-simulation.ts';
 import { Book } from '../actors/explore-actors.fixture.ts';
 import { actorRunnable } from './runnable.ts';
 
-it('an exploration of actors keeps to each bound that it is given, and refuses what is of cores alone', async () => {
+it('an exploration of actors respects its limits, and rejects options that apply only to cores', async () => {
   const { explore } = actorRunnable(
     defineActorSimulation({
       name: 'two writers',

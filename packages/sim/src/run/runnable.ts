@@ -1,4 +1,4 @@
-/** Whatever can be run under a chooser: a simulation of cores, or of actors. */
+/** A common interface for simulations of cores and of actors. */
 
 import { assertOption, type CoreShape } from '@troupe/protocol';
 import { runActors } from '../actors/actor-run.ts';
@@ -14,29 +14,47 @@ import type { Simulation } from '../simulation.ts';
 import type { Tracer } from '../trace.ts';
 import { CoreRun } from '../world/core-run.ts';
 
+/** A simulation that is ready to run or explore. Create one with `coreRunnable` or `actorRunnable`. */
 export interface Runnable {
+  /** The name of the simulation. */
   readonly name: string;
-  /** Conditions that some run must reach. */
+  /** The names of the conditions that at least one run must reach. */
   readonly sometimes: readonly string[];
+  /** Performs one run with the given choices, and records its events in `tracer` if given. */
   run(chooser: Chooser, tracer?: Tracer): RunOutcome | Promise<RunOutcome>;
-  /** Goes through its small configuration. @throws TROUPE_SIM_DEFINITION where it has none */
+  /**
+   * Explores the simulation's `exploration` configuration.
+   *
+   * @throws TROUPE_SIM_DEFINITION if the simulation has none.
+   */
   explore(options: ExploreBounds, watch: ExploreWatch): ExplorationReport | Promise<ActorExplorationReport>;
 }
 
-/** Of actors, `maxStates` bounds the runs, and `maxDepth` the choices of a run that are varied; the others are of cores alone. */
+/**
+ * Limits for a search. For actors, `maxStates` limits the number of runs and `maxDepth` the number of choices varied
+ * per run. The other options apply only to cores.
+ */
 export type ExploreBounds = Omit<ExploreOptions, keyof ExploreWatch>;
 
+/** Callbacks that monitor and stop a search. */
 export interface ExploreWatch {
+  /** Called as a heartbeat while the search works. `what` describes the step that is about to run. */
   readonly onBeat: (what?: () => string) => void;
+  /** Called periodically with the progress of the search. */
   readonly onProgress: (progress: ExploreProgress | ActorExploreProgress) => void;
+  /** Polled during the search. Return `true` to stop it. */
   readonly isCut: () => boolean;
 }
 
-/** @throws TROUPE_SIM_DEFINITION */
+/**
+ * Validates a simulation of cores and wraps it as a `Runnable`.
+ *
+ * @throws TROUPE_SIM_DEFINITION if the definition is invalid.
+ */
 export function coreRunnable<S extends CoreShape, O>(simulation: Simulation<S, O>): Runnable {
   checkDefinition(simulation);
-  // The engine throws away what it has compiled for objects of a shape of which a collection finds none. Between two runs
-  // there would be none of them: a run would begin as slow as the first. So the last one is kept.
+  // Keep the last run alive. V8 discards optimized code for an object shape when garbage collection finds no objects of
+  // that shape, which would make every run start as slowly as the first.
   let last: CoreRun<S, O> | undefined;
   return {
     name: simulation.name,
@@ -56,6 +74,7 @@ export function coreRunnable<S extends CoreShape, O>(simulation: Simulation<S, O
   };
 }
 
+/** Wraps a simulation of actors as a `Runnable`. */
 export function actorRunnable<O>(simulation: ActorSimulation<O>): Runnable {
   return {
     name: simulation.name,

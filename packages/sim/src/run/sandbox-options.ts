@@ -1,15 +1,21 @@
-/** What a simulation's thread may take. Apart from the thread: declarations of users' programs reach this, and no further. */
+/** Kept apart from `sandbox.ts` so that the public type declarations do not depend on it. */
 import type { WorkerSetup } from './worker.ts';
 
+/** Specifies how a worker thread loads a simulation, and the limits it runs under. */
 export interface SandboxOptions extends Pick<WorkerSetup, 'loader' | 'argument' | 'strategy'> {
-  /** An event that takes longer is taken for one without end. Milliseconds. */
+  /** How long one event may take before it is treated as an infinite loop, in milliseconds. */
   readonly stallMilliseconds: number;
-  /** What a simulation's worker may use of the heap. Megabytes. */
+  /** The memory limit of each worker, in megabytes. */
   readonly heapMegabytes: number;
-  /** How long the simulation's module may take to load. Milliseconds. Default `LOAD_MILLISECONDS`. */
+  /**
+   * How long the simulation module may take to load, in milliseconds.
+   *
+   * @default 60_000
+   */
   readonly loadMilliseconds?: number;
 }
 
 export const LOAD_MILLISECONDS = 60_000;
 
+/** The default time and memory limits for a simulation worker. */
 export const SANDBOX_DEFAULTS = { stallMilliseconds: 5_000, heapMegabytes: 1_024 } as const;

@@ -1,6 +1,6 @@
 /**
- * A worker thread that simulates, watched by its parent: one that makes no event any more, or runs out of memory, is ended,
- * and the event that it was at is named.
+ * A simulation worker thread and its monitor. The parent terminates a worker that stops producing events or uses too
+ * much memory, and reports the event it was handling.
  */
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,45 +14,47 @@ import { type Beat, Pulse } from './pulse.ts';
 import { LOAD_MILLISECONDS, type SandboxOptions } from './sandbox-options.ts';
 import type { SimulationWorker, WorkerSetup } from './worker.ts';
 
-/** How often a worker is looked at. Milliseconds. */
+/** The interval between checks of a worker, in milliseconds. */
 const LOOK = 25;
-/** V8's own limit can end the whole process, not just the worker: it is so many times what the worker may use. */
+/** Reaching V8's own heap limit can abort the whole process, so it is set to this multiple of the worker's limit. */
 const HARD_LIMIT = 4;
 /**
- * Node gives a thread that has come to its limit 16 MB more to end in. Where V8 takes a young generation as it likes, one
- * collection may move more than that into the old one, and V8 ends the whole process.
+ * Node.js grants a thread that reaches its heap limit 16 MB more to shut down in. With V8's default young generation
+ * size, one collection can promote more than that, and V8 then aborts the whole process.
  */
 const YOUNG_MEGABYTES = 48;
 const MEGABYTE = 2 ** 20;
 /**
- * An event that has taken this part of the memory it may, and does not end, is given so many times longer: by then it has taken
- * all of it, also where the machine is busy, and is reported as what it is.
+ * A stalled event that has allocated more than 1/HOARD of the memory limit gets HOARDING times the usual time. Even on
+ * a busy machine it then reaches the limit, and is reported as a memory error rather than as a hang.
  */
 const HOARD = 8;
 const HOARDING = 4;
 /**
- * 1. A handler loops over nothing but built-in functions, as in `for (;;) list.push(new Array(9).fill(0))`; 2. V8 optimises the
- * loop while it runs (on-stack replacement), and leaves out its checks for interrupts, since calls have them; these calls
- * have none; 3. the thread neither says what it uses nor can it be ended, takes all memory, and with it the process. Hence:
- * loops are not optimised while they run. Handlers and steps are, as before: from call to call.
+ * Disables on-stack replacement, to prevent this sequence:
+ * 1. A handler loops over built-in calls only, as in `for (;;) list.push(new Array(9).fill(0))`.
+ * 2. V8 optimizes the running loop and drops its interrupt checks, assuming that the calls have their own. They do not.
+ * 3. The thread can neither report its memory use nor be terminated, and the process runs out of memory.
+ *
+ * Handlers and steps are still optimized between calls.
  */
 const INTERRUPTIBLE_LOOPS = '--no-use-osr';
 /**
- * The types of a thread's `.ts` files are stripped in WebAssembly. Once that has called JavaScript often, V8 compiles a wrapper
- * for it, frees that of a thread that has ended, and now and then ends the process over it (`Check failed:
- * jit_page.has_value()`). A budget of so many calls is never used up.
+ * Works around a V8 crash. Node.js strips types from `.ts` files using WebAssembly. After many calls from WebAssembly
+ * to JavaScript, V8 compiles a wrapper, and freeing the wrapper of an exited thread sometimes aborts the process
+ * (`Check failed: jit_page.has_value()`). This budget is too large ever to be reached.
  */
 const GENERIC_WRAPPERS = '--wasm-wrapper-tiering-budget=2000000000';
-/** Where Node keeps what threads have compiled, if nothing else is said: the next ones load in half of the time. */
+/** The default directory for the Node.js compile cache, which lets later workers load faster. */
 const COMPILED = join(tmpdir(), 'node-compile-cache');
 
-/** Why a worker ended before it had answered. */
+/** The worker died or was terminated before it answered. */
 export class Fatal extends Error {
   readonly kind: 'endless' | 'memory' | 'ended';
   readonly seed: number;
   readonly label: string;
 
-  /** `why`: what ended it. */
+  /** `why` describes the cause. */
   constructor(kind: Fatal['kind'], seed: number, label: string, why: string = kind) {
     super(why);
     this.kind = kind;
@@ -67,11 +69,11 @@ export class Sandbox implements AsyncDisposable {
   readonly #worker: Worker;
   readonly #remote: Comlink.Remote<SimulationWorker>;
   readonly #ended: Promise<never>;
-  /** As the worker said last. */
+  /** The worker's most recently reported memory use. */
   #usedBytes = 0;
   #isAsked = false;
 
-  /** `isCareful`: what each event is can be told afterwards; slower. */
+  /** With `isCareful`, the worker records each event's label for error messages, which is slower. */
   constructor(options: SandboxOptions, isCareful = false) {
     this.#options = options;
     const { loader, argument, strategy, heapMegabytes } = options;
@@ -84,7 +86,7 @@ export class Sandbox implements AsyncDisposable {
       stdout: true,
       resourceLimits: { maxOldGenerationSizeMb: HARD_LIMIT * heapMegabytes, maxYoungGenerationSizeMb: YOUNG_MEGABYTES },
     });
-    // What simulated code logs is no part of what its user prints, which may be one object of JSON.
+    // Redirect the simulated code's output to stderr, because the caller may be printing JSON to stdout.
     this.#worker.stdout.on('data', (logged: Buffer) => process.stderr.write(logged));
     this.#remote = Comlink.wrap<SimulationWorker>(nodeEndpoint(this.#worker));
     this.#ended = new Promise((_, reject) => {
@@ -94,7 +96,7 @@ export class Sandbox implements AsyncDisposable {
     this.#ended.catch(() => {});
   }
 
-  /** @throws (rejects) Fatal, and what the simulation's module throws */
+  /** @throws (rejects with) `Fatal`, or any error from the simulation module. */
   async call<T>(ask: (worker: Comlink.Remote<SimulationWorker>) => T): Promise<Awaited<T>> {
     const watch = new AbortController();
     try {
@@ -104,7 +106,7 @@ export class Sandbox implements AsyncDisposable {
     }
   }
 
-  /** Asks a search to end where it is, and to tell what there was by then. */
+  /** Asks a search to stop and report its results so far. */
   cut(): void {
     this.#pulse.cut();
   }
@@ -113,7 +115,7 @@ export class Sandbox implements AsyncDisposable {
     await this.#worker.terminate();
   }
 
-  /** Rejects when the worker makes no event any more, or uses too much memory. */
+  /** Rejects when the worker stops producing events or uses too much memory. */
   async #watch(signal: AbortSignal): Promise<never> {
     const { stallMilliseconds, heapMegabytes, loadMilliseconds = LOAD_MILLISECONDS } = this.#options;
     let last = this.#pulse.read();
@@ -131,7 +133,7 @@ export class Sandbox implements AsyncDisposable {
         void this.#worker.terminate();
         throw simError(
           'TROUPE_SIM_DEFINITION',
-          `Expected a module that loads, got one that was still loading after ${loadMilliseconds} ms.`,
+          `The simulation module was still loading after ${loadMilliseconds} ms. Look for a loop or a top-level await that never finishes.`,
         );
       } else if (beat.events > 0 && silence > stallMilliseconds) {
         const isHoarding = this.#usedBytes - usedBefore > (heapMegabytes * MEGABYTE) / HOARD;
@@ -142,7 +144,7 @@ export class Sandbox implements AsyncDisposable {
     }
   }
 
-  /** It answers also in the middle of a loop; whether it does is not waited for. When it has ended, that is told elsewhere. */
+  /** Requests heap statistics without waiting. A worker answers even during a loop. Its exit is handled elsewhere. */
   #askForMemory(): void {
     if (this.#isAsked) return;
     this.#isAsked = true;
@@ -156,7 +158,7 @@ export class Sandbox implements AsyncDisposable {
     );
   }
 
-  /** It must not go on: it would take a core, or all memory, from the others. */
+  /** Terminates the worker so that it does not hold on to a CPU core or memory. */
   #give(kind: Fatal['kind'], { seed, label }: Beat): Fatal {
     void this.#worker.terminate();
     return new Fatal(kind, seed, label);
@@ -173,9 +175,9 @@ export class Sandbox implements AsyncDisposable {
   #endedBy(why: string): Error {
     const { seed, label, events } = this.#pulse.read();
     if (events > 0) return new Fatal('ended', seed, label, why);
-    return simError('TROUPE_SIM_DEFINITION', `Expected a module that loads, got one that ended its thread: ${why}.`);
+    return simError('TROUPE_SIM_DEFINITION', `The simulation module exited its thread while loading: ${why}.`);
   }
 }
 
-/** In the workspace sources run as they are. */
+/** In the workspace, the TypeScript sources run without a build. */
 const EXTENSION = import.meta.url.endsWith('.ts') ? 'ts' : 'js';

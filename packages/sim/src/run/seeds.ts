@@ -1,23 +1,28 @@
-/** Runs one seed after another. */
+/** Runs a range of seeds in order. */
 import type { RunOutcome, Violation } from '../outcome.ts';
 import { checkAgain } from './determinism.ts';
 import type { Runnable } from './runnable.ts';
 import { chooserOf, type Strategy } from './strategy.ts';
 
-/** What a number of runs amounted to. */
+/** Totals over a number of runs. */
 export interface Tally {
+  /** The number of seeds run. */
   seeds: number;
+  /** The total number of events. */
   events: number;
-  /** Virtual ticks. */
+  /** The total virtual time, in ticks. */
   ticks: number;
-  /** In how many runs each condition was reached, also those that never were. */
+  /** The number of runs that reached each `sometimes` condition, including conditions with a count of 0. */
   readonly sometimes: Record<string, number>;
-  /** In how many runs each kind of fault came about. */
+  /** The number of runs in which each kind of fault occurred. */
   readonly faults: Record<string, number>;
 }
 
+/** A failing seed. */
 export interface Found {
+  /** The seed that reproduces the failure. */
   readonly seed: number;
+  /** The failure. */
   readonly violation: Violation;
 }
 
@@ -26,7 +31,7 @@ export function emptyTally(runnable: Pick<Runnable, 'sometimes'>): Tally {
   return { seeds: 0, events: 0, ticks: 0, sometimes, faults: {} };
 }
 
-/** Runs the seeds from `from` up to but without `to`, or up to the first that is found to break a property. */
+/** Runs the seeds from `from` to `to - 1`, and stops at the first failure. */
 export async function runSeeds(
   runnable: Runnable,
   from: number,
@@ -39,7 +44,7 @@ export async function runSeeds(
     onSeed?.(seed);
     const chooser = () => chooserOf(seed, strategy);
     const result = runnable.run(chooser());
-    // Cores run without waiting.
+    // Simulations of cores are synchronous.
     const outcome = result instanceof Promise ? await result : result;
     count(tally, outcome);
     const violation = (await checkAgain(runnable, seed, chooser, outcome)) ?? outcome.violation;

@@ -1,10 +1,10 @@
-/** What making a failure small may take, and who is told how far it is. */
+/** Limits and progress reporting for shrinking. */
 export interface ShrinkOptions {
-  /** Runs that it may take. */
+  /** The maximum number of runs. */
   readonly triesMax?: number;
-  /** And how long. Milliseconds. */
+  /** The time limit, in milliseconds. */
   readonly milliseconds?: number;
-  /** A few times a second: runs so far, and events that are left. */
+  /** Called a few times per second with the number of runs so far and the number of events remaining. */
   readonly onProgress?: (tries: number, events: number) => void;
 }
 
@@ -13,7 +13,7 @@ const SHRINK_DEFAULTS = { triesMax: 5_000, milliseconds: 60_000 } as const satis
 const PROGRESS_MILLISECONDS = 250;
 
 export class ShrinkBudget {
-  /** Runs so far. */
+  /** The number of runs so far. */
   tries = 0;
   readonly #options: ShrinkOptions & Required<Omit<ShrinkOptions, 'onProgress'>>;
   readonly #begun = performance.now();
@@ -27,13 +27,13 @@ export class ShrinkBudget {
     return this.isSpentBy(1);
   }
 
-  /** Whether such a part of it is used up, of its runs or of its time. */
+  /** Returns whether the fraction `part` of either the run limit or the time limit has been used. */
   isSpentBy(part: number): boolean {
     const { triesMax, milliseconds } = this.#options;
     return this.tries >= part * triesMax || performance.now() - this.#begun >= part * milliseconds;
   }
 
-  /** Once for each run; `events` are left by then. */
+  /** Counts one run. `events` is the current size of the failure. */
   spend(events: number): void {
     this.tries++;
     const now = performance.now();

@@ -23,7 +23,7 @@ type Pair = Shape<{
   Durable: number;
 }>;
 
-/** n1 counts aloud; n2 breaks on a gap. Each counts its lives: a third one breaks it. */
+/** n1 sends consecutive numbers, and n2 breaks on a gap. Each node also counts its incarnations. */
 const counts = (pause: (out: Effects<Pair>) => number): Core<Pair> => ({
   name: 'counting',
   init: ({ self, nodes }, durable) => ({
@@ -58,19 +58,19 @@ const pair = {
 const calm = { crashes: () => 0, pauses: false, slow: false, omission: false };
 
 describe('shrinking', () => {
-  it('leaves of a wrong mutual exclusion the ten steps or so that it takes', async () => {
+  it('reduces a mutual exclusion violation to the few steps it needs', async () => {
     const runnable = coreRunnable(mutexSimulation(true));
     for (const from of [0, 100, 200]) {
       const { violation, isDone, before } = await smallest(runnable, from);
       expect(violation.property).toBe('at most one is in');
-      // Two clients ask, two requests and two grants arrive, with two requests on the way in.
+      // Two clients ask, their nodes receive the requests, and the nodes exchange requests and grants.
       expect(violation.events).toBeLessThanOrEqual(16);
       expect(violation.events).toBeLessThan(before);
       expect(isDone).toBe(true);
     }
   });
 
-  it('leaves of a bug that hangs on loss the loss and the next message', async () => {
+  it('reduces a bug caused by loss to the loss and the next message', async () => {
     const links = { lossPerMille: 100, duplicatePerMille: 0, partitions: false, fifo: true, delayMax: 0 as Ticks };
     const { spans, violation, before } = await smallest(
       coreRunnable(
@@ -85,14 +85,14 @@ describe('shrinking', () => {
       .flatMap(({ choices }) => choices)
       .filter(({ label, value, n }) => label.startsWith('lose') && value >= n - 100);
     expect(losses.length).toBe(1);
-    // All else is tame: how strong loss is, that there is some, and where.
+    // The only non-default choices enable loss, set its rate, and pick the lost message.
     expect(spans.flatMap(({ choices }) => choices).filter(({ value }) => value > 0).length).toBeLessThanOrEqual(3);
-    // n1 counts once at its start, that is lost; a tick later it counts again, and n2 sees the gap.
+    // The first number is lost. After a timeout n1 sends the second, and n2 sees the gap.
     expect(violation.events).toBe(2);
     expect(violation.events).toBeLessThan(before);
   });
 
-  it('leaves of a bug that hangs on crashes as many crashes as it takes', async () => {
+  it('reduces a bug caused by crashes to the crashes it needs', async () => {
     const runnable = coreRunnable(
       defineSimulation<Pair>({
         ...pair,
@@ -106,7 +106,7 @@ describe('shrinking', () => {
     expect(violation.events).toBeLessThanOrEqual(14);
   });
 
-  it('leaves, of what never came to hold, the loss before the calm and none of the waiting', async () => {
+  it('reduces an eventually failure to the loss before the fault-free phase', async () => {
     const runnable = coreRunnable(
       defineSimulation<Pair>({
         ...pair,
@@ -118,13 +118,13 @@ describe('shrinking', () => {
     );
     const { outcome, violation, before } = await smallest(runnable);
     expect(violation.kind).toBe('eventually');
-    // n1 counts at its start, which is lost; a tick later it counts again, and n2 sees the gap. All else may be late.
+    // The first number is lost, and n2 sees the gap at the second. All other events can be postponed.
     expect(violation.events - outcome.calmEvents).toBe(2);
     expect(violation.events).toBeLessThan(before);
     expect(outcome.faults).toEqual({ loss: 1 });
   });
 
-  it('leaves of a wait as few events as nodes can make it last with', async () => {
+  it('minimizes the number of events in the fault-free phase', async () => {
     const hesitant = counts((out) => 10 + out.choose('hesitates', 41));
     const runnable = coreRunnable(
       defineSimulation<Pair>({
@@ -137,7 +137,7 @@ describe('shrinking', () => {
       }),
     );
     const { outcome } = await smallest(runnable);
-    // Each has a timer of 50 ticks, where tame ones take 10; and what n1 counts comes to n2.
+    // Both timers take their maximum of 50 ticks instead of the default 10, and each of n1's causes a delivery.
     expect(outcome.calmEvents).toBeLessThanOrEqual(3 * (500 / 50 + 1));
   });
 
@@ -149,14 +149,14 @@ describe('shrinking', () => {
         if (!holds) throw new Error(`Not ${what}, got ${JSON.stringify(got)}`);
       },
     ],
-  ])('keeps to the failure that was found, and not to another of the same code: %s', async (_, demand) => {
+  ])('keeps the original failure rather than another with the same code: %s', async (_, demand) => {
     type Steps = Shape<{ State: { steps: number[] }; Request: 'forwards' | 'back' }>;
     const core: Core<Steps> = {
       name: 'steps',
       init: () => ({ steps: [] }),
       step({ steps }, event) {
         if (event.kind !== 'request') return;
-        // Easier to break, once all steps forwards are left out.
+        // This check is easier to fail: skipping all forward steps does it.
         if (event.request === 'back') demand(steps.length > 0, 'a step back after one forwards', steps);
         else steps.push(event.now);
         demand(steps.length < 4, 'fewer than 4 steps', steps);
@@ -180,7 +180,7 @@ describe('shrinking', () => {
     expect(violation.message).toContain('fewer than 4 steps');
   });
 
-  it('stops at the bound of its tries or its time, and says so; what it has by then still fails', async () => {
+  it('stops at its run or time limit with a run that still fails, and reports that it is not done', async () => {
     const { tries, isDone } = await smallest(coreRunnable(mutexSimulation(true)), 0, { triesMax: 5 });
     expect(tries).toBe(5);
     expect(isDone).toBe(false);
@@ -189,7 +189,7 @@ describe('shrinking', () => {
     expect(late.isDone).toBe(false);
   });
 
-  it('refuses a schedule that does not fail', async () => {
+  it('returns undefined for a schedule that does not fail', async () => {
     const runnable = coreRunnable(mutexSimulation());
     const violation = { kind: 'always', property: 'x', message: '', at: 0, events: 0, states: [] } as const;
     expect(await shrink(runnable, [], violation)).toBeUndefined();

@@ -1,12 +1,13 @@
 /**
- * Makes a failing run small: what does not matter to the failure is left out or made tame. A change is accepted only where
- * the same failure comes back, in fewer events, or in as many with tamer choices. What is kept is what the changed run
- * really did, so that the result replays as it stands.
+ * Shrinks a failing run by skipping events and resetting choices to their default. A change is accepted only if the
+ * same failure recurs with fewer events, or with as many events and smaller choices. The shrinker keeps the choices
+ * that the changed run actually made, so the result replays exactly.
  *
- * Of a promise of progress, those events count that come before the calm: in it, nodes do what they do, and wait in vain.
+ * For `finally` and `eventually` failures, size is measured mainly by the events before the fault-free phase, because
+ * events within that phase cannot be skipped.
  *
  * @paper Zeller, Hildebrandt: Simplifying and isolating failure-inducing input (ddmin); MacIver, Donaldson: Test-case
- *   reduction via test-case generation: insights from the Hypothesis reducer
+ * reduction via test-case generation: insights from the Hypothesis reducer
  */
 import { RecordingChooser } from '../choices/recording-chooser.ts';
 import { ReplayingChooser } from '../choices/replaying-chooser.ts';
@@ -20,13 +21,13 @@ export interface Shrunk {
   readonly spans: readonly Span[];
   readonly outcome: RunOutcome;
   readonly violation: Violation;
-  /** Runs that it took. */
+  /** The number of runs that shrinking took. */
   readonly tries: number;
-  /** False where tries or time were used up: it might be smaller. */
+  /** `false` if the budget ran out, in which case a smaller failure may exist. */
   readonly isDone: boolean;
 }
 
-/** Undefined where `spans` do not fail with `violation`. */
+/** Returns `undefined` if replaying `spans` does not reproduce `violation`. */
 export async function shrink(
   runnable: Runnable,
   spans: readonly Span[],
@@ -39,7 +40,7 @@ export async function shrink(
 
 interface Candidate {
   readonly spans: readonly Span[];
-  /** How many of them may be made tame: of a promise of progress, those before the calm. */
+  /** How many leading spans may have their choices reset. For a progress failure, those before the fault-free phase. */
   readonly wild: number;
   readonly outcome: RunOutcome;
   readonly violation: Violation;
@@ -49,7 +50,7 @@ class Shrinker {
   readonly #runnable: Runnable;
   readonly #failure: Violation;
   readonly #budget: ShrinkBudget;
-  /** Of a promise of progress. */
+  /** Set only for `finally` and `eventually` failures. */
   #control: ProgressControl | undefined;
   #best: Candidate | undefined;
 
@@ -95,8 +96,9 @@ class Shrinker {
   }
 
   /**
-   * An event, and all that it led to: a request with its whole round. What others chose stays with them, since the spans of
-   * what no longer comes about are taken out too; and so one round of two alike can go.
+   * Tries to skip each event together with everything it caused, such as a request and its whole round of messages.
+   * Removing the spans of the consequences keeps later spans matched to their events, so one of two identical rounds
+   * can be dropped.
    */
   async #leaveOutCascades(): Promise<void> {
     for (let index = 1; index < this.#kept.spans.length && !this.#isSpent; index++) {
@@ -117,7 +119,10 @@ class Shrinker {
     return this.#change(isConcerned, (span) => ({ ...span, choices: [] }), this.#kept.wild, atOnce);
   }
 
-  /** ddmin: all of them, halves, quarters, down to single ones; latest first, since what hangs on them is least. */
+  /**
+   * ddmin: tries to change all matching spans, then halves, quarters and so on. Later spans go first, as less depends
+   * on them.
+   */
   async #change(
     isConcerned: (span: Span) => boolean,
     change: (span: Span) => Span,
@@ -140,7 +145,10 @@ class Shrinker {
     }
   }
 
-  /** What goes wrong does so as early as may be: the first message is lost instead of the seventh, and the rest not needed. */
+  /**
+   * Moves faults earlier. If losing the first message fails as well as losing the seventh, the other six are not
+   * needed.
+   */
   async #moveForward(): Promise<void> {
     for (let index = 1; index < this.#kept.wild && !this.#isSpent; index++) {
       const length = this.#kept.spans[index]?.choices.length ?? 0;
@@ -148,7 +156,7 @@ class Shrinker {
         const choice = this.#kept.spans[index]?.choices[at];
         if (choice === undefined || choice.value === 0) continue;
         const earlier = tamePlaces(this.#kept.spans, index, choice);
-        // The earliest, or else halfway to where it is, and so on.
+        // Try the earliest position first, then bisect toward the current one.
         for (let place = 0; place < earlier.length && !this.#isSpent; place = Math.ceil((place + earlier.length) / 2))
           if (await this.#try(moved(this.#kept.spans, [index, at], earlier[place] as Place))) break;
       }
@@ -162,7 +170,7 @@ class Shrinker {
     }
   }
 
-  /** To 0, or else by halves as far down as it goes. */
+  /** Tries 0 first, then bisects toward the current value. */
   async #tameChoice(index: number, at: number): Promise<void> {
     const current = () => this.#kept.spans[index]?.choices[at]?.value ?? 0;
     if (current() === 0) return;
@@ -173,8 +181,8 @@ class Shrinker {
   }
 
   /**
-   * In the calm nodes do all that they have to: nothing of it can be left out. But what they wait for may take as long as it
-   * ever does, and then they do it less often. For everything that is chosen under one label at once: each is one of many.
+   * Shortens the fault-free phase. Its events cannot be skipped, but longer timers and delays produce fewer of them.
+   * All choices with the same label are maximized together, because changing only one has little effect.
    */
   async #slowCalm(): Promise<void> {
     const { spans, wild } = this.#kept;
@@ -210,7 +218,7 @@ class Shrinker {
   }
 }
 
-/** Events that happen, how wild the choices are, how late the wild ones come, and events of a calm that was waited through. */
+/** Compared in order: event count, size of the non-default choices, how late they come, and fault-free event count. */
 type Size = readonly [events: number, wildness: number, lateness: number, waiting: number];
 
 function sizeOf({ spans, wild, outcome, violation }: Candidate): Size {
@@ -228,7 +236,7 @@ function sizeOf({ spans, wild, outcome, violation }: Candidate): Size {
   return [violation.events - waiting, wildness, lateness, waiting];
 }
 
-/** That of the setup among them. */
+/** The count includes the setup span. */
 function spansBeforeCalm(spans: readonly Span[], { events, calmEvents }: RunOutcome): number {
   let left = events - calmEvents;
   const end = spans.findIndex(({ origin, skipped }) => origin !== undefined && skipped !== true && left-- === 0);
@@ -240,10 +248,10 @@ function isSmaller(a: Size, b: Size): boolean {
   return first >= 0 && (a[first] as number) < (b[first] as number);
 }
 
-/** A choice, by its span and its place there. */
+/** The position of a choice: its span's index, and its index within the span. */
 type Place = readonly [span: number, at: number];
 
-/** Where the same was chosen before, and tamely. */
+/** Returns the earlier positions at which the same decision had its default value. */
 function tamePlaces(spans: readonly Span[], before: number, { label, n }: Choice): Place[] {
   return spans
     .slice(0, before)

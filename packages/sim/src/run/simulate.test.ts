@@ -13,7 +13,7 @@ const options = (argument: string, more: Partial<SimulateOptions> = {}): Simulat
 });
 
 describe('seeds in worker threads', () => {
-  it('counts what all of them did', async () => {
+  it('totals the results of all seeds', async () => {
     const report = await simulate(options('right'));
     expect(report).toMatchObject({ name: 'mutual-exclusion', found: undefined, shrunk: undefined });
     expect(report.tally.seeds).toBe(100);
@@ -22,7 +22,7 @@ describe('seeds in worker threads', () => {
     expect(report.tally.faults['slow']).toBeGreaterThan(0);
   });
 
-  it('reports the least seed that fails, whatever the number of threads', async () => {
+  it('reports the lowest failing seed, regardless of the number of threads', async () => {
     const one = await simulate(options('wrong', { workers: 1 }));
     const two = await simulate(options('wrong', { workers: 2 }));
     expect(one.found).toBeDefined();
@@ -31,32 +31,32 @@ describe('seeds in worker threads', () => {
     expect(one.shrunk?.violation.property).toBe('at most one is in');
   });
 
-  it('spreads few seeds over the threads too', async () => {
+  it('distributes even a few seeds over the threads', async () => {
     const done: number[] = [];
     await simulate(options('right', { seeds: 7, workers: 2, onProgress: ({ seeds }) => done.push(seeds) }));
     expect(done).toHaveLength(2);
     expect(done.at(-1)).toBe(7);
   });
 
-  it('ends a handler that never ends, and names the event', async () => {
+  it('terminates a handler that hangs, and names the event', async () => {
     const { found, shrunk } = await simulate(options('endless', { stallMilliseconds: 500, workers: 1 }));
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_ENDLESS' });
-    expect(found?.violation.message).toMatch(/longer than 500 ms: n\d→n\d grant/);
+    expect(found?.violation.message).toMatch(/within 500 ms: n\d→n\d grant/);
     expect(shrunk).toBeUndefined();
   });
 
-  it('ends a handler that allocates without bound, and names the event', async () => {
+  it('terminates a handler that allocates without bound, and names the event', async () => {
     const { found } = await simulate(options('greedy', { heapMegabytes: 64, workers: 1 }));
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_MEMORY' });
-    expect(found?.violation.message).toMatch(/at most 64 MB.* n\d→n\d grant/);
+    expect(found?.violation.message).toMatch(/more than 64 MB.* n\d→n\d grant/);
   });
 
-  it('ends one that allocates in a loop of built-in functions alone, which V8 would not interrupt', async () => {
+  it('terminates a handler that allocates in a loop of built-in calls, which V8 would not interrupt', async () => {
     const { found } = await simulate(options('greedy in a tight loop', { heapMegabytes: 256, workers: 1 }));
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_MEMORY' });
   });
 
-  it('ends it, and not the process, where the parent is too busy to look', async () => {
+  it('terminates the worker, not the process, if the parent is too busy to monitor it', async () => {
     const busy = setInterval(() => {
       for (const begun = performance.now(); performance.now() - begun < 1_000; );
     }, 5);
@@ -68,37 +68,37 @@ describe('seeds in worker threads', () => {
     }
   });
 
-  it('counts memory outside of the heap too', async () => {
+  it('counts memory outside the heap too', async () => {
     const { found } = await simulate(options('greedy for buffers', { heapMegabytes: 64, workers: 1 }));
     expect(found?.violation.property).toBe('TROUPE_SIM_MEMORY');
   });
 
-  it('reports code that ends its thread, with the seed and the event', async () => {
+  it('reports code that exits its thread, with the seed and the event', async () => {
     const { found, shrunk } = await simulate(options('exits', { workers: 1 }));
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_ENDED' });
     expect(found?.violation.message).toMatch(/n\d→n\d grant: exit code 3/);
     expect(shrunk).toBeUndefined();
   });
 
-  it('reports a rejection that nobody handles, with the seed that it came from', async () => {
+  it('reports an unhandled rejection, with the seed that caused it', async () => {
     const { found } = await simulate(options('rejects', { workers: 1 }));
     expect(found?.violation.property).toBe('TROUPE_SIM_ENDED');
     expect(found?.violation.message).toContain('RangeError: nobody cares');
     expect(found?.seed).toBe((await simulate(options('exits', { workers: 1 }))).found?.seed);
   });
 
-  it('reports what is not determined by its choices', async () => {
+  it('reports nondeterminism', async () => {
     const { found, shrunk } = await simulate(options('remembers', { workers: 1, seeds: 1 }));
     expect(found?.violation.property).toBe('TROUPE_SIM_NONDETERMINISTIC');
     expect(shrunk).toBeUndefined();
   });
 
   it.each([
-    ['malformed', 'nodes to be a count', {}],
-    ['promises', "property 'soon' to give true", {}],
+    ['malformed', 'nodes to be an integer', {}],
+    ['promises', "Property 'soon' returned a promise", {}],
     ['loops at load', 'still loading after 1500 ms', { loadMilliseconds: 1_500 }],
-    ['exits at load', 'ended its thread: exit code 4', {}],
-  ])('refuses a definition that is wrong: %s', async (name, text, more) => {
+    ['exits at load', 'exited its thread while loading: exit code 4', {}],
+  ])('rejects an invalid definition: %s', async (name, text, more) => {
     const refused = simulate(options(name, { workers: 1, seeds: 20, ...more }));
     await expect(refused).rejects.toMatchObject({
       code: 'TROUPE_SIM_DEFINITION',
@@ -107,13 +107,13 @@ describe('seeds in worker threads', () => {
   });
 
   it.each([{ seeds: 0 }, { from: -1 }, { seeds: 2 ** 33 }, { workers: 0 }, { workers: 100_000 }])(
-    'refuses %o',
+    'rejects %o',
     async (more) => {
       await expect(simulate(options('right', more))).rejects.toMatchObject({ code: 'TROUPE_CORE_OPTIONS' });
     },
   );
 
-  it('replays what it has made small, and refuses the schedule of another simulation', async () => {
+  it('replays a shrunk schedule, and rejects one from another simulation', async () => {
     const { shrunk } = await simulate(options('wrong', { workers: 1 }));
     const schedule = { simulation: 'mutual-exclusion', spans: shrunk?.spans ?? [] };
     const { outcome, trace } = await replayInSandbox(options('wrong'), schedule);
@@ -124,12 +124,12 @@ describe('seeds in worker threads', () => {
     });
   });
 
-  it('refuses a definition that is wrong also where it is replayed', async () => {
+  it('rejects an invalid definition on replay too', async () => {
     const replayed = replayInSandbox(options('promises'), { simulation: 'mutual-exclusion', spans: [] });
     await expect(replayed).rejects.toMatchObject({ code: 'TROUPE_SIM_DEFINITION' });
   });
 
-  it('refuses what can not be loaded', async () => {
+  it('rejects a simulation that cannot be loaded', async () => {
     await expect(simulate(options('nonsense'))).rejects.toMatchObject({
       code: 'TROUPE_SIM_DEFINITION',
       message: expect.stringContaining('no such simulation: nonsense') as unknown,

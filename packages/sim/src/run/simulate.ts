@@ -1,6 +1,6 @@
 /**
- * Runs many seeds in worker threads, on as many cores as there are, up to the first that breaks a property; then makes its
- * failure small. The seed that is reported is the least of those that failed, so it does not hang on who was faster.
+ * Runs many seeds in parallel on worker threads until one fails, then shrinks the failure. The lowest failing seed is
+ * reported, so the result does not depend on thread timing.
  */
 import { availableParallelism } from 'node:os';
 import { assertOption } from '@troupe/protocol';
@@ -17,38 +17,65 @@ import type { SandboxOptions } from './sandbox-options.ts';
 import { addTally, emptyTally, type Found, type Tally } from './seeds.ts';
 import type { OnShrink, ShrunkRun, SimulationWorker } from './worker.ts';
 
-/** Threads that may be asked for. */
+/** The maximum value of `SimulateOptions.workers`. */
 export const WORKERS_MAX = 256;
-/** Seeds that a worker is given at once, at most: enough that asking costs nothing, few enough that all end together. */
+/** The maximum seeds per batch: large enough to amortize messaging, small enough for workers to finish together. */
 const BATCH_MAX = 20;
 
+/** Options for `simulate`. */
 export interface SimulateOptions extends SandboxOptions {
-  /** The first seed, and how many. */
+  /** The first seed. */
   readonly from: number;
+  /** The number of consecutive seeds to run. */
   readonly seeds: number;
-  /** Threads; default: one a core. */
+  /**
+   * The number of worker threads.
+   *
+   * @default one per CPU core
+   */
   readonly workers?: number;
-  /** After every batch: what there was, and the failure of the least seed so far. */
+  /** Called after each batch of seeds with the totals and the lowest failing seed so far. */
   readonly onProgress?: (tally: Readonly<Tally>, found: Found | undefined) => void;
-  /** A few times a second while a failure is made small: runs so far, and events that are left. */
+  /** Called a few times per second during shrinking with the number of runs so far and the events remaining. */
   readonly onShrink?: OnShrink;
-  /** Ends it where it is: the report tells what there was by then. */
+  /** Stops the simulation early. The report covers the seeds run until then. */
   readonly signal?: AbortSignal;
 }
 
+/** The result of `simulate`. */
 export interface SimulateReport {
+  /** The name of the simulation. */
   readonly name: string;
+  /** Totals over all seeds that ran. */
   readonly tally: Tally;
+  /** The lowest failing seed and its failure, or `undefined` if all seeds passed. */
   readonly found: Found | undefined;
-  /** The failure made small; undefined where nothing failed, or what failed can't be repeated in parts (it never ends). */
+  /**
+   * The shrunk failure. It is `undefined` if no seed failed, if `signal` aborted shrinking, or if the failure cannot be
+   * shrunk (a hang, a memory error, a thread exit or nondeterminism).
+   */
   readonly shrunk: ShrunkRun | undefined;
-  /** It was ended before it was through. */
+  /** Whether `signal` aborted the simulation. */
   readonly isCut: boolean;
 }
 
 type Ran = Awaited<ReturnType<SimulationWorker['run']>>;
 
-/** @throws TROUPE_SIM_DEFINITION, TROUPE_CORE_OPTIONS */
+/**
+ * Runs a simulation with a range of seeds on worker threads, stops at the first failing seed, and shrinks its failure.
+ * A property violation is returned in the report, not thrown.
+ *
+ * @throws TROUPE_SIM_DEFINITION if the simulation does not load or its definition is invalid.
+ * @throws TROUPE_CORE_OPTIONS if `from`, `seeds` or `workers` is out of range.
+ * @example
+ * ```ts
+ * // loader.js exports `load(argument)`, which resolves to `coreRunnable(simulation)`.
+ * const loader = new URL('./loader.js', import.meta.url).href;
+ * const options = { ...SANDBOX_DEFAULTS, loader, argument: undefined, strategy: 'mixed' } as const;
+ * const { found } = await simulate({ ...options, from: 0, seeds: 1_000 });
+ * if (found !== undefined) console.log(found.seed, found.violation.message);
+ * ```
+ */
 export async function simulate(options: SimulateOptions): Promise<SimulateReport> {
   checkOptions(options);
   const { from: first, seeds, onProgress, signal } = options;
@@ -72,7 +99,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
       const running = sandbox
         .call((worker) => worker.run(from, to))
         .catch(async (error: unknown) => {
-          // Ended with all of it: nobody waits for this any more.
+          // The whole simulation was aborted, so there is nothing to diagnose.
           if (signal?.aborted === true) throw error;
           const diagnosed = await diagnose(error, from, to, options, pool.use(new Sandbox(options, true)));
           sandbox = pool.use(new Sandbox(options));
@@ -92,7 +119,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   return { name: about.name, tally, ...shown, isCut: signal?.aborted === true };
 }
 
-/** Settles when the signal aborts, or never. */
+/** Resolves when the signal aborts. Never settles without a signal. */
 function aborted(signal: AbortSignal | undefined): Promise<undefined> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) resolve(undefined);
@@ -100,7 +127,12 @@ function aborted(signal: AbortSignal | undefined): Promise<undefined> {
   });
 }
 
-/** Runs a schedule again. @throws TROUPE_SIM_DEFINITION, TROUPE_SIM_SCHEDULE where it is another simulation's */
+/**
+ * Replays a schedule in a monitored worker thread, and returns the outcome and the trace.
+ *
+ * @throws TROUPE_SIM_DEFINITION if the simulation does not load or its definition is invalid.
+ * @throws TROUPE_SIM_SCHEDULE if the schedule belongs to another simulation.
+ */
 export async function replayInSandbox(
   options: SandboxOptions,
   schedule: Schedule,
@@ -109,7 +141,10 @@ export async function replayInSandbox(
   const about = await sandbox.call((worker) => worker.about());
   if ('failure' in about) throw loadFailure(about.failure);
   if (about.name !== schedule.simulation)
-    throw simError('TROUPE_SIM_SCHEDULE', `Expected a schedule of ${about.name}, got one of ${schedule.simulation}.`);
+    throw simError(
+      'TROUPE_SIM_SCHEDULE',
+      `Cannot replay the schedule in simulation ${about.name}: it was recorded for ${schedule.simulation}.`,
+    );
   try {
     const replayed = await sandbox.call((worker) => worker.replay(schedule.spans));
     refuseDefinition(replayed.outcome.violation);
@@ -122,12 +157,12 @@ export async function replayInSandbox(
 }
 
 function checkOptions({ from, seeds, workers }: SimulateOptions): void {
-  assertOption(Number.isSafeInteger(from) && from >= 0, 'from that is a whole number from 0 up', from);
+  assertOption(Number.isSafeInteger(from) && from >= 0, 'from to be a non-negative integer', from);
   const isSeeds = Number.isSafeInteger(seeds) && seeds >= 1 && from + seeds <= SEEDS_MAX;
-  assertOption(isSeeds, `seeds that are a count from 1, and end below ${SEEDS_MAX}`, seeds);
+  assertOption(isSeeds, `seeds to be a positive integer, with from + seeds at most ${SEEDS_MAX}`, seeds);
   if (workers === undefined) return;
   const isWorkers = Number.isSafeInteger(workers) && workers >= 1 && workers <= WORKERS_MAX;
-  assertOption(isWorkers, `workers that are a count from 1 to ${WORKERS_MAX}`, workers);
+  assertOption(isWorkers, `workers to be an integer from 1 to ${WORKERS_MAX}`, workers);
 }
 
 async function shrinkFound(
@@ -144,18 +179,21 @@ async function shrinkFound(
       sandbox.call((worker) => worker.shrink(found.seed, Comlink.proxy(onShrink))),
       cut,
     ]);
-    // Cut while it is made small, it is shown as it was found.
+    // Aborted during shrinking: report the original failure.
     if (shrunk === undefined) return { found, shrunk };
     if ('unlike' in shrunk) return { found: { seed: found.seed, violation: shrunk.unlike }, shrunk: undefined };
     return { found, shrunk };
   } catch (error) {
-    // Some change to the schedule never ends: the failure is shown as it is.
+    // A modified schedule hung or killed the worker: report the original failure.
     if (error instanceof Fatal) return { found, shrunk: undefined };
     throw error;
   }
 }
 
-/** Repeats seeds of which one ended its worker, to see which, and what it was at. Where none does, all is well. */
+/**
+ * Reruns a batch that killed its worker, one seed at a time, to find the seed and event. The batch passes if none
+ * fails.
+ */
 async function diagnose(
   error: unknown,
   from: number,
@@ -183,7 +221,7 @@ async function diagnose(
   return { tally: tally as Tally, found: undefined };
 }
 
-/** What ends a thread, or does not come again, can't be made small. */
+/** Failures that kill the thread or do not reproduce cannot be shrunk. */
 const UNREPEATABLE: ReadonlySet<string> = new Set([
   'TROUPE_SIM_ENDLESS',
   'TROUPE_SIM_MEMORY',

@@ -11,7 +11,7 @@ import { chooserOf } from './strategy.ts';
 type Idle = Shape<{ State: object }>;
 const idle: Core<Idle> = { name: 'idle', init: () => ({}), step: () => {} };
 
-/** Fails among so many nodes, or more. @returns how many there were in the run that was found, and what it took */
+/** Shrinks a simulation that fails with at least `failsFrom` nodes. @returns the node count found and the runs used. */
 async function fewest(failsFrom: number, triesMax: number) {
   let nodes = 0;
   const runnable = coreRunnable(
@@ -33,11 +33,11 @@ async function fewest(failsFrom: number, triesMax: number) {
   }
 }
 
-test('a failure is looked for among fewer nodes first, the fewest before others', async () => {
+test('searches for the failure with fewer nodes, starting with the fewest', async () => {
   expect(await fewest(3, 5_000)).toEqual({ nodes: 3, tries: 201 });
 });
 
-test('and only with a part of what making it small may take', async () => {
+test('uses only a fraction of the shrink budget', async () => {
   expect(await fewest(6, 5_000)).toEqual({ nodes: undefined, tries: 500 });
   expect(await fewest(6, 100)).toEqual({ nodes: undefined, tries: 25 });
 });

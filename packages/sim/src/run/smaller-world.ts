@@ -1,6 +1,6 @@
 /**
- * Looks for the same failure among fewer nodes, before what happened is made small: a group can't be cut down event by
- * event, since with another size everything else is another.
+ * Searches for the same failure with fewer nodes before shrinking. The shrinker cannot reduce the node count itself,
+ * because a different count changes the whole run.
  */
 import type { Chooser } from '../choices/chooser.ts';
 import { DelegatingChooser } from '../choices/delegating-chooser.ts';
@@ -11,14 +11,14 @@ import type { Runnable } from './runnable.ts';
 import type { ShrinkBudget } from './shrink-budget.ts';
 import { chooserOf, type Strategy } from './strategy.ts';
 
-/** What the number of nodes is chosen under. */
+/** The label of the choice that sets the number of nodes. */
 export const NODES = 'nodes';
-/** Seeds that each smaller size is tried with. */
+/** The number of seeds tried for each smaller group size. */
 const SEEDS = 100;
-/** Of what making a failure small may take: the rest is for what was found, small world or not. */
+/** The fraction of the shrink budget that this search may use. */
 const PART = 1 / 4;
 
-/** The schedule of a run among as few nodes as it was found with; undefined where none was. */
+/** Returns the spans of a failing run with the fewest nodes found, or `undefined` if no smaller group fails. */
 export async function inSmallerWorld(
   runnable: Runnable,
   spans: readonly Span[],
@@ -38,7 +38,7 @@ export async function inSmallerWorld(
   return undefined;
 }
 
-/** As another strategy chooses, but for the number of nodes. */
+/** Fixes the number of nodes and delegates all other choices. */
 class SizedChooser extends DelegatingChooser {
   readonly #nodes: number;
 

@@ -1,4 +1,4 @@
-/** What runs in a worker thread: a simulation is loaded there, so that one that never ends can be ended. */
+/** The entry point of a simulation worker. Simulations run on a worker so that one that hangs can be terminated. */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { isTroupeError } from '@troupe/protocol';
 import * as Comlink from 'comlink';
@@ -23,31 +23,39 @@ import { inSmallerWorld } from './smaller-world.ts';
 import { chooserOf, type Strategy } from './strategy.ts';
 
 export interface WorkerSetup {
-  /** The URL of a module that exports `load`. */
+  /** The URL of a module that implements `Loader`. */
   readonly loader: string;
-  /** What its `load` is given. */
+  /** The argument passed to the module's `load` function. It must be structured-cloneable. */
   readonly argument: unknown;
+  /** How each seed is turned into choices. */
   readonly strategy: Strategy;
   readonly pulse: SharedArrayBuffer;
   readonly isCareful: boolean;
 }
 
-/** What a loader's module exports. */
+/** The exports of the module that loads a simulation inside a worker thread. */
 export interface Loader {
+  /** Loads the simulation. Receives `SandboxOptions.argument`. */
   load(argument: unknown): Promise<Runnable>;
 }
 
+/** A failing run after shrinking. */
 export interface ShrunkRun {
+  /** The failure in the shrunk run. */
   readonly violation: Violation;
-  /** Of its events, those that come after faults have ended. */
+  /** The number of events in the fault-free phase. */
   readonly calmEvents: number;
+  /** The choices that replay the shrunk run. */
   readonly spans: readonly Span[];
+  /** The events of the shrunk run, for drawing a diagram. */
   readonly trace: readonly TracedEvent[];
+  /** The number of runs that shrinking took. */
   readonly tries: number;
+  /** `false` if shrinking ran out of time or attempts, in which case a smaller failure may exist. */
   readonly isDone: boolean;
 }
 
-/** comlink carries no codes of errors: what is wrong with a definition is told as a value. */
+/** An error returned as a value, because comlink drops the `code` of thrown errors. */
 export interface Failed {
   readonly failure: { readonly code: string | undefined; readonly message: string };
 }
@@ -56,14 +64,14 @@ export type About = { readonly name: string; readonly sometimes: readonly string
 
 export type Explored = ExplorationReport | ActorExplorationReport | Failed;
 
-/** Runs that it has taken so far, and events that are left. */
+/** Receives the number of shrinking runs so far and the number of events remaining. */
 export type OnShrink = (tries: number, events: number) => void;
 
-/** What the parent asks of a worker. */
+/** The methods that the parent calls on a worker. */
 export interface SimulationWorker {
   about(): Promise<About>;
   run(from: number, to: number): Promise<{ readonly tally: Tally; readonly found: Found | undefined }>;
-  /** The failure of this seed, made small; or why it can't be: the seed does not always fail. */
+  /** Shrinks the failure of a seed. Returns `unlike` if the failure does not reproduce. */
   shrink(seed: number, onProgress: OnShrink): Promise<ShrunkRun | { readonly unlike: Violation }>;
   explore(options: ExploreBounds, onProgress: ExploreWatch['onProgress']): Promise<Explored>;
   replay(spans: readonly Span[]): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[] }>;
@@ -71,13 +79,13 @@ export interface SimulationWorker {
 
 const { loader, argument, strategy, pulse: memory, isCareful } = workerData as WorkerSetup;
 const pulse = new Pulse(memory);
-// For good: this thread does nothing but simulate, and putting them up for each run would cost small runs half of their speed.
+// The guards stay installed. This thread only simulates, and installing them per run would slow short runs a lot.
 guardCores();
 const loaded = import(loader).then((module: Loader) => module.load(argument));
-// It is told to whoever asks first.
+// A load error is reported by the first call that awaits `loaded`.
 loaded.catch(() => {});
 
-/** The same, with signs of life; and a run that can't begin fails, as one does that has begun. */
+/** Returns the loaded simulation, wrapped to send heartbeats and to report setup errors as failed runs. */
 async function runnable(): Promise<Runnable> {
   const inner = await loaded;
   return {
@@ -113,13 +121,13 @@ async function shrinkSeed(
   const shrunk = violation && (await shrink(among, fewer ?? recorder.spans, violation, budget));
   if (shrunk === undefined) {
     const difference = await firstDifference(among, () => chooserOf(seed, strategy));
-    return { unlike: nondeterministic(difference ?? 'a failure that does not come back', outcome) };
+    return { unlike: nondeterministic(difference ?? 'the failure did not recur', outcome) };
   }
   const { spans, tries, isDone, violation: small, outcome: last } = shrunk;
   return { violation: small, calmEvents: last.calmEvents, spans, tries, isDone };
 }
 
-/** A promise that was rejected in a run or a search, and that nobody handles, ends this thread before it answers. */
+/** Waits one turn of the event loop, so that an unhandled rejection kills this thread before it answers. */
 function rejectionsToCount(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve));
 }
@@ -147,7 +155,7 @@ const worker: SimulationWorker = {
   async explore(options, onProgress) {
     try {
       const { explore } = await loaded;
-      // What a worker in a search says is heard at once; that it was heard is not waited for.
+      // Progress reports are posted immediately. The search does not wait for the parent's acknowledgment.
       const isCut = (): boolean => pulse.isCut;
       const watch = {
         onBeat,

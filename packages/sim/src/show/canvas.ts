@@ -1,19 +1,19 @@
-/** A grid of characters on which lines are drawn that join and cross by themselves. */
+/** A character grid for drawing lines, which picks the right box-drawing character where they meet or cross. */
 
 const UP = 1;
 const DOWN = 2;
 const LEFT = 4;
 const RIGHT = 8;
 
-/** By the directions in which a cell is joined. */
+/** Box-drawing characters, indexed by a cell's direction bits. */
 const JOINTS: readonly string[] = [' ', '╵', '╷', '│', '╴', '╯', '╮', '┤', '╶', '╰', '╭', '├', '─', '┴', '┬', '┼'];
 
-/** An index into the painter's colours; undefined: none. */
+/** An index into the color palette, or `undefined` for no color. */
 export type Ink = number | undefined;
 
 interface Cell {
   joints: number;
-  /** Stands for the joints where it is set. */
+  /** If set, drawn instead of the line character. */
   glyph: string | undefined;
   ink: Ink;
 }
@@ -26,7 +26,7 @@ export class Canvas {
     this.width = width;
   }
 
-  /** A line downwards, from the middle of one row to the middle of another. */
+  /** Draws a vertical line from the middle of one row to the middle of another. */
   vertical(column: number, from: number, to: number, ink: Ink, glyph?: string): void {
     for (let row = from; row <= to; row++) {
       const joints = (row > from ? UP : 0) | (row < to ? DOWN : 0);
@@ -35,12 +35,12 @@ export class Canvas {
     }
   }
 
-  /** A line downwards without ends, up to but without a row. */
+  /** Draws a vertical line through the full height of rows `from` to `to - 1`. */
   wall(column: number, from: number, to: number, ink: Ink): void {
     for (let row = from; row < to; row++) this.#join(row, column, UP | DOWN, ink);
   }
 
-  /** A broken line across the whole row, behind everything else. */
+  /** Draws a dashed line across the whole row, behind everything else. */
   rule(row: number): void {
     for (let column = 0; column < this.width; column++) {
       const cell = this.#cell(row, column);
@@ -48,7 +48,7 @@ export class Canvas {
     }
   }
 
-  /** A line across, from the middle of one column to the middle of another. */
+  /** Draws a horizontal line from the middle of one column to the middle of another. */
   horizontal(row: number, from: number, to: number, ink: Ink): void {
     const [left, right] = from < to ? [from, to] : [to, from];
     for (let column = left; column <= right; column++)
@@ -61,7 +61,7 @@ export class Canvas {
     cell.ink = ink;
   }
 
-  /** A row as text; `paint` colours a run of characters. */
+  /** Renders a row. `paint` colors each run of characters. */
   line(row: number, paint: (text: string, ink: Ink) => string): string {
     const cells = this.#rows[row] ?? [];
     let line = '';
@@ -80,7 +80,7 @@ export class Canvas {
 
   #join(row: number, column: number, joints: number, ink: Ink): void {
     const cell = this.#cell(row, column);
-    // A line that crosses what was dotted, or a lane, makes a joint of it.
+    // A dotted or dashed cell becomes a solid junction when another line crosses it.
     if (cell.glyph !== undefined && isDotted(cell.glyph)) cell.glyph = undefined;
     cell.joints |= joints;
     cell.ink = ink;

@@ -20,25 +20,25 @@ describe('vector clocks of a trace', () => {
   );
   const clocks = vectorClocks(trace, lanes);
 
-  it('count the events of each node, and what messages tell of others', () => {
+  it('count the events of each node and merge on receipt', () => {
     expect(clocks).toEqual([[1, 0, 0], [0, 0, 1], [1, 1, 0], [2, 0, 0], undefined, [1, 1, 2]]);
   });
 
-  it('say what may have caused an event, and what is concurrent with it', () => {
+  it('distinguish the causal past of an event from concurrent events', () => {
     expect(pastOf(5, trace, clocks)).toEqual([0, 1, 2, 5]);
   });
 
-  it('agree with the paths through messages, over many drawn traces', () => {
+  it('agree with message paths in many random traces', () => {
     for (let seed = 1; seed <= 200; seed++) expectPaths(drawnTrace(seed));
   });
 
-  it('learn nothing from a message that reached nobody', () => {
+  it('ignore a message that arrived while the node was down', () => {
     const missed = traceOf(['n1', { sent: [to('n2', 0)] }], ['n2', { received: 0, missed: true }]);
     expect(vectorClocks(missed, lanes)[1]).toEqual([0, 1, 0]);
   });
 });
 
-/** By the clocks: the event itself, and all that may have caused it. */
+/** Returns the event and its causal past, according to the clocks. */
 function pastOf(place: number, trace: ReturnType<typeof traceOf>, clocks: ReturnType<typeof vectorClocks>): number[] {
   return [...trace.keys()].filter((other) => {
     const lane = lanes.get(trace[other]?.node ?? '') ?? -1;
@@ -46,7 +46,7 @@ function pastOf(place: number, trace: ReturnType<typeof traceOf>, clocks: Return
   });
 }
 
-/** Events on three nodes, each of which may send, and may receive what is under way. */
+/** Generates events on three nodes. Each may send a message and receive one that is in flight. */
 function drawnTrace(seed: number) {
   const random = new Random(seed);
   const underWay: { id: number; to: string }[] = [];
@@ -65,7 +65,7 @@ function drawnTrace(seed: number) {
   );
 }
 
-/** The oracle: an event is in the past of another where a path of program order and messages leads there. */
+/** The oracle: an event is in another's past if a path of program order and messages leads from it to the other. */
 function expectPaths(trace: ReturnType<typeof traceOf>): void {
   const clocks = vectorClocks(trace, lanes);
   const pasts: Set<number>[] = [];

@@ -1,15 +1,15 @@
 /**
- * What happened before what: a vector clock for each event of a trace, by the order of events on a node and by the
- * messages between nodes. What nodes learn from one another outside of messages (through a client) is not seen.
+ * Computes a vector clock for each event in a trace, from each node's event order and the messages between nodes.
+ * Information that flows outside messages, such as through a client, is not tracked.
  *
  * @paper Lamport: Time, clocks, and the ordering of events (1978); Fidge (1988); Mattern (1989)
  */
 import type { TracedEvent } from '../trace.ts';
 
-/** How many events of each lane had happened, this one included, as far as it can know. */
+/** For each lane, the number of events in this event's causal past, including the event itself. */
 export type VectorClock = readonly number[];
 
-/** One for each event, in their order; undefined for what happens at no node. */
+/** Returns one clock per event, or `undefined` for an event that is not on a node. */
 export function vectorClocks(
   events: readonly TracedEvent[],
   laneOf: ReadonlyMap<string, number>,
@@ -21,7 +21,7 @@ export function vectorClocks(
     if (lane === undefined) return undefined;
     const clock = [...(latest[lane] as number[])];
     const cause = event.received === undefined ? undefined : ofMessage.get(event.received);
-    // What reached nobody taught nobody anything.
+    // A message that arrived while the node was down creates no causal link.
     if (cause !== undefined && event.missed !== true)
       for (const [other, count] of cause.entries()) if (count > (clock[other] as number)) clock[other] = count;
     clock[lane] = (clock[lane] as number) + 1;

@@ -1,23 +1,23 @@
-/** Where a diagram's lanes, rows and arrows are on a page, in pixels. */
+/** The pixel positions of a diagram's lanes, rows and arrows. */
 import type { Arrow, SpaceTime } from './layout.ts';
 
 export const ROW_HEIGHT = 46;
 export const DOT_RADIUS = 6;
-/** Left of the lanes: ticks. */
+/** The width of the time column, left of the lanes. */
 const GUTTER = 64;
-/** Above the first row and below the last. */
+/** The space above the first row and below the last. */
 const MARGIN = 30;
-/** Beside the outer lanes: what their events say. */
+/** The space for labels beside the outer lanes. */
 const SIDE = 160;
-/** Lanes share this width, as far as they may be so near, or so far apart. */
+/** The lanes share this width, within the minimum and maximum spacing. */
 const LANES_WIDTH = 720;
 const SPACING_MIN = 96;
 const SPACING_MAX = 260;
-/** Of one character of a label, in the page's font. */
+/** The width of one character in the label font. */
 export const CHARACTER = 7.3;
-/** Between a dot and its label, and between a label and the next lane. */
+/** The total padding around a label: after its dot and before the next lane. */
 const LABEL_GAPS = 22;
-/** What never arrived goes so far towards its receiver, and so many rows down. */
+/** The size of an arrow with a missing end, as fractions of the lane spacing and of the row height. */
 const SHORT_WAY = 0.42;
 const SHORT_ROWS = 0.62;
 
@@ -52,13 +52,13 @@ export class Geometry {
     return MARGIN + row * ROW_HEIGHT;
   }
 
-  /** How many characters a label may have beside a lane. */
+  /** Returns how many characters fit in a label beside a lane. */
   labelLength(lane: number, side: 'left' | 'right'): number {
     const isOuter = side === 'left' ? lane === 0 : lane === this.#diagram.lanes.length - 1;
     return Math.max(4, Math.floor(((isOuter ? SIDE : this.spacing) - LABEL_GAPS) / CHARACTER));
   }
 
-  /** From the edge of one dot to the edge of the other, or to where a message was last seen. */
+  /** Returns an arrow's endpoints at the edges of its dots. An arrow with a missing end is drawn short. */
   ends(arrow: Arrow): readonly [Point, Point] {
     const { moments } = this.#diagram;
     const toX = this.x(arrow.toLane);
@@ -79,7 +79,7 @@ export class Geometry {
   }
 }
 
-/** A point so far from the first on the way to the second. */
+/** Returns the point at `distance` from `from` in the direction of `to`. */
 function towards(from: Point, to: Point, distance: number): Point {
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
   return { x: from.x + ((to.x - from.x) * distance) / length, y: from.y + ((to.y - from.y) * distance) / length };

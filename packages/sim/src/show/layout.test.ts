@@ -5,12 +5,12 @@ import { to, traceOf } from './trace.fixture.ts';
 const all = { eventsMax: 1_000 };
 
 describe('the layout of a space-time diagram', () => {
-  it('gives each node a lane, numbers in their own order, also one that is only sent to', () => {
+  it('gives each node a lane in natural order, including one that only receives', () => {
     const { lanes } = layOut(traceOf(['n10', {}], ['n2', {}], ['n1', { sent: [to('n3', 0)] }]), all);
     expect(lanes).toEqual(['n1', 'n2', 'n3', 'n10']);
   });
 
-  it('gives each event a row, and quiet starts one together', () => {
+  it('gives each event a row, and puts starts without output in one row', () => {
     const { moments, rows } = layOut(traceOf(['n1', { kind: 'start' }], ['n2', { kind: 'start' }], ['n1', {}]), all);
     expect(moments.map(({ row, lane }) => [row, lane])).toEqual([
       [0, 0],
@@ -20,7 +20,7 @@ describe('the layout of a space-time diagram', () => {
     expect(rows).toBe(2);
   });
 
-  it('joins the sending of a message with its receipt, even where messages overtake one another', () => {
+  it('connects each send to its receipt, even if messages are reordered', () => {
     const trace = traceOf(
       ['n1', { sent: [to('n2', 7, { text: 'first' }), to('n2', 8, { text: 'second' })] }],
       ['n2', { kind: 'deliver', received: 8, from: 'n1' }],
@@ -32,19 +32,19 @@ describe('the layout of a space-time diagram', () => {
     ]);
   });
 
-  it('tells what was lost, what is under way, and what reached nobody', () => {
+  it('marks messages as lost, in flight or missed', () => {
     const trace = traceOf(
       ['n1', { sent: [to('n2', 0, { fate: 'lost' }), to('n2', 1), to('n2', 2)] }],
       ['n2', { kind: 'deliver', received: 2, missed: true }],
     );
     expect(layOut(trace, all).arrows.map(({ fate, to }) => [fate, to])).toEqual([
       ['lost', undefined],
-      ['under way', undefined],
+      ['in flight', undefined],
       ['missed', 1],
     ]);
   });
 
-  it('keeps the end of a long trace, counts what is left out, and draws what came from there', () => {
+  it('keeps the end of a long trace, counts omitted events, and draws the messages they sent', () => {
     const trace = traceOf(
       ['n1', {}],
       ['n1', { sent: [to('n2', 5)], fields: { x: '1' } }],
@@ -60,7 +60,7 @@ describe('the layout of a space-time diagram', () => {
     ]);
   });
 
-  it('keeps of the beginning of a long wait what does not repeat itself, and counts the repetitions', () => {
+  it('keeps the beginning of a long wait without repeats, and counts the repeats', () => {
     const beat = { text: 'beat', sent: [to('n2', 9)] };
     const trace = traceOf(
       ['n1', { text: 'begins' }],
@@ -75,19 +75,19 @@ describe('the layout of a space-time diagram', () => {
     expect(moments.map(({ event }) => event.index)).toEqual([0, 1, 2, 4, 5]);
     expect({ leftOut, repeats, leftOutAfter }).toEqual({ leftOut: 0, repeats: 1, leftOutAfter: 1 });
     expect(arrows.map(({ id, fate, to: end }) => [id, fate, end])).toEqual([
-      [9, 'under way', undefined],
+      [9, 'in flight', undefined],
       [10, 'received', 3],
     ]);
     const whole = layOut(trace, { eventsMax: 7, shown: 'beginning' });
     expect([whole.moments.length, whole.repeats]).toEqual([7, 0]);
   });
 
-  it('counts what the trace itself did not keep', () => {
+  it('counts the events that the trace itself dropped', () => {
     const trace = traceOf(['n1', { index: 40 }], ['n1', { index: 41 }]);
     expect(layOut(trace, { eventsMax: 1 }).leftOut).toBe(41);
   });
 
-  it('knows when a node was down, also since before the first event that is shown', () => {
+  it('marks downtimes, including those that began before the first event shown', () => {
     const trace = traceOf(
       ['n1', { life: 'crash' }],
       ['n2', { life: 'crash' }],
@@ -104,12 +104,12 @@ describe('the layout of a space-time diagram', () => {
     ]);
   });
 
-  it('leaves out what clients do for themselves, and keeps partitions', () => {
+  it('omits client events and keeps partitions', () => {
     const trace = traceOf([undefined, { kind: 'client' }], [undefined, { kind: 'fault', text: 'split' }], ['n1', {}]);
     expect(layOut(trace, all).moments.map(({ event }) => event.text)).toEqual(['split', 'event 2']);
   });
 
-  it('leaves out nodes that only started, where there are many', () => {
+  it('omits idle nodes in a large group', () => {
     const starts = (count: number) =>
       Array.from({ length: count }, (_, index) => [`n${index + 1}`, { kind: 'start' }] as const);
     const sends = ['n2', { sent: [to('n7', 0)] }] as const;
@@ -118,7 +118,7 @@ describe('the layout of a space-time diagram', () => {
     expect(layOut(traceOf(...starts(60)), all)).toMatchObject({ idle: 0, lanes: { length: 60 } });
   });
 
-  it('makes a diagram of nothing', () => {
+  it('lays out an empty trace', () => {
     expect(layOut([], all)).toMatchObject({ lanes: [], rows: 0, moments: [], arrows: [], leftOut: 0 });
   });
 });

@@ -1,42 +1,41 @@
 /**
- * A space-time diagram before it is drawn: which lane, which row, which arrow goes from where to where, what was down
- * when. Time goes downwards by events, not by the clock: what the diagram is about is order. Pure; the writers for the
- * terminal and for the browser only draw it.
+ * Lays out a space-time diagram: lanes, rows, arrows and downtimes. Rows follow the order of events and are not
+ * proportional to time. The terminal and SVG renderers draw this layout.
  */
 import type { StateField, TracedEvent } from '../trace.ts';
 import { type VectorClock, vectorClocks } from './causality.ts';
 import { withoutRepeats } from './repeats.ts';
 import { type StateChange, StateHistory, type StateStep } from './state-changes.ts';
 
-/** One event in its place. */
+/** An event and its position in the diagram. */
 export interface Moment {
   readonly event: TracedEvent;
-  /** Undefined where it concerns all: a partition. */
+  /** `undefined` for a global event such as a partition. */
   readonly lane: number | undefined;
   readonly row: number;
   readonly clock: VectorClock | undefined;
   readonly changes: readonly StateChange[];
-  /** Of its node, afterwards, as far as it is known. */
+  /** The node's last known state after the event. */
   readonly state: readonly StateField[];
 }
 
-/** `missed`: it arrived where nobody was up. `under way`: it had not arrived when the trace ended. */
-export type Fate = 'received' | 'missed' | 'lost' | 'under way';
+/** `missed`: the destination was down on arrival. `in flight`: the message had not arrived when the trace ended. */
+export type Fate = 'received' | 'missed' | 'lost' | 'in flight';
 
 export interface Arrow {
-  /** Of the message. */
+  /** The message id. */
   readonly id: number;
   readonly text: string;
   readonly fate: Fate;
-  /** Places in `moments`. Undefined where the end is not in the diagram. */
+  /** Indexes into `moments`, or `undefined` if that end is not in the diagram. */
   readonly from: number | undefined;
   readonly to: number | undefined;
-  /** Undefined where nothing says who sent it. */
+  /** `undefined` if the sender is unknown. */
   readonly fromLane: number | undefined;
   readonly toLane: number;
 }
 
-/** A node was down from one row to another; undefined: to the end. */
+/** The rows during which a node was down. `to` is `undefined` if it did not restart. */
 export interface Downtime {
   readonly lane: number;
   readonly from: number;
@@ -44,38 +43,38 @@ export interface Downtime {
 }
 
 export interface SpaceTime {
-  /** Names of nodes, from the left. */
+  /** The node names, from left to right. */
   readonly lanes: readonly string[];
   readonly rows: number;
   readonly moments: readonly Moment[];
   readonly arrows: readonly Arrow[];
-  /** Messages before them, where there are too many. */
+  /** The number of earlier messages omitted because of `ARROWS_MAX`. */
   readonly arrowsLeftOut: number;
   readonly downtimes: readonly Downtime[];
-  /** Events of the system before the first that is shown. */
+  /** The number of events omitted before the first one shown. */
   readonly leftOut: number;
-  /** Between those that are shown: each says again what others on its node have said. */
+  /** The number of events omitted because they repeat earlier events on the same node. */
   readonly repeats: number;
-  /** After the last that is shown, others than such repetitions. */
+  /** The number of events omitted after the last one shown, not counting repeats. */
   readonly leftOutAfter: number;
-  /** Nodes that only started, where there are many. */
+  /** The number of nodes omitted because they did nothing but start. */
   readonly idle: number;
-  /** What the times of events count. */
+  /** The unit of event times. */
   readonly unit: string;
 }
 
 export interface LayoutOptions {
   readonly eventsMax: number;
-  /** What is shown of a longer trace: its end, by default; or its beginning, and only what does not repeat itself. */
+  /** Which part of a long trace to show: the end (the default), or the beginning with repeats removed. */
   readonly shown?: 'beginning' | 'end';
   readonly unit?: string | undefined;
 }
 
-/** More lanes than these can't be told apart; messages of other nodes still stand in the text of their events. */
+/** More lanes would be unreadable. Messages to and from other nodes still appear in event text. */
 const LANES_MAX = 64;
-/** One event may send any number of messages: a browser opens a page of so many. */
+/** One event can send any number of messages. This limit keeps the page small enough for a browser. */
 export const ARROWS_MAX = 50_000;
-/** In so few lanes, one in which nothing happens takes no room from the others. */
+/** With up to this many nodes, idle ones are shown too. */
 const IDLE_LANES_MAX = 8;
 
 export function layOut(
@@ -89,7 +88,7 @@ export function layOut(
   const laneOf = new Map(lanes.map((name, lane) => [name, lane]));
   const clocks = vectorClocks(told, laneOf);
   const history = new StateHistory();
-  // Of what is left out, too: what the first events that are shown changed is known only from there.
+  // Include omitted events, because they supply the previous state for the first events shown.
   const steps = told.map((event) => history.take(event));
   const distinct = shown === 'beginning' && told.length > eventsMax ? withoutRepeats(told) : [...told.keys()];
   const places = shown === 'end' ? distinct.slice(-eventsMax) : distinct.slice(0, eventsMax);
@@ -117,18 +116,18 @@ export function layOut(
   };
 }
 
-/** What clients and the simulation do for themselves shows only in what they bring about. */
+/** Hides client and simulator events unless they send or output something. */
 function tellsSomething(event: TracedEvent): boolean {
   const isAside = event.node === undefined && event.kind !== 'fault';
   return !isAside || event.sent.length > 0 || event.told.length > 0;
 }
 
-/** Several such need only one row. */
+/** Consecutive starts with no output share one row. */
 function isQuietStart(event: TracedEvent | undefined): boolean {
   return event?.kind === 'start' && event.sent.length === 0 && event.told.length === 0;
 }
 
-/** Of many nodes, those that only started: neither did they do anything, nor was anything sent to them. */
+/** In a large group, returns the nodes that only started, and neither did nor were sent anything. */
 function idleIn(events: readonly TracedEvent[]): ReadonlySet<string> {
   const all = new Set(events.flatMap(({ node }) => node ?? []));
   if (all.size <= IDLE_LANES_MAX) return new Set();
@@ -140,7 +139,7 @@ function idleIn(events: readonly TracedEvent[]): ReadonlySet<string> {
   return idle.size === all.size ? new Set() : idle;
 }
 
-/** By name, with numbers in their own order: n2 before n10. */
+/** Sorts node names in natural order, so that n2 comes before n10. */
 function lanesOf(events: readonly TracedEvent[]): string[] {
   const names = new Set<string>();
   for (const { node, sent } of events) {
@@ -171,7 +170,7 @@ function arrowsOf(
       const toLane = laneOf.get(to);
       if (toLane === undefined || lane === undefined) continue;
       const sent = { id, text, from: place, to: undefined, fromLane: lane, toLane };
-      const arrow: OpenArrow = { ...sent, fate: fate === 'lost' ? 'lost' : arrived.has(id) ? 'received' : 'under way' };
+      const arrow: OpenArrow = { ...sent, fate: fate === 'lost' ? 'lost' : arrived.has(id) ? 'received' : 'in flight' };
       arrows.push(arrow);
       if (fate !== 'lost') open.set(id, arrow);
     }
@@ -179,12 +178,12 @@ function arrowsOf(
   return arrows;
 }
 
-/** Messages that came, whether their receipt is shown or not. */
+/** Returns the ids of all messages that arrived, including those whose arrival is not shown. */
 function arrivedOf(events: readonly TracedEvent[]): Set<number> {
   return new Set(events.flatMap(({ received }) => received ?? []));
 }
 
-/** A message whose sending is not shown. */
+/** Returns the arrow for a message whose send event is not shown. */
 function arriving({ received = -1, from, text }: TracedEvent, laneOf: ReadonlyMap<string, number>) {
   return { id: received, text, from: undefined, fromLane: from === undefined ? undefined : laneOf.get(from) };
 }

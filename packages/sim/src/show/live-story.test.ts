@@ -32,8 +32,8 @@ const told: readonly Partial<TraceEvent>[] = [
   { kind: 'end', node: 'n2', actor: counter, text: 'add', message: add },
 ];
 
-describe('the story of a live system', () => {
-  it('tells at one stroke what a node did at one stroke', () => {
+describe('liveStory', () => {
+  it('puts uninterrupted work on a node in one row', () => {
     const { events, unit } = liveStory(traceOf(['n1', 'n2'], told));
     expect(unit).toBe('ms');
     expect(events).toMatchObject([
@@ -43,7 +43,7 @@ describe('the story of a live system', () => {
     expect(events[1]?.told).toEqual(['Counter#3 fails: add: it broke']);
   });
 
-  it('gives each actor a lane, where asked to: a message ends where its handler begins', () => {
+  it('can give each actor a lane, with messages ending where their handler begins', () => {
     const { events } = liveStory(traceOf(['n1', 'n2'], told), { lanes: 'actors' });
     expect(events).toMatchObject([
       { node: 'n1/asker', text: 'go', sent: [{ to: 'n2/Counter#3', text: 'tell add' }] },
@@ -58,7 +58,7 @@ describe('the story of a live system', () => {
     ]);
   });
 
-  it('joins nothing across what happened on the node meanwhile', () => {
+  it('does not join events that other events on the node separate', () => {
     const other: Partial<TraceEvent> = { kind: 'begin', node: 'n1', actor: counter, text: 'add' };
     const [begin, send, end] = told as [Partial<TraceEvent>, Partial<TraceEvent>, Partial<TraceEvent>];
     const { events } = liveStory(traceOf(['n1', 'n2'], [begin, other, { ...other, kind: 'end' }, send, end]));
@@ -69,7 +69,7 @@ describe('the story of a live system', () => {
     ]);
   });
 
-  it('leaves out housekeeping unless it is asked for', () => {
+  it('omits housekeeping messages by default', () => {
     const claim: Partial<TraceEvent> = {
       node: 'n1',
       peer: 'n2',
@@ -82,7 +82,7 @@ describe('the story of a live system', () => {
     expect(events).toMatchObject([{ sent: [{ text: 'name-claim' }] }, { kind: 'deliver', text: 'name-claim' }]);
   });
 
-  it('draws a message of which one end was dropped as an arrow with an open end', () => {
+  it('draws a message with one end missing as an open arrow', () => {
     const [, send, , receive] = told as readonly Partial<TraceEvent>[];
     const lost = liveStory(traceOf(['n1', 'n2'], [{ ...send }]));
     expect(drawForTerminal(lost)).toContain('◌');

@@ -1,43 +1,58 @@
 /**
- * From what a live system recorded to a story that diagrams are drawn of.
+ * Converts the trace of a live system into diagram data.
  *
- * A row is what a node did at one stroke: a message came, its handler was called, it sent messages, an actor started. Events
- * join the row before them only where nothing else happened on their node meanwhile, so no row says more of the order than
- * was recorded. A message whose sending or receipt is not in the history, dropped or never there, is an arrow with an open end.
+ * A row is one uninterrupted piece of work on a node, such as receiving a message, running its handler and sending
+ * messages. An event joins the previous row only if nothing else happened on the node in between, so rows imply no
+ * ordering that was not recorded. A message whose send or receipt is missing from the trace is drawn with an open end.
  */
 import type { SystemTrace, TracedActor, TracedMessage, TraceEvent } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
 import type { TracedEvent, TracedSend } from '../trace.ts';
 import type { Story } from './story.ts';
 
+/** Options for `liveStory`. */
 export interface LiveStoryOptions {
-  /** Default: how many nodes there were. */
+  /** The title of the diagram. By default it states the number of nodes. */
   readonly title?: string;
   /**
-   * A lane for each life of each node, or for each actor, where messages between actors of one node show, too. Default: nodes,
-   * or actors where the system has one node.
+   * Whether to draw one lane per node or one per actor. Actor lanes also show messages within a node.
+   *
+   * @default 'actors' if the system has one node, otherwise 'nodes'
    */
   readonly lanes?: 'nodes' | 'actors';
-  /** Also what nodes say to one another for themselves: claims of names, offers, watches. Default false. */
+  /**
+   * Whether to include the runtime's own control messages, such as name claims, receptionist updates and watches.
+   *
+   * @default false
+   */
   readonly housekeeping?: boolean;
 }
 
-/** What one kernel says to another that is shown in any case. */
+/** The control messages that are shown even without `housekeeping`. */
 const TOLD_CONTROL: ReadonlySet<string> = new Set(['start', 'spawn', 'stop', 'exit', 'down']);
 
 type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { sent: TracedSend[]; told: string[] };
 
-/** A row that may grow, and what it is about. */
+/** A row that later events may still join. */
 interface Row {
   readonly draft: Draft;
-  /** Whose handler runs in it, as `actorKey` says; undefined: nobody's yet. */
+  /** The `actorKey` of the actor whose handler runs in this row, if known yet. */
   actor: string | undefined;
   message: string | undefined;
-  /** The program, or its node itself, sends in it. */
+  /** Whether the sender in this row is the program or the runtime rather than an actor. */
   isAside: boolean;
   hasEnded: boolean;
 }
 
+/**
+ * Converts the trace of a live actor system into data for `drawForTerminal`, `drawAsHtml` or `drawAsSvg`.
+ *
+ * @example
+ * ```ts
+ * // The system was started with `trace: true`.
+ * console.log(drawForTerminal(liveStory(system.trace())));
+ * ```
+ */
 export function liveStory(trace: SystemTrace, options: LiveStoryOptions = {}): Story {
   const nodes = new Set(trace.lives.map(({ node }) => node));
   const lanes = options.lanes ?? (nodes.size === 1 ? 'actors' : 'nodes');
@@ -53,11 +68,11 @@ class StoryWriter {
   readonly #housekeeping: boolean;
   readonly #startedAt: number;
   readonly #leftOut: number;
-  /** Sendings by the id of their message. */
+  /** Send events, by message id. */
   readonly #sendings = new Map<string, TraceEvent>();
-  /** Messages by number, as diagrams have them. */
+  /** Maps message ids to the numeric ids that diagrams use. */
   readonly #numbers = new Map<string, number>();
-  /** The last row of each life of a node. */
+  /** The last row of each node incarnation. */
   readonly #rows = new Map<string, Row>();
 
   constructor({ events, lives }: SystemTrace, byActor: boolean, housekeeping: boolean) {
@@ -112,7 +127,7 @@ class StoryWriter {
     else
       this.#newRow(event, {
         kind: 'deliver',
-        text: life === 1 ? 'start' : `start of life ${life}`,
+        text: life === 1 ? 'start' : `start of incarnation ${life}`,
         received: this.#number(message.id),
         ...(peer === undefined ? {} : { from: nodeId(peer) }),
         ...restart,
@@ -122,7 +137,7 @@ class StoryWriter {
   #send(event: TraceEvent, row: Row | undefined): void {
     const { message, peer, node } = event;
     if (message === undefined || peer === undefined || !this.#isTold(message, event.text)) return;
-    // Lanes of nodes show what goes from one to another.
+    // Node lanes show only messages between different nodes.
     if (!this.#byActor && peer === node) return;
     const to = this.#byActor && message.target !== undefined ? laneOfActor(peer, message.target) : peer;
     const text = `${wordsOf(message, event.text)}${this.#byActor ? '' : targetOf(message)}`;
@@ -144,7 +159,7 @@ class StoryWriter {
     const sending = this.#sendings.get(message.id);
     const text = sending?.text ?? event.text;
     if (!this.#isTold(message, text)) return;
-    // A lane of an actor gets a message when it is handled; an answer when it comes.
+    // An actor lane shows a message when its handler starts, and a reply when it arrives.
     if (this.#byActor && (message.frame === 'tell' || message.frame === 'ask' || actor === undefined)) return;
     const row = this.#newRow(event, {
       kind: 'deliver',
@@ -160,7 +175,7 @@ class StoryWriter {
     const key = actorKey(event);
     if (row !== undefined && !row.hasEnded && this.#isLast(event, row)) {
       const isNext = row.message !== undefined && row.message === message?.id;
-      // A timer's message to its own actor.
+      // A timer's message to its own actor joins the timer's row.
       const isTimers = row.draft.kind === 'timeout' && row.actor === key && !this.#byActor;
       if (isNext || isTimers) {
         row.actor = key;
@@ -178,7 +193,7 @@ class StoryWriter {
 
   #end(event: TraceEvent, row: Row | undefined): void {
     if (row !== undefined && row.actor === actorKey(event) && this.#isLast(event, row)) row.hasEnded = true;
-    else this.#newRow(event, { kind: 'other', text: `${this.#who(event)}${event.text} has ended` }).hasEnded = true;
+    else this.#newRow(event, { kind: 'other', text: `${this.#who(event)}${event.text} finished` }).hasEnded = true;
   }
 
   #life(event: TraceEvent, row: Row | undefined): void {
@@ -204,7 +219,7 @@ class StoryWriter {
     return row;
   }
 
-  /** Whether the row is of the lane that the event belongs to: it is the last of its node already. */
+  /** Returns whether the event is in the row's lane. The row is already known to be the node's last. */
   #isLast(event: TraceEvent, row: Row): boolean {
     return row.draft.node === this.#lane(event);
   }
@@ -213,7 +228,7 @@ class StoryWriter {
     return nodeId(this.#byActor && actor !== undefined ? laneOfActor(node, actor) : node);
   }
 
-  /** In a lane of its own an actor need not be named. */
+  /** Returns the actor's name as a prefix, unless the lane already identifies the actor. */
   #who({ actor }: TraceEvent): string {
     if (this.#byActor) return '';
     return actor === undefined ? '' : `${labelOf(actor)}: `;

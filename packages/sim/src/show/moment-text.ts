@@ -1,21 +1,21 @@
-/** What stands beside the lanes of a terminal's diagram: what happened, what was sent and told, what changed. */
+/** The text beside the lanes of a terminal diagram: the event, its messages and outputs, and its state changes. */
 import type { TracedSend } from '../trace.ts';
 import type { Moment } from './layout.ts';
 import { cut, harmless, widthOf } from './plain-text.ts';
 import type { StateChange } from './state-changes.ts';
 
-/** Changed fields that are told; of more, how many. */
+/** The number of changed fields listed. Further changes are only counted. */
 const CHANGES_MAX = 6;
-/** The longest text of one changed field. */
+/** The maximum length of a changed value's text. */
 const VALUE_MAX = 24;
 
-/** Text in a terminal's colour or weight, where it has any. */
+/** Applies an ANSI style to text, if colors are enabled. */
 export type Style = (code: string, text: string) => string;
 export const BOLD = '1';
 export const DIM = '2';
 export const RED = '31';
 
-/** The lines beside one row; several events in one row are quiet starts. */
+/** Returns the lines beside one row. A row has several events only if they are all starts with no output. */
 export function momentText(
   moments: readonly Moment[],
   width: number,
@@ -49,7 +49,7 @@ function saysOf({ event: { kind, text, from, missed } }: Moment): string {
   return `← ${from ?? '?'}: ${text}${missed === true ? '  (is down)' : ''}`;
 }
 
-/** What went to several in the same words, or to one again and again, is told once. */
+/** Groups identical messages into one line, whether they went to several nodes or repeatedly to one. */
 function grouped(sent: readonly TracedSend[]): { to: string; text: string; fate: TracedSend['fate'] }[] {
   const groups = Map.groupBy(sent, ({ text, fate }) => `${fate} ${text}`);
   return [...groups.values()].map((group) => {
@@ -69,6 +69,6 @@ function changesText(changes: readonly StateChange[]): string {
 function changeText({ name, before, after }: StateChange): string {
   const field = name === '' ? 'state' : name;
   const value = (text: string) => cut(text, VALUE_MAX);
-  if (after === undefined) return `${field} is gone`;
+  if (after === undefined) return `${field} removed`;
   return before === undefined ? `${field} = ${value(after)}` : `${field} ${value(before)} → ${value(after)}`;
 }

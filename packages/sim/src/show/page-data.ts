@@ -1,13 +1,13 @@
-/** What the page's script knows of a diagram: events, who caused whom, and what changed; bounded, whatever the trace. */
+/** The data embedded in the HTML page for its script: events, causal links and state changes, with size limits. */
 import type { Moment, SpaceTime } from './layout.ts';
 import { cut, harmless } from './plain-text.ts';
 
-/** A longer text or name is cut. */
+/** Longer texts and names are truncated. */
 const TEXT_MAX = 400;
-/** Characters of states in all; what comes after them is left out, and the page says so. */
+/** The total size of all state text, in characters. Later states are omitted, and the page says so. */
 const STATES_TEXT_MAX = 6_000_000;
 
-/** Short names: there are as many as events. */
+/** Field names are short because they repeat for every event. */
 export interface PageMoment {
   readonly at: number;
   readonly node: string | null;
@@ -16,29 +16,29 @@ export interface PageMoment {
   readonly text: string;
   /** The vector clock. */
   readonly clock: readonly number[] | null;
-  /** Whom what was received came from, and the moment of its sending. */
+  /** The sender of the received message. `cause` is the index of the moment that sent it. */
   readonly from: string | null;
   readonly cause: number | null;
   readonly missed: boolean;
-  /** To whom, what, its fate, the moment of its receipt. */
+  /** For each sent message: its destination, text and fate, and the index of the moment that received it. */
   readonly sent: readonly (readonly [to: string, text: string, fate: string, receipt: number | null])[];
   readonly told: readonly string[];
   readonly changes: readonly PageChange[];
 }
 
-/** Null: the field was not there, or no longer is. */
+/** `null` means that the field did not exist before, or no longer exists after. */
 export type PageChange = readonly [name: string, before: string | null, after: string | null];
 
 export interface PageData {
-  /** Of the moments' times. */
+  /** The unit of event times. */
   readonly unit: string;
   readonly lanes: readonly string[];
   readonly moments: readonly PageMoment[];
-  /** For each arrow, the moments that it joins. */
+  /** For each arrow, the indexes of the moments at its ends. */
   readonly arrows: readonly (readonly [from: number | null, to: number | null])[];
   /** The state of each lane before the first moment. */
   readonly states: readonly (readonly (readonly [name: string, text: string])[])[];
-  /** From which moment on no states are told, for want of room. */
+  /** The index of the first moment whose state is omitted because of the size limit. */
   readonly statesEndAt: number | null;
 }
 
@@ -88,7 +88,7 @@ function plain({ event, lane, clock }: Moment): Omit<PageMoment, 'cause' | 'sent
   };
 }
 
-/** What a lane's first moment found: its state without what it changed. */
+/** Reconstructs the state before a moment by undoing its changes. */
 function stateBefore(moment: Moment | undefined): (readonly [string, string])[] {
   if (moment === undefined) return [];
   const fields = new Map(moment.state.map(({ name, text }) => [name, text]));

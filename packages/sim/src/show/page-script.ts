@@ -1,6 +1,6 @@
 /**
- * What the page does: choosing an event, by mouse or by keys, tells all about it and marks its causal past. Kept as text,
- * since it runs in a browser alone. It writes text content only, never markup.
+ * The page's script. Selecting an event with the mouse or keyboard shows its details and highlights its causal past. It
+ * is kept as a string because it runs only in the browser. It writes text content only, never markup.
  */
 export const PAGE_SCRIPT = `
 'use strict';
@@ -47,7 +47,7 @@ function stateTable(place) {
   const moment = data.moments[place];
   if (moment.lane === null) return [];
   if (data.statesEndAt !== null && place >= data.statesEndAt)
-    return [make('h3', {}, 'State'), make('p', { className: 'where' }, 'Left out: the states of this trace are too large for one page.')];
+    return [make('h3', {}, 'State'), make('p', { className: 'where' }, 'Omitted: the states in this trace are too large for one page.')];
   const before = stateBefore(place);
   const changes = new Map(moment.changes.map(([name, was, is]) => [name, [was, is]]));
   const names = [...new Set([...before.keys(), ...changes.keys()])];
@@ -71,7 +71,7 @@ function tell(place, past) {
   const moment = data.moments[place];
   const where = moment.node === null ? 'the whole system' : moment.node;
   const head = [make('h2', {}, moment.text), make('p', { className: 'where' }, where + ' · ' + data.unit + ' ' + moment.at + ' · ' + moment.kind)];
-  const came = moment.from === null ? [] : [[goTo('from ' + moment.from, moment.cause), moment.missed ? ' – it reached nobody: the node was down' : '']];
+  const came = moment.from === null ? [] : [[goTo('from ' + moment.from, moment.cause), moment.missed ? ' – not delivered: the node was down' : '']];
   const sent = moment.sent.map(([to, text, fate, receipt]) => {
     const word = fate === 'received' ? '' : ' – ' + fate;
     return [goTo('to ' + to + ': ' + text, receipt), make('span', { className: 'lost-word' }, word)];
@@ -82,7 +82,7 @@ function tell(place, past) {
     ...head,
     ...section('Received', came),
     ...section('Sent', sent),
-    ...section('Told', moment.told.map((text) => [text])),
+    ...section('Output', moment.told.map((text) => [text])),
     ...stateTable(place),
     ...section('Vector clock', clock),
     ...(moment.clock === null ? [] : section('Causal past', [[past + ' of ' + own + ' events may have caused this']])),
@@ -106,7 +106,7 @@ function choose(place, isMoved) {
     arrows[index].classList.toggle('past', place !== null && counts(to) && !data.moments[to].missed && (from === null || counts(from)));
   }
   if (place === null) {
-    panel.replaceChildren(make('p', { className: 'where' }, 'Choose an event: click it, or use the keys.'));
+    panel.replaceChildren(make('p', { className: 'where' }, 'Click an event or use the arrow keys to select one.'));
     shapes[0]?.setAttribute('tabindex', '0');
     history.replaceState(null, '', location.pathname + location.search);
     return;
@@ -119,7 +119,7 @@ function choose(place, isMoved) {
     shapes[place].focus({ preventScroll: true });
     const { top, bottom, left, right } = shapes[place].getBoundingClientRect();
     const view = sheet.getBoundingClientRect();
-    // Not under the names of the lanes, which stay on top.
+    // Keep the event clear of the sticky lane headers.
     const isHigh = top < Math.max(view.top, 0) + 60 || bottom > Math.min(view.bottom, innerHeight) - 40;
     if (isHigh || left < view.left || right > view.right) shapes[place].scrollIntoView({ block: 'center', inline: 'nearest' });
   }

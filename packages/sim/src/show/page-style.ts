@@ -1,6 +1,6 @@
-/** How a diagram looks, in a light and in a dark document. No fonts and no pictures from anywhere else. */
+/** The CSS for diagrams, in light and dark mode. It uses no external fonts or images. */
 
-/** Of the shapes; also what a document of SVG alone needs. */
+/** Styles for the shapes. A standalone SVG needs only these. */
 export const DIAGRAM_STYLE = `
 :root { color-scheme: light dark;
   --ground: light-dark(#fbfaf7, #15171c); --raised: light-dark(#ffffff, #1d2027); --ink: light-dark(#23262d, #e4e6eb);
@@ -19,7 +19,7 @@ ${Array.from({ length: 8 }, (_, lane) => `.l${lane} { --lane: var(--c${lane}); }
 .arrow .line { stroke: var(--lane); stroke-width: 1.6; fill: none; }
 .arrow .grip { stroke: transparent; stroke-width: 12; fill: none; }
 .arrow.lost .line { stroke: var(--wrong); stroke-dasharray: 5 4; }
-.arrow.missed .line, .arrow.under-way .line { stroke-dasharray: 2 4; }
+.arrow.missed .line, .arrow.in-flight .line { stroke-dasharray: 2 4; }
 .cross { stroke: var(--wrong); stroke-width: 2.4; stroke-linecap: round; fill: none; }
 .fate { font-size: 11px; fill: var(--soft); paint-order: stroke; stroke: var(--ground); stroke-width: 4px; stroke-linejoin: round; }
 .arrow.lost .fate { fill: var(--wrong); }
@@ -41,7 +41,7 @@ ${Array.from({ length: 8 }, (_, lane) => `.l${lane} { --lane: var(--c${lane}); }
 .end .rule { stroke-dasharray: none; opacity: 1; } .end .pill { fill: var(--wrong); } .end .says { fill: var(--ground); font-weight: 700; }
 `;
 
-/** Of the document around it. */
+/** Styles for the surrounding HTML page. */
 export const PAGE_STYLE = `
 * { box-sizing: border-box; }
 body { margin: 0; background: var(--ground); color: var(--ink); font: 14px/1.5 system-ui, -apple-system, "Segoe UI", Roboto, "Noto Sans", sans-serif; }

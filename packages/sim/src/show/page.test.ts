@@ -20,12 +20,12 @@ function dataOf(html: string): PageData {
 describe('a space-time diagram as a page', () => {
   const html = drawAsHtml({ title: 'a run', events, command: 'npx troupe sim x' });
 
-  it('has a shape for each event, and an arrow for each message by its fate', () => {
+  it('has a shape for each event and an arrow for each message, classed by its fate', () => {
     expect(html.match(/data-moment=/g)).toHaveLength(3);
     expect(html.match(/class="arrow [a-z-]+/g)).toEqual(['class="arrow received', 'class="arrow lost']);
   });
 
-  it('tells its script who caused what, what changed, and the vector clocks', () => {
+  it('embeds causal links, state changes and vector clocks for its script', () => {
     const { moments, states, arrows } = dataOf(html);
     expect(moments.map(({ clock }) => clock)).toEqual([
       [1, 0],
@@ -45,7 +45,7 @@ describe('a space-time diagram as a page', () => {
     expect(states).toEqual([[], []]);
   });
 
-  it('knows the state before the first event that is shown', () => {
+  it('embeds the state before the first event shown', () => {
     const { states } = dataOf(drawAsHtml({ title: 't', events }, { eventsMax: 1 }));
     expect(states).toEqual([
       [
@@ -56,7 +56,7 @@ describe('a space-time diagram as a page', () => {
     ]);
   });
 
-  it('needs nothing from elsewhere, and lets no script run but its own', () => {
+  it('uses no external resources and allows only its own script', () => {
     const [, policy] = /Content-Security-Policy" content="([^"]*)"/.exec(html) ?? [];
     const [, script = ''] = /<script>(.*?)<\/script>/s.exec(html) ?? [];
     const hash = createHash('sha256').update(script).digest('base64');
@@ -66,7 +66,7 @@ describe('a space-time diagram as a page', () => {
     expect(() => new Script(script)).not.toThrow();
   });
 
-  it('makes no markup of what a message, a node or a property is called', () => {
+  it('escapes the text of messages, nodes and properties', () => {
     const evil = '"><img src=x onerror=alert(1)></script><script>alert(2)</script>\u202e';
     const verdict = { kind: evil, property: evil, message: evil, at: 0 };
     const told = traceOf([
@@ -80,7 +80,7 @@ describe('a space-time diagram as a page', () => {
       expect(text).not.toMatch(/<img|<script>alert|\u202e/);
   });
 
-  it('is bounded, whatever the trace', () => {
+  it('limits its size for any trace', () => {
     const many = Array.from({ length: PAGE_EVENTS_MAX + 500 }, (_, id) => {
       const node = id % 2 === 0 ? 'n1' : 'n2';
       return [
@@ -90,25 +90,23 @@ describe('a space-time diagram as a page', () => {
     });
     const big = drawAsHtml({ title: 't', events: traceOf(...many) });
     expect(big.match(/data-moment=/g)).toHaveLength(PAGE_EVENTS_MAX);
-    expect(big).toContain('… 500 events before these are left out.');
+    expect(big).toContain('… 500 earlier events omitted.');
     const verdict = { kind: 'eventually', property: 'p', message: 'it did not', at: 1 };
-    expect(drawAsHtml({ title: 't', events: traceOf(...many), verdict })).toContain(
-      '… 10496 events that say again what others say are left out.',
-    );
+    expect(drawAsHtml({ title: 't', events: traceOf(...many), verdict })).toContain('… 10496 repeated events omitted.');
     expect(dataOf(big).statesEndAt).toBeGreaterThan(0);
     expect(big.length).toBeLessThan(30_000_000);
   });
 
-  it('is bounded, and drawn in time, however many messages one event sends', () => {
+  it('limits the arrows when one event sends very many messages', () => {
     const sent = Array.from({ length: ARROWS_MAX + 5 }, (_, id) => to('n2', id));
     const big = drawAsHtml({ title: 't', events: traceOf(['n1', { sent }]) });
     expect(big.match(/data-arrow=/g)).toHaveLength(ARROWS_MAX);
-    expect(big).toContain('… 5 messages before these are left out.');
+    expect(big).toContain('… 5 earlier messages omitted.');
   });
 });
 
-describe('a space-time diagram as SVG alone', () => {
-  it('names its lanes, and has its colours with it', () => {
+describe('a space-time diagram as standalone SVG', () => {
+  it('includes lane names and styles', () => {
     const svg = drawAsSvg({ title: 'a run', events });
     expect(svg).toMatch(/^<svg xmlns="http:\/\/www\.w3\.org\/2000\/svg"/);
     expect(svg.match(/<text class="name [^>]*>n[12]</g)).toHaveLength(2);

@@ -1,7 +1,6 @@
 /**
- * A space-time diagram as one HTML file that needs nothing else: it may be sent around and opened anywhere. Choosing an
- * event shows its text, the state before and after it, and its causal past. Its policy lets nothing in it but its own
- * script run, and nothing be fetched.
+ * Renders a space-time diagram as a self-contained HTML file or as SVG. The page's content security policy allows only
+ * its own script, and no network requests.
  */
 import { createHash } from 'node:crypto';
 import { Geometry } from './geometry.ts';
@@ -13,13 +12,28 @@ import { embedJson, escapeMarkup } from './plain-text.ts';
 import { type Story, shownOf } from './story.ts';
 import { drawDiagram, LANE_COLOURS_COUNT } from './svg.ts';
 
+/** Options for `drawAsHtml` and `drawAsSvg`. */
 export interface PageOptions {
-  /** Of more events, the last so many are shown. Default and most: 10,000, which a browser still opens. */
+  /**
+   * The maximum number of events to show, up to 10,000. A longer trace shows its end, or its beginning without repeats
+   * if a `finally` or `eventually` property failed.
+   *
+   * @default 10_000
+   */
   readonly eventsMax?: number;
 }
 
 export const PAGE_EVENTS_MAX = 10_000;
 
+/**
+ * Renders a trace as a self-contained interactive HTML page. Selecting an event shows its details, the node's state
+ * before and after, and its causal past.
+ *
+ * @example
+ * ```ts
+ * await writeFile('run.html', drawAsHtml({ title: 'lock', events: trace }));
+ * ```
+ */
 export function drawAsHtml(story: Story, options: PageOptions = {}): string {
   const diagram = layOutFor(story, options);
   const { width } = new Geometry(diagram);
@@ -40,20 +54,20 @@ export function drawAsHtml(story: Story, options: PageOptions = {}): string {
 <p class="counts">${countsOf(diagram)}</p>
 ${verdictOf(story)}
 ${story.command === undefined ? '' : `<code class="command">${escapeMarkup(story.command)}</code>`}
-${diagram.leftOut === 0 ? '' : `<p class="left-out">… ${diagram.leftOut} events before these are left out.</p>`}
-${diagram.leftOutAfter === 0 ? '' : `<p class="left-out">… ${diagram.leftOutAfter} events after these are left out.</p>`}
-${diagram.repeats === 0 ? '' : `<p class="left-out">… ${diagram.repeats} events that say again what others say are left out.</p>`}
-${diagram.arrowsLeftOut === 0 ? '' : `<p class="left-out">… ${diagram.arrowsLeftOut} messages before these are left out.</p>`}
-${diagram.idle === 0 ? '' : `<p class="left-out">… ${diagram.idle} nodes that only started are left out.</p>`}
+${diagram.leftOut === 0 ? '' : `<p class="left-out">… ${diagram.leftOut} earlier events omitted.</p>`}
+${diagram.leftOutAfter === 0 ? '' : `<p class="left-out">… ${diagram.leftOutAfter} later events omitted.</p>`}
+${diagram.repeats === 0 ? '' : `<p class="left-out">… ${diagram.repeats} repeated events omitted.</p>`}
+${diagram.arrowsLeftOut === 0 ? '' : `<p class="left-out">… ${diagram.arrowsLeftOut} earlier messages omitted.</p>`}
+${diagram.idle === 0 ? '' : `<p class="left-out">… ${diagram.idle} idle nodes omitted.</p>`}
 </header>
 <main>
 <div class="scroll"><div class="sheet" style="width: ${width}px">
 <div class="names">${namesOf(diagram)}</div>
 ${drawDiagram(diagram, endOf(story))}
 </div></div>
-<aside aria-label="The chosen event">
+<aside aria-label="Selected event">
 <div id="chosen" aria-live="polite"></div>
-<p class="keys"><kbd>↑</kbd> <kbd>↓</kbd> events · <kbd>k</kbd> <kbd>j</kbd> of one node · <kbd>←</kbd> to where a message came from · <kbd>→</kbd> to where it went · <kbd>Home</kbd> <kbd>End</kbd> · <kbd>Esc</kbd></p>
+<p class="keys"><kbd>↑</kbd> <kbd>↓</kbd> events · <kbd>k</kbd> <kbd>j</kbd> on the same node · <kbd>←</kbd> to the sender · <kbd>→</kbd> to the receiver · <kbd>Home</kbd> <kbd>End</kbd> · <kbd>Esc</kbd></p>
 </aside>
 </main>
 <script type="application/json" id="data">${embedJson(pageData(diagram))}</script>
@@ -63,7 +77,7 @@ ${drawDiagram(diagram, endOf(story))}
 `;
 }
 
-/** The diagram alone, for a document or a slide: hovering an event shows its text. */
+/** Renders a trace as a standalone SVG image, for documents or slides. Hovering over an event shows its text. */
 export function drawAsSvg(story: Story, options: PageOptions = {}): string {
   return `${drawDiagram(layOutFor(story, options), endOf(story), story.title)}\n`;
 }

@@ -1,10 +1,10 @@
-/** Text of messages and states is anybody's: made harmless before it reaches a terminal or a document, and measured. */
+/** Sanitizes and measures message and state text, which is untrusted, before it reaches a terminal or a document. */
 import { eastAsianWidth } from 'get-east-asian-width';
 
-/** Control characters, and those that turn the direction of what follows. */
+/** Control characters and bidirectional formatting characters. */
 const UNSEEN = /[\p{Cc}\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu;
 
-/** On one line, with nothing that a terminal would obey. */
+/** Converts text to one line and escapes the characters that a terminal would interpret. */
 export function harmless(text: string): string {
   return text
     .replaceAll(/\s*[\r\n]+\s*/g, ' ↵ ')
@@ -16,7 +16,7 @@ const graphemes = new Intl.Segmenter();
 const NARROW = /^[ -~]*$/;
 const PRESENTED_AS_EMOJI = '\ufe0f';
 
-/** Columns of a terminal, or of any font whose characters are as wide as one another, or twice as wide. */
+/** Returns the display width in terminal columns. Wide characters count as two. */
 export function widthOf(text: string): number {
   if (NARROW.test(text)) return text.length;
   let width = 0;
@@ -24,12 +24,12 @@ export function widthOf(text: string): number {
   return width;
 }
 
-/** At most so many columns; what is cut ends with an ellipsis. */
+/** Truncates text to `most` columns, ending it with an ellipsis. */
 export function cut(text: string, most: number): string {
   if (text.length <= most / 2) return text;
   if (NARROW.test(text)) return text.length <= most ? text : `${text.slice(0, Math.max(0, most - 1))}…`;
   let width = 0;
-  /** Where the ellipsis goes, if there is one. */
+  /** The index at which to truncate, if the text is too wide. */
   let end = 0;
   for (const { segment, index } of graphemes.segment(text)) {
     if (width < most) end = index;
@@ -39,12 +39,12 @@ export function cut(text: string, most: number): string {
   return text;
 }
 
-/** What is composed is as wide as what it begins with. */
+/** A grapheme is as wide as its first code point, unless it is presented as an emoji. */
 function graphemeWidth(grapheme: string): number {
   return grapheme.includes(PRESENTED_AS_EMOJI) ? 2 : eastAsianWidth(grapheme.codePointAt(0) ?? 0);
 }
 
-/** For text and for quoted attributes of HTML and SVG, with what XML does not allow at all taken out. */
+/** Escapes text for HTML and SVG content or quoted attributes, and replaces characters that XML forbids. */
 export function escapeMarkup(text: string): string {
   return harmless(text)
     .toWellFormed()
@@ -55,7 +55,7 @@ export function escapeMarkup(text: string): string {
     .replaceAll("'", '&#39;');
 }
 
-/** JSON that can stand in a script element: nothing in it ends the element, or begins a comment. */
+/** Serializes JSON for a script element, escaping anything that could close the element or start a comment. */
 export function embedJson(value: unknown): string {
   return JSON.stringify(value)
     .replaceAll('<', '\\u003c')

@@ -1,13 +1,13 @@
 /**
- * A wait in vain is long, and says the same over and over: heartbeats, retries, polls. Where there is no room for all of it,
- * of each sort of event the first few tell the story, and the rest is left out.
+ * Shortens the trace of a system that makes no progress. Such a trace repeats the same heartbeats, retries and polls,
+ * so only the first few events of each kind are kept.
  */
 import type { TracedEvent } from '../trace.ts';
 
-/** Of one sort on one node. One more than the first shows that it goes on, and what changes from one to the next. */
+/** The number of events kept per kind and node. The second shows that the event repeats, and what changes each time. */
 const KEPT = 2;
 
-/** The places of those that are no repetition of what came before. */
+/** Returns the indexes of the events to keep. */
 export function withoutRepeats(events: readonly TracedEvent[]): number[] {
   const seen = new Map<string, number>();
   const places: number[] = [];
@@ -20,12 +20,15 @@ export function withoutRepeats(events: readonly TracedEvent[]): number[] {
   return places;
 }
 
-/** What goes wrong is never left out for going wrong often. */
+/** Faults, crashes, restarts and lost messages are always kept. */
 function isRare({ kind, life, sent }: TracedEvent): boolean {
   return kind === 'fault' || life !== undefined || sent.some(({ fate }) => fate === 'lost');
 }
 
-/** What it is about, and not which number of it: the same timer, the same kind of message, and the same kinds are sent. */
+/**
+ * Returns a key that ignores numbers and payloads, so that it matches the same timer or message kind with the same
+ * sends.
+ */
 function sortOf({ node, kind, from, text, sent, told }: TracedEvent): string {
   const sends = sent.map((send) => `${send.to} ${nameIn(send.text)}`);
   return [node, kind, from, nameIn(text), told.length, ...sends].join('|');

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { changesBetween, StateHistory } from './state-changes.ts';
 import { traceOf } from './trace.fixture.ts';
 
-describe('what an event changed', () => {
-  it('is told by fields: new, other, gone', () => {
+describe('state changes', () => {
+  it('list added, changed and removed fields', () => {
     const before = [
       { name: 'same', text: '1' },
       { name: 'other', text: '2' },
@@ -21,7 +21,7 @@ describe('what an event changed', () => {
     ]);
   });
 
-  it('is no end of a field that was empty, or no record, and now has parts', () => {
+  it('do not report a field as removed when it gains subfields', () => {
     const before = [
       { name: 'heard', text: '{}' },
       { name: 'hear', text: 'null' },
@@ -36,7 +36,7 @@ describe('what an event changed', () => {
     ]);
   });
 
-  it('is compared with the last known state of the same node', () => {
+  it('are relative to the last known state of the same node', () => {
     const history = new StateHistory();
     const steps = traceOf(
       ['n1', { fields: { x: '1' } }],
@@ -48,7 +48,7 @@ describe('what an event changed', () => {
     expect(steps[3]?.changes).toEqual([{ name: 'x', before: '1', after: '2' }]);
   });
 
-  it('takes a state that is told as a whole for one field', () => {
+  it('treat a state without fields as one field', () => {
     const history = new StateHistory();
     const [first] = traceOf(['n1', { state: 'idle' }]);
     expect(first && history.take(first).state).toEqual([{ name: '', text: 'idle' }]);

@@ -1,24 +1,24 @@
-/** What an event changed of its node's state, by fields. */
+/** Computes which fields of a node's state each event changed. */
 import type { StateField, TracedEvent } from '../trace.ts';
 
 export interface StateChange {
   readonly name: string;
-  /** Undefined where the field is new, or gone. */
+  /** `before` is `undefined` for a new field, and `after` for a removed one. */
   readonly before: string | undefined;
   readonly after: string | undefined;
 }
 
 export interface StateStep {
   readonly changes: readonly StateChange[];
-  /** Afterwards. */
+  /** The state after the event. */
   readonly state: readonly StateField[];
 }
 
-/** Compares each event's state with the one before it at the same node. Feed it events in their order. */
+/** Compares each event's state with the node's previous state. Pass events in order. */
 export class StateHistory {
   readonly #latest = new Map<string, readonly StateField[]>();
 
-  /** All fields of the first state that is known of a node are new. */
+  /** In a node's first known state, every field counts as new. */
   take(event: TracedEvent): StateStep {
     if (event.node === undefined) return { changes: [], state: [] };
     const before = this.#latest.get(event.node) ?? [];
@@ -45,7 +45,10 @@ export function changesBetween(before: readonly StateField[], after: readonly St
   return changes;
 }
 
-/** An empty map is a field, and one with entries is told by these: so it is not gone where the first has come. */
+/**
+ * An empty map is one field, but a non-empty map is split into entries. Adding the first entry must not count as
+ * removal.
+ */
 function hasParts(whole: string, fields: readonly StateField[]): boolean {
   return fields.some(({ name }) => whole === '' || name.startsWith(`${whole}.`));
 }

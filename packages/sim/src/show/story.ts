@@ -1,31 +1,37 @@
-/**
- * What a diagram is drawn of: a trace, from a simulated run or from a live system, and what was found wrong with it. It
- * knows nodes, events and messages, and nothing of what runs on the nodes.
- */
+/** The input to the diagram renderers. It describes only nodes, events and messages, so it suits any protocol. */
 import type { TracedEvent } from '../trace.ts';
 
+/** The data for a space-time diagram: a trace from a simulation or a live system, and its failure, if any. */
 export interface Story {
-  /** A line: whose run it is. */
+  /** A one-line title. */
   readonly title: string;
-  /** In the order in which they happened. A first index above 0 says that as many events before it were not kept. */
+  /** The events, in order. If the first has an `index` above 0, that many earlier events were discarded. */
   readonly events: readonly TracedEvent[];
-  /** What the times of events count. Default `tick`. */
+  /**
+   * The unit of event times.
+   *
+   * @default 'tick'
+   */
   readonly unit?: 'tick' | 'ms' | undefined;
+  /** The failure to show at the end of the diagram. */
   readonly verdict?: Verdict | undefined;
-  /** The command that shows it again. */
+  /** A command that reproduces the run. */
   readonly command?: string | undefined;
 }
 
-/** Of a promise of progress, the beginning tells: what follows is a wait for what never came. */
+/** For a progress failure the beginning of the trace matters most, because the rest is only waiting. */
 export function shownOf({ verdict }: Story): 'beginning' | 'end' {
   return verdict?.kind === 'eventually' || verdict?.kind === 'finally' ? 'beginning' : 'end';
 }
 
-/** What was broken; a run's `Violation` is one. */
+/** The failure shown in a diagram. The `violation` of a run can be used as is. */
 export interface Verdict {
-  /** Which sort of promise. */
+  /** The kind of property, such as `always`. */
   readonly kind: string;
+  /** The name of the property. */
   readonly property: string;
+  /** A description of the failure. */
   readonly message: string;
+  /** The time of the failure. */
   readonly at: number;
 }

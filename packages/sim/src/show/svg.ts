@@ -1,22 +1,22 @@
-/** A laid-out diagram as SVG: shapes with classes, coloured by `page-style.ts`. All text in it is escaped. */
+/** Renders a diagram layout as SVG, with classes that `page-style.ts` styles. All text is escaped. */
 import { CHARACTER, DOT_RADIUS, Geometry, type Point, ROW_HEIGHT } from './geometry.ts';
 import type { Arrow, Moment, SpaceTime } from './layout.ts';
 import { DIAGRAM_STYLE } from './page-style.ts';
 import { cut, escapeMarkup, harmless, widthOf } from './plain-text.ts';
 
-/** Lanes are told apart by so many colours, over and over. */
+/** Lanes cycle through this many colors. */
 export const LANE_COLOURS_COUNT = 8;
-/** Characters of what hovering shows. */
+/** The maximum length of a tooltip, in characters. */
 const HOVER_MAX = 240;
-/** Names of lanes stand in a head of this height, where a document has none of its own. */
+/** The height of the header with the lane names, in a standalone SVG. */
 const HEAD_HEIGHT = 36;
 
-/** Below the last row, what was found wrong. */
+/** The height of the failure banner below the last row. */
 const END_HEIGHT = 44;
 
 /**
- * For a document that has a head of its own; or, with a title, as one by itself, with the names of the lanes and its own colours.
- * `end`: what was found wrong where it ends.
+ * Renders the SVG element. With a `title`, it is standalone and includes lane names and styles. Without one, it is
+ * meant for embedding in the HTML page. `end` is the text of the failure banner.
  */
 export function drawDiagram(diagram: SpaceTime, end: string | undefined, title?: string): string {
   return new SvgDrawing(diagram, end).element(title);
@@ -26,7 +26,7 @@ class SvgDrawing {
   readonly #diagram: SpaceTime;
   readonly #at: Geometry;
   readonly #end: string | undefined;
-  /** Whence what an event received came: decides on which side its text stands. */
+  /** For each moment, the lane that its message came from. The label goes on the opposite side. */
   readonly #cameFrom = new Map<number, number | undefined>();
 
   constructor(diagram: SpaceTime, end: string | undefined) {
@@ -93,14 +93,14 @@ class SvgDrawing {
     const [from, to] = this.#at.ends(arrow);
     const lane = (arrow.fromLane ?? arrow.toLane) % LANE_COLOURS_COUNT;
     const fate = arrow.fate.replace(' ', '-');
-    const marker = arrow.fate === 'lost' ? '' : ` marker-end="url(#${arrow.fate === 'under way' ? 'open' : 'head'})"`;
+    const marker = arrow.fate === 'lost' ? '' : ` marker-end="url(#${arrow.fate === 'in flight' ? 'open' : 'head'})"`;
     const isSelf = arrow.fromLane === arrow.toLane && arrow.to !== undefined && arrow.from !== undefined;
     const path = isSelf ? loop(from, to) : `M${round(from.x)} ${round(from.y)}L${round(to.x)} ${round(to.y)}`;
     const label = arrow.fate === 'lost' ? this.#lostLabel(arrow, to) : '';
     return `<g class="arrow ${fate} l${lane}" data-arrow="${index}"><title>${escapeMarkup(this.#describeArrow(arrow))}</title><path class="grip" d="${path}"/><path class="line" d="${path}"${marker}/>${label}</g>`;
   }
 
-  /** What was lost says what it was where it ends. */
+  /** Draws a cross and the message text at the end of a lost message. */
   #lostLabel(arrow: Arrow, at: Point): string {
     const isLeft = (arrow.fromLane ?? 0) > arrow.toLane;
     const x = round(at.x + (isLeft ? -9 : 9));
@@ -149,7 +149,7 @@ class SvgDrawing {
     ].join('');
   }
 
-  /** Across all lanes. */
+  /** Draws a labeled line across all lanes. */
   #band(y: number, says: string): string {
     const { left, width } = this.#at;
     const text = cut(harmless(says), Math.floor((width - left - 40) / CHARACTER));
@@ -163,7 +163,7 @@ class SvgDrawing {
   }
 }
 
-/** Its first word, and in a lighter hand what follows. */
+/** Draws a label with its first word in bold and the rest in a lighter style. */
 function label(text: string, x: number, y: number, side: 'left' | 'right', most: number): string {
   const short = cut(harmless(text), most);
   const space = short.indexOf(' ');
@@ -174,13 +174,13 @@ function label(text: string, x: number, y: number, side: 'left' | 'right', most:
 
 function describe({ event }: Moment, unit: string): string {
   const from = event.from === undefined ? '' : ` from ${event.from}`;
-  const missed = event.missed === true ? ' (nobody was up)' : '';
+  const missed = event.missed === true ? ' (the node was down)' : '';
   const told = event.told.length === 0 ? '' : ` ⇐ ${event.told.join('; ')}`;
   const where = event.node === undefined ? '' : `, ${event.node}`;
   return cut(`${unit} ${event.at}${where}: ${event.text}${from}${missed}${told}`, HOVER_MAX);
 }
 
-/** Out to the right, and back. */
+/** Returns the path of a message from a node to itself, which curves to the right. */
 function loop(from: Point, to: Point): string {
   const x = round(from.x + DOT_RADIUS);
   return `M${x} ${round(from.y)}C${x + 34} ${round(from.y)} ${x + 34} ${round(to.y)} ${x + 3} ${round(to.y)}`;

@@ -6,7 +6,7 @@ import { to, traceOf } from './trace.fixture.ts';
 const verdict = { kind: 'always', property: 'calm', message: 'it is not', at: 5 };
 
 describe('a space-time diagram in a terminal', () => {
-  it('leads messages from their sender to their receiver, also past one another', () => {
+  it('draws messages from sender to receiver, including ones that cross', () => {
     const events = traceOf(
       ['n1', { kind: 'request', text: 'request go', sent: [to('n2', 0, { text: 'a' }), to('n2', 1, { text: 'b' })] }],
       ['n2', { kind: 'deliver', text: 'b', received: 1, from: 'n1', sent: [to('n1', 2, { text: 'c' })] }],
@@ -31,7 +31,7 @@ describe('a space-time diagram in a terminal', () => {
     ]);
   });
 
-  it('marks what was lost, what is under way, who is down, and what concerns all', () => {
+  it('marks lost and in-flight messages, downtimes and global events', () => {
     const events = traceOf(
       [undefined, { kind: 'fault', text: 'split: n1↛n2' }],
       ['n1', { sent: [to('n2', 0, { fate: 'lost' })] }],
@@ -54,26 +54,26 @@ describe('a space-time diagram in a terminal', () => {
     ]);
   });
 
-  it('tells once what went to one node again and again, in time', () => {
+  it('collapses repeated sends to one node into one line', () => {
     const sent = Array.from({ length: 50_000 }, (_, id) => to('n2', id));
     const text = drawForTerminal({ title: 't', events: traceOf(['n1', { sent: [...sent, to('n3', -1)] }]) });
     expect(text).toContain('→ n2 (50000 times), n3: ping\n');
   });
 
-  it('keeps the end of a long trace, and says how much is missing', () => {
+  it('keeps the end of a long trace and counts the omitted events', () => {
     const events = traceOf(...Array.from({ length: 372 }, () => ['n1', {}] as const));
     const lines = drawForTerminal({ title: 't', events, verdict }).split('\n');
-    expect(lines[3]).toBe('       … 312 events left out');
+    expect(lines[3]).toBe('       … 312 events omitted');
     expect(lines.filter((line) => line.includes('●'))).toHaveLength(60);
     expect(lines.at(-4)).toBe('  371   ●    n1 event 371');
   });
 
-  it('keeps what does not repeat itself where something never came to hold: the rest is waiting', () => {
+  it('omits repeated events when an eventually property failed', () => {
     const events = traceOf(...Array.from({ length: 372 }, () => ['n1', {}] as const));
     const lines = drawForTerminal({ title: 't', events, verdict: { ...verdict, kind: 'eventually' } }).split('\n');
     expect(lines[3]).toBe('    0   ●    n1 event 0');
     expect(lines.filter((line) => line.includes('●'))).toHaveLength(2);
-    expect(lines.at(-4)).toBe('       … 370 events left out that say again what these say');
+    expect(lines.at(-4)).toBe('       … 370 repeated events omitted');
   });
 
   it('stays within its columns, with many nodes and long texts', () => {
@@ -92,7 +92,7 @@ describe('a space-time diagram in a terminal', () => {
     }
   });
 
-  it('stands under its names where these are wide', () => {
+  it('aligns lanes under names with wide characters', () => {
     const events = traceOf(['一番', { text: '開始' }], ['二番', { text: 'b' }]);
     expect(drawForTerminal({ title: 't', events }).split('\n').slice(2)).toEqual([
       ' tick   一番        二番',
@@ -102,7 +102,7 @@ describe('a space-time diagram in a terminal', () => {
     ]);
   });
 
-  it('is in colours only where it is asked to be', () => {
+  it('uses colors only on request', () => {
     const events = traceOf(['n1', { text: 'crash', life: 'crash' }]);
     const plain = drawForTerminal({ title: 't', events });
     const coloured = drawForTerminal({ title: 't', events }, { isColoured: true });
@@ -112,7 +112,7 @@ describe('a space-time diagram in a terminal', () => {
     expect(coloured.split(new RegExp(`${esc}\\[[\\d;]*m`)).join('')).toBe(plain);
   });
 
-  it('obeys nothing that a message says to the terminal', () => {
+  it('escapes terminal control sequences in messages', () => {
     const events = traceOf(['n1', { text: 'clear \u001b[2J', told: ['\u001b]0;title\u0007'] }]);
     const lines = drawForTerminal({ title: '\u001b[1m', events }).split('\n');
     expect(lines.join('')).not.toMatch(/\p{Cc}/u);

@@ -1,6 +1,6 @@
 /**
- * A space-time diagram for a terminal: time downwards, a lane a node, messages as lines beside what happened. An event is
- * a dot; a message leaves it, goes down between the lanes while it is under way, and ends in an arrow.
+ * Renders a space-time diagram for a terminal. Time runs downward and each node has a lane. An event is a dot. A
+ * message leaves its dot, runs down between the lanes while in flight, and ends in an arrowhead.
  */
 import { Canvas, DOTTED, GONE, type Ink } from './canvas.ts';
 import { type Arrow, layOut, type Moment, type SpaceTime } from './layout.ts';
@@ -9,24 +9,46 @@ import { cut, harmless, widthOf } from './plain-text.ts';
 import { type Story, shownOf } from './story.ts';
 import { type Columns, candidates, columnsFor } from './tracks.ts';
 
+/** Options for `drawForTerminal`. */
 export interface TerminalOptions {
-  /** Default 100. */
+  /**
+   * The width of the terminal, in columns.
+   *
+   * @default 100
+   */
   readonly columns?: number;
-  /** Default false: only for a terminal. */
+  /**
+   * Whether to use ANSI colors.
+   *
+   * @default false
+   */
   readonly isColoured?: boolean;
-  /** Of more events, the last so many are shown; of a promise of progress, the first that say something new. Default 60. */
+  /**
+   * The maximum number of events to show. A longer trace shows its end, or its beginning without repeats if a `finally`
+   * or `eventually` property failed.
+   *
+   * @default 60
+   */
   readonly eventsMax?: number;
 }
 
 const TERMINAL_DEFAULTS = { columns: 100, isColoured: false, eventsMax: 60 };
 
-/** Of the lane's number; red is kept for what is wrong. */
+/** ANSI colors by lane index. Red is reserved for faults and failures. */
 const LANE_COLOURS = [36, 33, 35, 32, 34, 96, 93, 95] as const;
 const WRONG: Ink = LANE_COLOURS.length;
 
-/** The least that is left for text. */
+/** The minimum width of the text column. */
 const TEXT_LEAST = 40;
 
+/**
+ * Renders a trace as a text diagram, with one lane per node and time running downward.
+ *
+ * @example
+ * ```ts
+ * console.log(drawForTerminal({ title: 'lock', events: trace }, { isColoured: process.stdout.isTTY }));
+ * ```
+ */
 export function drawForTerminal(story: Story, options: TerminalOptions = {}): string {
   const { columns, isColoured, eventsMax } = { ...TERMINAL_DEFAULTS, ...options };
   const diagram = layOut(story.events, { eventsMax, unit: story.unit, shown: shownOf(story) });
@@ -49,11 +71,11 @@ class Drawing {
   readonly #canvas: Canvas;
   readonly #gutter: number;
   readonly #textWidth: number;
-  /** The first line of each row, and the line after the last. */
+  /** The first line of each row, followed by the total number of lines. */
   readonly #tops: number[] = [];
   readonly #texts: string[] = [];
   readonly #ofRow: Moment[][] = [];
-  /** Of arrows, by the moment that they begin or end in. */
+  /** Arrow indexes, keyed by the moment at which they start (outgoing) or end (incoming). */
   readonly #outgoing: ReadonlyMap<number | undefined, readonly number[]>;
   readonly #incoming = new Map<number, number>();
 
@@ -76,8 +98,8 @@ class Drawing {
     for (const [place, moment] of this.#diagram.moments.entries()) this.#drawMoment(place, moment);
     const { leftOut, repeats, leftOutAfter, idle } = this.#diagram;
     const lines = [this.#head()];
-    const gap = (count: number, what = ''): string =>
-      this.#style(DIM, `${' '.repeat(this.#gutter)}… ${count} events left out${what}`);
+    const gap = (count: number, what = 'events'): string =>
+      this.#style(DIM, `${' '.repeat(this.#gutter)}… ${count} ${what} omitted`);
     if (leftOut > 0) lines.push(gap(leftOut));
     const paint = (text: string, ink: Ink) =>
       ink === undefined ? text : this.#style(ink === WRONG ? RED : colourOf(ink), text);
@@ -86,7 +108,7 @@ class Drawing {
       const at = this.#ofRow[row]?.[0]?.event.at;
       const end = this.#tops[row + 1] as number;
       for (let line = top; line < end; line++) {
-        // A tick stands where it begins.
+        // Print each time only on the first line that has it.
         const label = line === top && at !== tick ? String(at) : '';
         const gutter = this.#style(DIM, label.padStart(this.#gutter - 2));
         lines.push(`${gutter}  ${this.#canvas.line(line, paint)} ${this.#texts[line] ?? ''}`);
@@ -94,13 +116,14 @@ class Drawing {
       tick = at;
     }
     if (leftOutAfter > 0) lines.push(gap(leftOutAfter));
-    if (repeats > 0) lines.push(gap(repeats, ' that say again what these say'));
-    if (idle > 0)
-      lines.push(this.#style(DIM, `${' '.repeat(this.#gutter)}… ${idle} nodes left out, which only started`));
+    if (repeats > 0) lines.push(gap(repeats, 'repeated events'));
+    if (idle > 0) lines.push(this.#style(DIM, `${' '.repeat(this.#gutter)}… ${idle} idle nodes omitted`));
     return lines;
   }
 
-  /** How many lines each row takes: those of its text, and one more where what is sent needs a line of its own. */
+  /**
+   * Assigns lines to rows. A row is as tall as its text, and at least two lines if its event both receives and sends.
+   */
   #placeRows(): void {
     const { moments: all } = this.#diagram;
     const needTwo = new Set(
@@ -161,7 +184,7 @@ class Drawing {
     this.#canvas.put(top, this.#at(moment.lane), glyph, life === 'crash' ? WRONG : moment.lane);
   }
 
-  /** From the sender's lane along the line to the track of each message. */
+  /** Draws each outgoing message from the sender's lane to the message's track. */
   #send(lane: number, line: number, arrows: readonly number[]): void {
     const at = this.#at(lane);
     for (const index of arrows) {

@@ -1,4 +1,4 @@
-/** Traces made by hand, for the tests of diagrams. */
+/** Builds small traces for the diagram tests. */
 import { type NodeId, nodeId } from '@troupe/protocol';
 import type { StateField, TracedEvent, TracedSend } from '../trace.ts';
 
@@ -8,7 +8,7 @@ type Given = Partial<Omit<TracedEvent, 'node' | 'from' | 'sent' | 'fields'>> & {
   readonly fields?: Readonly<Record<string, string>>;
 };
 
-/** Events in their order, each at a tick of its own. */
+/** Returns the events in order, one per tick. */
 export function traceOf(...events: readonly (readonly [node: string | undefined, given: Given])[]): TracedEvent[] {
   return events.map(([node, { from, sent = [], fields, ...given }], index) => ({
     index,

@@ -1,18 +1,18 @@
 /**
- * Where, between two lanes, a message goes down the terminal while it is under way: a column of its own, next to the lane
- * of whoever receives it, from the row of its sending to that of its receipt.
+ * Assigns each message in a terminal diagram a track: a column beside the receiver's lane, which the message occupies
+ * from the row where it is sent to the row where it is received.
  */
 import type { SpaceTime } from './layout.ts';
 
-/** Columns between two lanes: at most, and where there are many lanes. */
+/** The maximum and minimum number of columns between two lanes. */
 const SPACING_MAX = 12;
 const SPACING_MIN = 3;
 
 export interface Columns {
-  /** Of each lane. */
+  /** The column of each lane. */
   readonly lanes: readonly number[];
   readonly width: number;
-  /** Of a message between its sending and its receipt, by its place in `arrows`; none where there is no room. */
+  /** The column of each message, by its index in `arrows`. A message has none if all columns were taken. */
   readonly tracks: ReadonlyMap<number, number>;
 }
 
@@ -20,14 +20,14 @@ export function columnsFor(diagram: SpaceTime, widthMax: number): Columns {
   const gaps = Math.max(1, diagram.lanes.length - 1);
   const spacing = Math.max(SPACING_MIN, Math.min(SPACING_MAX, Math.floor((widthMax - 4) / gaps)));
   const lanes = diagram.lanes.map((_, lane) => 1 + lane * spacing);
-  // Right of the last lane there is room for what it sends to itself.
+  // Leave space right of the last lane for messages to itself.
   const width = (lanes.at(-1) ?? 0) + 4;
   return { lanes, width, tracks: assign(diagram, lanes, width) };
 }
 
 function assign(diagram: SpaceTime, lanes: readonly number[], width: number): Map<number, number> {
   const tracks = new Map<number, number>();
-  /** The row until which a column is taken. */
+  /** For each column, the last row in which it is occupied. */
   const taken = new Map<number, number>();
   for (const [index, arrow] of diagram.arrows.entries()) {
     if (arrow.to === undefined || arrow.from === undefined || arrow.fromLane === undefined) continue;
@@ -41,7 +41,9 @@ function assign(diagram: SpaceTime, lanes: readonly number[], width: number): Ma
   return tracks;
 }
 
-/** Columns on the side of the receiver that the message comes from, the nearest first; one is left for the arrow's head. */
+/**
+ * Returns the columns on the sender's side of the receiver, nearest first. One column is reserved for the arrowhead.
+ */
 export function candidates(fromLane: number, toLane: number, lanes: readonly number[], width: number): number[] {
   const at = lanes[toLane] as number;
   const step = fromLane < toLane ? -1 : 1;

@@ -1,4 +1,4 @@
-/** Loads what the tests of the sandbox name: also what is as bad as may be. */
+/** Loads simulations by name for the sandbox tests, including ones that hang, exhaust memory or exit. */
 import { coreRunnable, type Runnable } from '../run/runnable.ts';
 import type { Simulation } from '../simulation.ts';
 import { type Mutex, mutexSimulation } from './mutual-exclusion.fixture.ts';

@@ -1,4 +1,4 @@
-/** Ricart and Agrawala's mutual exclusion in a page, right and wrong: what the simulator's own tests simulate. */
+/** Ricart and Agrawala's mutual exclusion, in a correct and a buggy version, for the simulator's own tests. */
 import type { Core, Effects, Event, NodeId, Shape, Ticks } from '@troupe/protocol';
 import { defineSimulation, type Simulation } from '../simulation.ts';
 
@@ -23,7 +23,7 @@ export type Mutex = Shape<{
   Indication: { readonly kind: 'entered' };
 }>;
 
-/** `isWrong`: of two requests of one time, each gives way to the other. */
+/** With `isWrong`, two requests with the same timestamp are both granted. */
 export function mutualExclusion(isWrong = false): Core<Mutex> {
   return {
     name: 'ricart-agrawala',
@@ -70,7 +70,7 @@ function onGrant(state: State, from: NodeId, out: Effects<Mutex>): void {
   out.setTimer('leave', 5 as Ticks);
 }
 
-/** The algorithm needs reliable channels and nodes that don't fail; anything else may go wrong. */
+/** The algorithm needs reliable channels and nodes that do not crash. All other faults are allowed. */
 export function mutexSimulation(isWrong = false): Simulation<Mutex, { entries: number }> {
   return defineSimulation<Mutex, { entries: number }>({
     name: 'mutual-exclusion',

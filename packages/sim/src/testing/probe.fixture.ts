@@ -1,4 +1,4 @@
-/** A core that does what it is asked to, and remembers what it met: what the tests of the world put into it. */
+/** A core that exercises messages, timers and the disk, and records what happens, for testing the simulated world. */
 import type { Core, NodeId, Shape, Ticks } from '@troupe/protocol';
 import type { Simulation } from '../simulation.ts';
 
@@ -9,13 +9,13 @@ export interface ProbeState {
   sent: number;
   /** Numbers received, by sender, in order. */
   readonly received: Map<NodeId, { readonly n: number; readonly sentAt: number; readonly at: number }[]>;
-  /** Records: appended, acknowledged, failed in this life, and what it began with. */
+  /** The records appended, acknowledged and failed in this incarnation, and those recovered at its start. */
   appended: number[];
   acknowledged: number[];
   failed: number[];
   recovered: number[];
   applied: string[];
-  /** Of each event. */
+  /** The local time of each event. */
   times: number[];
 }
 
@@ -37,10 +37,10 @@ export type Probe = Shape<{
     | { readonly kind: 'got'; readonly from: NodeId; readonly n: number; readonly sentAt: number };
 }>;
 
-/** Ticks between two of its own. */
+/** The timer period, in ticks. */
 const EVERY = 10;
 
-/** Sends a number to everybody every 10 ticks, appends a record, and applies a command. */
+/** Every 10 ticks, sends a number to all other nodes, appends a record and applies a command. */
 export const probe: Core<Probe> = {
   name: 'probe',
   init: ({ self, nodes }, durable) => ({
@@ -68,7 +68,7 @@ export const probe: Core<Probe> = {
         const n = state.sent++;
         for (const node of state.nodes)
           if (node !== state.self) out.send(node, { kind: 'number', n, sentAt: event.now });
-        // Numbers of records go on over lives: what was lost leaves a gap.
+        // Record values derive from the time, so they keep increasing across restarts and a lost one leaves a gap.
         const record = event.now * 10;
         state.appended.push(record);
         out.persist(record, record);

@@ -1,4 +1,4 @@
-/** The first seed that fails, made small; and that it fails so again. */
+/** Finds the first failing seed, shrinks it, and checks that the result replays. */
 import { expect } from 'vitest';
 import { RecordingChooser } from '../choices/recording-chooser.ts';
 import { ReplayingChooser } from '../choices/replaying-chooser.ts';

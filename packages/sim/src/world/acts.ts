@@ -1,9 +1,9 @@
-/** Events that are one act under a name: what the simulation itself does to what is simulated. */
+/** Named events that the simulator itself causes, such as faults. */
 import type { NodeId } from '@troupe/protocol';
 import type { EventDescription } from '../trace.ts';
 import { WorldEvent } from './agenda.ts';
 
-/** It may be left out when a run is made small. */
+/** A fault, or the end of one. The shrinker may skip it. */
 export class FaultAct extends WorldEvent {
   readonly #text: string;
   readonly #node: NodeId | undefined;
@@ -33,7 +33,7 @@ export class FaultAct extends WorldEvent {
   }
 }
 
-/** The next fault is drawn: nothing goes wrong by it yet. */
+/** Chooses the next fault. The fault itself is a separate event. */
 export class FaultDraw extends FaultAct {
   constructor(act: () => void) {
     super('fault', undefined, act);
@@ -44,7 +44,7 @@ export class FaultDraw extends FaultAct {
   }
 }
 
-/** Machinery: no strategy leaves it out, and no trace shows it. */
+/** Simulator bookkeeping, hidden from choosers and traces. */
 export class InternalAct extends FaultAct {
   override get isInternal(): boolean {
     return true;

@@ -1,23 +1,25 @@
-/** What is to happen, by time and then by order of being planned: a binary heap. */
+/** The event queue: a binary heap ordered by time, then by insertion order. */
 import type { Occasion, Origin } from '../choices/chooser.ts';
 
 export abstract class WorldEvent implements Occasion {
-  /** Virtual ticks, and the order among events of one tick; the agenda's to write. */
+  /** The virtual time, and the order among events in the same tick. Set by the queue. */
   at = 0;
   order = 0;
-  /** The span that it was planned in; the world's to write. */
+  /** The span in which the event was scheduled. Set by `World`. */
   cause = 0;
-  /** It is no longer to happen: it is taken out unseen. */
+  /** A cancelled event is discarded when it reaches the front of the queue. */
   isCancelled = false;
-  /** It has come as late as the system model allows: the world's to write. */
+  /** Whether the system model forbids delaying the event any further. Set by `World`. */
   mustHappen = false;
 
-  /** Whether the model's word on how late things may be is about this: messages, timers, disks; not a computation. */
+  /**
+   * Whether the system model may delay this event. True for messages, timers and disks, but not for local computation.
+   */
   get mayBeLate(): boolean {
     return false;
   }
 
-  /** Machinery of the simulation, that no strategy and no trace is to see. */
+  /** Whether this is simulator bookkeeping, hidden from choosers and traces. */
   get isInternal(): boolean {
     return false;
   }
@@ -26,27 +28,27 @@ export abstract class WorldEvent implements Occasion {
   abstract label(): string;
   abstract happen(): void;
 
-  /** True where it can't happen now, and was put aside by whoever will let it happen (`World.happen`). */
+  /** Returns `true` if the event cannot happen now and its owner has taken it, to run later with `World.happen`. */
   defer(): boolean {
     return false;
   }
 
-  /** True where it has to come after another that is late, and is so late itself. */
+  /** Returns `true` if the event must wait for an earlier event that was postponed. */
   isBehindLate(): boolean {
     return false;
   }
 
-  /** A strategy leaves it out, or it is behind one that is late. False: it is under way for ever. */
+  /** Called when the event is skipped or waits behind a postponed one. Returns `false` if it will never happen. */
   leaveOut(until: number): boolean {
     return Number.isFinite(until);
   }
 }
 
-/** What is planned, and what of it comes next. */
+/** A queue of scheduled events that decides which comes next. */
 export interface Plan {
   readonly first: WorldEvent | undefined;
   add(at: number, event: WorldEvent): void;
-  /** Takes out the first. */
+  /** Removes and returns the first event. */
   take(): WorldEvent | undefined;
 }
 
@@ -67,7 +69,7 @@ export class Agenda implements Plan {
     while (index > 0) {
       const parent = (index - 1) >> 1;
       const above = heap[parent] as WorldEvent;
-      // The newest of a tick comes last: it never rises above one of its own time.
+      // The new event comes last within its tick, so it never moves above an event with the same time.
       if (above.at <= at) break;
       heap[index] = above;
       index = parent;

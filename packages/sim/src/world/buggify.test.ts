@@ -10,7 +10,7 @@ function times(seed: number, label: string): number {
 }
 
 describe('buggify', () => {
-  it('is on in some runs, and there comes true now and then', () => {
+  it('is enabled in some runs, where it occasionally returns true', () => {
     const counts = Array.from({ length: 200 }, (_, seed) => times(seed, 'send twice'));
     const on = counts.filter((count) => count > 0);
     expect(on.length).toBeGreaterThan(20);
@@ -18,7 +18,7 @@ describe('buggify', () => {
     expect(Math.max(...on)).toBeLessThan(60);
   });
 
-  it('has each label on by itself', () => {
+  it('enables each label independently', () => {
     const isOn = (label: string, seed: number) => times(seed, label) > 0;
     const seeds = Array.from({ length: 200 }, (_, seed) => seed);
     expect(seeds.filter((seed) => isOn('a', seed)).length).toBeGreaterThan(0);
@@ -31,7 +31,7 @@ describe('buggify', () => {
     expect(new Set(seeds.map(buggify))).toEqual(new Set(['', 'a', 'b', 'ab', 'ba']));
   });
 
-  it('is never true where choices are tame, nor once faults have ended', () => {
+  it('never returns true with default choices or in the fault-free phase', () => {
     const tame = new Buggify(new World(tameChooser));
     expect(tame.ask('x')).toBe(false);
     const wild = new Buggify(new World({ choose: (_label, n) => n - 1, begin: () => true }));

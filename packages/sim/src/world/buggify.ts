@@ -1,16 +1,16 @@
 /**
- * Says where code that asks `buggify(label)` is to do what is allowed but rare. A label is on in some runs and off in the
- * others; where it is on, it comes true now and then, until faults end.
+ * Decides when `buggify(label)` tells simulated code to take a legal but rare path. Each label is enabled in some runs
+ * only. An enabled label returns `true` occasionally, until the fault-free phase begins.
  *
  * @paper Zhou et al.: FoundationDB (SIGMOD 2021) §4
  */
 import type { World } from './world.ts';
 
-/** A label is on in one run of so many, and then comes true once in so many times. */
+/** A label is enabled in one of RUNS runs, and then returns `true` for one of TIMES calls. */
 const RUNS = 4;
 const TIMES = 4;
 
-/** Labels of what is chosen here begin so. */
+/** The prefix of the choice labels used here. */
 export const BUGGIFY = 'buggify ';
 
 export class Buggify {
@@ -22,7 +22,7 @@ export class Buggify {
     this.#world = world;
   }
 
-  /** Faults have ended: nothing rare is done any more. */
+  /** Disables all labels for the fault-free phase. */
   calm(): void {
     this.#isCalm = true;
   }

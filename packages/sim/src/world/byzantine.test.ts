@@ -32,17 +32,17 @@ const draws = (seed: number): AdversaryContext<Probe>['choose'] => {
 };
 const lie = equivocate<Probe>((said, choose) => ({ ...said, n: 100 + choose('lie', 5) }));
 
-/** What leaves, over many draws. */
+/** Returns the adversary's output for many seeds. */
 function acts(adversary: Adversary<Probe>, seen: readonly Sent<Probe>[] = []): (readonly Sent<Probe>[])[] {
   return Array.from({ length: 200 }, (_, seed) => adversary(sent, context(seen, draws(seed))));
 }
 
 describe('an adversary', () => {
-  it('that withholds sends what it was to, or nothing', () => {
+  it('that withholds sends the original message or nothing', () => {
     expect(new Set(acts(withhold()).map(({ length }) => length))).toEqual(new Set([0, 1]));
   });
 
-  it('that replays sends something of old besides, to anybody', () => {
+  it('that replays also sends an old message, to any node', () => {
     const old = { to: c, message: message(77) };
     const all = acts(replay(), [old]);
     for (const [first, second] of all) {
@@ -53,14 +53,14 @@ describe('an adversary', () => {
     expect(acts(replay()).every(({ length }) => length === 1)).toBe(true);
   });
 
-  it('that equivocates tells some what another is not told', () => {
+  it('that equivocates alters some messages', () => {
     const told = acts(lie).map(([first]) => first?.message.n);
     expect(told.some((n) => n === 1)).toBe(true);
     expect(new Set(told).size).toBe(6);
     expect(sent.message.n).toBe(1);
   });
 
-  it('may be several, one after another', () => {
+  it('can be composed of several others', () => {
     const all = acts(allOf(lie, withhold()));
     expect(all.some(({ length }) => length === 0)).toBe(true);
     expect(all.some(([first]) => (first?.message.n ?? 0) >= 100)).toBe(true);
@@ -71,7 +71,7 @@ describe('an adversary', () => {
     ['replay', replay<Probe>()],
     ['equivocate', lie],
     ['all', allOf<Probe>(withhold(), replay(), lie)],
-  ])('is honest by tame choices (%s)', (_, adversary) => {
+  ])('is honest with default choices (%s)', (_, adversary) => {
     expect(
       adversary(
         sent,
@@ -80,7 +80,7 @@ describe('an adversary', () => {
     ).toEqual([sent]);
   });
 
-  it('stands before as many nodes as a seed draws, which are not correct, and remembers what they sent and heard', () => {
+  it('controls a seeded number of nodes, marks them as not correct, and sees their past messages', () => {
     const liars = new Set<number>();
     let most = 0;
     let heard = 0;

@@ -1,7 +1,7 @@
 /**
- * Who uses the system from outside, in a run. What a client does bears the name of its line: the first thing that an act
- * leads to goes on with it, whatever else it leads to begins a line of its own. So an act that is left out takes along
- * what would have come of it, and nothing else changes its name.
+ * Runs the simulated clients. Each client action is labeled with a line, which is a path such as `2.1`. The first
+ * action that it schedules continues the same line, and further actions start new lines below it. Skipping an action
+ * during shrinking therefore removes its consequences without changing any other label.
  */
 import type { CoreShape, NodeId, RequestId, RequestNumbers } from '@troupe/protocol';
 import { simError } from '../errors.ts';
@@ -15,7 +15,7 @@ import type { World } from './world.ts';
 
 class ClientAct extends WorldEvent {
   readonly line: string;
-  /** Whether it has led to anything yet. */
+  /** Whether a later action already continues this line. */
   isContinued = false;
   readonly #what: string;
   readonly #act: (self: ClientAct) => void;
@@ -49,7 +49,7 @@ export class Clients<S extends CoreShape> {
   readonly #nodes: ReadonlyMap<NodeId, CoreNode<S>>;
   readonly #replies = new Map<RequestId, { readonly line: string; readonly onReply: (reply: S['Reply']) => void }>();
   readonly #requests: RequestNumbers;
-  /** How many lines have begun, by the line that they come from. */
+  /** The number of lines started so far, by parent line. */
   readonly #branches = new Map<string, number>();
   #acting: ClientAct | undefined;
 
@@ -68,7 +68,7 @@ export class Clients<S extends CoreShape> {
     }
   }
 
-  /** A reply takes a tick, so that a client that asks again at once does not stop time. */
+  /** A reply takes one tick, so that a client that sends its next request immediately cannot stall virtual time. */
   reply(id: RequestId, reply: S['Reply']): void {
     const waiting = this.#replies.get(id);
     if (waiting === undefined) return;
@@ -85,8 +85,9 @@ export class Clients<S extends CoreShape> {
       },
       isUp: (id) => this.#find(id).isUp,
       after: (ticks, act) => {
-        if (!Number.isSafeInteger(ticks) || ticks < 0) throw expected('after to have whole ticks from 0 up', ticks);
-        if (typeof act !== 'function') throw expected('after to have a function', act);
+        if (!Number.isSafeInteger(ticks) || ticks < 0)
+          throw expected('the delay of world.after() to be a non-negative integer', ticks);
+        if (typeof act !== 'function') throw expected('the action of world.after() to be a function', act);
         this.#plan(world.now + ticks, this.#nextLine(), 'acts', act);
       },
       request: (id, request, onReply) => {
@@ -132,7 +133,7 @@ export class Clients<S extends CoreShape> {
 
   #find(id: NodeId): CoreNode<S> {
     const node = this.#nodes.get(id);
-    if (node === undefined) throw expected('a node of this run', id);
+    if (node === undefined) throw expected('the id of a node in this run', id);
     return node;
   }
 }

@@ -1,4 +1,4 @@
-/** What happens to simulated nodes that run a core. */
+/** The events of simulated nodes that run a core. */
 import type { Brand, CoreShape, NodeId, RequestId } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 import type { EventDescription } from '../trace.ts';
@@ -7,7 +7,7 @@ import type { CoreNode } from './core-node.ts';
 import type { Lane } from './links.ts';
 import { kindOf, textOf, wholeTextOf } from './message-text.ts';
 
-/** An event of one node: while the node is paused or busy, it waits. */
+/** An event on one node. It waits while the node is paused or busy. */
 abstract class NodeEvent<S extends CoreShape> extends WorldEvent {
   readonly node: CoreNode<S>;
 
@@ -43,9 +43,12 @@ abstract class NodeEvent<S extends CoreShape> extends WorldEvent {
 export class Delivery<S extends CoreShape> extends NodeEvent<S> {
   readonly from: NodeId;
   readonly message: S['Message'];
-  /** In the trace. */
+  /** The message's id in the trace. */
   readonly traced: number | undefined;
-  /** As it was sent, where a run is traced. Nodes share a message: a copy for each would cost runs half of their speed. */
+  /**
+   * The message text at send time, kept in traced runs to detect mutation. For speed, nodes share messages without
+   * copying.
+   */
   readonly #sent: string | undefined;
 
   constructor(node: CoreNode<S>, from: NodeId, message: S['Message'], traced: number | undefined) {
@@ -69,19 +72,19 @@ export class Delivery<S extends CoreShape> extends NodeEvent<S> {
   protected take(): void {
     this.#mustBeAsSent('before it arrived');
     this.node.deliver(this.from, this.message);
-    this.#mustBeAsSent('in the step that took it');
+    this.#mustBeAsSent('in the step that received it');
   }
 
   #mustBeAsSent(when: string): void {
     if (this.#sent === undefined || this.#sent === wholeTextOf(this.message)) return;
     throw simError(
       'TROUPE_SIM_DEFINITION',
-      `Expected message ${this.label()} to stay as it was sent, got a change ${when}: simulated nodes share it, and others would see that. Let the core copy what it sends of its state, and what it keeps of a message, before it changes that.`,
+      `Message ${this.label()} was mutated ${when}. Simulated nodes share message objects, so other nodes would see the change. Copy state before sending it, and copy a received message before changing it.`,
     );
   }
 }
 
-/** On a link that is FIFO: one that is late makes those after it late. */
+/** A delivery on a FIFO link. Postponing it also postpones the later messages on the link. */
 export class OrderedDelivery<S extends CoreShape> extends Delivery<S> {
   readonly #lane: Lane;
 
@@ -92,7 +95,7 @@ export class OrderedDelivery<S extends CoreShape> extends Delivery<S> {
 
   override isBehindLate(): boolean {
     const { late, isStalled } = this.#lane;
-    // Lost with a process that crashed: nothing waits for it.
+    // A delivery that was lost in a crash no longer blocks the link.
     while (late[0]?.isCancelled === true) late.shift();
     return isStalled || (late.length > 0 && late[0] !== this);
   }
@@ -110,7 +113,7 @@ export class OrderedDelivery<S extends CoreShape> extends Delivery<S> {
   }
 }
 
-/** Of one incarnation: what it set off ends with it. */
+/** An event that belongs to one incarnation of a node, and is discarded when that incarnation ends. */
 abstract class OwnEvent<S extends CoreShape> extends NodeEvent<S> {
   readonly incarnation: number;
 
@@ -119,7 +122,7 @@ abstract class OwnEvent<S extends CoreShape> extends NodeEvent<S> {
     this.incarnation = node.incarnation;
   }
 
-  /** What an incarnation that is over has set off is gone with it. */
+  /** Reports a stale event as deferred without queuing it, which discards it. */
   override defer(): boolean {
     return this.#isStale || super.defer();
   }
@@ -191,7 +194,7 @@ export class Applied<S extends CoreShape> extends OwnEvent<S> {
     this.result = result;
   }
 
-  /** A local state machine is no link, and answers in order. */
+  /** Results from the local state machine arrive in order and are never postponed. */
   override get mayBeLate(): boolean {
     return false;
   }

@@ -12,7 +12,7 @@ type Promiser = Shape<{
   Record: { promised: number };
 }>;
 
-/** Writes its first promise alone, and hands out for it what it goes on to change. */
+/** Persists only its first promise, passing an object that it later mutates. */
 const promiser: Core<Promiser> = {
   name: 'promiser',
   init: (_, durable) => ({ acceptor: durable ?? { promised: 0 } }),
@@ -24,7 +24,7 @@ const promiser: Core<Promiser> = {
   },
 };
 
-it('a disk has what was written, and not what became of it in the memory of its node', () => {
+it('a disk keeps a record as written, not as later mutated in memory', () => {
   const simulation = defineSimulation<Promiser>({
     name: 'promiser',
     core: promiser,

@@ -1,8 +1,8 @@
 /**
- * A simulated node that runs a core: its driver's host, its disk and its clock, over one incarnation after another.
+ * A simulated node that runs a core. It hosts the core's driver, and keeps a disk and a clock across incarnations.
  *
- * Of the records that were not acknowledged, a crash leaves a prefix that is chosen; what was acknowledged stays. A record
- * is atomic (`CoreShape.Record`), so a torn write is one that is lost with all after it.
+ * A crash keeps all acknowledged records and a chosen prefix of the unacknowledged ones. Records are atomic
+ * (`CoreShape.Record`), so a torn write is modeled as losing that record and all later ones.
  */
 import {
   assertDefined,
@@ -27,7 +27,7 @@ import { askMachine, mustStandAlone } from './machine.ts';
 import type { NodeClock } from './node-clock.ts';
 import type { World } from './world.ts';
 
-/** Records that are kept one by one. */
+/** The number of durable records that may accumulate before they are folded. */
 const UNFOLDED_MAX = 1_000;
 
 export interface CoreNodeSetup<S extends CoreShape> {
@@ -36,15 +36,15 @@ export interface CoreNodeSetup<S extends CoreShape> {
   readonly core: Core<S>;
   readonly options: S['Options'];
   readonly machine: ((self: NodeId) => (command: S['Command']) => S['Result']) | undefined;
-  /** What it finds on its disk at first. */
+  /** The initial contents of the disk. */
   readonly records: readonly S['Record'][];
   readonly world: World;
   readonly clock: NodeClock;
   readonly disk: DiskFaults;
   readonly buggify: Buggify;
-  /** Takes what the node sends. */
+  /** Called for each message the node sends. */
   readonly send: (from: CoreNode<S>, to: NodeId, message: S['Message']) => void;
-  /** Is told what can be seen from outside. */
+  /** Called for each externally visible occurrence. */
   readonly observe: (occurrence: Occurrence<S>) => void;
 }
 
@@ -56,32 +56,32 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   isUp = false;
   isCorrect = true;
   steps = 0;
-  /** Which life it is in, from 1. */
+  /** The incarnation number, starting at 1. */
   incarnation = 0;
-  /** Until then it is busy, and takes no event. */
+  /** The node is busy and handles no events until this time. */
   freeAt = 0;
-  /** Ticks that each event keeps it busy. */
+  /** How many ticks each event keeps the node busy. */
   stepTicks = 0;
-  /** Of all its lives. */
+  /** Totals over all incarnations. */
   lostRecords = 0;
   failedWrites = 0;
-  /** Every write fails. */
+  /** While set, every write fails. */
   isDiskFull = false;
-  /** Called once, at the next record that it writes. */
+  /** Called once, when the node next writes a record. */
   onWrite: (() => void) | undefined;
   readonly #setup: CoreNodeSetup<S>;
   readonly #diskLabel: string;
   #driver: CoreDriver<S> | undefined;
   #machine: ((command: S['Command']) => S['Result']) | undefined;
   #timers = new Map<number, WorldEvent>();
-  /** What is durable: a fold, and the records after it. */
+  /** The durable state is this folded value plus the later records in `#records`. */
   #folded: S['Durable'] | undefined;
   #records: S['Record'][];
-  /** Oldest first. */
+  /** Unacknowledged records, oldest first. */
   #unsynced: { readonly sequence: number; readonly record: S['Record'] }[] = [];
   #diskFreeAt = 0;
   #isHeld = false;
-  /** What came while it was held or busy, oldest first. */
+  /** Events that arrived while the node was paused or busy, oldest first. */
   #backlog: WorldEvent[] = [];
   #disk: DiskFaults;
   readonly #host: DriverHost<S> = {
@@ -112,7 +112,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     return this.#isHeld;
   }
 
-  /** False until its first incarnation has a state: its core may refuse the options. */
+  /** `false` until the core has initialized, which fails if it rejects its options. */
   get hasState(): boolean {
     return this.#driver !== undefined;
   }
@@ -128,12 +128,12 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     return this.#folded;
   }
 
-  /** What its clock shows. */
+  /** The node's local time. */
   get now(): Ticks {
     return this.clock.read(this.world.now) as Ticks;
   }
 
-  /** Begins an incarnation, with what is durable. */
+  /** Starts a new incarnation from the durable state. */
   start(): void {
     const { core, options, machine, observe } = this.#setup;
     this.incarnation++;
@@ -156,7 +156,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     this.#isHeld = false;
     this.freeAt = this.world.now;
     for (const timer of this.#timers.values()) timer.isCancelled = true;
-    // What has arrived and was not taken yet is lost with the process.
+    // Events that arrived but were not handled are lost with the process.
     for (const event of this.#backlog) event.isCancelled = true;
     this.#backlog = [];
     if (this.#unsynced.length > 0) {
@@ -170,21 +170,21 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     this.#setup.observe({ kind: 'crash', node: this.id });
   }
 
-  /** Disks go well from now on. */
+  /** Ends disk faults and slowness. */
   calm(): void {
     this.isDiskFull = false;
     this.#disk = { ...this.#disk, failurePerMille: 0 };
     this.quicken();
   }
 
-  /** It is no longer slow, nor busy. */
+  /** Makes the node neither slow nor busy. */
   quicken(): void {
     this.stepTicks = 0;
     this.freeAt = this.world.now;
     if (this.#backlog.length > 0 && !this.#isHeld) this.#wakeLater();
   }
 
-  /** It takes no event until it is released: a long collection of garbage, a laptop that sleeps. */
+  /** Pauses the node until `release`, as a long garbage collection or a sleeping laptop would. */
   hold(): void {
     this.#isHeld = true;
   }
@@ -194,10 +194,10 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     if (this.#backlog.length > 0) this.#wakeLater();
   }
 
-  /** True where the event has to wait: it joins what came before it. */
+  /** Adds the event to the backlog if the node cannot handle it now. Returns whether it did. */
   defer(event: WorldEvent): boolean {
     const { now } = this.world;
-    // What comes to a node that is down gets nowhere: it must not wait there until the node is back.
+    // Events for a node that is down are dropped. They must not wait for its restart.
     if (!this.isUp || (!this.#isHeld && this.freeAt <= now && this.#backlog.length === 0)) return false;
     this.#backlog.push(event);
     if (this.#backlog.length === 1 && !this.#isHeld) this.#wakeLater();
@@ -208,7 +208,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     this.world.at(this.freeAt, new InternalAct('wakes', this.id, () => this.#wake()));
   }
 
-  /** Takes the first event that has waited. */
+  /** Handles the oldest event in the backlog. */
   #wake(): void {
     if (this.#isHeld) return;
     if (this.freeAt > this.world.now) return this.#wakeLater();
@@ -228,10 +228,10 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     this.#driver?.timeout(this.now, ticket);
   }
 
-  /** A disk writes in order: what is durable, or has failed, is so after all before it. */
+  /** Completes a write. The disk writes in order, so all earlier records are durable by now. */
   written(sequence: number, failure: string | undefined): void {
     const oldest = this.#unsynced[0]?.sequence;
-    // One that was late, and has been acknowledged with one after it.
+    // This completion was postponed, and a later one has already acknowledged the record.
     if (oldest === undefined || sequence < oldest) return;
     if (failure === undefined) {
       this.#keep(sequence - oldest + 1);
@@ -243,7 +243,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
       this.#driver?.persisted(this.now, sequence - 1);
     }
     this.failedWrites++;
-    // Nobody knows whether a record survives whose write has failed.
+    // A record whose write failed may still have reached the disk.
     if (this.world.choose(`failed record of ${this.id} survives`, 2) === 1) this.#keep(1);
     else this.#unsynced.shift();
     this.#driver?.persistFailed(this.now, sequence, failure);
@@ -258,19 +258,19 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     this.#driver?.request(this.now, id, request);
   }
 
-  /** A request from outside; it arrives as an event of its own. */
+  /** Schedules the arrival of a client request as a separate event. */
   ask(id: Brand<number, 'RequestId'>, request: S['Request']): void {
     this.world.at(this.world.now, new RequestArrival(this, id, request));
   }
 
-  /** What a timer is called, for people. */
+  /** Returns a timer's label for display. */
   timerText(ticket: number): string {
     for (const [label, timer] of this.#driver?.situation.timers ?? [])
       if (timer.ticket === ticket) return String(label);
     return String(ticket);
   }
 
-  /** So many of the oldest records are durable. */
+  /** Makes the oldest `count` unacknowledged records durable. */
   #keep(count: number): void {
     for (const { record } of this.#unsynced.splice(0, count)) this.#records.push(record);
     if (this.#records.length > UNFOLDED_MAX) void this.durable;
@@ -291,7 +291,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   #persist(sequence: number, record: S['Record']): void {
     const { delayMax, failurePerMille } = this.#disk;
     const { world } = this;
-    // As encoded: what the core goes on to change in memory alone would be durable here, and lost with a real node.
+    // Copy the record, as encoding would. Otherwise later in-memory changes would become durable without being written.
     this.#unsynced.push({ sequence, record: clonePlain(record) });
     const delay = delayMax === 0 ? 0 : world.choose(this.#diskLabel, delayMax + 1);
     this.#diskFreeAt = Math.max(this.#diskFreeAt, world.now) + 1 + delay;
@@ -304,7 +304,10 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   }
 
   #apply(command: S['Command'], token: S['Token'] | undefined): void {
-    const machine = assertDefined(this.#machine, 'a machine in the simulation of a core that applies');
+    const machine = assertDefined(
+      this.#machine,
+      'the simulation to define a machine, because its core applies commands',
+    );
     const result = askMachine(machine, command);
     this.#setup.observe({ kind: 'applied', node: this.id, command, result });
     if (token !== undefined) this.world.at(this.world.now, new Applied(this, token, result));

@@ -18,7 +18,7 @@ interface Seen {
 
 type Part = Partial<Simulation<Probe, Seen>>;
 
-/** Runs seeds of the probe, mixed between strategies; `look` is an invariant. */
+/** Runs the probe with mixed strategies. `look` is an invariant. */
 function runs(part: Part, look: (view: View<Probe, Seen>) => boolean | string, seeds = 50): RunOutcome[] {
   const simulation = defineSimulation<Probe, Seen>({
     ...probeSimulation,
@@ -43,9 +43,9 @@ const reliable = { lossPerMille: 0, duplicatePerMille: 0, partitions: false };
 const steady = { driftPerMillion: 0, offsetMax: 0 as Ticks };
 const healthy = { crashes: () => 0, pauses: false, slow: false, omission: false };
 
-it('a node has not changed while its steps are as they were, whatever goes wrong', () => {
+it('a node does not change unless its step count does, under any fault', () => {
   const known = new WeakMap<object, { readonly steps: number; readonly content: string }>();
-  // Short: a probe remembers all that it met, and is read anew at each event.
+  // Keep the run short, because the probe's growing state is fingerprinted at every event.
   const outcomes = runs({ safetyTicks: 200, livenessTicks: 100 }, ({ nodes }) => {
     for (const node of nodes) {
       const { steps, isUp, isCorrect, state, durable } = node;
@@ -73,14 +73,14 @@ describe('messages', () => {
     return true;
   };
 
-  it('arrive within delta in the synchronous model, also at nodes that crash and come back', () => {
+  it('arrive within delta in the synchronous model, even at nodes that crash and restart', () => {
     const outcomes = runs({ model: synchronous(6), faults: { clocks: steady } }, holdsFrom(0, 6));
     expect(outcomes.some(({ faults }) => (faults['crash'] ?? 0) > 0)).toBe(true);
     for (const { faults } of outcomes)
       expect(Object.keys(faults).filter((kind) => !['crash', 'duplicate', 'lost record'].includes(kind))).toEqual([]);
   });
 
-  it.each([false, true])('arrive within delta from stabilisation on, whatever went wrong before (fifo: %s)', (fifo) => {
+  it.each([false, true])('arrive within delta after stabilization, whatever faults came before (fifo: %s)', (fifo) => {
     const outcomes = runs(
       { model: partiallySynchronous(300, 6), faults: { links: { fifo, delayMax: 400 as Ticks }, clocks: steady } },
       holdsFrom(300, 6),
@@ -93,7 +93,7 @@ describe('messages', () => {
       ).toBe(true);
   });
 
-  it('keep their order on links that are FIFO, and every one arrives where nothing loses any', () => {
+  it('arrive in order and without gaps on lossless FIFO links', () => {
     const inOrder = ({ nodes }: View<Probe, Seen>) => {
       for (const { state } of nodes)
         for (const list of state.received.values())
@@ -111,7 +111,7 @@ describe('messages', () => {
     );
   });
 
-  it('all arrive in the end where none is lost, in the asynchronous model', () => {
+  it('all arrive eventually on lossless links in the asynchronous model', () => {
     const simulation = defineSimulation<Probe>({
       ...probeSimulation,
       faults: { links: { ...reliable, delayMax: 200 as Ticks }, processes: { ...healthy, pauses: true, slow: true } },
@@ -130,7 +130,7 @@ describe('messages', () => {
   });
 });
 
-describe('a schedule that was cut', () => {
+describe('a schedule with skipped events', () => {
   const cutting = (part: Part, seed: number, look: (view: View<Probe, undefined>) => boolean | string) => {
     const simulation = defineSimulation<Probe>({ ...probeSimulation, ...(part as object), always: { look } });
     const recorder = new RecordingChooser(chooserOf(seed, 'mixed'));
@@ -142,7 +142,7 @@ describe('a schedule that was cut', () => {
     expect(new CoreRun(simulation, new ReplayingChooser(spans)).run().violation, `seed ${seed}`).toBeUndefined();
   };
 
-  it('leaves no gap on a FIFO link: what comes after a message that is late is late too', () => {
+  it('leaves no gap on a FIFO link, because later messages wait behind a postponed one', () => {
     for (const model of [undefined, partiallySynchronous(300, 6)])
       for (let seed = 0; seed < 60; seed++)
         cutting(
@@ -157,7 +157,7 @@ describe('a schedule that was cut', () => {
         );
   });
 
-  it('keeps the bounds of the model: what is late arrives after stabilisation', () => {
+  it('respects the model: postponed messages arrive after stabilization', () => {
     for (let seed = 0; seed < 60; seed++)
       cutting(
         { model: partiallySynchronous(200, 6), faults: { links: reliable, processes: healthy, clocks: steady } },
@@ -170,7 +170,7 @@ describe('a schedule that was cut', () => {
           ) &&
           nodes.every(({ state }) => {
             const now = state.times.at(-1) ?? 0;
-            // The last may still be under way.
+            // The last message may still be in flight.
             const isThere = (from: NodeId, sent: number) => (state.received.get(from)?.length ?? 0) >= sent - 1;
             return now < 220 || nodes.every(({ id, state: other }) => id === state.self || isThere(id, other.sent));
           }),
@@ -191,7 +191,7 @@ describe('a schedule that was cut', () => {
 describe('a node that crashes', () => {
   const disks = { delayMax: 40 as Ticks, failurePerMille: 100, full: true };
 
-  it('comes back with every record that was acknowledged, in order, and of the others with a prefix', () => {
+  it('recovers all acknowledged records and a prefix of the others, in order', () => {
     const outcomes = runs(
       { faults: { disks, clocks: { jumpMax: 0 as Ticks } } },
       ({ nodes, observed }) => {
@@ -213,7 +213,7 @@ describe('a node that crashes', () => {
     expect(outcomes.some(({ faults }) => (faults['disk full'] ?? 0) > 0)).toBe(true);
   });
 
-  it('shows what is durable: all that was acknowledged, and what its next life begins with at the least', () => {
+  it('exposes a durable state that has all acknowledged records and survives the restart', () => {
     const atCrash = new Map<string, number>();
     runs({ faults: { disks } }, ({ nodes, observed }) => {
       for (const { id, isUp, durable = [], state } of nodes) {
@@ -228,19 +228,19 @@ describe('a node that crashes', () => {
     expect(atCrash.size).toBeGreaterThan(0);
   });
 
-  it('begins anew: no timer, no write, no result of an earlier life reaches it, and its clock goes on', () => {
+  it('gets no timer, write or result from an earlier incarnation, and its clock keeps running', () => {
     runs({ faults: { disks } }, ({ nodes }) =>
       nodes.every(({ state: { appended, acknowledged, failed, applied, sent, times } }) => {
         const isOwn = [...acknowledged, ...failed].every((record) => appended.includes(record));
         const isForwards = (times.at(-1) ?? 0) >= (times.at(-2) ?? 0);
-        // Its timer is set once a tick: two lives' timers would make it send twice as often.
+        // The timer fires every 10 ticks. A timer left from an earlier incarnation would double the send rate.
         const life = (times.at(-1) ?? 0) - (times[0] ?? 0);
         return isOwn && isForwards && applied.length <= sent && sent <= life / 10 + 1;
       }),
     );
   });
 
-  it('simulation-3: has a clock that is not frozen when it comes back', () => {
+  it('simulation-3: has a running clock after it restarts', () => {
     let restarts = 0;
     runs(
       { faults: { links: reliable, processes: { ...healthy, crashes: () => 1 }, clocks: { jumpMax: 500 as Ticks } } },
@@ -263,7 +263,7 @@ describe('a node that crashes', () => {
       expect(new CoreRun(simulation, chooserOf(seed, 'mixed')).run().violation).toBeUndefined();
   });
 
-  it('gets nothing that came while it was down, also where it was slow', () => {
+  it('receives nothing that arrived while it was down, even if it was slow', () => {
     runs(
       { faults: { links: { ...reliable, delayMax: 0 as Ticks }, clocks: steady } },
       ({ nodes, observed }) => {
@@ -285,7 +285,7 @@ describe('a node that crashes', () => {
 describe('faults', () => {
   const minority = (nodes: number) => Math.ceil(nodes / 2) - 1;
 
-  it('never make more nodes faulty at once than the bounds say, and leave a quorum after healing, over 2,000 seeds', () => {
+  it('never exceed the limit on faulty nodes, and leave a quorum after healing, over 2,000 seeds', () => {
     let most = 0;
     runs(
       {
@@ -307,7 +307,7 @@ describe('faults', () => {
     expect(most).toBe(2);
   });
 
-  it('end: healed, all that are up hear one another, and what stays down is within the bounds beside Byzantine nodes', () => {
+  it('stop at healing: running nodes reach each other, and down plus Byzantine nodes are within the limit', () => {
     const simulation = defineSimulation<Probe, { calm: Set<string> }>({
       ...probeSimulation,
       nodes: 5,
@@ -334,7 +334,7 @@ describe('faults', () => {
     expect(stayed).toBeGreaterThan(20);
   });
 
-  it('may have all nodes down at once, and leave no more down than they are let', () => {
+  it('may take all nodes down together, and then leave at most staysDown of them down', () => {
     let allDown = 0;
     const outcomes = runs(
       {
@@ -353,7 +353,7 @@ describe('faults', () => {
     expect(allDown).toBeGreaterThan(0);
   });
 
-  it('leave no more nodes down than they may where none comes back, also at their end', () => {
+  it('respect the limit on down nodes during healing, with and without recovery', () => {
     const processes = { crashes: () => 1, staysDown: () => 1 };
     for (const recovery of [false, true]) {
       const down = new Set<string>();
@@ -377,7 +377,7 @@ describe('faults', () => {
     }
   });
 
-  it('are counted when they strike: a node crashes in a write once it writes', () => {
+  it('are counted when they happen: a crash in a write needs a write', () => {
     const crashes = (core: typeof probeSimulation.core, seed: number) => {
       let all = 0;
       const simulation = defineSimulation<Probe>({
@@ -406,11 +406,11 @@ describe('faults', () => {
       alone += without.alone;
     }
     expect(inWrites).toBeGreaterThan(20);
-    // To wait for a write that never comes keeps none from crashing otherwise.
+    // Waiting for a write that never comes must not prevent ordinary crashes.
     expect(alone).toBeGreaterThan(60);
   });
 
-  it('come about in some seeds and not in others, every kind', () => {
+  it('of every kind occur in some seeds and not in others', () => {
     const outcomes = runs(
       { faults: { disks: { failurePerMille: 50, full: true }, clocks: { jumpMax: 50 as Ticks } } },
       () => true,
@@ -424,7 +424,7 @@ describe('faults', () => {
     }
   });
 
-  it.each(['omission', 'disk full'])('come about without crashes too: %s', (kind) => {
+  it.each(['omission', 'disk full'])('occur even when crashes are disabled: %s', (kind) => {
     const simulation = defineSimulation<Probe>({ ...probeSimulation, nodes: 5, faults: { disks: { full: true } } });
     let drawn = 0;
     let struck = 0;
@@ -440,12 +440,12 @@ describe('faults', () => {
     expect(struck / drawn).toBeGreaterThan(0.7);
   });
 
-  it('are none by tame choices', () => {
+  it('do not occur with default choices', () => {
     const { faults, violation } = new CoreRun(defineSimulation<Probe>(probeSimulation), new ReplayingChooser([])).run();
     expect([faults, violation]).toEqual([{}, undefined]);
   });
 
-  it('make a node that omits an incorrect one', () => {
+  it('mark a node that omits messages as not correct', () => {
     const only = defineSimulation<Probe>({
       ...probeSimulation,
       faults: { processes: { ...healthy, crashes: () => 1, recovery: false, omission: true } },
@@ -457,7 +457,7 @@ describe('faults', () => {
 });
 
 describe('options', () => {
-  it('are drawn once for all nodes of a run, and anew for each', () => {
+  it('are drawn once per run and shared by all nodes', () => {
     const drawn: number[][] = [];
     for (let seed = 0; seed < 20; seed++) {
       const some: number[] = [];
@@ -474,7 +474,7 @@ describe('options', () => {
 });
 
 describe('clients', () => {
-  it('are not given the answer to a request that a node owed before it came here', () => {
+  it('get request ids that do not collide with those in restored state', () => {
     const asked = (options: object): RequestId | undefined => {
       let id: RequestId | undefined;
       const simulation = defineSimulation<Probe>({
@@ -491,7 +491,7 @@ describe('clients', () => {
     expect(asked({ restored: { owed: new Map([[0, 'an answer']]), wrapped: '0/#1' } })).toBe(2);
   });
 
-  it('may ask again as soon as they have a reply, and time goes on', () => {
+  it('can send the next request from a reply callback without stalling time', () => {
     let replies = 0;
     const simulation = defineSimulation<Probe>({
       ...probeSimulation,

@@ -1,6 +1,6 @@
 /**
- * One run of a simulation of cores: a safety phase under the faults that were drawn for it, then a liveness phase, in which
- * a quorum is healed and progress demanded. What it does depends on its chooser alone.
+ * One run of a simulation of cores. A safety phase injects the faults chosen for the run. A fault-free phase then heals
+ * a quorum and requires progress. The run depends only on its chooser.
  */
 import { type CoreShape, type NodeId, nodeId, RequestNumbers, type Ticks } from '@troupe/protocol';
 import type { Chooser } from '../choices/chooser.ts';
@@ -25,11 +25,11 @@ import { NodeClock, outwards } from './node-clock.ts';
 import { mustBeWays } from './ways.ts';
 import { World } from './world.ts';
 
-/** Ticks of each phase, where a simulation doesn't say. */
+/** The default length of each phase, in ticks. */
 const PHASE_TICKS = 1_000;
-/** What the number of nodes that lie is chosen under. */
+/** The label of the choice that sets the number of Byzantine nodes. */
 export const BYZANTINE_NODES = 'byzantine nodes';
-/** A state is shown with at most so many characters. */
+/** The maximum length of a state's text, in characters. */
 const STATE_TEXT_MAX = 2_000;
 
 export class CoreRun<S extends CoreShape, O> {
@@ -46,7 +46,7 @@ export class CoreRun<S extends CoreShape, O> {
   readonly #observed: O;
   readonly #buggify: Buggify;
   readonly #drawnOptions = new Map<string, { readonly n: number; readonly value: number }>();
-  /** Events that had happened when faults ended. */
+  /** The event count when the fault-free phase began. */
   #eventsUnderFaults: number | undefined;
 
   constructor(simulation: Simulation<S, O>, chooser: Chooser, tracer?: Tracer) {
@@ -115,7 +115,7 @@ export class CoreRun<S extends CoreShape, O> {
     const world = this.#world;
     const { tracer } = world;
     const isCalmToCome = eventually !== undefined || this.#judge.hasFinally;
-    // What is late comes with the calm: only a run that has none leaves it under way.
+    // Postponed events happen when the fault-free phase begins. In a run without that phase, they never happen.
     const latest = isCalmToCome ? safetyTicks + 1 : Number.POSITIVE_INFINITY;
     world.lateUntil = Math.min(latest, lateUntil(this.#simulation.model ?? asynchronous));
     while (world.step(safetyTicks)) {
@@ -130,7 +130,7 @@ export class CoreRun<S extends CoreShape, O> {
     this.#buggify.calm();
     world.calm();
     const end = safetyTicks + livenessTicks;
-    // What is asked at the end is asked after the whole calm: what was begun late has the time to be done.
+    // With `finally` properties, run the whole phase, so that operations started late have time to complete.
     while ((!this.#judge.awaitProgress() || this.#judge.hasFinally) && world.step(end)) {
       if (tracer !== undefined) this.#traceState(tracer);
       this.#look();
@@ -138,7 +138,7 @@ export class CoreRun<S extends CoreShape, O> {
     this.#judge.demandProgress(livenessTicks);
   }
 
-  /** After an event. */
+  /** Runs the checks that follow each event. */
   #look(): void {
     coreCode.mustBeThrough();
     this.#judge.look();
@@ -167,7 +167,7 @@ export class CoreRun<S extends CoreShape, O> {
       machine,
       records,
       world: this.#world,
-      // Offsets from the middle up: a clock that would show less than 0 shows nothing.
+      // Center the offsets on offsetMax, because a clock cannot read less than 0.
       clock: new NodeClock(within('drift', driftPerMillion), offsetMax + within('offset', offsetMax)),
       disk: faults.disks,
       buggify: this.#buggify,
@@ -184,11 +184,11 @@ export class CoreRun<S extends CoreShape, O> {
       this.#drawnOptions.set(label, { n, value });
       return value;
     }
-    // What was drawn for one node may be none of the choices of another.
+    // A value drawn for one node could be out of range for another node's `n`.
     if (drawn.n === n) return drawn.value;
     throw simError(
       'TROUPE_SIM_DEFINITION',
-      `Expected every node to draw option '${label}' from as many, got ${drawn.n} and ${n}. Give them labels of their own.`,
+      `Option '${label}' was drawn with different ranges, ${drawn.n} and ${n}. Use the same range on every node, or different labels.`,
     );
   }
 
@@ -273,7 +273,7 @@ export class CoreRun<S extends CoreShape, O> {
     return violationOf(error, { at: now, events, states });
   }
 
-  /** What went wrong by chance, message by message and record by record. */
+  /** Counts the faults that are chosen per message or per record. */
   #chanceFaults(): Record<string, number> {
     const sum = (of: (node: CoreNode<S>) => number) => this.#nodes.reduce((total, node) => total + of(node), 0);
     const counts = {
@@ -285,7 +285,7 @@ export class CoreRun<S extends CoreShape, O> {
     return Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
   }
 
-  /** All that properties are shown. */
+  /** Fingerprints the states that properties can see. */
   #print(): string {
     return wholeTextOf([this.#nodes.map(({ state, durable }) => [state, durable]), this.#observed]);
   }
@@ -314,7 +314,7 @@ function remember<S extends CoreShape>(seen: Sent<S>[], sent: Sent<S>): void {
   if (seen.length > SEEN_MAX) seen.shift();
 }
 
-/** Up to when nothing bounds how long anything takes. */
+/** Returns the time until which the model allows unbounded delays. */
 function lateUntil(model: SystemModel): number {
   if (model.kind === 'asynchronous') return Number.POSITIVE_INFINITY;
   return model.kind === 'partially-synchronous' ? model.gst : 0;

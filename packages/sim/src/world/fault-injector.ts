@@ -1,10 +1,10 @@
 /**
- * Makes things go wrong while a run is in its phase under faults: nodes crash and come back, pause, become slow or omit
- * messages; the network falls apart and heals; disks fill up; clocks jump. What may happen was drawn for the run; when,
- * to whom and for how long is chosen as it goes. Never are more nodes faulty at once than the bounds say.
+ * Injects faults during the safety phase: crashes and restarts, pauses, slow nodes, omissions, partitions, full disks
+ * and clock jumps. The enabled kinds are fixed at the start of the run. The time, target and duration of each fault are
+ * chosen as the run proceeds. The number of faulty nodes never exceeds the limit.
  *
- * What breaks an assumption on time (partitions, pauses, slow nodes) ends at the global stabilisation time, where the
- * model has one; what is a failure of a process (crashes, omissions, its disk) may come at any time.
+ * Timing faults (partitions, pauses, slow nodes) stop at the global stabilization time, if the model has one. Process
+ * failures (crashes, omissions, disk faults) may also occur after it.
  */
 import type { CoreShape, NodeId } from '@troupe/protocol';
 import { DELAY } from '../choices/priority-chooser.ts';
@@ -16,14 +16,14 @@ import { outwards } from './node-clock.ts';
 import { cutFor, PARTITIONS } from './partition.ts';
 import type { World } from './world.ts';
 
-/** Ticks between two faults, at most; and how long one lasts. */
+/** The maximum time between faults, and the maximum duration of a fault, in ticks. */
 const GAP_MAX = 100;
 const LENGTH_MAX = 200;
-/** Times that a flapping partition comes back. */
+/** The maximum number of times a partition occurs when it flaps. */
 const FLAPS = 4;
-/** The most ticks that each step of a slow node takes. */
+/** The maximum duration of each step of a slow node, in ticks. */
 const SLOW_MAX = 10;
-/** Ticks from the beginning of a write to the crash that comes into it, at most. */
+/** A crash aimed at a write happens less than this many ticks after the write starts. */
 const IN_WRITE_MAX = 3;
 
 export type FaultKind =
@@ -36,24 +36,24 @@ export type FaultKind =
   | 'disk full'
   | 'clock jump';
 
-/** What makes a node faulty: never more of them than the bounds say. */
+/** The kinds of fault that count toward the limit on faulty nodes. */
 const FAILURES: ReadonlySet<FaultKind> = new Set(['crash', 'omission', 'disk full']);
 
 export class FaultInjector<S extends CoreShape> {
-  /** How often each kind came about. */
+  /** How often each kind of fault occurred. */
   readonly counts = new Map<FaultKind, number>();
   readonly #world: World;
   readonly #nodes: readonly CoreNode<S>[];
   readonly #links: Links;
   readonly #faults: DrawnFaults;
   readonly #kinds: readonly FaultKind[];
-  /** From then on the model bounds delays and the speed of nodes. */
+  /** The time from which the model bounds delays and node speed. */
   readonly #stableFrom: number;
   readonly #byzantine: number;
   readonly #faultyMax: number;
-  /** Nodes that are faulty now. */
+  /** The nodes that are currently faulty. */
   readonly #faulty = new Set<CoreNode<S>>();
-  /** What ends each fault that is under way. */
+  /** One function per active fault, which ends that fault. */
   readonly #undo = new Set<() => void>();
   #isOver = false;
 
@@ -96,8 +96,8 @@ export class FaultInjector<S extends CoreShape> {
   }
 
   /**
-   * Faults end, and a quorum is healed: with crashes, some of the nodes that are down may stay so, as far as the bounds
-   * leave room beside the Byzantine ones.
+   * Ends all faults and heals a quorum. Crashed nodes may stay down within the `staysDown` limit, which Byzantine nodes
+   * also count toward.
    */
   heal(): void {
     this.#isOver = true;
@@ -117,13 +117,13 @@ export class FaultInjector<S extends CoreShape> {
       if (mayStay > 0 && this.#world.choose(`${node.id} stays down`, 2) === 1) mayStay--;
       else this.#restart(node);
     }
-    // Behind those that come back: it may not be down with all of them.
+    // Crash it only after the restarts, so that the limit on faulty nodes is never exceeded.
     if (last === undefined) return;
     this.#count('crash');
     last.crash();
   }
 
-  /** The last of the faults: some node goes down for good, or none. */
+  /** Chooses a node to crash permanently as the last fault, or none. */
   #drawLast(): CoreNode<S> | undefined {
     const node = this.#nodes[this.#world.choose('node that goes down for good', this.#nodes.length + 1) - 1];
     return node?.isUp === true ? node : undefined;
@@ -179,7 +179,7 @@ export class FaultInjector<S extends CoreShape> {
         this.#crash(node);
         return;
       case 'crash in a write':
-        // It may never write: until it crashes it is as good as any, and then others may have failed.
+        // The node may never write, so it is not faulty yet. Check the limit again when the crash is due.
         node.onWrite = () => {
           const at = this.#world.now + this.#world.choose('crash in a write', IN_WRITE_MAX);
           const crash = () => {
@@ -284,7 +284,7 @@ export class FaultInjector<S extends CoreShape> {
     this.#world.at(this.#world.now + this.#length(ticksMax), new FaultAct(name, node.id, () => this.#isOver || act()));
   }
 
-  /** Once: at its time, or when faults end. */
+  /** Runs `end` once: after a chosen duration, or when the fault-free phase begins if that is earlier. */
   #schedule(name: string, node: NodeId | undefined, end: () => void): void {
     const undo = () => {
       if (this.#undo.delete(undo)) end();

@@ -15,7 +15,7 @@ function links(faults: Partial<LinkFaults>, model: SystemModel = asynchronous, s
 }
 
 describe('links', () => {
-  it('lose and duplicate at the rate that was drawn, count it, and never what a node sends to itself', () => {
+  it('lose and duplicate messages at the chosen rate, except those from a node to itself', () => {
     const { links: some } = links({ lossPerMille: 200, duplicatePerMille: 50 });
     let [lost, duplicated] = [0, 0];
     for (let i = 0; i < 20_000; i++) {
@@ -28,14 +28,14 @@ describe('links', () => {
     expect([some.lost, some.duplicated]).toEqual([lost, duplicated]);
   });
 
-  it('lose and delay nothing by tame choices', () => {
+  it('lose and delay nothing with default choices', () => {
     const world = new World(tameChooser);
     const faults = { ...NO_FAULTS.links, lossPerMille: 999, duplicatePerMille: 999, delayMax: 50 as Ticks };
     const tame = new Links(world, names, asynchronous, faults, 'long-tailed');
     expect([tame.isLost(0, 1), tame.isDuplicated(0, 1), tame.arrival(0, 1)]).toEqual([false, false, 1]);
   });
 
-  it('let nothing through while any reason to be cut remains, one way only', () => {
+  it('stay blocked in one direction while any partition or omission remains', () => {
     const { links: some } = links({});
     some.cut(0, 1, 1);
     some.cut(0, 1, 1);
@@ -56,7 +56,7 @@ describe('links', () => {
     expect(some.isLost(0, 1)).toBe(true);
   });
 
-  it('reach everything within delta of the global stabilisation time, also in order, and lose nothing after it', () => {
+  it('deliver within delta of the global stabilization time, and lose nothing after it', () => {
     const model = partiallySynchronous(100, 7);
     for (const fifo of [false, true])
       for (let seed = 0; seed < 50; seed++) {
@@ -72,7 +72,7 @@ describe('links', () => {
           if (world.now >= 100) expect(some.isLost(0, 1)).toBe(false);
           else expect(some.isLost(0, 1)).toBe(true);
         }
-        // What a process omits is its own failure.
+        // Omission is a process failure, so it still applies.
         some.omit(0, 1, 1);
         expect(some.isLost(0, 1)).toBe(true);
       }

@@ -1,6 +1,6 @@
 /**
- * The network: every ordered pair of nodes is a link. What is sent takes at least one tick; how long, whether it is lost
- * or arrives twice, is chosen for each message, as far as the run's faults and its system model allow.
+ * The simulated network, with one link per ordered pair of nodes. A message takes at least one tick. Its delay, loss
+ * and duplication are chosen per message, within the run's fault limits and system model.
  */
 import { DELAY } from '../choices/priority-chooser.ts';
 import type { LinkFaults } from '../faults.ts';
@@ -9,13 +9,13 @@ import type { SystemModel } from '../system-model.ts';
 import type { WorldEvent } from './agenda.ts';
 import type { World } from './world.ts';
 
-/** Ticks that a message takes at most once faults have ended. */
+/** The maximum message delay in the fault-free phase, in ticks. */
 const CALM_DELAY_MAX = 2;
 
-/** Of a link that is FIFO: what is late on it, oldest first. What comes after it is as late. */
+/** The postponed deliveries on a FIFO link, oldest first. Later messages wait behind them. */
 export interface Lane {
   readonly late: WorldEvent[];
-  /** What is late on it never comes. */
+  /** Set when a postponed delivery will never happen, which blocks the link permanently. */
   isStalled: boolean;
 }
 
@@ -27,13 +27,13 @@ export class Links {
   readonly #delayLabels: string[] = [];
   readonly #lossLabels: string[] = [];
   readonly #duplicateLabels: string[] = [];
-  /** How many partitions cut a link, and how many omissions of its ends. */
+  /** For each link, the number of active partitions and of active omission faults that block it. */
   readonly #cuts: Uint32Array;
   readonly #omissions: Uint32Array;
-  /** For FIFO: when the last message of a link arrives. */
+  /** For each FIFO link, the arrival time of its last message. */
   readonly #lastArrival: Float64Array;
   readonly #lanes: Lane[] = [];
-  /** Messages that were lost by chance, and that arrived twice. */
+  /** The numbers of messages randomly lost and duplicated. */
   lost = 0;
   duplicated = 0;
   #faults: LinkFaults;
@@ -56,7 +56,7 @@ export class Links {
     }
   }
 
-  /** Faults end: what is sent from now on arrives soon. */
+  /** Starts the fault-free phase: messages sent from now on arrive quickly and exactly once. */
   calm(): void {
     this.#faults = {
       ...this.#faults,
@@ -66,19 +66,21 @@ export class Links {
     };
   }
 
-  /** One more partition that lets nothing through, or one less. */
+  /** Adds or removes a partition on a link. */
   cut(from: number, to: number, by: 1 | -1): void {
     const link = from * this.#size + to;
     this.#cuts[link] = (this.#cuts[link] as number) + by;
   }
 
-  /** The same for a process that omits: its failure, not the link's, whatever the model says of links. */
+  /**
+   * Adds or removes an omission fault. It is a process failure, so it applies even if the model makes links reliable.
+   */
   omit(from: number, to: number, by: 1 | -1): void {
     const link = from * this.#size + to;
     this.#omissions[link] = (this.#omissions[link] as number) + by;
   }
 
-  /** Whether a message that is sent now gets nowhere. A node always reaches itself. */
+  /** Decides whether a message sent now is lost. A message from a node to itself never is. */
   isLost(from: number, to: number): boolean {
     if (from === to) return false;
     const link = from * this.#size + to;
@@ -101,7 +103,7 @@ export class Links {
     return true;
   }
 
-  /** Keeps the order of a link's messages; undefined where nothing does. */
+  /** Returns the ordering state of a link, or `undefined` if links are not FIFO. */
   lane(from: number, to: number): Lane | undefined {
     if (!this.#faults.fifo) return undefined;
     const link = from * this.#size + to;
@@ -112,7 +114,7 @@ export class Links {
     return made;
   }
 
-  /** When a message that is sent now arrives. */
+  /** Chooses the arrival time of a message sent now. */
   arrival(from: number, to: number): number {
     const link = from * this.#size + to;
     let at = this.#world.now + 1 + this.#delay(link);
@@ -132,7 +134,7 @@ export class Links {
     return this.#spread === 'even' ? drawn : Math.floor(drawn ** 3 / delayMax ** 2);
   }
 
-  /** After the global stabilisation time no link loses anything. */
+  /** After the global stabilization time, links lose no messages. */
   get #isStable(): boolean {
     return this.#model.kind === 'partially-synchronous' && this.#world.now >= this.#model.gst;
   }

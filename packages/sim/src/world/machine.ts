@@ -1,8 +1,8 @@
-/** What a core asks of its host that a simulation answers, or refuses. */
+/** Host operations shared by seeded runs and the explorer. */
 import { simError } from '../errors.ts';
 import { threw } from '../outcome.ts';
 
-/** A machine belongs to the simulation, and not to what is simulated. @throws TROUPE_SIM_THREW where it throws */
+/** Applies a command. The state machine is test code. @throws TROUPE_SIM_THREW if it throws. */
 export function askMachine<C, R>(machine: (command: C) => R, command: C): R {
   try {
     return machine(command);
@@ -11,10 +11,10 @@ export function askMachine<C, R>(machine: (command: C) => R, command: C): R {
   }
 }
 
-/** There is no lower layer to ask. @throws TROUPE_SIM_DEFINITION */
+/** Rejects a core's request to a lower layer that does not exist. @throws TROUPE_SIM_DEFINITION */
 export function mustStandAlone({ name }: { readonly name: string }): never {
   throw simError(
     'TROUPE_SIM_DEFINITION',
-    `Expected a core that stands alone, got ${name}, which asks a lower layer. Stack it on that layer.`,
+    `Core ${name} sent a request to a lower layer, but the simulation has none. Stack the core on the layer it needs.`,
   );
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { fieldsOf, textOf } from './message-text.ts';
 
 describe('plain data as text', () => {
-  it('begins with its kind, and says what a stack wraps before its layer', () => {
+  it('starts with the kind, and puts a wrapped message before its layer', () => {
     expect(textOf({ kind: 'vote', term: 3, by: ['n1'] })).toBe('vote {term: 3, by: [n1]}');
     expect(textOf({ layer: 1, message: { kind: 'ack' } })).toBe('ack of layer 1');
     expect(textOf({ kind: 'data', sequence: 3, message: { side: 'left', message: { kind: 'vote', term: 3 } } })).toBe(
@@ -10,13 +10,13 @@ describe('plain data as text', () => {
     );
   });
 
-  it('is cut', () => {
+  it('is truncated', () => {
     expect(textOf('x'.repeat(200), 10)).toBe(`${'x'.repeat(9)}…`);
   });
 });
 
 describe('the fields of a state', () => {
-  it('are told by their paths, through records, maps and lists of records', () => {
+  it('are named by their paths through objects, maps and arrays of objects', () => {
     const state = {
       role: 'leader',
       peers: new Map([['n2', { acked: 4 }]]),
@@ -32,12 +32,12 @@ describe('the fields of a state', () => {
     ]);
   });
 
-  it('are one where a state has no parts, or none', () => {
+  it('treat a primitive or an empty object as one field', () => {
     expect(fieldsOf(7)).toEqual([{ name: '', text: '7' }]);
     expect(fieldsOf({ open: {} })).toEqual([{ name: 'open', text: '{}' }]);
   });
 
-  it('are bounded', () => {
+  it('are limited in number and length', () => {
     expect(fieldsOf(Object.fromEntries(Array.from({ length: 500 }, (_, key) => [`f${key}`, key])))).toHaveLength(64);
     expect(fieldsOf({ long: 'x'.repeat(1_000) })[0]?.text).toHaveLength(300);
   });

@@ -1,16 +1,16 @@
-/** Plain data as a line of text, for labels and diagrams. */
+/** Formats plain data as one line of text, for labels and diagrams. */
 import { inspect } from 'node:util';
 import type { StateField } from '../trace.ts';
 
-/** Longer text is cut. */
+/** Longer text is truncated. */
 const TEXT_MAX = 100;
-/** Of a state: fields of so many levels are told apart, and so many of them in all. */
+/** Limits for splitting a state into fields: nesting depth, number of fields, and characters per field. */
 const FIELD_LEVELS_MAX = 5;
 const FIELDS_MAX = 64;
 const FIELD_TEXT_MAX = 300;
 const WHOLE = { depth: null, breakLength: Number.POSITIVE_INFINITY, maxArrayLength: null, maxStringLength: null };
 
-/** What sort of message, request or timer this is: its `kind`, within whatever layers of protocols wrap it. */
+/** Returns the `kind` of a message, request or timer, looking inside any protocol layers that wrap it. */
 export function kindOf(value: unknown): string {
   for (let inner = value, depth = 0; depth < 8; depth++) {
     if (typeof inner === 'string' || typeof inner === 'number') return String(inner);
@@ -24,16 +24,16 @@ export function kindOf(value: unknown): string {
   return '';
 }
 
-/** The whole value, shortened. */
+/** Formats a value, truncated to `most` characters. */
 export function textOf(value: unknown, most = TEXT_MAX): string {
   const text = print(value, 0, most);
   return text.length <= most ? text : `${text.slice(0, most - 1)}…`;
 }
 
-/** With nothing left out: what has changed has another. */
+/** Formats a value in full, so that comparing the texts detects any change. */
 export const wholeTextOf = (value: unknown): string => inspect(value, WHOLE);
 
-/** A state by its parts, so that what changed can be seen. */
+/** Splits a state into fields, so that diagrams can show which ones changed. */
 export function fieldsOf(state: unknown): StateField[] {
   const fields: StateField[] = [];
   const visit = (value: unknown, path: string, level: number): void => {
@@ -46,7 +46,7 @@ export function fieldsOf(state: unknown): StateField[] {
   return fields;
 }
 
-/** Of a record, a map, or a list of records (the layers of a stack), unless it is empty. */
+/** Returns the entries of a non-empty object, map, or array of objects (such as the layers of a stack). */
 function partsOf(value: unknown): (readonly [key: string, part: unknown])[] | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if (Array.isArray(value) && !value.every((part) => typeof part === 'object' && part !== null)) return undefined;
@@ -58,7 +58,9 @@ function partsOf(value: unknown): (readonly [key: string, part: unknown])[] | un
   return parts.length === 0 ? undefined : parts;
 }
 
-/** Its first `room` characters are right, and it is longer where there is more: who prints a large state wants its beginning. */
+/**
+ * Formats a value, stopping early if it is large. Only the first `room` characters are accurate after an early stop.
+ */
 function print(value: unknown, depth: number, room: number): string {
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value !== 'object' || value === null) return typeof value === 'string' ? value : String(value);
@@ -71,11 +73,11 @@ function print(value: unknown, depth: number, room: number): string {
   if (ArrayBuffer.isView(value)) return `${value.constructor.name}(${value.byteLength})`;
   const record = value as Readonly<Record<string, unknown>>;
   const { kind, layer, message } = record;
-  // What a stack, or two cores beside one another, wrap is what people look for.
+  // Skip the wrapper that composed cores add, because readers look for the inner message.
   if (typeof message === 'object' && isWrapper(record))
     return `${print(message, depth, room)}${typeof layer === 'number' ? ` of layer ${layer}` : ''}`;
   const names = Object.keys(record).filter((name) => record[name] !== undefined && name !== 'kind');
-  // And so is what a message of a lower layer carries: it comes first, and is not what is cut.
+  // Print a nested message first, so that truncation does not remove it.
   if (typeof message === 'object') names.sort((a, b) => Number(b === 'message') - Number(a === 'message'));
   if (typeof kind === 'string' && names.length === 0) return kind;
   if (kind !== undefined && typeof kind !== 'string') names.unshift('kind');
@@ -83,7 +85,7 @@ function print(value: unknown, depth: number, room: number): string {
   return head + enclose('{', names, '}', room - head.length, (name, left) => `${name}: ${inner(record[name], left)}`);
 }
 
-/** Nothing but a message, and perhaps which layer, or which of two, it is for. */
+/** Returns whether the object holds only a message and, optionally, the `layer` or `side` it is for. */
 function isWrapper(record: Readonly<Record<string, unknown>>): boolean {
   const isNamed = typeof record['layer'] === 'number' || typeof record['side'] === 'string';
   return Object.keys(record).length === (isNamed ? 2 : 1);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { NodeClock, outwards } from './node-clock.ts';
 
 describe('a clock', () => {
-  it('shows αt + β in whole ticks, and never goes back by drift alone', () => {
+  it('reads αt + β in integer ticks, and drift never makes it go backward', () => {
     for (const drift of [-999_999, -500, 0, 500, 250_000]) {
       const clock = new NodeClock(drift, 100);
       let last = clock.read(0);
@@ -16,7 +16,7 @@ describe('a clock', () => {
     }
   });
 
-  it('lets a timer fire once it has advanced by the timer, and not a tick before it could have', () => {
+  it('fires a timer once it has advanced by the delay, and no earlier', () => {
     for (const drift of [-500_000, -500, -1, 0, 1, 500, 300_000]) {
       const clock = new NodeClock(drift, 0);
       for (let begin = 0; begin < 50; begin++)
@@ -28,7 +28,7 @@ describe('a clock', () => {
     }
   });
 
-  it('jumps by what it is told, and goes on from 0 where it would show less: it never stands still', () => {
+  it('jumps by the given amount, and keeps running from 0 instead of going negative', () => {
     const clock = new NodeClock(0, 10);
     clock.jump(-4, 100);
     expect(clock.read(100)).toBe(106);
@@ -38,7 +38,7 @@ describe('a clock', () => {
     expect(clock.read(150)).toBe(57);
   });
 
-  it('draws outwards from the middle, so that the tame choice changes nothing', () => {
+  it('maps choices outward from 0, so that the default choice changes nothing', () => {
     expect([0, 1, 2, 3, 4].map(outwards)).toEqual([0, 1, -1, 2, -2]);
   });
 });

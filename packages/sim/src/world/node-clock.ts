@@ -1,9 +1,9 @@
 /**
- * A node's own clock: C(t) = αt + β, in whole ticks. It shows never less than 0, and never stands still: a jump back ends
- * at 0, and it goes on from there.
+ * A node's local clock: C(t) = αt + β, in integer ticks. It never reads less than 0. A backward jump stops at 0, and
+ * the clock keeps running from there.
  */
 export class NodeClock {
-  /** α is 1 and so many millionths. */
+  /** The rate α is 1 + driftPerMillion / 1,000,000. */
   readonly driftPerMillion: number;
   #offset: number;
 
@@ -12,17 +12,17 @@ export class NodeClock {
     this.#offset = Math.max(0, offset);
   }
 
-  /** What it shows at virtual time t. */
+  /** Returns the local time at virtual time `t`. */
   read(t: number): number {
     return this.#rated(t) + this.#offset;
   }
 
-  /** How much virtual time must pass for it to advance by so much. Jumps don't count: a timer measures durations. */
+  /** Converts a local duration to virtual time. Jumps are ignored, because timers measure durations. */
   duration(ticks: number): number {
     return this.driftPerMillion === 0 ? ticks : Math.ceil(ticks / (1 + this.driftPerMillion / 1e6));
   }
 
-  /** At virtual time t, β changes: forwards, or back where it is negative. */
+  /** Adds `ticks`, which may be negative, to β at virtual time `t`. */
   jump(ticks: number, t: number): void {
     this.#offset = Math.max(this.#offset + ticks, -this.#rated(t));
   }
@@ -32,7 +32,7 @@ export class NodeClock {
   }
 }
 
-/** Of 2·most + 1 values around 0, the n-th outwards: 0, 1, -1, 2, -2, … So the tame choice is the middle. */
+/** Maps 0, 1, 2, 3, 4, … to 0, 1, -1, 2, -2, …, so that the default choice means no deviation. */
 export function outwards(n: number): number {
   return n % 2 === 1 ? (n + 1) / 2 : n === 0 ? 0 : -n / 2;
 }

@@ -1,12 +1,12 @@
-/** Ways in which a network falls apart, as lists of links that let nothing through. */
+/** The kinds of network partition, each expressed as a list of blocked links. */
 
 export const PARTITIONS = ['split', 'isolation', 'one-way split', 'lost link', 'bridge'] as const;
 export type PartitionKind = (typeof PARTITIONS)[number];
 
-/** A link from one node to another, by their indices. */
+/** A directed link, given by node indexes. */
 export type Link = readonly [from: number, to: number];
 
-/** @returns the links that are cut among so many nodes */
+/** @returns the links to block in a group of `size` nodes. */
 export function cutFor(kind: PartitionKind, size: number, choose: (label: string, n: number) => number): Link[] {
   const both = (a: number, b: number): Link[] => [
     [a, b],
@@ -27,7 +27,7 @@ export function cutFor(kind: PartitionKind, size: number, choose: (label: string
       return [[from, (from + 1 + choose('lost link to', size - 1)) % size]];
     }
     case 'bridge': {
-      // Two sides that only one node still reaches.
+      // Two sides that cannot reach each other, and one node that reaches both.
       const bridge = someone('bridge');
       return across(size, sides(size, choose))
         .filter(([a, b]) => a !== bridge && b !== bridge)

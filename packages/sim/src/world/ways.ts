@@ -1,11 +1,14 @@
-/** What whoever writes a simulation may ask of `choose`: any other count would draw what is no choice, such as NaN. */
+/** Validates the `n` that test code passes to `choose`. An invalid one would produce a result such as NaN. */
 import { simError } from '../errors.ts';
 
-/** Ways that one choice may go: what 32 bits draw evenly. */
+/** The maximum number of alternatives, limited by the generator's 32 bits. */
 const WAYS_MAX = 2 ** 32;
 
 /** @throws TROUPE_SIM_DEFINITION */
 export function mustBeWays(n: number): void {
   if (Number.isSafeInteger(n) && n >= 1 && n <= WAYS_MAX) return;
-  throw simError('TROUPE_SIM_DEFINITION', `Expected choose to have a count from 1 to ${WAYS_MAX}, got ${String(n)}.`);
+  throw simError(
+    'TROUPE_SIM_DEFINITION',
+    `Expected the n of choose() to be an integer from 1 to ${WAYS_MAX}, got ${String(n)}.`,
+  );
 }

@@ -31,8 +31,8 @@ class Note extends WorldEvent {
 
 const leavesOut: Chooser = { choose: () => 0, begin: ({ mustHappen }) => mustHappen === true };
 
-describe('an agenda', () => {
-  it('is a stable sort by time, as a naive one, whatever is added between', () => {
+describe('the event queue', () => {
+  it('matches a stable sort by time under interleaved adds and takes', () => {
     for (let seed = 0; seed < 200; seed++) {
       const chooser = new RandomChooser(seed);
       const agenda = new Agenda();
@@ -59,7 +59,7 @@ describe('a world', () => {
   const log: string[] = [];
   const note = (name: string, origin?: 'node' | 'client') => new Note(name, () => log.push(name), origin);
 
-  it('lets what is due happen by time, and at one time in the order of planning; none that was cancelled', () => {
+  it('runs due events by time and then by scheduling order, except cancelled ones', () => {
     log.length = 0;
     const world = new World(tameChooser);
     const cancelled = note('cancelled');
@@ -75,14 +75,14 @@ describe('a world', () => {
     expect([world.step(8), world.step(9)]).toEqual([false, true]);
   });
 
-  it('plans nothing in the past', () => {
+  it('never schedules an event in the past', () => {
     const world = new World(tameChooser);
     world.at(5, new Note('a', () => world.at(2, note('b'))));
     while (world.step(10));
     expect(world.now).toBe(5);
   });
 
-  it('lets an event of a node that is left out come as late as may be, and then it must', () => {
+  it('postpones a skipped node event as long as the model allows, then forces it', () => {
     log.length = 0;
     const world = new World(leavesOut);
     world.lateUntil = 50;
@@ -96,7 +96,7 @@ describe('a world', () => {
     expect(world.now).toBe(60);
   });
 
-  it('lets it never come where nothing bounds how late it may be', () => {
+  it('never runs a skipped event if delays are unbounded', () => {
     log.length = 0;
     const world = new World(leavesOut);
     world.lateUntil = Number.POSITIVE_INFINITY;
@@ -105,7 +105,7 @@ describe('a world', () => {
     expect([log, world.events]).toEqual([[], 0]);
   });
 
-  it('names what makes time stand still', () => {
+  it('names the event that stalls virtual time', () => {
     const world = new World(tameChooser);
     const again = () => world.at(world.now, new Note('n1 timeout tick', again));
     world.at(3, new Note('first', again));
@@ -114,12 +114,14 @@ describe('a world', () => {
     }).toThrow(
       expect.objectContaining({
         code: 'TROUPE_SIM_ZENO',
-        message: expect.stringContaining("at tick 3; the next is 'n1 timeout tick'") as unknown,
+        message: expect.stringContaining(
+          "at tick 3 after more than 1000000 events. The next event is 'n1 timeout tick'",
+        ) as unknown,
       }) as Error,
     );
   });
 
-  it('hashes what happens, in order, and what is chosen', () => {
+  it('hashes the sequence of events and choices', () => {
     const hash = (chooser: Chooser, times: number[]) => {
       const world = new World(chooser);
       for (const at of times) world.at(at, new Note('x', () => world.choose('y', 100)));

@@ -1,26 +1,26 @@
 /**
- * Virtual time: a run is one loop over what is planned, in which nothing waits and nothing happens by itself. Everything
- * that is not determined is chosen here. Cores and actors live on it alike.
+ * Virtual time and the event loop, shared by simulations of cores and of actors. A run processes scheduled events in
+ * order and never waits for real time. All nondeterministic decisions go through `World.choose`.
  */
 import type { Chooser } from '../choices/chooser.ts';
 import { simError } from '../errors.ts';
 import type { Tracer } from '../trace.ts';
 import { Agenda, type Plan, type WorldEvent } from './agenda.ts';
 
-/** More events within one tick are taken for an endless row in which time stands still. */
+/** More events than this in one tick are treated as an infinite loop that stalls virtual time. */
 const EVENTS_OF_TICK_MAX = 1_000_000;
 
 export class World {
   readonly tracer: Tracer | undefined;
   /** Virtual ticks since the start of the run. */
   now = 0;
-  /** That have happened. */
+  /** The number of events that have happened. */
   events = 0;
-  /** Up to then the model lets an event of a node come as late as may be: only then may a strategy leave it out. */
+  /** Until this time the model allows unbounded delays, so a chooser may postpone node events. */
   lateUntil = 0;
-  /** Events that have begun, those that were left out among them: the span that it is. */
+  /** The index of the current span: the number of events begun, including skipped ones. */
   #span = 0;
-  /** Of the tick that it is. */
+  /** The number of events in the current tick. */
   #eventsOfTick = 0;
   readonly #agenda: Plan;
   readonly #chooser: Chooser;
@@ -32,7 +32,7 @@ export class World {
     this.tracer = tracer;
   }
 
-  /** Equal for two runs in which the same happened, in the same order, by the same choices: 8 hexadecimal digits. */
+  /** A digest of the run's choices and events so far, as 8 hexadecimal digits. */
   get hash(): string {
     return (this.#hash >>> 0).toString(16).padStart(8, '0');
   }
@@ -43,19 +43,19 @@ export class World {
     return value;
   }
 
-  /** Faults have ended: from now on nothing is late. */
+  /** Starts the fault-free phase, in which no event can be postponed. */
   calm(): void {
     this.lateUntil = 0;
     this.#chooser.calm?.();
   }
 
-  /** Plans an event; of those at one time, the one that was planned first happens first. */
+  /** Schedules an event. Events with the same time happen in the order they were scheduled. */
   at(time: number, event: WorldEvent): void {
     event.cause = this.#span;
     this.#agenda.add(time > this.now ? time : this.now, event);
   }
 
-  /** Lets the next event happen, if it is due until then (inclusive). False where there is none. */
+  /** Processes the next event if it is due at or before `until`. Returns `false` if there is none. */
   step(until: number): boolean {
     for (;;) {
       const event = this.#agenda.first;
@@ -74,7 +74,7 @@ export class World {
     }
   }
 
-  /** Lets an event happen here and now: for those that waited for their node. */
+  /** Runs an event now. Nodes call this directly for events in their backlog. */
   happen(event: WorldEvent): void {
     if (event.isBehindLate()) {
       this.#postpone(event);
@@ -93,12 +93,12 @@ export class World {
     event.happen();
   }
 
-  /** As late as may be; where nothing bounds that, it is under way for ever. */
+  /** Delays an event as long as the model allows. If there is no limit, the event never happens. */
   #postpone(event: WorldEvent): void {
     if (event.leaveOut(this.lateUntil)) this.at(this.lateUntil, event);
   }
 
-  /** Takes something of what happens into the hash: a whole number. */
+  /** Mixes an integer into the hash. */
   mix(value: number): void {
     this.#hash = Math.imul(this.#hash ^ value, 0x01000193) ^ (this.#hash >>> 15);
   }
@@ -107,6 +107,6 @@ export class World {
 function zeno(now: number, event: WorldEvent): Error {
   return simError(
     'TROUPE_SIM_ZENO',
-    `Expected time to go on, got more than ${EVENTS_OF_TICK_MAX} events at tick ${now}; the next is '${event.label()}'. Look for a timer of 0 ticks that is set again and again.`,
+    `Virtual time is stuck at tick ${now} after more than ${EVENTS_OF_TICK_MAX} events. The next event is '${event.label()}'. Look for a 0-tick timer that is set repeatedly.`,
   );
 }

@@ -1,8 +1,8 @@
-/** Actors that ask in time or too late, and a mailbox of every overflow rule. */
+/** Actors whose asks sometimes time out, and one actor for each mailbox overflow rule. */
 import { defineActor, type OverflowRule, type Ref } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 
-/** One that times out waits so long for what the other node says of its target: it is in the error. Milliseconds. */
+/** How long a timed-out ask waits for the target node's diagnosis, which goes into the error. Milliseconds. */
 const GRACE = 50;
 
 class Journal {
@@ -86,7 +86,7 @@ export const SLOW = {
   coalesce: slow('coalesce'),
 } as const;
 
-/** Tells numbers, from 0 up, some at once. */
+/** Sends bursts of consecutive numbers, starting at 0. */
 export const Teller = defineActor(import.meta, 'teller', {
   init: (target: Ref<{ take(number: number): void }>) => ({ target, next: 0 }),
   on: {

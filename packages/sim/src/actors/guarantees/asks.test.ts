@@ -1,4 +1,4 @@
-/** Deadlines of asks, and what full mailboxes do, held to their promises over many seeds. */
+/** Checks ask deadlines and mailbox overflow rules over many seeds. */
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, defineActorSimulation } from '../actor-simulation.ts';
 import { type HostDefect, losing } from '../nodes/host-defect.ts';
@@ -7,7 +7,7 @@ import { manySeeds, spawnOn } from './many-seeds.fixture.ts';
 
 const SEEDS = 40;
 
-/** The asker's node keeps time: one that hangs, or is slow, learns of a deadline when it runs. */
+/** Pauses and slowness are disabled, because a stalled node notices a deadline only when it runs again. */
 const asking = (defect?: () => HostDefect): ActorSimulation =>
   defineActorSimulation({
     name: 'asking',
@@ -28,17 +28,17 @@ const asking = (defect?: () => HostDefect): ActorSimulation =>
 const TOLD = 20;
 const all = Array.from({ length: TOLD }, (_, number) => number);
 
-/** What of a burst is handled by whom has so much room, and takes so long that nothing leaves its mailbox meanwhile. */
+/** The messages of a burst that are handled under each rule, given that none leaves the mailbox during the burst. */
 const HANDLED: Readonly<Record<keyof typeof SLOW, readonly number[]>> = {
   block: all,
   'drop-newest': all.slice(0, CAPACITY),
   'drop-oldest': all.slice(-CAPACITY),
   fail: all.slice(0, CAPACITY),
-  // The newest takes the place of the one that came last before it.
+  // The newest message replaces the last one in the mailbox.
   coalesce: [...all.slice(0, CAPACITY - 1), TOLD - 1],
 };
 
-/** A burst of a node's actor, which arrives at another as a whole. */
+/** One actor sends a burst to a slow actor on the same node. */
 const overflowing = (rule: keyof typeof SLOW, handled: readonly number[], defect?: () => HostDefect): ActorSimulation =>
   defineActorSimulation({
     name: `overflow-${rule}`,
@@ -60,13 +60,13 @@ const overflowing = (rule: keyof typeof SLOW, handled: readonly number[], defect
   });
 
 describe('asks', () => {
-  test('are settled by their deadline, also where nodes end', async () => {
+  test('settle by their deadline, even when nodes crash', async () => {
     const { violation, reached } = await manySeeds(asking(), SEEDS);
     expect(violation).toBeUndefined();
     for (const name of ['answered', 'timed out', 'crash']) expect(reached.get(name), name).toBeGreaterThan(0);
   });
 
-  test('timers that ring too late are found', async () => {
+  test('the check detects timers that fire late', async () => {
     const { violation } = await manySeeds(
       asking(() => ({ lateTimers: 60 })),
       SEEDS,
@@ -76,16 +76,16 @@ describe('asks', () => {
 });
 
 describe('full mailboxes', () => {
-  test.each(Object.keys(SLOW) as (keyof typeof SLOW)[])('keep the rule %s', async (rule) => {
+  test.each(Object.keys(SLOW) as (keyof typeof SLOW)[])('follow the rule %s', async (rule) => {
     expect((await manySeeds(overflowing(rule, HANDLED[rule]), SEEDS)).violation).toBeUndefined();
   });
 
-  test('another rule than the one that was declared is found', async () => {
+  test('the check detects a rule other than the declared one', async () => {
     const { violation } = await manySeeds(overflowing('drop-newest', HANDLED['drop-oldest']), 1);
     expect(violation?.property).toBe('the rule holds');
   });
 
-  test('a message that is lost is found', async () => {
+  test('the check detects a lost message', async () => {
     const { violation } = await manySeeds(
       overflowing('block', HANDLED.block, () => losing(1)),
       1,

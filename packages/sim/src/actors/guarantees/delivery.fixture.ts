@@ -1,7 +1,4 @@
-/**
- * Actors that send one another numbered messages, and a journal of what arrived, which stands outside of them: it is what
- * an observer sees who outlives all nodes.
- */
+/** Actors that exchange numbered messages, and a journal of arrivals that survives node crashes. */
 import { defineActor, type Ref, type Tell } from '@troupe/actors';
 
 interface Numbered {

@@ -1,4 +1,4 @@
-/** What the runtime says of messages, held to it over many seeds, with nodes that die, hang and are slow. */
+/** Checks the delivery guarantees over many seeds, with nodes that crash, pause and slow down. */
 import type { System } from '@troupe/actors';
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, type ActorWorld, defineActorSimulation } from '../actor-simulation.ts';
@@ -12,7 +12,7 @@ interface Account {
   system: System | undefined;
 }
 
-/** Sources tell sinks on all nodes for a while; then nothing is sent any more, and what is under way arrives. */
+/** Sources send to sinks on all nodes for a while, then stop so that messages in flight can arrive. */
 const delivery = defineActorSimulation<Account>({
   name: 'delivery',
   nodes: [1, 3],
@@ -44,7 +44,7 @@ async function allRest(system: System, world: ActorWorld<Account>): Promise<void
   await world.sleep(600);
 }
 
-/** Only tells are sent here, so the counters are of tells only. */
+/** Only tells are sent here, so all dead letters are tells. */
 function accountOf(system: System): true | string {
   let dead = 0;
   for (const counters of system.counters().values()) dead += counters.deadLetters;
@@ -55,7 +55,7 @@ function accountOf(system: System): true | string {
 const withDefect = (defect: () => HostDefect): ActorSimulation<Account> => ({ ...delivery, defect });
 
 describe('messages between actors', () => {
-  test('arrive in order, at most once, and what does not arrive is counted', async () => {
+  test('arrive in order and at most once, or are counted as dead letters', async () => {
     const { violation, reached } = await manySeeds(delivery, SEEDS);
     expect(violation).toBeUndefined();
     for (const name of ['a message is lost', 'a node is down', 'crash', 'pause', 'slow'])
@@ -66,7 +66,7 @@ describe('messages between actors', () => {
     ['reorders', () => reordering(40), 'in order, and at most once, between two actors'],
     ['duplicates', () => duplicating(40), 'in order, and at most once, between two actors'],
     ['loses', () => losing(40), 'every message was handled, or is a dead letter'],
-  ])('a transport that %s is found', async (_name, defect, property) => {
+  ])('the check detects a transport that %s messages', async (_name, defect, property) => {
     const { violation } = await manySeeds(withDefect(defect), SEEDS);
     expect(violation?.property).toBe(property);
   });

@@ -1,4 +1,4 @@
-/** Runs a simulation over many seeds, as a test needs it; and what its programs do to bear that nodes end. */
+/** Test helpers that run a simulation with many seeds and spawn actors despite node crashes. */
 import type { Definition, OwnedRef, SpawnArguments, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { RandomChooser } from '../../choices/random-chooser.ts';
@@ -6,18 +6,18 @@ import type { Violation } from '../../outcome.ts';
 import { runActors } from '../actor-run.ts';
 import type { ActorSimulation } from '../actor-simulation.ts';
 
-/** More of them by the environment: nobody waits for these. */
+/** Multiplies the number of seeds, for longer runs. */
 const FACTOR = Number(process.env['TROUPE_SEEDS_FACTOR'] ?? 1);
 
 export interface ManySeeds {
-  /** Of the first seed that failed. */
+  /** The violation of the first failing seed. */
   readonly violation: (Violation & { readonly seed: number }) | undefined;
-  /** In how many runs each condition, and each kind of fault, came about. */
+  /** The number of runs in which each condition and each kind of fault occurred. */
   readonly reached: ReadonlyMap<string, number>;
   readonly events: number;
 }
 
-/** Up to the first that fails. */
+/** Stops at the first failing seed. */
 export async function manySeeds<O>(simulation: ActorSimulation<O>, seeds: number): Promise<ManySeeds> {
   const reached = new Map<string, number>();
   let events = 0;
@@ -31,7 +31,7 @@ export async function manySeeds<O>(simulation: ActorSimulation<O>, seeds: number
   return { violation: undefined, reached, events };
 }
 
-/** Once the node is up; again where it ends meanwhile. */
+/** Waits for the node to be up, and retries if it crashes during the spawn. */
 export async function spawnOn<A extends readonly [argument?: unknown], S, P>(
   system: System,
   node: string,

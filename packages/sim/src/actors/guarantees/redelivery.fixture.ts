@@ -1,4 +1,4 @@
-/** Actors that are told numbers, and a journal of what their handlers did, which outlives all nodes. */
+/** Actors that receive numbered messages, and a journal of their handlers that survives node crashes. */
 import { defineActor, type Ref } from '@troupe/actors';
 
 export interface Numbered {
@@ -8,10 +8,10 @@ export interface Numbered {
 }
 
 class Journal {
-  /** Numbers of each sender to each actor, in the order in which their handlers began, and ended. */
+  /** Message numbers per sender and receiver, in the order their handlers began and ended. */
   readonly begun = new Map<string, number[]>();
   readonly ended = new Map<string, number[]>();
-  /** What a poisonous message does. */
+  /** Called by a poison message to crash its node. */
   crash: (node: string) => void = () => {};
   lives = 0;
   sent = 0;
@@ -57,7 +57,7 @@ interface WriterProtocol {
   writeSlowly(message: Numbered): void;
 }
 
-/** Tells all writers now and then; it may die with its node while what it said is on its way. */
+/** Periodically sends to all writers. Its node may crash while those messages are in flight. */
 export const Teller = defineActor(import.meta, 'teller', {
   init: (writers: readonly Ref<WriterProtocol>[]) => ({ writers, by: `life ${++journal.lives}`, number: 0 }),
   hooks: {

@@ -1,4 +1,4 @@
-/** What a restarted node gets again, as the runtime promises it of threads, held to it over many seeds in which nodes die. */
+/** Checks the redelivery guarantees over many seeds in which nodes crash. */
 import type { Redelivery, System } from '@troupe/actors';
 import { describe, expect, test } from 'vitest';
 import { RandomChooser } from '../../choices/random-chooser.ts';
@@ -25,7 +25,7 @@ const pairs = (book: ReadonlyMap<string, readonly number[]>): [string, readonly 
 const fromMain = (book: ReadonlyMap<string, readonly number[]>) =>
   pairs(book).filter(([pair]) => pair.startsWith('main '));
 
-/** Main, which never dies, tells a writer on each node `MESSAGES` numbers; tellers on all nodes tell them more. */
+/** Main, which never crashes, sends `MESSAGES` numbers to a writer on each node. Tellers on all nodes send more. */
 function redelivering(redeliver: Redelivery, defect?: () => HostDefect): ActorSimulation<Observed> {
   return defineActorSimulation<Observed>({
     name: 'redelivering',
@@ -42,7 +42,7 @@ function redelivering(redeliver: Redelivery, defect?: () => HostDefect): ActorSi
       for (const node of world.nodes) tellers.push(await spawnOn(system, node, Teller, writers));
       for (let number = 1; number <= MESSAGES; number++) {
         for (const writer of writers) {
-          // Down: it is told all the same.
+          // Send the message even if the node is down.
           await writer.room().catch(() => {});
           journal.sent++;
           if (number % 3 === 0) writer.tell.writeSlowly({ by: 'main', number });
@@ -100,8 +100,8 @@ function redelivering(redeliver: Redelivery, defect?: () => HostDefect): ActorSi
   });
 }
 
-describe('a node that is restarted', () => {
-  test('gets nothing again by default', async () => {
+describe('a restarted node', () => {
+  test('gets no messages redelivered by default', async () => {
     const { violation, reached } = await manySeeds(redelivering('none'), SEEDS);
     expect(violation).toBeUndefined();
     expect(reached.get('crash')).toBeGreaterThan(0);
@@ -109,14 +109,14 @@ describe('a node that is restarted', () => {
     expect(reached.get('a message comes again')).toBeUndefined();
   });
 
-  test('with unbegun: gets what no handler had begun, in order, and nothing twice', async () => {
+  test('with unbegun: gets the messages whose handler had not started, in order and at most once', async () => {
     const { violation, reached } = await manySeeds(redelivering('unbegun'), SEEDS);
     expect(violation).toBeUndefined();
     for (const name of ['crash', 'a message is lost']) expect(reached.get(name), name).toBeGreaterThan(0);
     expect(reached.get('a message comes again')).toBeUndefined();
   });
 
-  test('with begun: gets also what had not ended', async () => {
+  test('with begun: also gets the messages whose handler had not finished', async () => {
     const { violation, reached } = await manySeeds(redelivering('begun'), SEEDS);
     expect(violation).toBeUndefined();
     for (const name of ['crash', 'a message comes again']) expect(reached.get(name), name).toBeGreaterThan(0);
@@ -125,12 +125,12 @@ describe('a node that is restarted', () => {
   test.each([
     ['loses', () => losing(40), 'all that main said was begun, or is a dead letter'],
     ['reorders', () => reordering(40), 'in order'],
-  ])('a transport that %s is found', async (_name, defect, property) => {
+  ])('the check detects a transport that %s messages', async (_name, defect, property) => {
     const { violation } = await manySeeds(redelivering('unbegun', defect), SEEDS);
     expect(violation?.property).toBe(property);
   });
 
-  test('with begun: a message that ends its node twice is put into quarantine, and those behind it are handled', async () => {
+  test('with begun: quarantines a message that crashes it twice, and handles the later ones', async () => {
     const { violation } = await runActors(
       defineActorSimulation<Observed>({
         name: 'poison',
@@ -164,7 +164,7 @@ describe('a node that is restarted', () => {
     expect(violation).toBeUndefined();
   });
 
-  test('gets no asks again: they have failed with it, and are not handled behind their askers’ backs', async () => {
+  test('gets no asks redelivered, because their callers have already seen them fail', async () => {
     const { violation } = await runActors(
       defineActorSimulation<{ failed: number }>({
         name: 'asks',
@@ -196,7 +196,7 @@ describe('a node that is restarted', () => {
     expect(violation).toBeUndefined();
   });
 
-  test('a word that is none of these is refused', async () => {
+  test('rejects an unknown redeliver value', async () => {
     const wrong = { ...redelivering('none'), options: { redeliver: 'all' as Redelivery } };
     await expect(() => runActors(wrong, new RandomChooser(1))).rejects.toMatchObject({ code: 'TROUPE_SIM_DEFINITION' });
   });

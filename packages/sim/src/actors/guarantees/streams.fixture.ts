@@ -1,4 +1,4 @@
-/** A stream without end, and who reads it to answer others. */
+/** An infinite stream, and an actor that reads it to answer asks. */
 import { defineActor, type Ref } from '@troupe/actors';
 
 interface SourceProtocol {

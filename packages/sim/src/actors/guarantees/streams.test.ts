@@ -1,4 +1,4 @@
-/** Streams end on both sides, whenever their reader is no longer wanted. */
+/** Checks that a stream closes on both sides whenever its reader is cancelled. */
 import { expect, test } from 'vitest';
 import { defineActorSimulation } from '../actor-simulation.ts';
 import { manySeeds } from './many-seeds.fixture.ts';
@@ -32,7 +32,7 @@ const cancelling = defineActorSimulation({
   },
 });
 
-test('a stream whose reader is cancelled at any moment, also while it is being opened, ends', async () => {
+test('a stream closes whenever its reader is cancelled, even while it is being opened', async () => {
   const { violation, reached } = await manySeeds(cancelling, SEEDS);
   expect(violation).toBeUndefined();
   for (const name of ['read to the end', 'cancelled']) expect(reached.get(name), name).toBeGreaterThan(0);

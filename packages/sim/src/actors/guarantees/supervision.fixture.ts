@@ -1,7 +1,7 @@
-/** A supervisor with children on several nodes that fail by chance, and a journal of starts, stops and messages. */
+/** A supervisor whose children run on several nodes and fail at random, and a journal of starts, stops and messages. */
 import { type AnyRef, type Context, defineActor, type StopReason, type Strategy } from '@troupe/actors';
 
-/** What a child is, and whose: a supervisor that is started again has a new family. */
+/** Identifies a child. Each incarnation of a supervisor has a new family. */
 interface Slot {
   readonly family: number;
   readonly slot: number;
@@ -9,14 +9,14 @@ interface Slot {
 
 interface Family {
   readonly strategy: Strategy;
-  /** Numbers of the last start of each child, by slot. */
+  /** The sequence number of each child's last start, by slot. */
   readonly starts: number[];
   lastStarted: number;
-  /** The slot of the last child that the supervisor stopped since a start; children are stopped from the last one on. */
+  /** The slot that the supervisor stopped last since a start. Children are stopped in reverse order. */
   lastStopped: number;
-  /** The supervisor's node has ended: its children are stopped by their own nodes, in any order. */
+  /** Whether the supervisor's node has crashed. Its children are then stopped by their own nodes, in any order. */
   isOrphaned: boolean;
-  /** When children were started again: each time once, however many are. */
+  /** The times of restarts. Children that restart together count once. */
   readonly restarts: number[];
 }
 
@@ -28,7 +28,7 @@ class Journal {
   readonly families: Family[] = [];
   private starts = 0;
 
-  /** `init` knows no time. */
+  /** Supplied by the test, because `init` has no access to the time. */
   private now = (): number => 0;
 
   reset(now: () => number): void {
@@ -52,18 +52,18 @@ class Journal {
     });
   }
 
-  /** The node of all supervisors is not up. */
+  /** Called when the supervisors' node is down. */
   orphan(): void {
     for (const family of this.families) family.isOrphaned = true;
   }
 
-  /** Counts each wave of restarts once: the first of them. */
+  /** Records a start. Only the first child in a group restart counts as a restart. */
   started({ family, slot }: Slot): void {
     const of = this.families[family - 1] as Family;
     const isRestart = of.starts[slot] !== undefined;
     if (isRestart) this.restarted++;
     if (isRestart && (of.strategy === 'one-for-one' || slot <= of.lastStarted)) of.restarts.push(this.now());
-    // The same again: its node ended while it was being started.
+    // The same child starts twice if its node crashed during the first start.
     const isNext = slot === of.lastStarted + 1 || slot === of.lastStarted;
     if (of.strategy === 'one-for-all' && !isNext && slot !== 0)
       this.wrong ??= `one for all: child ${slot} was started after ${of.lastStarted}`;
@@ -76,14 +76,14 @@ class Journal {
 
   stopped({ family, slot }: Slot, { kind }: StopReason): void {
     const of = this.families[family - 1] as Family;
-    // Others end by themselves.
+    // Other reasons mean that the child stopped without the supervisor.
     if (kind !== 'shutdown' || of.isOrphaned) return;
     if (of.lastStopped !== Number.POSITIVE_INFINITY) this.stoppedInOrder++;
     if (slot >= of.lastStopped) this.wrong ??= `child ${slot} was stopped after ${of.lastStopped}`;
     of.lastStopped = slot;
   }
 
-  /** Nobody works on with an elder that has been started after it. */
+  /** Checks that no child keeps working after an earlier sibling has restarted. */
   handles({ family, slot }: Slot): void {
     const of = this.families[family - 1] as Family;
     if (of.strategy === 'one-for-one') return;
@@ -92,7 +92,7 @@ class Journal {
         this.wrong ??= `${of.strategy}: child ${slot} works, and has not been started again after child ${elder}`;
   }
 
-  /** More restarts of one supervisor within the period than it allows. */
+  /** Checks that no supervisor exceeded `intensity` restarts within `period`. */
   tooOften(intensity: number, period: number): true | string {
     for (const { restarts } of this.families)
       for (let first = 0; first + intensity < restarts.length; first++) {
@@ -130,7 +130,7 @@ export const Child = defineActor(import.meta, 'child', {
 });
 
 interface Plan {
-  /** Of each child. */
+  /** The node of each child. */
   readonly nodes: readonly string[];
 }
 
@@ -153,6 +153,6 @@ const supervisor = (name: string, strategy: Strategy, declared = strategy) =>
 export const OneForOne = supervisor('one-for-one', 'one-for-one');
 export const OneForAll = supervisor('one-for-all', 'one-for-all');
 export const RestForOne = supervisor('rest-for-one', 'rest-for-one');
-/** Said to be what they are not: the journal must find it. */
+/** These report the wrong strategy to the journal, which must detect it. */
 export const FalseOneForAll = supervisor('false-one-for-all', 'rest-for-one', 'one-for-all');
 export const FalseRestForOne = supervisor('false-rest-for-one', 'one-for-one', 'rest-for-one');

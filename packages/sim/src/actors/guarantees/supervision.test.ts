@@ -1,4 +1,4 @@
-/** What supervisors promise, held to it over many seeds: children fail by chance, and on nodes that end. */
+/** Checks the supervision guarantees over many seeds, with random child failures and node crashes. */
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, defineActorSimulation } from '../actor-simulation.ts';
 import { manySeeds, spawnOn } from './many-seeds.fixture.ts';
@@ -16,9 +16,9 @@ import {
 const SEEDS = 40;
 const CRASHES_END = 800;
 
-/** One supervisor, whose children are on all nodes: what one of another node does is known with a delay. */
+/** Children on all nodes. The supervisor learns of remote events after a delay. */
 const SPREAD = ['n1', 'main', 'n2', 'n1'];
-/** Or on its own: they start when they are started. */
+/** Children on the supervisor's node, which start without delay. */
 const TOGETHER = ['n1', 'n1', 'n1'];
 
 const supervising = (definition: typeof OneForAll, nodes: readonly string[], intensity = INTENSITY): ActorSimulation =>
@@ -56,7 +56,7 @@ describe('supervisors', () => {
     ['one for one', OneForOne],
     ['one for all', OneForAll],
     ['rest for one', RestForOne],
-  ])('%s: order and intensity hold, also where nodes end', async (_name, definition) => {
+  ])('%s: keep the start order and restart intensity, even when nodes crash', async (_name, definition) => {
     const together = await manySeeds(supervising(definition, TOGETHER), SEEDS);
     expect(together.violation).toBeUndefined();
     const { violation, reached } = await manySeeds(supervising(definition, SPREAD), SEEDS);
@@ -69,12 +69,12 @@ describe('supervisors', () => {
   test.each([
     ['rest for one that says it is one for all', FalseOneForAll],
     ['one for one that says it is rest for one', FalseRestForOne],
-  ])('a %s is found', async (_name, definition) => {
+  ])('the check detects a %s', async (_name, definition) => {
     const { violation } = await manySeeds(supervising(definition, SPREAD), SEEDS);
     expect(violation?.property).toBe('children start and stop in order');
   });
 
-  test('a supervisor that allows more than it says is found', async () => {
+  test('the check detects a supervisor that exceeds its restart intensity', async () => {
     const { violation } = await manySeeds(supervising(OneForOne, TOGETHER, INTENSITY - 1), SEEDS);
     expect(violation?.property).toBe('no more restarts than the intensity allows');
   });

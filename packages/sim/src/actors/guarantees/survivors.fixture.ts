@@ -1,7 +1,7 @@
-/** Children that fail, also to start, and supervisors of them that go on when a start is refused. */
+/** Children that can fail while running or starting, and supervisors that tolerate a failed spawn. */
 import { defineActor, type SpawnOptions, type Strategy } from '@troupe/actors';
 
-/** Starts that are still to fail, by child. */
+/** The number of upcoming starts that fail, by child. */
 export const failingStarts = new Map<string, number>();
 
 export const Child = defineActor(import.meta, 'Child', {

@@ -1,17 +1,19 @@
-/** Who is up in the end: each permanent child that nobody stopped, whatever became of its siblings and nodes meanwhile. */
+/**
+ * Checks that every permanent child that was not stopped is eventually running, whatever happens to siblings and nodes.
+ */
 import { expect, test } from 'vitest';
 import { type ActorSimulation, type ActorWorld, defineActorSimulation } from '../actor-simulation.ts';
 import { manySeeds } from './many-seeds.fixture.ts';
 import { Child, failingStarts, PARENTS } from './survivors.fixture.ts';
 
 const SEEDS = 150;
-/** Longer than all restarts that may still wait. */
+/** Longer than any pending restart. */
 const CALM = 10_000;
 
 interface Observed {
-  /** Ids that are to be up. */
+  /** The ids of the children that must be running. */
   expected: string[];
-  /** Addresses, as their supervisor has them. */
+  /** The children's addresses, according to their supervisor. */
   children: readonly string[];
 }
 
@@ -62,7 +64,7 @@ const simulation: ActorSimulation<Observed> = defineActorSimulation({
   livenessTicks: 10 * CALM,
 });
 
-test('each permanent child that nobody stopped is up in the end', async () => {
+test('every permanent child that was not stopped is running at the end', async () => {
   const { violation } = await manySeeds(simulation, SEEDS);
   expect(violation).toBeUndefined();
 });

@@ -1,29 +1,30 @@
 /**
- * Lets events happen one by one: the next one only when all that the last one made run has come to rest, the continuations
- * of async handlers included.
+ * Runs events one at a time. The next event starts only after all work caused by the previous one has finished,
+ * including the continuations of async handlers.
  *
- * Whether there may be any is seen by the hooks that V8 calls when a promise is made or settled. So synchronous handlers
- * run in a plain loop; the others cost a microtask and a tick of Node, which comes when there is no microtask left.
+ * V8's promise hooks show whether continuations may be pending. Synchronous handlers therefore run in a plain loop.
+ * After an async handler, the loop waits for a microtask and then `process.nextTick`, which runs once the microtask
+ * queue is empty.
  */
 import { promiseHooks } from 'node:v8';
 
 export interface Steps {
-  /** Lets the next event happen. False: there is none, or no more is wanted. */
+  /** Runs the next event. Returns `false` when the run is over. */
   step(): boolean;
-  /** Nothing that the event made run is left. */
+  /** Called when all work caused by the event has finished. */
   rested(): void;
 }
 
-// The originals: guards may stand in their places while events happen.
+// Capture the originals, because guards replace them during a run.
 const { nextTick } = process;
 const later = setImmediate;
 const settled = Promise.resolve();
 
-/** Events before the process's own event loop is let go on. */
+/** The number of events to run before yielding to the real event loop. */
 const EVENTS_A_TURN = 1_024;
 
 export class EventLoop {
-  /** Within an event, or what it made run. */
+  /** Whether an event, or work that it caused, is running. */
   isRunning = false;
   private tasks: (() => void)[] = [];
   private isDirty = false;
@@ -31,17 +32,17 @@ export class EventLoop {
     this.isDirty = true;
   };
 
-  /** After the event, before the next. */
+  /** Queues a task to run after the current event and before the next. */
   soon(run: () => void): void {
     this.tasks.push(run);
   }
 
-  /** Something was planned that no promise tells of: a tick, or a microtask. */
+  /** Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. */
   disturb(): void {
     this.isDirty = true;
   }
 
-  /** Resolves when a step says that there is no more. Rejects with whatever is thrown. */
+  /** Runs events until `steps.step` returns `false`. Rejects if anything throws. */
   async run(steps: Steps): Promise<void> {
     const unhook = promiseHooks.createHook({ init: this.mark, settled: this.mark }) as unknown as () => void;
     try {
@@ -84,7 +85,7 @@ export class EventLoop {
   private runTasks(): void {
     const { tasks } = this;
     if (tasks.length === 0) return;
-    // It may grow while it is run.
+    // Tasks may append more tasks.
     for (let next = 0; next < tasks.length; next++) (tasks[next] as () => void)();
     tasks.length = 0;
   }

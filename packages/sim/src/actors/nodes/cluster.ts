@@ -1,6 +1,6 @@
 /**
- * The nodes of a simulated actor system, in one thread: what happens on each is an event of the world, and while a node
- * does not run (it is paused, or starts), its events wait for it, in their order.
+ * Runs all nodes of a simulated actor system on one thread. All work on a node is an event in the `World`. While a node
+ * is paused or starting, its events wait in order.
  */
 import type { Cell, LogLevel, Redelivery } from '@troupe/actors';
 import type { Occasion, Origin } from '../../choices/chooser.ts';
@@ -19,50 +19,55 @@ import type { Lane } from './lane.ts';
 import { SimHost } from './sim-host.ts';
 
 export interface ClusterOptions {
-  /** Names of all nodes, main's first. */
+  /** The names of all nodes, starting with main. */
   readonly names: readonly string[];
-  /** What was drawn for this run. */
+  /** The faults chosen for this run. */
   readonly faults: DrawnFaults;
-  /** Bytes of a lane; what finds it full waits in its sender's heap. */
+  /** The capacity of a lane in bytes. When it is full, messages wait in the sender's heap. */
   readonly laneBytes: number;
-  /** What a restarted node gets again; main is never restarted. */
+  /** Which messages are redelivered to a restarted node. The main node never restarts. */
   readonly redeliver: Redelivery;
   readonly defect: HostDefect | undefined;
-  /** Told of every message, before it is handled. */
+  /** Called before each message is handled. */
   readonly watch: ((handling: Occasion) => void) | undefined;
-  /** Somebody else says in which order what is on its way arrives: it takes no time, and each frame comes by itself. */
+  /** Whether the explorer chooses the delivery order. If so, messages take no time and each frame is its own event. */
   readonly isOrdered: boolean;
 }
 
+/** A log entry written by a simulated node. */
 export interface LogEntry {
-  /** Ticks. */
+  /** The virtual time, in ticks. */
   readonly at: number;
+  /** The name of the node. */
   readonly node: string;
+  /** The log level. */
   readonly level: LogLevel;
+  /** The structured fields. */
   readonly fields: Readonly<Record<string, unknown>>;
+  /** The log message, if any. */
   readonly text: string | undefined;
 }
 
-/** Log entries kept; older ones are let go. */
+/** The number of log entries kept. Older ones are dropped. */
 const LOGS_MAX = 1_000;
 
-/** What the program does is called; and that it goes on after a sleep; and an alarm of a node. */
+/** Event labels for an action of the program, the end of its sleep, and a node's timer. */
 export const PROGRAM = 'program';
 export const WAKES = 'wakes';
 export const TIMER = 'timer';
-/** What one node does at once on another. */
+/** The event label for work that one node schedules directly on another. */
 export const TURN = 'turn';
 
-/** Something that happens on a node. */
+/** An event on one node. */
 export class PlannedEvent extends WorldEvent {
   readonly host: SimHost;
   readonly sort: string;
   readonly run: () => void;
-  /** Whether other nodes can tell that it has happened at once: it commutes with nothing. */
+  /** Whether other nodes can observe the event immediately. If so, it commutes with no other event. */
   isGlobal = false;
-  /** On which a message arrives by it, and may be lost. */
+  /** For a delivery, the lane that carries the message. The explorer uses it to drop the message. */
   lane: Lane | undefined = undefined;
-  /** In a run that is traced, the number of the frame that arrives. */
+  /** For a delivery in a traced run, the message's id in the trace. */
   received: number | undefined = undefined;
 
   constructor(host: SimHost, sort: string, run: () => void) {
@@ -97,7 +102,7 @@ export class PlannedEvent extends WorldEvent {
   }
 }
 
-/** The message that is being handled. */
+/** Describes the message that is being handled. */
 class Handling implements Occasion {
   readonly origin = 'node';
   actor: Cell | undefined = undefined;
@@ -116,22 +121,22 @@ export class Cluster {
   readonly options: ClusterOptions;
   readonly names: readonly string[];
   readonly logs: LogEntry[] = [];
-  /** Whose event it is. */
+  /** The node whose event is running. */
   current: SimHost | undefined = undefined;
-  /** Called where a node's thread would end: something threw outside of any actor. */
+  /** Called when code outside any actor throws, which would crash a real thread. */
   onThrown: (host: SimHost, error: unknown) => void = (_host, error) => {
     throw error;
   };
-  /** Called where something of a node runs outside of any event: what it awaited was no part of the simulation. */
+  /** Called when a node's code runs outside any event, which means that it awaited something real. */
   onEscape: (host: SimHost) => void = () => {};
   private readonly clocks: readonly NodeClock[];
   readonly links: Links;
-  /** Nodes that do not run now, until when. */
+  /** The time until which each paused node stays paused. */
   private readonly paused = new Map<SimHost, number>();
-  /** Extra ticks that each event of a slow node takes. */
+  /** The extra ticks that each event takes on a slow node, by node index. */
   private readonly slowness = new Map<number, number>();
   private readonly busyUntil: number[];
-  /** Events of nodes that are paused, or have not started. */
+  /** The waiting events of nodes that are paused or have not started. */
   private readonly held = new Map<SimHost, PlannedEvent[]>();
   private readonly handling = new Handling();
 
@@ -165,12 +170,12 @@ export class Cluster {
     return event;
   }
 
-  /** Whatever a node does, it does within an event. */
+  /** Reports an escape if the node's code is running outside an event. */
   mustBeWithin(host: SimHost): void {
     if (!this.loop.isRunning) this.onEscape(host);
   }
 
-  /** Within the event that happens, where it is the same node's; or else in one of its own. */
+  /** Runs a task within the current event if that event is on the same node, or else as a new event. */
   soon(host: SimHost, run: () => void): void {
     if (!host.isAlive) return;
     this.mustBeWithin(host);
@@ -178,7 +183,7 @@ export class Cluster {
     else this.plan(host, this.world.now, TURN, run);
   }
 
-  /** True where the event's node does not run now: it waits. */
+  /** Holds or reschedules the event if its node cannot run it now. Returns whether it did. */
   defers(event: PlannedEvent): boolean {
     const { host } = event;
     if (!host.isAlive) return false;
@@ -203,14 +208,14 @@ export class Cluster {
     this.enter(host, event.run);
   }
 
-  /** Runs something in a node's name, now. */
+  /** Runs a function immediately as the given node. */
   enter(host: SimHost, run: () => void): void {
     this.current = host;
     host.published();
     this.guarded(host, run);
   }
 
-  /** A message is about to be handled. */
+  /** Called before an actor handles a message. */
   handles(actor: Cell, kind: number): void {
     const { world, handling } = this;
     world.mix(actor.serial);
@@ -220,7 +225,7 @@ export class Cluster {
     this.options.watch?.(handling);
   }
 
-  /** The node runs, from now on or again: what waited for it happens. */
+  /** Releases the events that waited while the node was starting or paused. */
   goesOn(host: SimHost): void {
     const held = this.held.get(host) ?? [];
     this.held.delete(host);
@@ -234,7 +239,7 @@ export class Cluster {
 
   // --- lanes
 
-  /** When what is sent now arrives. */
+  /** Chooses the arrival time of a frame sent now. */
   arrivalOf(from: SimHost, to: SimHost): number {
     return this.options.isOrdered ? this.world.now : this.links.arrival(from.index, to.index);
   }
@@ -247,20 +252,20 @@ export class Cluster {
     return event;
   }
 
-  /** A lane that was held up goes on. */
+  /** Resumes delivery on a lane that was blocked. */
   resume(lane: Lane): void {
     if (!this.options.isOrdered) this.plan(lane.to, this.world.now, lane.arrivalSort, () => lane.arrive());
     else for (let left = lane.unread; left > 0; left--) this.arrives(lane, this.world.now, undefined);
   }
 
-  /** A lane has room again, as its sender sees. */
+  /** Notifies the sender that a lane has free capacity again. */
   room(lane: Lane): void {
     this.plan(lane.from, this.world.now + 1, `room to ${lane.to.name}`, () => lane.drain());
   }
 
   // --- faults
 
-  /** The node's thread does nothing for so long: what is for it waits. */
+  /** Pauses a node for `ticks` ticks. Its events wait. */
   pause(host: SimHost, ticks: number): void {
     const until = this.world.now + ticks;
     if (until <= (this.paused.get(host) ?? 0)) return;
@@ -271,7 +276,7 @@ export class Cluster {
     this.world.at(until, new InternalAct(`${host.name} goes on`, undefined, end));
   }
 
-  /** It is up, and does something now. */
+  /** Returns whether the node is alive, started and not paused. */
   runs(host: SimHost): boolean {
     return host.isAlive && host.isStarted && !this.isPaused(host);
   }
@@ -280,13 +285,13 @@ export class Cluster {
     return (this.paused.get(host) ?? 0) > this.world.now;
   }
 
-  /** Each event of the node takes so many ticks; 0: none. */
+  /** Makes each event on the node take `ticks` ticks. 0 restores full speed. */
   slow(index: number, ticks: number): void {
     if (ticks === 0) this.slowness.delete(index);
     else this.slowness.set(index, ticks);
   }
 
-  /** All nodes run at full speed again, and frames arrive soon. */
+  /** Ends all pauses and slowness, and makes frames arrive quickly. */
   heal(): void {
     this.slowness.clear();
     this.links.calm();

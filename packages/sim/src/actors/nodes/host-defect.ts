@@ -1,17 +1,17 @@
-/**
- * Defects of the simulated host, to show that the checks of what it carries find them. Test material: a simulation without
- * them runs on a host that keeps its promises.
- */
+/** Deliberate bugs in the simulated host, used to show that the checks of the runtime's guarantees can fail. */
 import type { Delivery } from './lane.ts';
 
+/** A deliberate bug in the simulated host. For tests only. See `ActorSimulation.defect`. */
 export interface HostDefect {
-  /** A message between nodes may be delivered later, twice, or not, instead of at once. */
+  /** Intercepts each tell or ask between nodes. It may call `deliver` later, more than once, or never. */
   readonly deliver?: (delivery: Delivery, deliver: (delivery: Delivery) => void) => void;
-  /** Timers ring so much too late. Ticks. */
+  /** How many ticks late timers fire. */
   readonly lateTimers?: number;
 }
 
-/** Now and then, the next message of a pair of nodes overtakes one. */
+/**
+ * Returns a defect that holds back one message in `every` until the next one between the same nodes has overtaken it.
+ */
 export function reordering(every: number): HostDefect {
   const held = new Map<string, Delivery>();
   let count = 0;
@@ -29,7 +29,7 @@ export function reordering(every: number): HostDefect {
   };
 }
 
-/** Now and then, a message arrives twice. */
+/** Returns a defect that delivers one message in `every` twice. */
 export function duplicating(every: number): HostDefect {
   let count = 0;
   return {
@@ -40,7 +40,7 @@ export function duplicating(every: number): HostDefect {
   };
 }
 
-/** Now and then, a message gets lost and nobody counts it. */
+/** Returns a defect that drops one message in `every` without counting it as a dead letter. */
 export function losing(every: number): HostDefect {
   let count = 0;
   return {

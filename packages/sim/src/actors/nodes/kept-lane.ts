@@ -1,6 +1,7 @@
 /**
- * A lane of messages into a node that redelivers: it outlives that node's life. What its reader had not read, or held and had
- * not handled, comes first in the next life, whether or not its writer lives. An ask does not: it has failed with its node.
+ * A data lane into a node with redelivery enabled. The lane outlives the reader's incarnation. Messages that were
+ * unread, or read but not handled, are delivered first to the next incarnation, even if the writer has died. Asks are
+ * not redelivered, because they already failed when the node went down.
  */
 import { ATTEMPTS_MAX, DATA, FrameType, Held, type Kernel, type Redelivery, Stat, Verdict } from '@troupe/actors';
 import { type AnnouncementLog, Decoder } from '@troupe/codec';
@@ -10,9 +11,9 @@ import type { SimHost } from './sim-host.ts';
 export class KeptLane extends Lane {
   private readonly redelivery: Redelivery;
   private readonly announcements = new Announcements();
-  /** Asks before this correlation have failed with an earlier life of its reader. */
+  /** Asks with a lower correlation id failed with an earlier incarnation of the reader. */
   private asksSince: number | undefined = undefined;
-  /** Read, and not handled: oldest first. */
+  /** Frames that were read but not handled, oldest first. */
   private held: Frame[] = [];
 
   constructor(from: SimHost, to: SimHost, redelivery: Redelivery) {
@@ -21,12 +22,12 @@ export class KeptLane extends Lane {
     this.encoder.logTo(this.announcements);
   }
 
-  /** Nothing is in it that anybody waits for. */
+  /** Whether the lane has no messages left to deliver or to count as lost. */
   get isDone(): boolean {
     return this.frames.length === 0 && this.held.length === 0 && this.unpublished === 0;
   }
 
-  /** Its reader has ended, as its writer or main now knows: what is in it waits for the next. */
+  /** Called when the writer or main learns that the reader died. Keeps the frames for the next incarnation. */
   detach(): void {
     for (const frame of this.held) {
       if (frame.waits && !this.to.blamesWaiting) frame.attempts--;
@@ -40,7 +41,7 @@ export class KeptLane extends Lane {
     this.decoder = undefined;
   }
 
-  /** The next life of its reader. */
+  /** Connects the reader's next incarnation. */
   attach(to: SimHost): void {
     const { from } = this;
     this.to = to;
@@ -51,7 +52,7 @@ export class KeptLane extends Lane {
     if (!this.backlog.isEmpty) to.cluster.room(this);
   }
 
-  /** There will be no next life: all of it goes to the dead letters of this node. */
+  /** Called when the reader will not restart. Moves all messages to the given kernel's dead letters. */
   giveUp({ deadLetters, departures, refs }: Kernel): void {
     this.decoder = this.informed(new Decoder({ references: refs }));
     const lost = this.settle() + this.frames.filter(({ isLost, type }) => isLost && type === FrameType.Tell).length;
@@ -65,7 +66,7 @@ export class KeptLane extends Lane {
     if (this.from.isAlive) this.backlog.giveBack();
   }
 
-  /** What is in it is not lost with either end. */
+  /** Counts only unpublished frames as lost. Published ones survive the death of either end. */
   override settle(): number {
     const { unpublished } = this;
     this.unpublished = 0;
@@ -108,19 +109,21 @@ export class KeptLane extends Lane {
     (this.to.kernel.stats[Stat.Held] as number)--;
   }
 
-  /** What moved a buffer is gone with who had it, and what went out of band with its writer. */
+  /** Transferred buffers are lost with their owner, and out-of-band frames are lost with their writer. */
   private isKept(frame: Frame): boolean {
     return frame.payload.moved.length === 0 && (this.from.isAlive || !this.isLarge(frame.bytes));
   }
 
-  /** It knows what was announced before its time. */
+  /** Replays the encoder's earlier announcements into a new decoder. */
   private informed(decoder: Decoder): Decoder {
     for (const record of this.announcements.records) decoder.decode(record, 0, record.length);
     return decoder;
   }
 }
 
-/** A message that its reader's next life gets again, until it has begun or ended, as the nodes' option says. */
+/**
+ * A message that would be redelivered after a crash, until its handler begins or finishes (see the `redeliver` option).
+ */
 class HeldFrame extends Held {
   override postmark: Held['postmark'] = undefined;
   private readonly lane: KeptLane;
@@ -154,7 +157,7 @@ class HeldFrame extends Held {
   }
 
   override end(): void {
-    // What is left of a node that has ended does nothing any more.
+    // Continuations that still run on a crashed node must have no effect.
     if (this.isReleased || !this.reader.isAlive) return;
     this.isReleased = true;
     this.lane.releases(this.frame);

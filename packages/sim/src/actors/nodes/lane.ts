@@ -1,9 +1,9 @@
 /**
- * One lane from a life of a node to a life of another: frames in the order of their sending, each on its way for as long as
- * is chosen. Values are encoded where they are sent, and decoded where they arrive, as between threads.
+ * A one-way FIFO channel between incarnations of two nodes, with a chosen delay per frame. Values are encoded on send
+ * and decoded on arrival, as they are between threads.
  *
- * A frame is in the lane's shared memory (it outlives its sender), or waits in its sender's heap for room there. Into a node
- * that redelivers goes another kind of lane (`kept-lane.ts`).
+ * A frame is either in the lane's (simulated) shared memory, where it outlives its sender, or waits in the sender's
+ * heap for capacity. Nodes with redelivery use `KeptLane` instead.
  */
 import {
   Backlog,
@@ -20,17 +20,21 @@ import { Decoder, Encoder } from '@troupe/codec';
 import type { PlannedEvent } from './cluster.ts';
 import type { SimHost } from './sim-host.ts';
 
-/** A frame that arrives. */
+/** A decoded frame that is arriving at a simulated node. */
 export interface Delivery extends FrameHead {
+  /** The name of the sending node. */
   readonly from: string;
+  /** The name of the receiving node. */
   readonly to: string;
+  /** The decoded message payload. */
   readonly payload: unknown;
+  /** The decoded metadata that accompanies the payload. */
   readonly extra: unknown;
-  /** On the wire. */
+  /** The encoded size of the frame. */
   readonly bytes: number;
 }
 
-/** A payload, or what came with it, as it is on the wire. What needs no encoding has none. */
+/** A payload or its metadata in wire form. Most primitives are passed without encoding. */
 interface Packed {
   readonly value: unknown;
   readonly encoded: Uint8Array | undefined;
@@ -41,22 +45,22 @@ export interface Frame extends FrameHead {
   readonly payload: Packed;
   readonly extra: Packed;
   readonly bytes: number;
-  /** When it arrives, on the world's clock; and by which event. */
+  /** The arrival time in virtual ticks. `arrival` is the event that delivers the frame. */
   readonly at: number;
   readonly arrival: PlannedEvent;
-  /** Lives of its reader in which a handler has begun it. */
+  /** The number of the reader's incarnations in which a handler started on this frame. */
   attempts: number;
-  /** Its handler awaits something. */
+  /** Whether its handler is currently awaiting. */
   waits: boolean;
-  /** It was for a life of its reader that has ended, and could not be kept for the next. */
+  /** Whether the frame was addressed to a dead incarnation and could not be kept for the next. */
   readonly isLost: boolean;
 }
 
 const HEADER_BYTES = 24;
-/** As on threads: what is larger than this part of a lane goes out of band, where so many bytes may be on their way. */
+/** As on threads, a frame larger than SHARE of the lane goes out of band, up to LARGE_BYTES_MAX bytes in flight. */
 const SHARE = 1 / 8;
 const LARGE_BYTES_MAX = 1 << 26;
-/** What a frame that went out of band takes in its lane. */
+/** The space that an out-of-band frame takes in the lane. */
 const PLACEHOLDER_BYTES = 48;
 const NOTHING_MOVED: readonly ArrayBuffer[] = [];
 
@@ -64,24 +68,26 @@ export class Lane {
   readonly from: SimHost;
   to: SimHost;
   readonly kind: LaneKind;
-  /** What its events are called. */
+  /** The label of the lane's delivery events. */
   readonly arrivalSort: string;
-  /** Nothing counts what is in it any more: an end of it has. */
+  /** Whether one end has already counted the remaining frames as lost. */
   isSettled = false;
   protected readonly encoder: Encoder;
-  /** Made when the first frame arrives: its node may still start now. */
+  /** Created when the first frame arrives, because the reader may still be starting. */
   protected decoder: Decoder | undefined = undefined;
   protected frames: Frame[] = [];
-  /** The frame that arrived and found no room, decoded; and whether there is none yet. */
+  /** The decoded frame that a full mailbox rejected. `isHeldUp` is set until the mailbox has capacity. */
   protected parked: Delivery | undefined = undefined;
   protected isHeldUp = false;
-  /** On their way, in the lane and out of band. */
+  /** The bytes in flight in the lane. `largeBytes` counts those out of band. */
   private bytes = 0;
   private largeBytes = 0;
   protected readonly backlog: Backlog;
-  /** Frames that its writer had not published when it ended. */
+  /** The number of frames that the writer had not published when it died. */
   protected unpublished = 0;
-  /** Its writer has ended: nobody waits for the answers to its asks, and its node's next life numbers its own anew. */
+  /**
+   * Whether the writer has died. Its asks are then dropped: no caller is waiting, and correlation ids will be reused.
+   */
   private isLegacy = false;
   private lastArrival = 0;
 
@@ -98,12 +104,12 @@ export class Lane {
     });
   }
 
-  /** Frames in shared memory that nobody has read. */
+  /** The number of unread frames in shared memory. */
   get unread(): number {
     return this.frames.length;
   }
 
-  /** Has its reader taken none of its last frames? */
+  /** Returns whether the reader has taken none of the last `count` frames. */
   hasUnread(count: number): boolean {
     return this.unread - (this.parked === undefined ? 0 : 1) >= count;
   }
@@ -120,7 +126,10 @@ export class Lane {
     this.backlog.onRoom(resume);
   }
 
-  /** @returns whether it had room. @throws TROUPE_VALUE_REFUSED, and on the reply lane TROUPE_NODE_BUSY */
+  /**
+   * @returns whether the lane had capacity.
+   * @throws TROUPE_VALUE_REFUSED, or TROUPE_NODE_BUSY on the reply lane.
+   */
   send(
     type: FrameType,
     kind: number,
@@ -139,7 +148,7 @@ export class Lane {
     return false;
   }
 
-  /** Delivers what is due, as far as its reader is ready for it and has room; so many frames at most. */
+  /** Delivers up to `most` frames that are due, while the reader is ready and has capacity. */
   arrive(most = Number.POSITIVE_INFINITY): void {
     const { to } = this;
     if (!to.reads(this)) return;
@@ -147,18 +156,18 @@ export class Lane {
       if ((this.frames[0] as Frame).at > to.world.now || !this.deliverFirst()) return;
   }
 
-  /** Its first frame is a message, and may get lost. */
+  /** Whether the first frame is a message that the explorer may drop. */
   get mayLose(): boolean {
     return this.kind === DATA && this.frames.length > 0 && !this.isHeldUp && this.parked === undefined;
   }
 
-  /** Its first frame gets lost, as with a node that ended. */
+  /** Drops the first frame and counts it as lost with a node. */
   lose(): void {
     this.weigh((this.frames.shift() as Frame).bytes, -1);
     this.from.kernel.deadLetters.count('lost-with-node', 1);
   }
 
-  /** Its writer has ended before it published the last of them. */
+  /** Removes the last `count` frames, which the writer had not published when it died. */
   unpublish(count: number): void {
     this.unpublished = count;
     for (const { bytes, arrival } of this.frames.splice(-count)) {
@@ -167,20 +176,20 @@ export class Lane {
     }
   }
 
-  /** Its writer has ended: what it had published is handled. False where a full mailbox holds it up. */
+  /** Delivers the frames that a dead writer had published. Returns `false` if a full mailbox blocks the lane. */
   readToEnd(): boolean {
     this.isLegacy = true;
     while (this.frames.length > 0) if (!this.deliverFirst()) return false;
     return true;
   }
 
-  /** Its reader has ended, as its writer now knows. @returns how many messages were not read */
+  /** Called when the writer learns that the reader died. @returns the number of unread messages. */
   close(): number {
     this.backlog.giveBack();
     return this.settle();
   }
 
-  /** @returns how many messages were left, where they count and were not counted yet */
+  /** Empties the lane. @returns the number of lost messages, or 0 for a reply lane or a repeated call. */
   settle(): number {
     const lost = this.kind === DATA && !this.isSettled ? this.unread + this.unpublished : 0;
     this.isSettled = true;
@@ -192,7 +201,7 @@ export class Lane {
     return bytes > this.from.laneBytes * SHARE;
   }
 
-  /** One more is on its way, or one less. */
+  /** Adds a frame to the bytes in flight, or removes it. */
   protected weigh(bytes: number, sign: 1 | -1): void {
     const isLarge = this.isLarge(bytes);
     this.bytes += sign * (isLarge ? PLACEHOLDER_BYTES : bytes);
@@ -228,7 +237,7 @@ export class Lane {
       return false;
     }
     this.parked = undefined;
-    // One that was counted as lost meanwhile is gone already.
+    // The frame is already gone if it was counted as lost during delivery.
     if (this.frames[0] === frame) this.frames.shift();
     this.weigh(frame.bytes, -1);
     if (!this.backlog.isEmpty && this.from.isAlive) this.from.cluster.room(this);
@@ -256,7 +265,7 @@ export class Lane {
     return false;
   }
 
-  /** Its reader's kernel takes it, or leaves it. */
+  /** Passes a frame to the reader's kernel, which accepts it or leaves it in the lane. */
   protected receive(delivery: Delivery, _frame: Frame): Verdict {
     const { type, kind, target, sender, correlation, deadline, payload, extra } = delivery;
     if (this.isLegacy && type === FrameType.Ask) return Verdict.Taken;
@@ -264,7 +273,7 @@ export class Lane {
     return arrivals.receive(this.from.index, type, kind, target, sender, correlation, deadline, payload, extra);
   }
 
-  /** There is room: what waited goes on its way. */
+  /** Moves frames from the backlog into the lane while it has capacity. */
   drain(): void {
     if (!this.from.isAlive || this.isSettled) return;
     this.backlog.drain((frame) => {
@@ -274,7 +283,7 @@ export class Lane {
     });
   }
 
-  /** For people. */
+  /** Describes a frame for the trace. */
   private textOf(type: FrameType, kind: number, target: number): string {
     if (this.kind === REPLY) return type === FrameType.Control ? 'control' : 'answer';
     if (target === 0) return 'marker';
@@ -283,7 +292,7 @@ export class Lane {
   }
 
   private pack(value: unknown): Packed {
-    // A long text is encoded all the same: the encoder refuses what is too large for any frame.
+    // Long strings are encoded too, so that the encoder rejects one that exceeds the frame size limit.
     if (isPlainPrimitive(value) && !(typeof value === 'string' && this.isLarge(value.length)))
       return { value, encoded: undefined, moved: NOTHING_MOVED };
     const encoded = this.encoder.encode(value);
@@ -319,14 +328,14 @@ export class Lane {
   }
 }
 
-/** On the wire. */
+/** Returns the size on the wire. */
 function bytesOf({ value, encoded }: Packed): number {
   if (encoded !== undefined) return encoded.length;
   if (typeof value === 'string') return Buffer.byteLength(value);
   return value === undefined ? 0 : 8;
 }
 
-/** Immutable, and arrives as it is. */
+/** Returns whether the value is immutable and can be passed without encoding. */
 function isPlainPrimitive(value: unknown): boolean {
   const type = typeof value;
   return type === 'number' || type === 'string' || type === 'boolean' || value === undefined || value === null;

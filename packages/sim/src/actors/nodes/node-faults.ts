@@ -1,7 +1,7 @@
 /**
- * Makes things go wrong on the nodes of a simulated actor system, while a run is in its phase under faults: threads die,
- * hang for a while, or become slow. What may happen was drawn for the run; when and to whom is chosen as it goes. Never
- * are more nodes down or paused at once than the bounds say, and none is ended more often than it may be restarted.
+ * Injects node crashes, pauses and slowness during the safety phase of a simulation of actors. The enabled kinds are
+ * fixed at the start of the run, and the time and target of each fault are chosen as the run proceeds. A crash is
+ * injected only while the number of down or paused nodes is below the limit, and only if the node has restarts left.
  */
 import { DELAY } from '../../choices/priority-chooser.ts';
 import type { DrawnFaults } from '../../swarm.ts';
@@ -10,16 +10,16 @@ import type { World } from '../../world/world.ts';
 import type { Cluster } from './cluster.ts';
 import type { NodeSupervision } from './node-supervision.ts';
 
-/** Ticks between two faults, at most; and how long one lasts. */
+/** The maximum time between faults, and the maximum duration of a fault, in ticks. */
 const GAP_MAX = 100;
 const LENGTH_MAX = 200;
-/** The most ticks that each event of a slow node takes. */
+/** The maximum duration of each event on a slow node, in ticks. */
 const SLOW_MAX = 10;
 
 type NodeFault = 'crash' | 'pause' | 'slow';
 
 export class NodeFaults {
-  /** How often each kind came about. */
+  /** How often each kind of fault occurred. */
   readonly counts: Record<string, number> = {};
   private readonly world: World;
   private readonly cluster: Cluster;
@@ -27,7 +27,7 @@ export class NodeFaults {
   private readonly kinds: readonly NodeFault[];
   private readonly faultyMax: number;
   private readonly crashes: number[];
-  /** Nodes that are paused, until when. */
+  /** The time until which each node is paused. */
   private readonly pausedUntil: number[];
   private isOver = false;
 
@@ -51,7 +51,7 @@ export class NodeFaults {
     if (this.kinds.length > 0 && this.cluster.names.length > 1) this.next();
   }
 
-  /** Faults end. */
+  /** Starts the fault-free phase. */
   heal(): void {
     this.isOver = true;
     this.cluster.heal();

@@ -1,7 +1,7 @@
 /**
- * Starts the nodes of a simulated system, and does what the end of one asks for: counts what is lost, tells the others, each
- * when its notice arrives, and restarts it within its intensity. It stands where the supervisor of threads stands, and does
- * the same in the same order; the rules are those of `NodeLives`, and what an end means for actors is their kernels' matter.
+ * Starts the nodes of a simulated system and handles their crashes: it counts lost messages, notifies the other nodes
+ * with a delay, and restarts the node within its restart intensity. It mirrors the node supervisor in @troupe/threads
+ * step by step. `NodeLives` has the restart rules, and the kernels handle the consequences for actors.
  */
 import {
   Causality,
@@ -20,13 +20,13 @@ import type { Cluster } from './cluster.ts';
 import type { KeptLane } from './kept-lane.ts';
 import type { SimHost } from './sim-host.ts';
 
-/** Ticks that a thread takes to start. */
+/** The minimum time a thread takes to start, in ticks. */
 const START_TICKS = 20;
-/** A notice of one node to another, or the end of a thread, is known after one tick or up to so many more. */
+/** A notice between nodes, or a thread's exit, takes 1 tick plus up to this many to be noticed. */
 const NOTICE_DELAY_MAX = 5;
 
 export interface NodeRules extends NodeRestarts {
-  /** A node that does nothing for so long is ended; false: never. Ticks. */
+  /** How long a node may be unresponsive before it is terminated, in ticks. `false` disables the watchdog. */
   readonly hangTimeout: number | false;
 }
 
@@ -34,14 +34,14 @@ interface Node {
   readonly index: number;
   readonly name: string;
   readonly record: NodeLives;
-  /** As main knows it: also one that has just died. */
+  /** The current incarnation as far as main knows. It may already have died. */
   life: SimHost | undefined;
   lives: number;
   isGone: boolean;
   stats: ArrayBuffer;
-  /** When the last notice to it arrives. */
+  /** The arrival time of the last notice sent to the node. */
   noticed: number;
-  /** Who ended it, and waits until main knows. */
+  /** Resolves pending `kill` calls once main has noticed the exit. */
   killers: (() => void)[];
 }
 
@@ -51,9 +51,9 @@ export class NodeSupervision {
   private readonly rules: NodeRules;
   private readonly options: Partial<KernelOptions> & CausalityOptions;
   private readonly nodes: readonly Node[];
-  /** Lives that have ended, as main knows. */
+  /** The incarnations that main knows to be dead. */
   private readonly ended: SimHost[] = [];
-  /** Lanes that outlive their readers, and whose writers have ended: nobody else gives them to the next life. */
+  /** Redelivery lanes whose writers have died. The supervisor hands them to the reader's next incarnation. */
   private orphans: KeptLane[] = [];
   private isClosed = false;
 
@@ -76,7 +76,7 @@ export class NodeSupervision {
     cluster.onThrown = (host, error) => this.thrown(host, error);
   }
 
-  /** All nodes at once, before anything happens. */
+  /** Starts all nodes synchronously, before the first event. */
   start(): void {
     const { cluster, main } = this;
     const causality = SystemCausality.of(this.options, cluster.names)?.main;
@@ -106,7 +106,7 @@ export class NodeSupervision {
     return index === 0 ? this.main : this.nodes[index - 1]?.life;
   }
 
-  /** The life of the node that runs; undefined where it has crashed, or starts. */
+  /** Returns the node's running incarnation, or `undefined` if it has crashed or is still starting. */
   living(index: number): SimHost | undefined {
     const host = this.hostOf(index);
     return host?.isAlive && host.isStarted ? host : undefined;
@@ -128,12 +128,15 @@ export class NodeSupervision {
     });
   }
 
-  /** Ends a node's thread, wherever it is. */
+  /** Crashes a node immediately. */
   crash(index: number, reason: string, error?: unknown): void {
     this.endLife(index, reason, error, false);
   }
 
-  /** Resolves when main knows of its end. @throws (rejects) TROUPE_NODE_DOWN where it stays down */
+  /**
+   * Crashes a node and resolves once main has noticed. @throws (rejects with) TROUPE_NODE_DOWN if it is permanently
+   * down.
+   */
   async kill(index: number, orderedBy: string): Promise<void> {
     if (this.isGone(index)) throw this.main.kernel.control.nodeDown(index);
     this.endLife(index, `it was killed by order of ${orderedBy}`, undefined, true);
@@ -147,13 +150,14 @@ export class NodeSupervision {
     if (node === undefined || life === undefined || !life.isAlive || this.isClosed) return;
     life.loseUnpublished();
     life.crash(isOrdered);
-    // What is left of it may go on, where a thread would not: it neither counts nor records any more.
+    // Unlike on a real thread, continuations may still run. Detach the counters and the trace so that they have no
+    // effect.
     node.stats = node.stats.slice(0);
     if (life.isStarted) life.kernel.causality?.detach();
     this.onMain(`the end of ${node.name}`, () => this.onEnd(node, life, reason, error));
   }
 
-  /** The node does nothing for so long; of one that hangs too long, the watchdog makes an end. */
+  /** Pauses a node. The watchdog terminates it if the pause exceeds `hangTimeout`. */
   pause(index: number, ticks: number): void {
     const host = this.living(index);
     if (host === undefined || index === 0) return;
@@ -163,25 +167,25 @@ export class NodeSupervision {
     this.onMain(
       `watchdog of ${host.name}`,
       () => {
-        if (this.cluster.isPaused(host)) this.crash(index, `it gave no sign of life for ${hangTimeout} ms`);
+        if (this.cluster.isPaused(host)) this.crash(index, `it was unresponsive for ${hangTimeout} ms`);
       },
       hangTimeout,
     );
   }
 
-  /** The run has ended: nothing of it does anything any more. */
+  /** Stops all nodes, including main, at the end of the run. */
   end(): void {
     this.close();
     this.main.crash();
   }
 
-  /** The system has ended. */
+  /** Stops the worker nodes when the system shuts down. */
   close(): void {
     this.isClosed = true;
     for (const { life } of this.nodes) life?.crash();
   }
 
-  /** Where the system has a clock, or records. */
+  /** Set if the system has a logical clock or records a trace. */
   private get causality(): SystemCausality | undefined {
     return this.main.kernel.causality?.system;
   }
@@ -228,7 +232,7 @@ export class NodeSupervision {
     node.isGone = isFinal;
     const stats = statsBlock(node.stats);
     const lost = main.disconnect(life, isFinal) + this.betweenDead(life) + messagesLost(stats);
-    kernel.host.log.error({ node: node.name, reason, lost, restarts: !isFinal, delay, err: error }, 'a node has ended');
+    kernel.host.log.error({ node: node.name, reason, lost, restarts: !isFinal, delay, err: error }, 'node exited');
     if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
     for (const other of this.nodes) {
       this.notify(other, `the end of ${node.name}`, (host) => {
@@ -247,7 +251,7 @@ export class NodeSupervision {
     else if (delay !== undefined) this.onMain(`next start of ${node.name}`, () => this.restart(node), delay);
   }
 
-  /** What two that are dead had for one another: nobody else counts it. */
+  /** Counts the messages in flight between two dead incarnations, which neither end can count. */
   private betweenDead(life: SimHost): number {
     let lost = 0;
     for (const other of this.ended)
@@ -256,7 +260,10 @@ export class NodeSupervision {
     return lost;
   }
 
-  /** Lanes whose writer is dead, and whose reader has begun a new life without them, or never will. */
+  /**
+   * Hands orphaned lanes to readers that restarted without them, or to the dead letters if the reader is permanently
+   * down.
+   */
   private passOnLanes(): void {
     for (const node of this.nodes) {
       const { index, life, isGone, name } = node;
@@ -272,7 +279,7 @@ export class NodeSupervision {
     this.orphans = this.orphans.filter(({ isDone }) => !isDone);
   }
 
-  /** Takes for a new life what no living writer offers it. */
+  /** Attaches the lanes of dead writers to a node's new incarnation. */
   private heirlooms({ index }: Node, life: SimHost): readonly KeptLane[] {
     const found = this.orphans.filter(({ to }) => to.index === index && to !== life);
     for (const lane of found) {
@@ -325,14 +332,14 @@ export class NodeSupervision {
     );
   }
 
-  /** Later, on main. */
+  /** Schedules a task on the main node. */
   private onMain(sort: string, run: () => void, after = 0): void {
     const { world } = this.cluster;
     const delay = after === 0 ? world.choose(`${DELAY}of ${sort}`, NOTICE_DELAY_MAX + 1) : after;
     this.cluster.plan(this.main, world.now + 1 + delay, sort, run).isGlobal = true;
   }
 
-  /** Main tells the life of a node that it knows; notices arrive in their order. */
+  /** Sends a notice from main to a node's current incarnation. Notices arrive in order. */
   private notify(node: Node, sort: string, act: (host: SimHost) => void): void {
     const { life } = node;
     if (life === undefined) return;
@@ -343,7 +350,7 @@ export class NodeSupervision {
     );
     const { notices } = life;
     notices.push(() => act(life));
-    // Whichever of these events comes first takes the notice that is next: a slow node must not see them in another order.
+    // Each event takes the oldest notice, so that a slow node whose events are rescheduled still sees them in order.
     this.cluster.plan(life, node.noticed, sort, () => notices.shift()?.()).isGlobal = true;
   }
 }

@@ -1,8 +1,8 @@
 /**
- * A host for one life of a simulated node: its clock is the world's, its turns and alarms are events of the world, its
- * draws are choices, and other nodes are reached over lanes of one thread's memory.
+ * The `Host` for one incarnation of a simulated node. It uses virtual time, schedules turns and alarms as `World`
+ * events, gets randomness from the chooser, and reaches other nodes through in-memory lanes.
  *
- * When the node has crashed, nothing that is left of it does anything: continuations that still run speak to nobody.
+ * After a crash, continuations that still run have no effect outside the node.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import * as util from 'node:util';
@@ -31,12 +31,12 @@ import { type Cluster, type PlannedEvent, TIMER } from './cluster.ts';
 import { KeptLane } from './kept-lane.ts';
 import { Lane } from './lane.ts';
 
-/** What a node's clock shows at its start. Not 0, which stands for "no deadline". */
+/** The initial reading of the monotonic clock. It is not 0, because 0 means "no deadline". */
 const EPOCH_MONOTONIC = 1_000_000;
 /** 2024-01-01T00:00:00Z, for wall clocks. */
 const EPOCH_WALL = 1_704_067_200_000;
 
-/** A lane publishes what was written once there is so much, as on threads; the rest when a turn ends. */
+/** As on threads, a lane publishes frames in batches of this size, and the remainder at the end of a turn. */
 const BATCH_FRAMES = 32;
 
 const storage = new AsyncLocalStorage<object>();
@@ -47,7 +47,7 @@ const scope: Omit<AsyncScope, 'watch'> = {
 };
 const inspector = valueInspector(util);
 
-/** Another node, as long as one life of it lasts. */
+/** The connection to one incarnation of another node. */
 interface Peer {
   readonly host: SimHost;
   readonly lanes: readonly [data: Lane, reply: Lane];
@@ -58,7 +58,7 @@ export class SimHost implements Host {
   readonly world: World;
   readonly index: number;
   readonly name: string;
-  /** Which life of the node this is, from 1. */
+  /** The incarnation number, starting at 1. */
   readonly life: number;
   readonly log: Logger;
   readonly scope: AsyncScope = {
@@ -76,34 +76,37 @@ export class SimHost implements Host {
   readonly clock: Clock;
   readonly turns = {
     soon: (run: () => void): void => this.cluster.soon(this, run),
-    // A slice of messages takes time: a loop of actors can't hold time still.
+    // Each time slice takes a tick, so that actors messaging in a loop cannot stall virtual time.
     later: (run: () => void): void => void this.cluster.plan(this, this.world.now + 1, 'slice', run),
   };
   transport: Transport;
-  /** It has not crashed. */
+  /** `false` once the node has crashed. */
   isAlive = true;
-  /** Once it has: no handler ran then, and nobody had ordered it, so one that awaited may be at fault. */
+  /**
+   * Whether handlers that were awaiting are suspected of the crash: no handler was running, and the node was not
+   * killed.
+   */
   blamesWaiting = false;
-  /** What main has told this life of others, and is on its way. */
+  /** Notices from main about other nodes that are still in flight. */
   readonly notices: (() => void)[] = [];
-  /** That have started here and not stopped, oldest first. */
+  /** The live actors on this node, oldest first. */
   readonly actors = new Set<Cell>();
   /** Undefined until the node has started. */
   private started: Kernel | undefined = undefined;
-  /** What watches segments: those of all lives run in one thread, so after a crash it would go on for ever. */
+  /** Functions that stop segment watchers. All incarnations share a thread, so a crash must stop them explicitly. */
   private readonly watches = new Set<() => void>();
   private readonly peers: (Peer | undefined)[] = [];
-  /** Lanes into nodes that redeliver and are being restarted. */
+  /** Redelivery lanes whose reader is restarting. */
   private readonly waiting = new Map<number, KeptLane>();
-  /** Lanes of nodes that have ended which are not read to the end: mailboxes here had no room. */
+  /** Lanes from dead nodes that still hold frames because mailboxes here were full. */
   private readonly legacies = new Map<number, Lane[]>();
-  /** Of its last turn: lanes in the order in which they are published, and how many frames of each are not yet. */
+  /** The number of unpublished frames per lane from the last turn, in the order that the lanes are published. */
   private readonly written = new Map<Lane, number>();
   private isTurnOver = false;
   private readonly labels = new Map<string, string>();
   private readonly nodeClock: NodeClock;
 
-  /** Given away as a function. */
+  /** An arrow function, because callers detach it from the host. */
   readonly choose: Choose = (label, n) => {
     let named = this.labels.get(label);
     if (named === undefined) this.labels.set(label, (named = `${this.name} ${label}`));
@@ -160,7 +163,7 @@ export class SimHost implements Host {
     this.started = kernel;
   }
 
-  /** What happens to actors here. */
+  /** Tracks actors starting and stopping on this node. */
   observe(event: {
     readonly type: string;
     readonly actor?: { readonly cell?: Cell | undefined; readonly node: string };
@@ -179,7 +182,7 @@ export class SimHost implements Host {
     return new SimAlarm(this, ring);
   }
 
-  /** When this node's clock shows that time, on the world's. */
+  /** Converts a time on this node's clock to virtual time. */
   whenShows(at: number): number {
     const left = at - this.clock.now();
     const late = this.cluster.options.defect?.lateTimers ?? 0;
@@ -188,7 +191,7 @@ export class SimHost implements Host {
 
   witness = (actor: Cell, kind: number): void => this.cluster.handles(actor, kind);
 
-  /** Every definition of the simulation is in this thread already. */
+  /** There is nothing to load, because all definitions are already in this thread. */
   load(): Promise<unknown> {
     return Promise.resolve();
   }
@@ -201,15 +204,15 @@ export class SimHost implements Host {
     const data = kept ?? this.newDataLane(other);
     this.peers[other.index] = { host: other, lanes: [data, new Lane(this, other, REPLY)] };
     kept?.attach(other);
-    // What it sent before it was known here has waited.
+    // Frames that the other node sent before this connection existed have been waiting.
     for (const lane of other.lanesTo(this)) this.cluster.resume(lane);
   }
 
   /**
-   * A life of another node has ended, `isFinal`: its last. What it had published is still handled, before anything of its
-   * next life.
+   * Disconnects a dead incarnation of another node. Its published frames are still delivered, before any from its next
+   * incarnation. `isFinal` means that the node will not restart.
    *
-   * @returns how many messages were lost on their way there or from there
+   * @returns The number of messages lost in either direction.
    */
   disconnect(other: SimHost, isFinal: boolean): number {
     const peer = this.peers[other.index];
@@ -231,12 +234,12 @@ export class SimHost implements Host {
     return lost;
   }
 
-  /** What nodes that have ended had sent here is read before anything of their next lives. */
+  /** Takes over lanes from a dead node. They are read before any frames from its next incarnation. */
   inherit(from: number, lanes: readonly Lane[]): void {
     this.countLost(this.bequeath(from, lanes));
   }
 
-  /** Of its own lanes, those that outlive their readers. */
+  /** This node's outgoing redelivery lanes. */
   get keptLanes(): readonly KeptLane[] {
     const lanes = [...this.waiting.values(), ...this.peers.map((peer) => peer?.lanes[DATA])];
     return lanes.filter((lane) => lane instanceof KeptLane);
@@ -247,7 +250,7 @@ export class SimHost implements Host {
     return peer?.host === other ? peer.lanes : [];
   }
 
-  /** Does this node take what arrives on that lane now? */
+  /** Returns whether this node currently accepts frames from the lane. */
   reads(lane: Lane): boolean {
     if (!this.isAlive || this.started === undefined) return false;
     const legacy = this.legacies.get(lane.from.index);
@@ -259,33 +262,36 @@ export class SimHost implements Host {
     return lane.kind === REPLY || legacy === undefined;
   }
 
-  /** Nothing is on its way from here, and nothing of the dead waits here. */
+  /** Whether no frames from this node are in flight and no frames from dead nodes are waiting here. */
   get isQuiet(): boolean {
     if (this.legacies.size > 0 || [...this.waiting.values()].some((lane) => !lane.isQuiet)) return false;
     return this.peers.every((peer) => peer?.lanes.every((lane) => lane.isQuiet) ?? true);
   }
 
-  /** Its thread ends. What others do not know of it yet, they learn in time. */
+  /** Marks the node as crashed. Other nodes are notified later. */
   crash(isOrdered = false): void {
     this.blamesWaiting = !isOrdered && this.started?.stats[Stat.Serving] !== 1;
     this.isAlive = false;
     for (const end of this.watches) end();
   }
 
-  /** A frame, in its present turn. */
+  /** Counts a frame written in the current turn. */
   wrote(lane: Lane): void {
     if (this.isTurnOver) this.written.clear();
     this.isTurnOver = false;
     this.written.set(lane, ((this.written.get(lane) ?? 0) + 1) % BATCH_FRAMES);
   }
 
-  /** It does something else: its last turn is long over. */
+  /** Called when the node starts another event, by which time its last turn has been fully published. */
   published(): void {
     this.written.clear();
     this.isTurnOver = false;
   }
 
-  /** Its thread has ended in its last turn: in a handler, or while it published lane after lane, or after that. */
+  /**
+   * Drops the frames that a crash in the last turn left unpublished. The crash may have come before, during or after
+   * publishing.
+   */
   loseUnpublished(): void {
     const isServing = this.started?.stats[Stat.Serving] === 1;
     if (isServing && this.isTurnOver) return;
@@ -305,12 +311,12 @@ export class SimHost implements Host {
     return this.peers[node]?.lanes[DATA] ?? this.waiting.get(node);
   }
 
-  /** An ask fails with its node rather than wait for the next. */
+  /** Only tells wait for a restarting node. Asks fail instead. */
   private laneThatWaits(node: number, type: FrameType): Lane | undefined {
     return type === FrameType.Tell ? this.waiting.get(node) : undefined;
   }
 
-  /** @returns how many messages a node that has ended had written and not published */
+  /** Queues and reads a dead node's lanes. @returns the number of messages it wrote but never published. */
   private bequeath(from: number, lanes: readonly Lane[]): number {
     const legacy = [...(this.legacies.get(from) ?? []), ...lanes];
     if (legacy.length > 0) this.legacies.set(from, legacy);
@@ -336,7 +342,7 @@ export class SimHost implements Host {
   }
 }
 
-/** One alarm of a node's timers. */
+/** The alarm that drives a node's timers. */
 class SimAlarm implements Alarm {
   private readonly host: SimHost;
   private readonly ring: () => void;

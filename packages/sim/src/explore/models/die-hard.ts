@@ -1,17 +1,21 @@
-/**
- * Two jugs of 3 and 5 gallons, and a faucet: can 4 gallons be measured? The specification DieHard, known from courses on
- * TLA+. Published count: 16 distinct states (TLC).
- */
+/** The DieHard specification from TLA+ courses. TLC reports 16 distinct states. */
 import { defineModel } from '../model.ts';
 
+/** The state of the `dieHard` model. */
 export interface Jugs {
+  /** The gallons in the 3-gallon jug. */
   readonly small: number;
+  /** The gallons in the 5-gallon jug. */
   readonly big: number;
 }
 
 const SMALL = 3;
 const BIG = 5;
 
+/**
+ * An example model: measure 4 gallons with a 3-gallon jug and a 5-gallon jug. The counterexample to its invariant is
+ * the solution.
+ */
 export const dieHard = defineModel<Jugs, string>({
   name: 'die-hard',
   init: () => [{ small: 0, big: 0 }],

@@ -1,16 +1,18 @@
 /**
- * What it is to commit a transaction, as the specification TCommit has it: resource managers that decide by looking at
- * one another. Two-phase commit implements it.
- *
- * Published count: 34 distinct states for 3 resource managers (TLC).
+ * The TCommit specification, in which resource managers decide by reading each other's state. Two-phase commit
+ * implements it. TLC reports 34 distinct states for 3 resource managers.
  *
  * @paper Gray, Lamport: Consensus on transaction commit (2006), §2
  */
 import { defineModel, type Model } from '../model.ts';
 
-/** A letter for each resource manager: working, prepared, committed, aborted. */
+/**
+ * The state of the `transactionCommit` model, with one letter per resource manager: `w` (working), `p` (prepared), `c`
+ * (committed) or `a` (aborted).
+ */
 export type TransactionState = string;
 
+/** Returns Gray and Lamport's TCommit model for the given number of resource managers. */
 export function transactionCommit(managers: number): Model<TransactionState, string> {
   return defineModel<TransactionState, string>({
     name: 'transaction-commit',

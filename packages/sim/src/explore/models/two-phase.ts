@@ -1,10 +1,12 @@
 /**
- * Two-phase commit as the specification TwoPhase has it: a transaction manager and resource managers over a set of
- * messages that are never taken out of it. A state is one integer: two bits for each resource manager, one each for its
- * preparedness as the manager knows it and for its message, and four for the manager's own state and its two messages.
+ * The TwoPhase specification: a transaction manager and resource managers that share a grow-only set of messages.
  *
- * Published counts of distinct states: 288 for 3 resource managers (TLC, stateright), 8,832 for 5 (stateright), 296,448
- * for 7.
+ * A state is one integer. Each resource manager has two bits for its state, one for its Prepared message, and one for
+ * whether the transaction manager has received that. Four more bits hold the transaction manager's state and its two
+ * messages.
+ *
+ * Published counts of distinct states: 288 for 3 resource managers (TLC, stateright), 8,832 for 5 (stateright), and
+ * 296,448 for 7.
  *
  * @paper Gray, Lamport: Consensus on transaction commit (2006), §A
  */
@@ -20,32 +22,40 @@ const INIT = 0;
 const SAYS_COMMIT = 4;
 const SAYS_ABORT = 8;
 
-/** More would not fit into an integer of 53 bits. */
+/** More would not fit in a 53-bit integer. */
 const MANAGERS_MAX = 12;
 
 interface Layout {
   readonly count: number;
-  /** Powers of two that the parts of a state are multiples of. */
+  /** The powers of two at which the parts of a state begin. */
   readonly prepared: number;
   readonly messages: number;
   readonly manager: number;
   readonly everyone: number;
 }
 
-/** A state taken apart. */
+/** An unpacked state. */
 interface Parts {
-  /** Two bits each. */
+  /** Two bits per resource manager. */
   readonly resources: number;
-  /** A bit for each that the transaction manager has heard from. */
+  /** One bit per resource manager whose Prepared message the transaction manager has received. */
   readonly prepared: number;
-  /** A bit for each that has said that it is prepared. */
+  /** One bit per resource manager that has sent Prepared. */
   readonly messages: number;
-  /** Its state, and which of its messages are there. */
+  /** The transaction manager's state, and which of its messages it has sent. */
   readonly manager: number;
 }
 
+/** An action of the `twoPhase` model: its name in the specification, and the index of its resource manager, if any. */
 export type TwoPhaseAction = { readonly name: string; readonly manager?: number };
 
+/**
+ * Returns Gray and Lamport's TwoPhase model of two-phase commit. Pass `{ symmetry: true }` to treat the resource
+ * managers as interchangeable.
+ *
+ * @param managers The number of resource managers, from 1 to 12.
+ * @throws TROUPE_CORE_OPTIONS if `managers` is out of range.
+ */
 export function twoPhase(
   managers: number,
   { symmetry = false }: { readonly symmetry?: boolean } = {},
@@ -141,7 +151,7 @@ function apart(layout: Layout, state: number): Parts {
   return { resources: rest - prepared * layout.prepared, prepared, messages, manager };
 }
 
-/** The same with the resource managers in the order of what there is to say of each. */
+/** Returns the canonical state, with the resource managers sorted by all four of their bits. */
 function sorted(layout: Layout, state: number): number {
   const { resources, prepared, messages, manager } = apart(layout, state);
   const each = Array.from(
@@ -169,7 +179,7 @@ function show(layout: Layout, state: number): string {
   const { resources, prepared, manager } = apart(layout, state);
   const words = ['working', 'prepared', 'committed', 'aborted'];
   const each = Array.from({ length: layout.count }, (_, r) => {
-    const heard = ((prepared >>> r) & 1) === 1 ? ', heard' : '';
+    const heard = ((prepared >>> r) & 1) === 1 ? ', vote received' : '';
     return `r${r + 1} ${words[(resources >>> (2 * r)) & 3]}${heard}`;
   });
   return `manager ${['undecided', '', 'committed', 'aborted'][manager & 3]}; ${each.join('; ')}`;
