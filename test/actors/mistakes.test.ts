@@ -95,7 +95,7 @@ describe('createSystem', () => {
     [{ nodes: [{ name: 'a', hangTimeout: true }] }, 'the hangTimeout of node a to be a positive number'],
     [{ nodes: [{ name: 'a', restartPeriod: '5' }] }, 'the restartPeriod of node a to be a positive number'],
     [{ supervision: { period: '50' } }, 'supervision.period to be a positive number'],
-    [{ nodes: [5] }, 'each of nodes that is no name to be an object of options, got 5'],
+    [{ nodes: [5] }, 'each entry of nodes that is not a name to be an object of options, got 5'],
     [{ nodes: [{}] }, 'the name of a node to be up to 64 letters'],
   ])('with a misspelt or misplaced option names it, and what may be there: %o', async (options, message) => {
     expect(await start(options)).toContain(message);

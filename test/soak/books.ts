@@ -1,29 +1,29 @@
-/** Reads what sources and sinks wrote down, and says what is wrong with it. */
+/** Reads and checks the logs that sources and sinks wrote. */
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface Books {
-  /** Messages that sources had written down as about to be sent. */
+  /** The number of messages that sources logged before sending. */
   readonly sent: number;
-  /** Messages handled, each counted once. */
+  /** The number of distinct messages handled. */
   readonly handled: number;
-  /** Asks among them. */
+  /** How many of those were asks. */
   readonly asksHandled: number;
-  /** Handled more than once. */
+  /** The number of repeated deliveries. */
   readonly again: number;
-  /** Order that was broken, or a message handled twice where it must not be. */
+  /** Ordering violations, and duplicates where none are allowed. */
   readonly wrong: readonly string[];
 }
 
-/** `mayRepeat` says of which sinks messages may be handled again in a later life. */
+/** `mayRepeat` returns whether a sink may handle a message again after a restart. */
 export function readBooks(folder: string, mayRepeat: (sink: string) => boolean): Books {
   let sent = 0;
   let handled = 0;
   let asksHandled = 0;
   let again = 0;
   const wrong: string[] = [];
-  /** By sink and sender: the last message handled, in all lives of the sink so far. */
+  /** The last message handled, by sink and sender, across all incarnations of the sink. */
   const last = new Map<string, number>();
   for (const name of readdirSync(folder).sort()) {
     const [kind, , id] = name.split(' ') as [string, string, string];
@@ -33,7 +33,7 @@ export function readBooks(folder: string, mayRepeat: (sink: string) => boolean):
       continue;
     }
     const sink = id.slice(0, id.indexOf('@'));
-    /** In this life of the sink. */
+    /** The same, within this incarnation of the sink. */
     const lastHere = new Map<string, number>();
     for (const line of lines) {
       const [from, text] = line.split(' ') as [string, string];
@@ -49,7 +49,8 @@ export function readBooks(folder: string, mayRepeat: (sink: string) => boolean):
         last.set(key, n);
       } else {
         again++;
-        if (!mayRepeat(sink)) wrong.push(`${id} handled ${from} ${n}, of which an earlier life had handled ${ever}`);
+        if (!mayRepeat(sink))
+          wrong.push(`${id} handled ${from} ${n}, of which an earlier incarnation had handled ${ever}`);
       }
     }
   }

@@ -1,4 +1,4 @@
-/** What happens to a system in the soak: drawn from one seed, one act after the other. */
+/** The faults and other actions of the soak test, generated in sequence from one seed. */
 
 import { Random } from '@troupe/protocol/testing';
 import type { OwnedRef, ProtocolFrom, RefOf, System } from 'troupe';
@@ -17,17 +17,19 @@ export interface ChaosSetup {
 const NOTES_FOR_GUESTS = 50;
 
 export class Chaos {
-  /** Messages that the program sent. */
+  /** The number of messages that the program sent. */
   sent = 0;
-  /** Threads ended at a moment that nobody chose: each may leave its account a few messages off, see `messagesLost`. */
+  /**
+   * The number of threads killed at arbitrary points. Each may skew the message counts slightly (see `messagesLost`).
+   */
   kills = 0;
-  /** Asks that went out, and of these those that failed. */
+  /** The number of asks sent, and how many of them failed. */
   asks = 0;
   asksFailed = 0;
-  /** Asks to a node that was down: they failed where they were made. */
+  /** Asks to a node that was down, which failed locally. */
   asksUnsent = 0;
   readonly acts = new Map<string, number>();
-  /** Asks that found no room on the way. */
+  /** Asks rejected because the outbound buffer was full. */
   asksRefused = 0;
   private readonly down = new Set<string>();
   private readonly setup: ChaosSetup;
@@ -45,7 +47,7 @@ export class Chaos {
     });
   }
 
-  /** One act, and a pause. */
+  /** Performs one action, then pauses. */
   async act(): Promise<void> {
     const sink = this.setup.sinks[this.random.below(this.setup.sinks.length)] as SinkRef;
     const acts: readonly [weight: number, name: string, act: () => void | Promise<void>][] = [
@@ -68,7 +70,7 @@ export class Chaos {
     await new Promise((resolve) => setTimeout(resolve, this.random.below(30)));
   }
 
-  /** Resolves when every ask has been answered or has failed, and every guest is gone. */
+  /** Resolves when every ask has settled and every temporary actor has stopped. */
   async settled(): Promise<void> {
     while (this.open.size > 0) await Promise.allSettled([...this.open]);
   }
@@ -83,7 +85,7 @@ export class Chaos {
     try {
       sink.tell[kind]({ from: 'program', n, takes: 0 });
     } catch (error) {
-      // No room on the way: it was not sent.
+      // The outbound buffer was full, so the message was not sent.
       if ((error as { code?: unknown }).code !== 'TROUPE_MAILBOX_FULL') throw error;
       return;
     }
@@ -91,7 +93,7 @@ export class Chaos {
     this.sent++;
   }
 
-  /** In the books under a name of its own each: whether one that failed was handled is found there. */
+  /** Each ask uses its own sender name, so the logs show whether a failed ask was handled. */
   private ask(sink: SinkRef): void {
     if (this.down.has(sink.node)) {
       this.asksUnsent++;
@@ -101,7 +103,7 @@ export class Chaos {
     this.later(
       sink.ask.ping({ from: `ask${n}`, n, takes: 0 }, { timeout: 20_000 }).catch((error: { code?: unknown }) => {
         this.asksFailed++;
-        // No room on the way: it was not sent.
+        // The outbound buffer was full, so the ask was not sent.
         if (error.code === 'TROUPE_MAILBOX_FULL') this.asksRefused++;
       }),
     );
@@ -113,12 +115,12 @@ export class Chaos {
     await this.setup.system.kill(node);
   }
 
-  /** The timer ends the thread between two messages, or not: another may have begun by then, and await something. */
+  /** The timer crashes the thread, possibly while a later handler is awaiting. */
   private throwInTimer(sink: SinkRef): void {
     this.tell(sink, 'throwInTimer');
   }
 
-  /** An actor that comes, is told something, and is stopped in the midst of it. */
+  /** Spawns a temporary actor, sends it messages, and stops it while it is handling them. */
   private async guest(): Promise<void> {
     const { system, folder, nodes } = this.setup;
     const node = nodes[this.random.below(nodes.length)] as string;

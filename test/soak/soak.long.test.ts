@@ -1,7 +1,8 @@
 /**
- * Minutes of trouble under full load, compressed: actors crash, come and go; nodes are killed, exit, throw and hang.
- * At the end every message is accounted for, each was handled in order and at most once where that is promised,
- * every ask has settled, and no memory was kept. `TROUPE_SOAK_SECONDS` makes it longer; `TROUPE_SOAK_SEED` repeats its acts.
+ * A soak test under full load. Actors crash, start and stop, and nodes are killed, exit, throw and hang. At the end,
+ * every message must be accounted for, ordering and at-most-once guarantees must hold, every ask must have settled, and
+ * no memory may have leaked. `TROUPE_SOAK_SECONDS` sets the duration, and `TROUPE_SOAK_SEED` repeats a sequence of
+ * actions.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -17,9 +18,11 @@ import { Sink, Source } from './fixtures/load.ts';
 const SECONDS = Number(process.env['TROUPE_SOAK_SECONDS'] ?? 30);
 const SEED = Number(process.env['TROUPE_SOAK_SEED'] ?? Date.now() % 2 ** 31);
 
-/** A thread ended at any moment may have one message in each of these: being sent, begun, written down, taken off a ring. */
+/** A killed thread may have one message in each of four stages: being sent, begun, logged, or taken off a ring. */
 const UNSURE_A_KILL = 4;
-/** Bytes that all threads together may keep at the end and did not after the first fifth: caches, buffers that grew, code. */
+/**
+ * How many bytes all threads together may grow after the first fifth of the run, for caches, buffers and compiled code.
+ */
 const GROWTH_MAX = 32 * 2 ** 20;
 
 const ROUNDS_MAX = 60;
@@ -60,7 +63,7 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
       return bytes;
     };
     while (performance.now() < settledIn) await chaos.act();
-    // At rest both times: what is under way is no growth.
+    // Measure while idle both times, so that messages in flight do not count as growth.
     const early = await rest();
     for (const source of sources) await insist(() => source.ask.resume());
     while (performance.now() < end) await chaos.act();
@@ -69,9 +72,9 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
     const dead = deadLetters(system);
     const books = readBooks(folder, (sink) => sink.startsWith('n3'));
     const sent = books.sent + chaos.sent + chaos.asks - chaos.asksRefused;
-    // A source's next beat, which no book has, may be lost with its node.
+    // A source's next beat is not logged, and may be lost with its node.
     const unsure = deaths + chaos.kills * UNSURE_A_KILL;
-    // An ask that was not begun, in a ring that redelivers, is dropped when its node ends: its asker was told.
+    // An unhandled ask in a redelivering ring is dropped when its node crashes, because its caller has seen it fail.
     const dropped = chaos.asks - chaos.asksRefused - books.asksHandled;
     const difference = books.handled + dead.all - sent;
     console.log({
@@ -92,7 +95,7 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
     expect(difference).toBeLessThanOrEqual(unsure);
     expect(difference).toBeGreaterThanOrEqual(-unsure - dropped);
     expect(dropped).toBeLessThanOrEqual(chaos.asksFailed);
-    // It was a soak: much was sent, and nodes ended.
+    // Check that the load was substantial.
     expect(books.handled).toBeGreaterThan(1_000 * SECONDS);
     expect(late - early).toBeLessThan(GROWTH_MAX);
   } finally {
@@ -119,7 +122,7 @@ async function start(system: System, folder: string) {
   return { chaos, sources };
 }
 
-/** Its node may be down just now. */
+/** Retries an ask until it succeeds, because its node may be down. */
 async function insist<T>(ask: () => Promise<T>): Promise<T> {
   for (;;) {
     const answer = await ask().catch(() => undefined);
@@ -129,8 +132,8 @@ async function insist<T>(ask: () => Promise<T>): Promise<T> {
 }
 
 /**
- * Nodes come back, and what was left is handled, which may end them once more, so that their sources begin anew:
- * at last the account stands still.
+ * Waits until the counters stop changing. Restarted nodes handle leftover messages, which may crash them again and
+ * restart their sources.
  */
 async function untilQuiet(system: System, pauseAll: () => Promise<void>): Promise<void> {
   const state = (): string =>
@@ -138,7 +141,7 @@ async function untilQuiet(system: System, pauseAll: () => Promise<void>): Promis
   for (let rounds = 0; rounds < ROUNDS_MAX; rounds++) {
     await pauseAll();
     const before = state();
-    // Longer than it takes to find that a node hangs, and to end it.
+    // Longer than it takes to detect and terminate a hung node.
     await new Promise((resolve) => setTimeout(resolve, 1_500));
     if (before === state()) return;
   }

@@ -1,4 +1,4 @@
-/** What was sent = what was handled + the dead letters, by reason: whatever ends, at whatever moment. */
+/** Checks that messages sent equal messages handled plus dead letters, whenever a node exits. */
 
 import type { System } from 'troupe';
 import { describe, expect, it } from 'vitest';
@@ -7,7 +7,7 @@ import { Counter } from './fixtures/journal.ts';
 import { Teller, Victim } from './fixtures/victims.ts';
 import { running } from './running.ts';
 
-/** Over all nodes and all their lives. */
+/** Counts the dead letters of all nodes and incarnations. */
 function dead(system: System): { lost: number; other: number } {
   let lost = 0;
   let all = 0;
@@ -18,9 +18,9 @@ function dead(system: System): { lost: number; other: number } {
   return { lost, other: all - lost };
 }
 
-describe('every message to a node that ends is accounted for', () => {
+describe('every message to a node that exits is accounted for', () => {
   for (const messages of [10, 5_000, 60_000]) {
-    it(`where ${messages} wait in its mailboxes, in its ring and before its ring`, async () => {
+    it(`when ${messages} are waiting in its mailboxes, its ring and the backlog of the sender`, async () => {
       await using run = await running({ nodes: 1 });
       const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'temporary' });
       const teller = await run.system.spawn(Teller, undefined, { node: 'main' });
@@ -34,12 +34,12 @@ describe('every message to a node that ends is accounted for', () => {
         return lost + other >= messages + 1;
       });
       const { lost, other } = dead(run.system);
-      // The message that ended the node was begun, and had not ended.
+      // The message that crashed the node was begun but not finished.
       expect(lost + other).toBe(messages + 1);
     });
   }
 
-  it('where actors there have put messages aside', async () => {
+  it('when its actors have stashed messages', async () => {
     await using run = await running({ nodes: 1 });
     const counter = await run.system.spawn(Counter, undefined, { node: 'n1', restart: 'temporary' });
     counter.tell.stashAll();
@@ -50,7 +50,7 @@ describe('every message to a node that ends is accounted for', () => {
     expect((await down).lost).toBe(11);
   });
 
-  it('and signals to its actors, and steps of their streams, are not taken for messages', async () => {
+  it('without counting signals and stream steps as messages', async () => {
     await using run = await running({ nodes: 1 });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'temporary' });
     const killer = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'temporary' });
@@ -67,8 +67,8 @@ describe('every message to a node that ends is accounted for', () => {
   });
 });
 
-describe('the dead letters of a node that ends', () => {
-  it('stay listed, and counted; of those that only it held, the number is told', async () => {
+describe('the dead letters of a node that exits', () => {
+  it('stay listed and counted, and those lost with it are counted as unlisted', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const dying = await system.spawn(Victim, undefined, { node: 'n1', restart: 'temporary' });
@@ -83,14 +83,14 @@ describe('the dead letters of a node that ends', () => {
     expect(system.deadLetters.list().every(({ target }) => target === counter)).toBe(true);
     expect(system.deadLetters.counts).toEqual({ stopped: 3, 'lost-with-node': 1 });
     expect(system.deadLetters.unlisted).toBe(1);
-    // Its next life adds to both.
+    // Its next incarnation adds to both the list and the counts.
     await system.whenUp('n1');
     counter.tell.add(3);
     await until(() => system.deadLetters.list().length === 4);
     expect(system.deadLetters.counts).toEqual({ stopped: 4, 'lost-with-node': 1 });
   });
 
-  it('that had not left it yet are counted', async () => {
+  it('are counted even if it had not forwarded them yet', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const counter = await system.spawn(Counter, undefined, { node: 'n1', restart: 'temporary' });
@@ -104,9 +104,9 @@ describe('the dead letters of a node that ends', () => {
   });
 });
 
-describe('every message from a node that ends is accounted for', () => {
+describe('every message from a node that exits is accounted for', () => {
   for (const messages of [1, 100, 5_000, 60_000]) {
-    it(`where it ends in the handler that sent ${messages}`, async () => {
+    it(`when it exits in the handler that sent ${messages}`, async () => {
       await using run = await running({ nodes: 2 });
       const counter = await run.system.spawn(Counter, undefined, { node: 'n2', mailbox: { capacity: 100_000 } });
       const teller = await run.system.spawn(Teller, undefined, { node: 'n1', restart: 'temporary' });
@@ -126,12 +126,12 @@ describe('every message from a node that ends is accounted for', () => {
     });
   }
 
-  it('where the receiver has no room for what had arrived: it is handled later, and before what the next life sends', async () => {
+  it('when the receiver is full: the messages are handled later, before those of the next incarnation', async () => {
     await using run = await running({ nodes: 2 });
     const counter = await run.system.spawn(Counter, undefined, { node: 'n2' });
     const teller = await run.system.spawn(Teller, undefined, { node: 'n1', restart: 'permanent' });
     await teller.ask.sent();
-    // More than the mailbox and all that a node takes beyond it hold; less than the ring.
+    // More than the mailbox and the overflow allowance hold, but less than the ring.
     const messages = 6_000;
     const [down, up] = [run.event('node-down'), run.event('node-up')];
     counter.tell.sleep(1_500);

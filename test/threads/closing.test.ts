@@ -1,4 +1,4 @@
-/** What was sent = what was handled + the dead letters, also when nodes and the system end in the midst of a flood. */
+/** Checks that messages sent equal messages handled plus dead letters when nodes and the system stop under load. */
 
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Ref, System } from 'troupe';
@@ -16,7 +16,7 @@ import {
 } from './fixtures/flood.ts';
 import { running } from './running.ts';
 
-/** Milliseconds that a drain waits under a flood that never ends. */
+/** The drain timeout under endless load, in milliseconds. */
 const DRAIN = 150;
 
 const dead = (system: System): number => {
@@ -25,7 +25,7 @@ const dead = (system: System): number => {
   return all;
 };
 
-/** Ends a node's thread, as soon as there is room for the order on its way. */
+/** Makes a node exit, retrying until the outbound buffer has capacity for the message. */
 type Exit = (node: number) => Promise<void>;
 
 async function flooded(act: (system: System, exit: Exit) => Promise<void>) {
@@ -64,26 +64,26 @@ async function flooded(act: (system: System, exit: Exit) => Promise<void>) {
 
 const difference = (system: System, { sent, handled }: FloodBooks): number => handled + dead(system) - sent;
 
-describe('every message is accounted for where the system ends in a flood', () => {
+describe('every message is accounted for when the system stops under load', () => {
   for (const [name, act] of [
-    ['and nothing else', async (system: System) => await system.drain(DRAIN)],
+    ['after a drain', async (system: System) => await system.drain(DRAIN)],
     ['without a drain', async (system: System) => await system[Symbol.asyncDispose]()],
     [
-      'and a node just before',
+      'just after a node exits',
       async (system: System, exit: Exit) => {
         await exit(1);
         await system.drain(DRAIN);
       },
     ],
     [
-      'and all nodes just before, without a drain',
+      'just after all nodes exit, without a drain',
       async (system: System, exit: Exit) => {
         for (const node of [1, 2, 3]) await exit(node);
         await system[Symbol.asyncDispose]();
       },
     ],
     [
-      'and a node while it drains',
+      'and a node exits during the drain',
       async (system: System, exit: Exit) => {
         const drained = system.drain(DRAIN);
         await setTimeout(DRAIN / 2);
@@ -92,7 +92,7 @@ describe('every message is accounted for where the system ends in a flood', () =
       },
     ],
     [
-      'and a node while it stops',
+      'and a node exits during shutdown',
       async (system: System, exit: Exit) => {
         const drained = system[Symbol.asyncDispose]();
         await exit(1);
@@ -109,7 +109,7 @@ describe('every message is accounted for where the system ends in a flood', () =
 });
 
 describe('a drain', () => {
-  it('waits for what passes to and fro between nodes, each of which is quiet whenever it answers', async () => {
+  it('waits for messages that bounce between nodes, although each node is idle whenever it is polled', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const first = await system.spawn(Runner, undefined, { node: 'n1' });
@@ -120,7 +120,7 @@ describe('a drain', () => {
     expect([handled, dead(system)]).toEqual([[50, 50], 0]);
   });
 
-  it('does not wait for timers that beat, nor for what they tell other nodes', async () => {
+  it('does not wait for periodic timers, or for their messages to other nodes', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const to = await system.spawn(Drummer, { period: 1 }, { node: 'n1' });

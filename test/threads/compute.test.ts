@@ -31,7 +31,7 @@ for (const [name, options, node] of hosts) {
     const orderer = async (system: Awaited<ReturnType<typeof running>>['system']) =>
       system.spawn(Orderer, undefined, node === undefined ? {} : { node });
 
-    it('run on other threads than its nodes, and give typed results', async () => {
+    it('run on threads other than the nodes, and return typed results', async () => {
       await using run = await running(options);
       const actor = await orderer(run.system);
       expect(await run.system.compute(hash, 'a')).toBe(sha('a'));
@@ -43,7 +43,7 @@ for (const [name, options, node] of hosts) {
       expect(await run.system.compute(later, values)).toEqual([`x:${2n ** 80n}`]);
     });
 
-    it('leave the node’s loop alone while they run', async () => {
+    it('do not block the event loop of the node', async () => {
       await using run = await running(options);
       const actor = await orderer(run.system);
       const other = await orderer(run.system);
@@ -58,11 +58,11 @@ for (const [name, options, node] of hosts) {
         answers++;
       }
       expect(await spinning).toBe(1_500);
-      // One may have waited for the end of it; others did not.
+      // More than one answer shows that the asks did not all wait for the task.
       expect(answers).toBeGreaterThan(1);
     });
 
-    it('fail with what they throw, or with what can’t be sent', async () => {
+    it('fail with the error they throw, or if a value cannot be sent', async () => {
       await using run = await running(options);
       const actor = await orderer(run.system);
       for (const order of [() => run.system.compute(fail, 'no'), () => actor.ask.fail('no')]) {
@@ -83,7 +83,7 @@ for (const [name, options, node] of hosts) {
       );
     });
 
-    it('end with their signal, or with their actor', async () => {
+    it('are cancelled by their signal, or when their handler is cancelled', async () => {
       await using run = await running(options);
       const controller = new AbortController();
       const endless = settled(run.system.compute(spin, 60_000, { signal: controller.signal }));
@@ -91,18 +91,18 @@ for (const [name, options, node] of hosts) {
       expect(await endless).toBe('TROUPE_COMPUTE_CANCELLED');
       const actor = await orderer(run.system);
       expect(await settled(actor.ask.spin(60_000, { timeout: 50 }))).toBe('TROUPE_ASK_TIMEOUT');
-      // Its thread is free again: nothing of the endless ones is left.
+      // The cancelled tasks no longer occupy their threads.
       expect(await run.system.compute(hash, 'c')).toBe(sha('c'));
       expect(await actor.ask.hash('d')).toBe(sha('d'));
     });
 
-    it('may end their thread, which is replaced', async () => {
+    it('may exit their thread, which is replaced', async () => {
       await using run = await running(options);
       expect(await settled(run.system.compute(exit))).toBe('TROUPE_COMPUTE_LOST');
       expect(await run.system.compute(hash, 'e')).toBe(sha('e'));
     });
 
-    it('do not wait for a thread that hangs, where another was lost and can be replaced', async () => {
+    it('do not wait for a busy thread if a lost thread can be replaced', async () => {
       await using run = await running({ ...options, compute: { threads: 2 } });
       await Promise.all([1, 2, 3].map(() => run.system.compute(spin, 50)));
       void settled(run.system.compute(spin, 600_000));
@@ -112,19 +112,19 @@ for (const [name, options, node] of hosts) {
       expect(await next).toBe(sha('n'));
     });
 
-    it('take what was moved', async () => {
+    it('receive transferred buffers', async () => {
       await using run = await running(options);
       const buffer = new ArrayBuffer(100_000);
       expect(await run.system.compute(size, move(buffer))).toBe(100_000);
       expect(buffer.detached).toBe(true);
     });
 
-    it('may give long results: their bytes are not looked at one by one', async () => {
+    it('can return large results, whose bytes are not inspected individually', async () => {
       await using run = await running(options);
       expect((await run.system.compute(zeros, 30_000_000)).length).toBe(30_000_000);
     });
 
-    it('end with the system', async () => {
+    it('fail when the system stops', async () => {
       const run = await running(options);
       const open = settled(run.system.compute(spin, 60_000));
       await run.system.compute(hash, 'f').catch(() => {});
@@ -133,7 +133,7 @@ for (const [name, options, node] of hosts) {
       expect(await settled(run.system.compute(where))).toBe('TROUPE_STOPPED');
     });
 
-    it('wait in a queue that has a bound', async () => {
+    it('wait in a bounded queue', async () => {
       await using run = await running({ ...options, compute: { threads: 1, queueMax: 3 } });
       await run.system.compute(hash, 'g');
       const outcomes = Array.from({ length: 10 }, () => settled(run.system.compute(spin, 20)));
@@ -145,13 +145,13 @@ for (const [name, options, node] of hosts) {
   });
 }
 
-it('a rejection that nobody awaits fails its own task, and no later one', async () => {
+it('an unhandled rejection fails its own task, not a later one', async () => {
   await using run = await running({ compute: { threads: 1 } });
   expect(await settled(run.system.compute(stray))).toBe('TROUPE_COMPUTE_LOST');
   expect(await run.system.compute(later, new Map())).toEqual([]);
 });
 
-it('what a task leaves running goes on, though no other follows', async () => {
+it('work that a task leaves running continues, even if no other task follows', async () => {
   await using run = await running({});
   const channel = new BroadcastChannel('left running');
   const heard = once(channel as unknown as EventTarget, 'message');
@@ -160,6 +160,6 @@ it('what a task leaves running goes on, though no other follows', async () => {
   channel.close();
 });
 
-it('options of the pool are checked', async () => {
+it('the pool options are validated', async () => {
   await expect(running({ nodes: 1, compute: { threads: 0 } })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
 });

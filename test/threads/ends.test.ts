@@ -1,4 +1,4 @@
-/** How systems end: nothing is left that keeps a process alive, and nothing that should is missing. */
+/** Checks that a stopped system leaves nothing that keeps the process alive, and that a running one keeps it alive. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -23,7 +23,7 @@ afterEach(() => {
   for (const child of children.splice(0)) child.kill('SIGKILL');
 });
 
-/** Runs the program to its own end; the test's time limit is the bound. */
+/** Runs the program until it exits, limited only by the test timeout. */
 function start(way: string, ...options: string[]): { child: ChildProcess; ended: Promise<Ended>; says: Promise<void> } {
   const [flags, args] = options[0] === '--import' ? [options, []] : [[], options];
   const child = spawn(process.execPath, [...flags, PROGRAM, way, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -51,9 +51,9 @@ function start(way: string, ...options: string[]): { child: ChildProcess; ended:
   return { child, ended, says };
 }
 
-describe('a process ends by itself', () => {
+describe('a process exits by itself', () => {
   for (const way of ['inline', 'disposed', 'disposedAfterDeaths', 'disposedInBackoff', 'disposedInRestarts']) {
-    it(`once its system is ${way}, which leaves no thread, handle or timer`, async () => {
+    it(`after its system stops, leaving no thread, handle or timer (${way})`, async () => {
       expect(await start(way).ended).toMatchObject({ code: 0, said: [[]] });
     });
   }
@@ -64,7 +64,7 @@ describe('a process ends by itself', () => {
     ['unrefInBackoff', 'unref'],
     ['goneForGood', 'gone'],
   ]) {
-    it(`although its system runs, where that is unref'd (${way})`, async () => {
+    it(`while its system runs, if that is unref'd (${way})`, async () => {
       expect(await start(way as string).ended).toMatchObject({ code: 0, said: [said] });
     });
   }
@@ -73,33 +73,33 @@ describe('a process ends by itself', () => {
     ['unrefAndDisposed', 'disposed'],
     ['unrefAndDrained', 'drained'],
   ]) {
-    it(`and not before its unref’d system is ${said}, where it waits for that`, async () => {
+    it(`only after its unref’d system is ${said}, if the program awaits that`, async () => {
       expect(await start(way as string).ended).toMatchObject({ code: 0, said: [said] });
     });
   }
 
-  it('where a node did not start', async () => {
+  it('when a node fails to start', async () => {
     const { ended } = start('failsToStart', '--import', PRELOAD);
-    const text = 'Expected node n2 to start, got its end: it threw outside of an actor: Error: no second node.';
+    const text = 'Cannot start node n2: it threw outside of an actor: Error: no second node.';
     expect(await ended).toMatchObject({ code: 0, said: [['TROUPE_NODE_START', text], []] });
   });
 
-  it('where no thread of the compute pool starts: each task fails, and none waits for ever', async () => {
+  it('when no compute thread can start: every task fails instead of waiting forever', async () => {
     const lost = ['TROUPE_COMPUTE_LOST', 'no second node.'];
     const { ended } = start('failsToCompute', '--import', PRELOAD);
     expect(await ended).toMatchObject({ code: 0, said: [lost, lost, lost, 'disposed'] });
   });
 });
 
-it('a process that ends right after a task has written what that printed', async () => {
+it('the output of a task is written even if the process exits right after it', async () => {
   expect(await start('printsInTask').ended).toMatchObject({ code: 0, said: [0, 1, 2] });
 });
 
-it('a process goes on where a node exceeds its limits, by however much between two collections', async () => {
+it('a process survives a node that exceeds its memory limit, however fast it allocates', async () => {
   expect(await start('outOfMemory').ended).toMatchObject({ code: 0, said: ['node-down'] });
 });
 
-it.each(['inline', 'threads'])('a process goes on where nobody reads its log any more (%s)', async (nodes) => {
+it.each(['inline', 'threads'])('a process survives when its stderr is closed (%s)', async (nodes) => {
   const { child, ended } = start('unheard', nodes);
   child.stderr?.destroy();
   expect(await ended).toMatchObject({ code: 0, said: [0] });
@@ -114,7 +114,7 @@ it('a running system keeps its process alive', async () => {
   expect((await ended).signal).toBe('SIGKILL');
 });
 
-it('SIGTERM drains: what was sent is handled, and the process ends by itself', async () => {
+it('SIGTERM drains the system: pending messages are handled, and the process exits by itself', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-'));
   try {
     const file = join(folder, 'journal');
@@ -129,10 +129,10 @@ it('SIGTERM drains: what was sent is handled, and the process ends by itself', a
 });
 
 it.each([
-  ['ends also a process that a server keeps alive', [], { code: null, signal: 'SIGTERM' }],
-  ['ends also the first process of a container, which the signal spares', ['spared'], { code: 143, signal: null }],
-  ['drains also where another ends the process if nobody else listens', ['leaving'], { code: 0, signal: null }],
-  ['leaves the end to a program that listens to it as well', ['listening'], { code: 0, signal: null }],
+  ['also stops a process that a server keeps alive', [], { code: null, signal: 'SIGTERM' }],
+  ['also stops PID 1 in a container, which ignores the default action', ['spared'], { code: 143, signal: null }],
+  ['drains even if another listener exits the process when it is the only one', ['leaving'], { code: 0, signal: null }],
+  ['leaves exiting to a program that has its own listener', ['listening'], { code: 0, signal: null }],
 ])('SIGTERM %s', async (_, options, end) => {
   const { child, ended, says } = start('sigtermServing', ...options);
   await says;

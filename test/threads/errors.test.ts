@@ -19,31 +19,31 @@ afterAll(async () => {
 });
 
 const moduleUrl = (name: string): string => new URL(`./fixtures/modules/${name}`, import.meta.url).href;
-/** A definition as this thread has it, of a module that only nodes load. */
+/** Creates a local stand-in for a definition in a module that only the nodes load. */
 const define = (url: string, name: string) =>
   defineActor({ url }, name, { init: () => ({}), on: { ping: () => 'pong' } });
 
-describe('a module that a node can’t use gives a typed error to whoever spawned from it:', () => {
+describe('spawning from a module that a node cannot use fails with a typed error:', () => {
   const failure = async (url: string, name: string) =>
     system.spawn(define(url, name), undefined, { node: 'n1' }).then(
       () => undefined,
       (error) => error,
     );
 
-  it('one that does not exist', async () => {
+  it('a module that does not exist', async () => {
     const error = await failure(moduleUrl('missing.ts'), 'Thing');
     expect(error).toMatchObject({ code: 'TROUPE_MODULE_LOAD', data: { node: 'n1', url: moduleUrl('missing.ts') } });
     expect(error.cause).toMatchObject({ code: 'ERR_MODULE_NOT_FOUND' });
   });
 
-  it('one that throws', async () => {
+  it('a module that throws', async () => {
     const error = await failure(moduleUrl('throws.ts'), 'Thing');
     expect(error).toMatchObject({ code: 'TROUPE_MODULE_LOAD' });
     expect(error.cause).toBeInstanceOf(RangeError);
     expect(error.cause.stack).toContain('throws.ts:1');
   });
 
-  it('one that throws once it has defined the actor, each time', async () => {
+  it('a module that throws after defining the actor, on every attempt', async () => {
     const Thing = define(moduleUrl('throws-late.ts'), 'Thing');
     for (let time = 1; time <= 2; time++)
       await expect(system.spawn(Thing, undefined, { node: 'n1' })).rejects.toMatchObject({
@@ -54,7 +54,7 @@ describe('a module that a node can’t use gives a typed error to whoever spawne
 
   const Thing = define(moduleUrl('slow-below.ts'), 'Thing');
 
-  it('but not one that loads while another makes a system', async () => {
+  it('but not a module that loads while another one creates a system', async () => {
     const innocent = system.spawn(Thing, undefined, { node: 'n2' });
     const Wrong = define(moduleUrl('system-awaited.ts'), 'Wrong');
     await expect(system.spawn(Wrong, undefined, { node: 'n2' })).rejects.toMatchObject({
@@ -63,30 +63,30 @@ describe('a module that a node can’t use gives a typed error to whoever spawne
     expect(await (await innocent).ask.ping()).toBe('pong');
   });
 
-  it('nor one that is still loading, whoever else had it loaded: all wait until it is done', async () => {
+  it('and not a module that is still loading, for which all spawns wait', async () => {
     const first = system.spawn(Thing, undefined, { node: 'n1' });
     await new Promise((resolve) => setTimeout(resolve, 150));
     const second = await system.spawn(Thing, undefined, { node: 'n1' });
     expect([await second.ask.ping(), await (await first).ask.ping()]).toEqual(['pong', 'pong']);
   });
 
-  it('one that does not define the actor', async () => {
+  it('a module that does not define the actor', async () => {
     expect(await failure(moduleUrl('empty.ts'), 'Thing')).toMatchObject({
       code: 'TROUPE_DEFINITION_MISSING',
       data: { name: 'Thing', node: 'n1' },
     });
   });
 
-  it('one that defines it twice, each time', async () => {
+  it('a module that defines the actor twice, on every attempt', async () => {
     expect(await failure(moduleUrl('twice.ts'), 'Twice')).toMatchObject({ code: 'TROUPE_DEFINITION_DUPLICATE' });
     expect(await failure(moduleUrl('twice.ts'), 'Other')).toMatchObject({ code: 'TROUPE_DEFINITION_DUPLICATE' });
   });
 
   for (const name of ['system-awaited.ts', 'system-in-main.ts']) {
-    it(`one that makes a system when it is loaded (${name}), and the node lives on`, async () => {
+    it(`a module that creates a system on import (${name}), and the node keeps running`, async () => {
       const first = await failure(moduleUrl(name), 'Thing');
       expect(first).toMatchObject({ code: 'TROUPE_SYSTEM_IN_NODE', data: { url: moduleUrl(name), node: 'n1' } });
-      expect(first.message).toMatch(/module of their own/);
+      expect(first.message).toMatch(/separate module/);
       expect(await failure(moduleUrl(name), 'Thing2')).toMatchObject({ code: 'TROUPE_SYSTEM_IN_NODE' });
       expect(run.events.some(({ type }) => type === 'node-down')).toBe(false);
     });
@@ -94,7 +94,7 @@ describe('a module that a node can’t use gives a typed error to whoever spawne
 });
 
 describe('across threads', () => {
-  it('modules are TypeScript or JavaScript', async () => {
+  it('modules can be TypeScript or JavaScript', async () => {
     const plain = await system.spawn(Plain, 'hello', { node: 'n1' });
     expect(await plain.ask.greet('world')).toBe('hello, world');
   });
@@ -107,27 +107,27 @@ describe('across threads', () => {
     expect(error).toMatchObject({ message: "can't pay 5", code: 'E_PAYMENT', amount: 5 });
     expect(error.cause).toBeInstanceOf(TypeError);
     expect(error.cause.message).toBe('no money');
-    // The line of the source as it was written, whatever the thread made of it.
+    // The stack has the line number of the original source, however the thread compiled it.
     const source = readFileSync(fileURLToPath(moduleUrl('failing.ts')), 'utf8').split('\n');
     const line = source.findIndex((text) => text.includes('throw new PaymentError')) + 1;
     expect(error.stack).toContain(`failing.ts:${line}`);
     expect(error.stack).toContain("in answer to 'pay', asked of n1/failing by main");
   });
 
-  it('a stack of compiled code names the lines of its source', async () => {
+  it('the stack of compiled code is source-mapped', async () => {
     const mapped = await system.spawn(Mapped, undefined, { node: 'n1' });
     const error = await mapped.ask.fail().catch((thrown: Error) => thrown);
     expect(error.stack).toMatch(/original\.ts:18/);
   });
 
-  it('a refusal stays one, and the actor goes on', async () => {
+  it('a Refusal arrives as a Refusal, and the actor keeps running', async () => {
     const failing = await system.spawn(Failing, undefined, { node: 'n1' });
     const error = await failing.ask.refuse().catch((thrown) => thrown);
     expect(error).toMatchObject({ code: 'TROUPE_REFUSED', message: 'not today', data: { until: 'tomorrow' } });
     expect(await failing.ask.length('abc')).toBe(3);
   });
 
-  it('what is thrown and is no error, or can’t be sent whole, arrives as what can', async () => {
+  it('a thrown non-error arrives unchanged, and an error that cannot be encoded arrives without its unsendable fields', async () => {
     const failing = await system.spawn(Failing, undefined, { node: 'n1', restart: 'permanent' });
     expect(await failing.ask.throwText().catch((thrown) => thrown)).toBe('a text');
     const bare = await failing.ask.throwUnsendable().catch((thrown) => thrown);
@@ -137,7 +137,7 @@ describe('across threads', () => {
     expect(bare.cause).toMatchObject({ name: 'TypeError', message: 'why' });
   });
 
-  it('a buffer that is moved is detached here, and arrives', async () => {
+  it('a moved buffer is detached at the sender and arrives intact', async () => {
     const failing = await system.spawn(Failing, undefined, { node: 'n2' });
     const buffer = new ArrayBuffer(1_000_000);
     new Uint8Array(buffer)[0] = 42;
@@ -163,7 +163,7 @@ describe('across threads', () => {
     expect((await failing.ask.large(2_000_000)).length).toBe(2_000_000);
   });
 
-  it('what is nested as deep as a value may be arrives on the smallest stack, and leaves it', async () => {
+  it('a value of the maximum nesting depth can be received and sent on the smallest stack', async () => {
     const nest: readonly ((inner: unknown) => unknown)[] = [
       (inner) => ({ inner }),
       (inner) => Object.assign(Object.create(null), { inner }),
@@ -179,17 +179,17 @@ describe('across threads', () => {
     }
   });
 
-  it('what is too large for any frame is refused where it is sent', async () => {
+  it('a value above the frame size limit is rejected at the sender', async () => {
     const victim = await system.spawn(Victim, undefined, { node: 'n1' });
     const text = 'x'.repeat(300 * 1024 * 1024);
     expect(await settled(victim.ask.add(text as never))).toMatch(/TROUPE_(FRAME_TOO_LARGE|VALUE_REFUSED)/);
     expect(await victim.ask.get()).toBe(0);
   });
 
-  it('a spawn that is too large is refused also where it has had to wait', async () => {
+  it('an oversized spawn is rejected even if it had to wait in the backlog', async () => {
     const victim = await system.spawn(Victim, undefined, { node: 'n1' });
     victim.tell.wait(200);
-    // In one go, so that nothing of what waits leaves before the order is behind it.
+    // Fill the lane synchronously, so that nothing drains before the spawn is queued.
     const filler = defineTopic<string>('filler');
     for (let i = 0; i < 5_000; i++) system.publish(filler, 'x'.repeat(4_000));
     const text = 'x'.repeat(300 * 1024 * 1024);

@@ -7,7 +7,7 @@ import { running, settled } from './running.ts';
 
 const EACH = 1_000_000;
 const NODES = 4;
-/** Its nodes give no sign of life while they make ids, however long that takes. */
+/** Disables the watchdog, because generating the ids blocks the nodes for a long time. */
 const BUSY: CreateOptions = {
   nodes: Array.from({ length: NODES }, (_, index) => ({ name: `n${index + 1}`, hangTimeout: false })),
 };
@@ -30,8 +30,8 @@ function repeated(made: readonly BigUint64Array[]): number {
   return together.reduce((count, id, index) => count + (index > 0 && id === together[index - 1] ? 1 : 0), 0);
 }
 
-describe('ids of several threads at once', () => {
-  it(`are never made twice: ${EACH} Snowflake ids on each of ${NODES}`, async () => {
+describe('ids generated concurrently on several threads', () => {
+  it(`are unique: ${EACH} Snowflake ids on each of ${NODES} threads`, async () => {
     await using run = await running(BUSY);
     const all = await makers(run.system);
     const machines = await Promise.all(all.map((maker) => maker.ask.lease(undefined)));
@@ -41,7 +41,7 @@ describe('ids of several threads at once', () => {
     expect(repeated(made)).toBe(0);
   });
 
-  it('are never made twice: as many UUIDs', async () => {
+  it('are unique: the same number of UUIDs', async () => {
     await using run = await running(BUSY);
     const all = await makers(run.system);
     const made = await Promise.all(all.map((maker) => maker.ask.uuids(EACH, { timeout: 60_000 })));
@@ -49,8 +49,8 @@ describe('ids of several threads at once', () => {
   });
 });
 
-describe('ids that are awaited', () => {
-  it('come when there is one, under a number that was leased', async () => {
+describe('SnowflakeIds', () => {
+  it('waits until an id is available, and uses a leased machine number', async () => {
     await using run = await running({ nodes: NODES });
     const made = await Promise.all((await makers(run.system)).map((maker) => maker.ask.awaited(100)));
     const machines = made.map((ids) => new Set(ids.map((id) => decodeSnowflake(id, { sequenceBits: 4 }).machine)));
@@ -58,7 +58,7 @@ describe('ids that are awaited', () => {
     expect(new Set(made.flat()).size).toBe(NODES * 100);
   });
 
-  it('have the number of the actor that makes them, however many generators there are and who shares them', async () => {
+  it('uses the machine number of the calling actor, however generators are shared', async () => {
     await using run = await running({ nodes: 1 });
     await run.system.spawn(MachineIds, { count: 2, rest: 0 }, { name: 'machine-ids', node: 'main' });
     const [one, other] = await Promise.all([1, 2].map(() => run.system.spawn(IdMaker, undefined, { node: 'n1' })));
@@ -70,7 +70,7 @@ describe('ids that are awaited', () => {
     expect(await settled(nobodys.next())).toBe('TROUPE_CORE_OPTIONS');
   });
 
-  it('are not made by a handler that outlives its actor, whose number others may have by then', async () => {
+  it('rejects a handler that outlives its actor, whose number may have been leased again', async () => {
     await using run = await running({ nodes: 1 });
     const registry = await run.system.spawn(MachineIds, { count: 1, rest: 0 }, { name: 'machine-ids', node: 'main' });
     const maker = await run.system.spawn(IdMaker, undefined, { node: 'main', shutdown: 'kill' });
@@ -83,7 +83,7 @@ describe('ids that are awaited', () => {
     await asked;
   });
 
-  it('wait for a clock that went back a little, and are refused where it went back far', async () => {
+  it('waits if the clock went back a little, and fails if it went back far', async () => {
     let now = Date.now();
     const slept: number[] = [];
     const time = {
@@ -105,7 +105,7 @@ describe('ids that are awaited', () => {
 });
 
 describe('machine numbers', () => {
-  it('are leased to one holder at a time, come back when it stops, and rest before the next gets them', async () => {
+  it('are leased to one holder at a time, and reused after it stops and a rest period has passed', async () => {
     await using run = await running({ nodes: NODES });
     const all = await makers(run.system);
     const [first] = all as [RefOf<typeof IdMaker>];
@@ -121,7 +121,7 @@ describe('machine numbers', () => {
     expect(got).toBe(mine);
   });
 
-  it('are new ones for who asks again: the generator of before may have made ids in this very millisecond', async () => {
+  it('change on every lease, because the previous generator may have made ids in the same millisecond', async () => {
     await using run = await running({ nodes: 1 });
     await run.system.spawn(MachineIds, { count: 3, rest: 60_000 }, { name: 'machine-ids', node: 'main' });
     const maker = await run.system.spawn(IdMaker, undefined, { node: 'n1' });
@@ -130,7 +130,7 @@ describe('machine numbers', () => {
     expect(got).toEqual([0, 1, 2, 'TROUPE_REFUSED']);
   });
 
-  it('are not leased by one that could forget who has them, or did', async () => {
+  it('are not leased by a registry that could lose its state, or has lost it', async () => {
     await using run = await running({ nodes: 1 });
     const maker = await run.system.spawn(IdMaker, undefined, { node: 'n1' });
     const mortal = await run.system.spawn(MachineIds, {}, { name: 'machine-ids', node: 'n1' });
@@ -145,7 +145,7 @@ describe('machine numbers', () => {
     expect(await settled(maker.ask.lease(undefined))).toBe('TROUPE_REFUSED');
   });
 
-  it('of a node that has ended are free again', async () => {
+  it('are freed when the node of their holder exits', async () => {
     await using run = await running({ nodes: NODES });
     const all = await makers(run.system);
     for (const maker of all) await maker.ask.lease(undefined);

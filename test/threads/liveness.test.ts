@@ -1,4 +1,6 @@
-/** A node under a flood still turns its loop, and still serves everyone. How late its timers are is the benchmark's matter. */
+/**
+ * A node under load must still run its event loop and serve all actors. The benchmarks measure how late its timers are.
+ */
 
 import { expect, it } from 'vitest';
 import { until } from '../until.ts';
@@ -6,7 +8,7 @@ import { Bucket, Clock, Hose } from './fixtures/liveness.ts';
 import { Victim } from './fixtures/victims.ts';
 import { running, settled } from './running.ts';
 
-/** Of the timer, while the flood goes on: a loop that is starved fires none. */
+/** The number of timer ticks to wait for under load. A starved event loop would fire none. */
 const TICKS = 200;
 const TIMEOUT = { timeout: 60_000 };
 
@@ -24,14 +26,14 @@ it('timers of a flooded node fire', async () => {
   const before = await bucket.ask.drops(undefined, TIMEOUT);
   const ticks = await clock.ask.ticks(undefined, TIMEOUT);
   await until(async () => (await clock.ask.ticks(undefined, TIMEOUT)) >= ticks + TICKS, `${TICKS} more ticks`);
-  // The flood went on meanwhile.
+  // The flood continued in the meantime.
   expect(await bucket.ask.drops(undefined, TIMEOUT)).toBeGreaterThan(before);
   await clock.ask.stop(undefined, TIMEOUT);
   local.tell.off();
   remote.tell.off();
 });
 
-it('an actor that is asked beside a flood is served, on the flooded node and from there', async () => {
+it('an actor on a flooded node still answers asks', async () => {
   await using run = await running({ nodes: 2 });
   const { system } = run;
   const bucket = await system.spawn(Bucket, undefined, { node: 'n1' });
@@ -47,11 +49,11 @@ it('an actor that is asked beside a flood is served, on the flooded node and fro
   await until(async () => (await bucket.ask.drops(undefined, TIMEOUT)) === sent, `all ${sent} drops`);
 });
 
-it('the calling thread stays live while its actors are flooded by workers', async () => {
+it('the calling thread stays responsive while workers flood its actors', async () => {
   await using run = await running({ nodes: 2 });
   const { system } = run;
   const bucket = await system.spawn(Bucket, undefined, { node: 'main' });
-  // From outside actors a full mailbox refuses an ask.
+  // An ask from outside any actor is rejected if the mailbox is full.
   const drops = async (): Promise<number> => {
     const got = await settled(bucket.ask.drops(undefined, TIMEOUT));
     return typeof got === 'number' ? got : -1;
@@ -69,7 +71,7 @@ it('the calling thread stays live while its actors are flooded by workers', asyn
   await until(async () => (await drops()) === all, `all ${all} drops`);
 });
 
-it('an ask that follows an answer leaves at once, though the program keeps its thread', async () => {
+it('an ask that follows a reply is sent immediately, even if the program blocks its thread', async () => {
   await using run = await running({ nodes: 1 });
   const { system } = run;
   const victim = await system.spawn(Victim, undefined, { node: 'n1' });

@@ -1,4 +1,7 @@
-/** A node that writes anything into the memory that it shares, and posts anything to whom it can: the others go on, and so does its next life. */
+/**
+ * A node corrupts its shared memory and posts malformed messages. The other nodes and its next incarnation must keep
+ * working.
+ */
 
 import { expect, it } from 'vitest';
 import { until } from '../until.ts';
@@ -8,7 +11,7 @@ import { running } from './running.ts';
 
 const TIMES = 20;
 
-it('what it posts ends nobody, and is counted', async () => {
+it('malformed messages from a node are counted and crash no node', async () => {
   await using run = await running({ nodes: 2 });
   const { system } = run;
   const mad = await system.spawn(Mad, undefined, { node: 'n2' });
@@ -24,7 +27,7 @@ it('what it posts ends nobody, and is counted', async () => {
   expect(run.events.filter(({ type }) => type === 'node-down')).toEqual([]);
 });
 
-it('counters that can’t be are not believed: the next life gives out ids as before, and no count is lost', async () => {
+it('corrupt counters are ignored: the next incarnation issues ids normally, and the totals stay valid', async () => {
   await using run = await running({ nodes: [{ name: 'n1', restarts: 10 }] });
   const { system } = run;
   for (const value of [Number.NaN, 1e300, -1, Number.POSITIVE_INFINITY]) {
@@ -43,7 +46,7 @@ it('counters that can’t be are not believed: the next life gives out ids as be
   }
 });
 
-it('doorbells that it silences keep nobody asleep', async () => {
+it('corrupt doorbells keep no node asleep', async () => {
   await using run = await running({ nodes: 2 });
   const { system } = run;
   const mad = await system.spawn(Mad, undefined, { node: 'n2' });
@@ -51,7 +54,7 @@ it('doorbells that it silences keep nobody asleep', async () => {
   for (const word of [1, 7, 0, -1]) {
     for (let n = 0; n < 5; n++) {
       mad.tell.ring(word);
-      // Long enough for all to fall asleep.
+      // Long enough for all nodes to fall asleep.
       await new Promise((resolve) => setTimeout(resolve, 20));
       expect(await victim.ask.get()).toBe(0);
       expect(await mad.ask.ping()).toBe('pong');

@@ -1,4 +1,4 @@
-/** Names of actors whose node, or whose supervisor's node, has ended. */
+/** Tests the names of actors whose node, or whose supervisor's node, has exited. */
 
 import type { RefOf } from 'troupe';
 import { describe, expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { running, settled } from './running.ts';
 const PATIENT = { timeout: 60_000 };
 
 describe('a name', () => {
-  it('that another took while the node of its actor was down stays with that one: the old actor is given up, and nothing else ends', async () => {
+  it('taken by another actor during a node restart stays with that actor, and only the old actor is given up', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const old = await system.spawn(Namesake, [], { node: 'n2', name: 'counter' });
@@ -29,7 +29,7 @@ describe('a name', () => {
     expect(await system.whereis('counter')).toBeUndefined();
   });
 
-  it('gives its actor while that is started again with its node, and none that will not be', async () => {
+  it('resolves to its actor during a node restart, unless the actor will not be restarted', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const kept = await system.spawn(Late, undefined, { name: 'kept' });
@@ -37,14 +37,14 @@ describe('a name', () => {
     await system.kill('n1');
     expect(await system.whereis('kept')).toBe(kept);
     await system.whenUp('n1');
-    // It takes its module 200 ms to load.
+    // The module takes 200 ms to load.
     expect([await system.whereis('kept'), await system.whereis('temporary')]).toEqual([kept, undefined]);
     expect(await kept.ask.ownName(undefined, PATIENT)).toBe('n1/kept');
     await system.stop(kept);
     expect(await system.whereis('kept')).toBeUndefined();
   });
 
-  it('does so where its supervisor is on a worker, too', async () => {
+  it('also resolves during a node restart if the supervisor is on a worker', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const boss = await system.spawn(Boss, { node: 'n1', children: [] }, { node: 'n2' });
@@ -57,21 +57,21 @@ describe('a name', () => {
     expect(await system.whereis('child')).toBe(child);
   });
 
-  it('of an actor that is stopped while its restarted node starts it again is free when it has stopped', async () => {
+  it('is freed when its actor is stopped while a restarted node is starting it', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const options = { name: 'late', node: 'n1' };
     const first = await system.spawn(Late, undefined, options);
     await system.kill('n1');
     await system.whenUp('n1');
-    // It takes its module 200 ms to load.
+    // The module takes 200 ms to load.
     await new Promise((resolve) => setTimeout(resolve, 50));
     await first[Symbol.asyncDispose]();
     const second = await system.spawn(Late, undefined, options);
     expect(await second.ask.ownName()).toContain('late');
   });
 
-  it('of an actor whose supervisor has ended with its node is free for the next that this one starts, though a handler runs on', async () => {
+  it('is freed for the replacement when the node of its supervisor exits, even if a handler is still running', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const boss = await system.spawn(Boss, { node: 'n1', children: [['grandchild', 'n1']] }, { node: 'n2' });
@@ -88,7 +88,7 @@ describe('a name', () => {
       return next !== undefined && next !== grandchild;
     });
     const next = await found('child');
-    // The end of the old ones takes nothing from the new.
+    // When the old actors stop, the new ones keep their names.
     porter.tell.letGo();
     await lingering;
     await until(async () => (await settled(child?.ask.where() as Promise<unknown>)) === 'TROUPE_DEAD_REF');
@@ -97,7 +97,7 @@ describe('a name', () => {
     expect(run.events.filter(({ type }) => type === 'failed')).toEqual([]);
   });
 
-  it('and so are those of what it started on other nodes, in turn', async () => {
+  it('is also freed for descendants on further nodes', async () => {
     await using run = await running({ nodes: 4 });
     const { system } = run;
     const down: [string, string][] = [
@@ -108,7 +108,7 @@ describe('a name', () => {
     const found = async (name: string) => system.whereis<RefOf<typeof Namesake>>(name);
     await until(async () => (await found('great-grandchild')) !== undefined);
     const [child, grandchild] = [await found('child'), await found('grandchild')];
-    // It has started to the end, and so the next that it begins is what lingers.
+    // Wait until the child has finished starting, so that the next handler it begins is `linger`.
     await child?.ask.where();
     const porter = await system.spawn(Namesake, [], { node: 'n1' });
     let hasEnded = false;
@@ -124,7 +124,7 @@ describe('a name', () => {
       const next = await found('grandchild');
       return next !== undefined && next !== grandchild && (await found('great-grandchild')) !== undefined;
     });
-    // The old ones still are, while the handler of the first runs on.
+    // The old actors still exist, because the first one's handler is still running.
     expect(hasEnded).toBe(false);
     const next = await Promise.all([found('child'), found('grandchild'), found('great-grandchild')]);
     porter.tell.letGo();

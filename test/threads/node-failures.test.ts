@@ -14,7 +14,7 @@ import { hash } from './fixtures/tasks.ts';
 import { Teller, Victim } from './fixtures/victims.ts';
 import { running, settled } from './running.ts';
 
-/** Refuses the next threads, as an operating system does that allows no more. */
+/** Makes the next `count` workers fail to start, as when the operating system has reached its thread limit. */
 function refuseThreads(count: number): Disposable {
   const { Worker: Real } = workerThreads;
   const use = (Worker: typeof Real): void => {
@@ -33,7 +33,7 @@ function refuseThreads(count: number): Disposable {
   return { [Symbol.dispose]: () => use(Real) };
 }
 
-it('a system that was bundled says that it must not be', async () => {
+it('a bundled system fails with advice to mark packages as external', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const input = fileURLToPath(import.meta.resolve('troupe'));
@@ -42,21 +42,21 @@ it('a system that was bundled says that it must not be', async () => {
   const { createSystem } = await import(pathToFileURL(file).href);
   await expect(createSystem({ nodes: 1, logLevel: 'fatal' })).rejects.toMatchObject({
     code: 'TROUPE_NODE_START',
-    message: expect.stringContaining('a bundler took Troupe in: let it leave packages out'),
+    message: expect.stringContaining('is missing because Troupe was bundled: mark packages as external'),
   });
 });
 
-describe('where there is no thread for a node', () => {
-  it('a system does not start, and says why', async () => {
+describe('when a thread cannot be created', () => {
+  it('a system fails to start, and reports why', async () => {
     using _ = refuseThreads(1);
     expect(await running({ nodes: 2 }).catch((error) => error)).toMatchObject({
       code: 'TROUPE_NODE_START',
-      message: 'Expected node n1 to start, got no thread for it: EAGAIN.',
+      message: 'Cannot start node n1: its thread could not be created: EAGAIN.',
       cause: { code: 'ERR_WORKER_INIT_FAILED' },
     });
   });
 
-  it('its restart is tried again, after a while', async () => {
+  it('a node restart is retried with backoff', async () => {
     const backoff = { min: 20, factor: 2, jitter: 0 };
     await using run = await running({ nodes: [{ name: 'n1', restarts: 100, backoff }, { name: 'n2' }] });
     const { system } = run;
@@ -66,7 +66,7 @@ describe('where there is no thread for a node', () => {
     await system.kill('n1');
     await up;
     const downs = run.events.flatMap((event) => (event.type === 'node-down' ? [[event.reason, event.delay]] : []));
-    const refused = 'there was no thread for it';
+    const refused = 'its thread could not be created';
     expect(downs).toEqual([
       ['it was killed by order of the program', 0],
       [refused, 20],
@@ -75,7 +75,7 @@ describe('where there is no thread for a node', () => {
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
-  it('supervisors of its actors start others meanwhile, and all of a group again once it is up', async () => {
+  it('supervisors keep starting other children, and restart a whole group once the node is up', async () => {
     const backoff = { min: 1_500, jitter: 0 };
     await using run = await running({ nodes: [{ name: 'n1', backoff }] });
     const { system } = run;
@@ -99,7 +99,7 @@ describe('where there is no thread for a node', () => {
     }
   });
 
-  it('nor for the compute pool, the task fails, the next is tried again, and the system ends as ever', async () => {
+  it('a compute task fails, the next task tries again, and the system stops normally', async () => {
     await using run = await running({});
     using _ = refuseThreads(1);
     await expect(run.system.compute(hash, 'a')).rejects.toMatchObject({
@@ -110,8 +110,8 @@ describe('where there is no thread for a node', () => {
   });
 });
 
-describe('nodes that start', () => {
-  it('do so a few at a time, so that each has the time that a start is given', async () => {
+describe('nodes', () => {
+  it('start a few at a time, so that each gets its full start timeout', async () => {
     const most = 4 * availableParallelism();
     let starting = 0;
     let peak = 0;
@@ -131,19 +131,23 @@ describe('nodes that start', () => {
   });
 });
 
-describe('a node that ends is restarted, and its supervised actors with it, when it', () => {
+describe('a node and its supervised actors are restarted when it', () => {
   const ways: readonly [name: string, kill: (victim: Awaited<ReturnType<typeof spawn>>) => unknown, reason: RegExp][] =
     [
       ['calls process.exit in a handler', (victim) => victim.tell.exit(3), /code 3/],
-      ['calls process.exit, and a listener of that throws', (victim) => victim.tell.exitInVain(4), /code 4/],
+      ['calls process.exit and an exit listener throws', (victim) => victim.tell.exitInVain(4), /code 4/],
       ['throws in a timer', (victim) => victim.tell.throwInTimer(), /TypeError: thrown by a timer/],
-      ['throws what can’t be made text', (victim) => victim.tell.throwOdd(), /threw outside of an actor/],
-      ['rejects a promise that nobody handles', (victim) => victim.tell.rejectUnhandled(), /RangeError: rejected/],
+      [
+        'throws a value that cannot be converted to a string',
+        (victim) => victim.tell.throwOdd(),
+        /threw outside of an actor/,
+      ],
+      ['has an unhandled rejection', (victim) => victim.tell.rejectUnhandled(), /RangeError: rejected/],
       ['exceeds its resource limits', (victim) => victim.tell.fillHeap(), /resourceLimits/],
       [
         'hangs in a loop',
         (victim) => victim.tell.hang(),
-        /no sign of life for \d+ ms.*in a loop that takes \d+% of a CPU/,
+        /unresponsive for \d+ ms.*in a loop that takes \d+% of a CPU/,
       ],
     ];
   const spawn = async (system: Awaited<ReturnType<typeof running>>['system']) =>
@@ -164,7 +168,7 @@ describe('a node that ends is restarted, and its supervised actors with it, when
       const open = Promise.allSettled([bystander.ask.never(), bystander.ask.never()]);
       kill(victim);
       expect((await down).reason).toMatch(reason);
-      // Why, and to each with an error of its own: it carries where it was asked.
+      // Each ask gets its own error, which has the reason and that ask's call site.
       const errors = (await open).map((result) => (result as PromiseRejectedResult).reason as Error);
       for (const error of errors) {
         expect(error).toMatchObject({ code: 'TROUPE_NODE_DOWN', data: { node: 'n1', isGone: false } });
@@ -173,7 +177,7 @@ describe('a node that ends is restarted, and its supervised actors with it, when
       }
       expect(errors[0]).not.toBe(errors[1]);
       await up;
-      // A new life from init, under the ref and the name of the old one.
+      // The actor restarts from init, with the same ref and name.
       await until(async () => (await settled(victim.ask.get())) === 0);
       expect(await system.whereis('victim')).toBe(victim);
       victim.tell.add(4);
@@ -181,7 +185,7 @@ describe('a node that ends is restarted, and its supervised actors with it, when
     });
   }
 
-  it('is killed by order, twice in a row', async () => {
+  it('is killed twice in a row', async () => {
     await using run = await running({ nodes: 2 });
     const victim = await spawn(run.system);
     for (let life = 1; life <= 2; life++) {
@@ -193,14 +197,14 @@ describe('a node that ends is restarted, and its supervised actors with it, when
     }
     const reasons = run.events.flatMap((event) => (event.type === 'node-down' ? [event.reason] : []));
     expect(reasons).toEqual(Array(2).fill('it was killed by order of the program'));
-    // Nothing went wrong: it was meant. What is slow there is the machine's matter.
-    const logged = run.log.filter(({ text = '' }) => /^a node (has|was) ended/.test(text));
+    // A kill is deliberate, so it is logged as a warning. Other log lines, such as for slow handlers, are ignored here.
+    const logged = run.log.filter(({ text = '' }) => /^node (exited|was killed)/.test(text));
     expect(logged.map(({ level, text, fields }) => [level, text, fields['orderedBy']])).toEqual(
-      Array(2).fill(['warn', 'a node was ended by order', 'the program']),
+      Array(2).fill(['warn', 'node was killed', 'the program']),
     );
   });
 
-  it('ends for a reason that the restarted hook of each of them is told', async () => {
+  it('exits, and the restarted hook of each actor receives the reason', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const journal = await system.spawn(Journal, undefined, { node: 'main' });
@@ -214,35 +218,35 @@ describe('a node that ends is restarted, and its supervised actors with it, when
     ]);
   });
 
-  it('ends otherwise is logged as an error', async () => {
+  it('exits unexpectedly, which is logged as an error', async () => {
     await using run = await running({ nodes: 1 });
     const victim = await spawn(run.system);
     const down = run.event('node-down');
     victim.tell.exit(3);
     await down;
-    expect(run.log.find(({ text }) => text === 'a node has ended')).toMatchObject({ level: 'error' });
+    expect(run.log.find(({ text }) => text === 'node exited')).toMatchObject({ level: 'error' });
   });
 });
 
-it('asks of a node that has ended are not handled when there is room for them at last', async () => {
+it('asks from a dead node are not handled when the mailbox finally has capacity', async () => {
   await using run = await running({ nodes: 2 });
   const { system } = run;
   const held = await system.spawn(Victim, undefined, { node: 'n2', mailbox: { capacity: 1 } });
   const other = await system.spawn(Victim, undefined, { node: 'n2' });
   const teller = await system.spawn(Teller, undefined, { node: 'n1' });
   held.tell.heldUp();
-  // The flood comes by another ring, and could be there first.
+  // The flood uses another ring, so it could otherwise arrive first.
   await until(() => {
     const { begun = 0, ended = 0 } = system.counters().get('n2') ?? {};
     return begun > ended;
   });
-  // More than a node takes beyond the bounds of its mailboxes: the rest stays in the ring.
+  // More than the overflow allowance. The rest stay in the ring.
   teller.tell.askFlood({ to: held, messages: 8_000 });
   await teller.ask.sent();
   const up = run.event('node-up');
   await system.kill('n1');
   await up;
-  // Behind all that the life before had sent.
+  // This message comes after everything that the previous incarnation sent.
   teller.tell.flood({ to: held, messages: 1 });
   await teller.ask.sent();
   other.tell.open();
@@ -250,8 +254,8 @@ it('asks of a node that has ended are not handled when there is room for them at
   expect(await held.ask.get()).toBe(1);
 });
 
-describe('nodes that end together, or again', () => {
-  it('meet each other again, in whatever order they come back', async () => {
+describe('nodes that exit together or repeatedly', () => {
+  it('reconnect to each other in whatever order they restart', async () => {
     await using run = await running({ nodes: 3 });
     const { system } = run;
     const victims = await Promise.all(
@@ -269,7 +273,7 @@ describe('nodes that end together, or again', () => {
     for (const victim of victims) await until(async () => (await victim.ask.get()) === 21);
   });
 
-  it('give a router its actors back, or leave it without', async () => {
+  it('return their actors to a router, unless they stay down', async () => {
     await using run = await running({ nodes: [{ name: 'n1', restarts: 1 }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });
     const router = run.system.router([victim], 'round-robin');
@@ -280,7 +284,7 @@ describe('nodes that end together, or again', () => {
     expect(await settled(router.ready())).toBe('TROUPE_NO_ROUTEE');
   });
 
-  it('and beyond its intensity a node stays down: refs and spawns say so, the rest of the system goes on', async () => {
+  it('stay down beyond their restart intensity: refs and spawns fail, and other nodes keep running', async () => {
     await using run = await running({ nodes: [{ name: 'n1', restarts: 1 }, { name: 'n2' }] });
     const { system } = run;
     const victim = await system.spawn(Victim, undefined, { node: 'n1', name: 'victim', restart: 'permanent' });
@@ -296,7 +300,7 @@ describe('nodes that end together, or again', () => {
     expect(await settled(system.spawn(Victim, undefined, { node: 'n1' }))).toBe('TROUPE_NODE_DOWN');
     expect(await settled(victim.room())).toBe('TROUPE_NODE_DOWN');
     expect(await settled(victim.stream.ticks(1).next())).toBe('TROUPE_NODE_DOWN');
-    // Its name is free again, and new actors go elsewhere.
+    // The name is free again, and new actors are placed on other nodes.
     const heir = await system.spawn(Victim, undefined, { name: 'victim' });
     expect(heir.node).toBe('n2');
     expect(await other.ask.get()).toBe(0);
@@ -305,7 +309,7 @@ describe('nodes that end together, or again', () => {
     expect(downs).toEqual([true, false]);
   });
 
-  it('a start that fails is tried again after a while, longer each time; one that follows a life does not wait', async () => {
+  it('back off after each failed start, but restart immediately after having been up', async () => {
     const backoff = { min: 60, factor: 3, jitter: 0 };
     await using run = await running({ nodes: [{ name: 'n1', restarts: 100, backoff }] });
     const { system } = run;
@@ -314,7 +318,7 @@ describe('nodes that end together, or again', () => {
     system.onEvent((event) => {
       if (event.type === 'node-down') ends.push({ at: performance.now(), delay: event.delay });
     });
-    // Ended again and again as soon as it has a thread, before that can be up.
+    // Kill each new thread before it can come up.
     const killAnew = (): void => void system.kill('n1');
     process.on('worker', killAnew);
     await system.kill('n1');
@@ -330,13 +334,13 @@ describe('nodes that end together, or again', () => {
     expect((await isDown).delay).toBe(0);
   });
 
-  it('a kill of a node that does not exist is refused', async () => {
+  it('cannot be killed under an unknown name', async () => {
     await using run = await running({ nodes: 1 });
     expect(await settled(run.system.kill('n9'))).toBe('TROUPE_NODE_UNKNOWN');
   });
 });
 
-it('the end of a node ends a child of its actor elsewhere that has more children than a call takes arguments', async () => {
+it('a node exit stops a remote child that has more children than a function call can take arguments', async () => {
   await using run = await running({ nodes: 1 });
   const { system } = run;
   const top = await system.spawn(Crowd, undefined, { node: 'n1' });

@@ -1,4 +1,7 @@
-/** A node ends while much is open across it: each ask settles, each watcher hears, what is supervised comes back. */
+/**
+ * A node exits with many operations open. Every ask must settle, every watcher be notified, and supervised actors
+ * restart.
+ */
 
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
@@ -6,8 +9,8 @@ import { Finder, Linked, Parent, Watcher } from './fixtures/bystanders.ts';
 import { Victim } from './fixtures/victims.ts';
 import { running, settled } from './running.ts';
 
-describe('when a node ends', () => {
-  it('asks and streams that are open fail, from the program and from actors on every other node', async () => {
+describe('when a node exits', () => {
+  it('open asks and streams fail, whether they come from the program or from actors on other nodes', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const victim = async () => system.spawn(Victim, undefined, { node: 'n1' });
@@ -22,10 +25,10 @@ describe('when a node ends', () => {
       settled(reading),
       settled((await watcher()).ask.askNever(await victim(), { timeout: Number.POSITIVE_INFINITY })),
       settled((await watcher()).ask.readTicks(await victim(), { timeout: Number.POSITIVE_INFINITY })),
-      // The stop itself is on its way when the node ends.
+      // The stop request is in flight when the node exits.
       settled(system.stop(await victim()).then(() => 'TROUPE_NODE_DOWN')),
     ];
-    // Two that never answer, and a step of each stream.
+    // Two asks that never finish, and one step of each stream.
     await until(() => {
       const { begun = 0, ended = 0 } = system.counters().get('n1') ?? {};
       return begun - ended === 4;
@@ -34,7 +37,7 @@ describe('when a node ends', () => {
     expect(await Promise.all(open)).toEqual(Array(5).fill('TROUPE_NODE_DOWN'));
   });
 
-  it('whoever monitors or is linked to an actor there is told', async () => {
+  it('actors that monitor or are linked to its actors are notified', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const victim = await system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });
@@ -49,11 +52,11 @@ describe('when a node ends', () => {
     for (const watcher of watchers)
       await until(async () => (await watcher.ask.heard()).sort().join() === 'down n1 killed,exit n1 killed');
     await until(async () => (await settled(linked.ask.ping())) === 'TROUPE_DEAD_REF');
-    // A monitor set while the node is down is told at once; the victim itself comes back.
+    // The victim itself is restarted.
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
-  it('its offers are withdrawn, watchers on every other node hear of that, and of those that come back', async () => {
+  it('its receptionist registrations are withdrawn, and watchers on all nodes see that and their return', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const here = await system.spawn(Finder, undefined, { node: 'main' });
@@ -80,19 +83,19 @@ describe('when a node ends', () => {
       seen.at(-1) === which && (await here.ask.known()) === which && (await there.ask.known()) === which;
     await until(() => know(all), 'all to know all three');
     await system.kill('n1');
-    // The one that is not restarted is gone; the other is offered again with its restart, under its old ref.
+    // The temporary actor is gone. The permanent one registers again on restart, with the same ref.
     await until(() => know(known(lasting, victim)), 'all to know the one that came back');
     expect(await system.find('pool')).toEqual(expect.arrayContaining([lasting, victim]));
     for (const told of [seen, await here.ask.told(), await there.ask.told()]) {
       const down = told.lastIndexOf(known(lasting));
-      // Between the two everyone was told that none of the node's was there.
+      // In between, every watcher saw a list without any of the node's actors.
       expect(down).toBeGreaterThan(told.indexOf(all));
       expect(told.lastIndexOf(known(lasting, victim))).toBeGreaterThan(down);
     }
     end();
   });
 
-  it('a watch of its own ends with it, and one that is set anew knows what is offered', async () => {
+  it('its own watches end, and a new watch gets the current registrations', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const finder = await system.spawn(Finder, undefined, { node: 'n1', restart: 'permanent' });
@@ -100,7 +103,7 @@ describe('when a node ends', () => {
     await finder.ask.watch('pool');
     await until(async () => (await finder.ask.known()) === String(offered), 'the watch to know');
     await system.kill('n1');
-    // It is started again from its init: it watches nothing.
+    // The finder restarts from init, with no watch.
     await until(async () => Array.isArray(await settled(finder.ask.told())), 'the watcher to be back');
     expect(await finder.ask.told()).toEqual([]);
     await finder.ask.watch('pool');
@@ -109,7 +112,7 @@ describe('when a node ends', () => {
     await until(async () => (await finder.ask.known()) === '', 'the new watch to hear of the stop');
   });
 
-  it('actors elsewhere whose parent was there are stopped, and the parent starts them anew', async () => {
+  it('the remote children of its actors are stopped, and the restarted parent spawns new ones', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const parent = await system.spawn(Parent, 'n2', { node: 'n1', restart: 'permanent' });
@@ -124,7 +127,7 @@ describe('when a node ends', () => {
     expect(await again?.ask.get()).toBe(0);
   });
 
-  it('children there of actors elsewhere are started again under their old refs', async () => {
+  it('its actors with a remote parent are restarted with the same refs', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const parent = await system.spawn(Parent, 'n2', { node: 'n1', restart: 'permanent' });
@@ -137,7 +140,7 @@ describe('when a node ends', () => {
     expect(await parent.ask.children()).toBe(1);
   });
 
-  it('a spawn that is on its way fails, or its actor is started again', async () => {
+  it('a spawn in flight either fails or has its actor restarted', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const spawns = Array.from({ length: 20 }, (_, i) =>
@@ -147,13 +150,13 @@ describe('when a node ends', () => {
     for (const [i, spawned] of (await Promise.all(spawns)).entries()) {
       if (spawned instanceof Error) {
         expect(spawned).toMatchObject({ code: 'TROUPE_NODE_DOWN' });
-        // The name that it claimed is free.
+        // The name that the spawn claimed is free.
         expect((await system.spawn(Victim, undefined, { node: 'n2', name: `v${i}` })).node).toBe('n2');
       } else await until(async () => (await settled(spawned.ask.get())) === 0);
     }
   });
 
-  it('and once more before it is back, it comes back all the same', async () => {
+  it('and exits again before it is up, it still recovers', async () => {
     await using run = await running({ nodes: 2 });
     const { system } = run;
     const victim = await system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent', name: 'victim' });
@@ -167,7 +170,7 @@ describe('when a node ends', () => {
     expect(await system.whereis('victim')).toBe(victim);
   });
 
-  it('and the system is stopped meanwhile, both come to their end', async () => {
+  it('and the system is stopped meanwhile, shutdown completes', async () => {
     const run = await running({ nodes: 2 });
     const { system } = run;
     await system.spawn(Parent, 'n2', { node: 'n1', restart: 'permanent' });

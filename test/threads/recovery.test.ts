@@ -1,4 +1,4 @@
-/** What is said to actors of a restarted node that have not been started again yet. */
+/** Tests messages to actors that their restarted node has not started again yet. */
 
 import { describe, expect, it } from 'vitest';
 import { Bounded } from '../actors/fixtures/bounded.ts';
@@ -24,9 +24,9 @@ async function stage(options: { readonly messages: number; readonly late?: 'perm
   const sum = (name: 'deadLetters' | 'deadStopped' | 'blocked' | 'enqueued' | 'ended'): number =>
     [...system.counters().values()].reduce((total, counters) => total + counters[name], 0);
   await until(async () => (await lines()).includes(`heard ${options.messages}`));
-  // What a killed node has not begun is a dead letter, and rightly so.
+  // Wait until idle, because messages that a killed node has not begun would become dead letters.
   await until(() => sum('enqueued') === sum('ended'));
-  /** Until the early one has been started again, and has had its say. */
+  /** Kills the node, and waits until the early actor has restarted and logged `line` again. */
   const restarted = async (line: string): Promise<void> => {
     const already = (await lines()).filter((said) => said === line).length;
     await system.kill('n1');
@@ -37,7 +37,7 @@ async function stage(options: { readonly messages: number; readonly late?: 'perm
 }
 
 describe('an actor that its restarted node has not started again yet', () => {
-  it('gets what actors of its own node told and asked it meanwhile, in order, though it is more than its mailbox holds', async () => {
+  it('receives the tells and asks from its own node in order, even more than its mailbox holds', async () => {
     const { run, late, sum, restarted } = await stage({ messages: 500 });
     await using _ = run;
     const name = await late.ask.ownName();
@@ -48,7 +48,7 @@ describe('an actor that its restarted node has not started again yet', () => {
     expect([name, await late.ask.ownName()]).toEqual([`${late}`, `${late}`]);
   });
 
-  it('gets any number: who sends more than is kept at once takes no next message until it is there', async () => {
+  it('receives any number of messages, because a sender that exceeds the buffer is paused', async () => {
     const { run, late, sum, restarted } = await stage({ messages: 6_000 });
     await using _ = run;
     const [dead, blocked] = [sum('deadLetters'), sum('blocked')];
@@ -58,7 +58,7 @@ describe('an actor that its restarted node has not started again yet', () => {
     expect(sum('blocked')).toBeGreaterThan(blocked);
   });
 
-  it('gets them also where its first start there fails, though it has told others something by then', async () => {
+  it('receives them even if its first start fails after it has sent messages', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const journal = await system.spawn(Journal, undefined, { node: 'main' });
@@ -73,7 +73,7 @@ describe('an actor that its restarted node has not started again yet', () => {
     expect(await hesitant.ask.heard()).toEqual(['early']);
   });
 
-  it('and never will, leaves dead letters, and asks that fail', async () => {
+  it('and never will, turns tells into dead letters and fails asks', async () => {
     const { run, sum, restarted } = await stage({ messages: 20, late: 'temporary' });
     await using _ = run;
     const dead = sum('deadStopped');
@@ -81,29 +81,29 @@ describe('an actor that its restarted node has not started again yet', () => {
     expect(sum('deadStopped')).toBe(dead + 20);
   });
 
-  it('is monitored and linked from its own node as if it were there', async () => {
+  it('can be monitored and linked from its own node', async () => {
     const { run, late, lines, sum, restarted } = await stage({ messages: 1 });
     await using _ = run;
     await restarted('heard 1');
-    // It watches after it has asked.
+    // The early actor sets its monitor and link after its ask.
     await until(() => sum('enqueued') === sum('ended'));
     await run.system.stop(late);
     await until(async () => (await lines()).filter((line) => /(down|exit): shutdown/.test(line)).length === 2);
     expect((await lines()).filter((line) => /down|exit/.test(line))).toHaveLength(2);
   });
 
-  it('and from another node', async () => {
+  it('can be monitored and linked from another node', async () => {
     const { run, system, late, sum } = await stage({ messages: 1 });
     await using _ = run;
     const journal = await system.spawn(Journal, undefined, { node: 'main' });
     const watcher = await system.spawn(Early, { late, journal, messages: 0 }, { node: 'n2' });
     await until(async () => (await journal.ask.lines()).length === 2);
-    // It watches after it has asked: else perhaps once the other is there again, and nothing would end.
+    // Wait for the monitor and link. If they were set after the restart, the kill would not trigger them.
     await until(() => sum('enqueued') === sum('ended'));
     await system.kill('n1');
-    // The watch of the earlier life ends with it.
+    // The monitor and link fire when the node is killed.
     await until(async () => (await journal.ask.lines()).filter((line) => line.includes('killed')).length === 2);
-    // Each node learns for itself that another is up again.
+    // Each node learns separately that another is up again.
     await watcher.ask.meet('n1');
     watcher.tell.watchNow();
     await until(async () => (await journal.ask.lines()).includes('watches'));
@@ -113,23 +113,23 @@ describe('an actor that its restarted node has not started again yet', () => {
     await until(async () => (await journal.ask.lines()).includes('exit: shutdown'));
   });
 
-  it('gets what others told and asked it meanwhile, in order', async () => {
+  it('receives the tells and asks from other nodes in order', async () => {
     const { run, system, late } = await stage({ messages: 1 });
     await using _ = run;
     await system.kill('n1');
     await system.whenUp('n1');
-    // Its module takes a while to load.
+    // The actor's module is still loading.
     for (let n = 1; n <= 6_000; n++) {
       if (n % 100 === 0) await late.room();
       late.tell.hear(`${n}`);
     }
     const heard = (await late.ask.heard()).filter((what) => typeof what === 'string');
     expect(heard).toEqual(Array.from({ length: 6_000 }, (_, n) => `${n + 1}`));
-    // What came first knew only its address: it knows itself none the less.
+    // The first message knew only the actor's address, but `ctx.self` must still be complete.
     expect(await late.ask.hearOneself()).toBe('told');
   });
 
-  it('and whose module never loads, holds up nobody else', async () => {
+  it('and whose module never loads, blocks no other actor', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const prompt = await system.spawn(Journal, undefined, { node: 'n1', restart: 'permanent' });
@@ -141,7 +141,7 @@ describe('an actor that its restarted node has not started again yet', () => {
     const answer = settled(stuck.ask.heard(undefined, { timeout: 600_000 }));
     prompt.tell.note('first');
     expect(await prompt.ask.lines()).toEqual(['first']);
-    // It loads in the life after: what waited, the ask too, was lost with this one, and is counted.
+    // The module loads in the next incarnation. The waiting messages, including the ask, are counted as lost.
     const down = run.event('node-down');
     await system.kill('n1');
     expect((await down).lost).toBe(201);
@@ -151,8 +151,8 @@ describe('an actor that its restarted node has not started again yet', () => {
   });
 });
 
-describe('a stop of an actor whose node is being restarted', () => {
-  it('by its supervisor’s system is for good', async () => {
+describe('stopping an actor whose node is restarting', () => {
+  it('is permanent if the node is still down', async () => {
     const { run, system, late } = await stage({ messages: 1 });
     await using _ = run;
     await system.kill('n1');
@@ -161,17 +161,17 @@ describe('a stop of an actor whose node is being restarted', () => {
     expect(await settled(late.ask.heard())).toBe('TROUPE_DEAD_REF');
   });
 
-  it('by anyone else waits for it, and is for good too', async () => {
+  it('waits for the actor to start if the node is up, and is also permanent', async () => {
     const { run, system, late } = await stage({ messages: 1 });
     await using _ = run;
     await system.kill('n1');
     await system.whenUp('n1');
-    // It is not started again yet: its module is still loading.
+    // The actor has not restarted yet, because its module is still loading.
     await system.stop(late);
     expect(await settled(late.ask.heard())).toBe('TROUPE_DEAD_REF');
   });
 
-  it('that ended by this very stop is for good: the actor is not started again, to end the node again', async () => {
+  it('is permanent if the stop itself crashed the node, so that the actor cannot crash it again', async () => {
     await using run = await running({ nodes: [{ name: 'n1', restarts: 2 }] });
     const avenger = await run.system.spawn(Avenger, undefined, { node: 'n1', restart: 'permanent' });
     await run.system.stop(avenger);
@@ -179,7 +179,7 @@ describe('a stop of an actor whose node is being restarted', () => {
     expect(await settled(avenger.ask.get())).toBe('TROUPE_DEAD_REF');
   });
 
-  it('that the node had refused, since it was busy, is none: the actor is started again', async () => {
+  it('has no effect if the node rejected the request as busy, so the actor is restarted', async () => {
     await using run = await running({ nodes: 1 });
     const { system } = run;
     const [full, late] = await Promise.all([
@@ -193,7 +193,7 @@ describe('a stop of an actor whose node is being restarted', () => {
       return enqueued - begun;
     };
     await until(() => waiting() === 4);
-    // A node has at most 65,536 open requests at another.
+    // A node may have at most 65,536 open requests to another.
     const answers: unknown[] = [];
     const requests = Array.from({ length: 66_000 }, async () => answers.push(await settled(full.room())));
     await until(() => answers.length === 66_000 - 65_536);
@@ -204,7 +204,7 @@ describe('a stop of an actor whose node is being restarted', () => {
     expect(await late.ask.heard()).toEqual([]);
   });
 
-  it('ends with the system, where that is stopped meanwhile', async () => {
+  it('completes when the system is stopped meanwhile', async () => {
     const { run, system, late } = await stage({ messages: 1 });
     await system.kill('n1');
     const up = settled(system.whenUp('n1'));
@@ -212,12 +212,12 @@ describe('a stop of an actor whose node is being restarted', () => {
     await run[Symbol.asyncDispose]();
     expect(await up).toBe('TROUPE_STOPPED');
     expect(await stopped).toBeUndefined();
-    // Nothing has failed: it was meant.
+    // The shutdown was deliberate, so no error is logged.
     expect(run.log.filter(({ level }) => level === 'error')).toEqual([]);
   });
 });
 
-it('a router on a restarted node leaves out those of that node which had stopped', async () => {
+it('a router on a restarted node omits the actors of that node that had stopped', async () => {
   await using run = await running({ nodes: 1 });
   const { system } = run;
   const [stays, stops] = [await system.spawn(Worker), await system.spawn(Worker)];

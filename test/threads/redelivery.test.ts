@@ -1,4 +1,4 @@
-/** What a restarted node gets again. A file tells what was handled, since it outlives the node. */
+/** Tests redelivery after a node restart. Handled messages are logged to a file, which survives the crash. */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -38,7 +38,7 @@ const sum = (run: Running, name: keyof Counters): number =>
   [...run.system.counters().values()].reduce((total, counters) => total + counters[name], 0);
 
 describe('with redeliver: none', () => {
-  it('the restarted node gets nothing again, and all of it is counted', async () => {
+  it('the restarted node gets no messages again, and all are counted as lost', async () => {
     const { run, journal } = await start('none');
     await using _ = run;
     const up = run.event('node-up');
@@ -53,7 +53,7 @@ describe('with redeliver: none', () => {
 });
 
 describe('with redeliver: unbegun', () => {
-  it('the restarted node gets what no handler had begun, once, in order, and nothing that had begun', async () => {
+  it('the restarted node gets exactly the messages whose handler had not started, once and in order', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const up = run.event('node-up');
@@ -69,7 +69,7 @@ describe('with redeliver: unbegun', () => {
     expect(lines()).toHaveLength(1_011);
   });
 
-  it('the restarted node reads messages of the shapes that it knew, however large those were that announced them', async () => {
+  it('the restarted node can decode known shapes, however large the messages that announced them', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const up = run.event('node-up');
@@ -83,7 +83,7 @@ describe('with redeliver: unbegun', () => {
     expect(sum(run, 'deadMalformed')).toBe(0);
   });
 
-  it('a message that moves a buffer is lost with the node, and counted so', async () => {
+  it('a message that transfers a buffer is lost with the node, and counted', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const up = run.event('node-up');
@@ -98,13 +98,13 @@ describe('with redeliver: unbegun', () => {
     expect(sum(run, 'framesRefused')).toBe(0);
   });
 
-  it('messages sent while it restarts are kept for it, and asks fail', async () => {
+  it('tells sent during the restart are kept, and asks fail', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     journal.tell.note({ n: 1 });
     await until(() => lines().length === 1);
     await run.system.kill('n1');
-    // At once: it may be up again when this thread next looks.
+    // Ask immediately, because the node may be up again by the next turn.
     const asked = settled(journal.ask.ping());
     for (let n = 2; n <= 20; n++) journal.tell.note({ n });
     const other = await run.system.spawn(Journal, join(folder, 'other'), { node: 'main' });
@@ -115,7 +115,7 @@ describe('with redeliver: unbegun', () => {
     expect(sum(run, 'deadNodeDown')).toBe(0);
   });
 
-  it('an ask that was on its way fails, and is not handled behind its asker’s back', async () => {
+  it('an ask in flight fails, and is not handled after its caller has seen the failure', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const up = run.event('node-up');
@@ -129,7 +129,7 @@ describe('with redeliver: unbegun', () => {
     expect(lines()).toEqual([]);
   });
 
-  it('frames larger than a share of the ring come again too', async () => {
+  it('out-of-band frames are redelivered too', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     journal.tell.sleep(100);
@@ -140,7 +140,7 @@ describe('with redeliver: unbegun', () => {
     expect(lines()).toEqual(['exit', '1:300000', '2:300000', '3:300000', '4:300000']);
   });
 
-  it('a message that a full ring kept waiting is not lost', async () => {
+  it('a message that waited in the backlog of a full ring is not lost', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     journal.tell.exit('exit');
@@ -162,11 +162,11 @@ describe('with redeliver: unbegun', () => {
     expect(lines()).toEqual(['exit', ...numbers(1, 1_000).map((line) => `${line}:1000`)]);
   });
 
-  it('what a node sent there for the first time while it was down comes, though its sender is gone, too', async () => {
+  it('the first messages that a node sends during the restart arrive, even if the sender dies too', async () => {
     const { run, journal } = await start('unbegun', { backoff: { min: 1_000, factor: 1, jitter: 0 } });
     await using _ = run;
     const writer = await run.system.spawn(Writer, journal, { node: 'n2', restart: 'permanent' });
-    // The first restart waits for nothing; one that is ended before it is up is tried again after a second.
+    // The first restart is immediate. A start that is killed before it completes is retried after one second.
     await run.system.kill('n1');
     await until(async () => {
       await run.system.kill('n1');
@@ -180,7 +180,7 @@ describe('with redeliver: unbegun', () => {
     expect(lines()).toEqual(numbers(1, 100));
   });
 
-  it('what a node that ended had not sent yet is lost once, whoever reads the rest of its ring', async () => {
+  it('the unpublished messages of a dead sender are counted as lost once, whichever incarnation reads its ring', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const writer = await run.system.spawn(Writer, journal, { node: 'n2', restart: 'permanent' });
@@ -188,16 +188,16 @@ describe('with redeliver: unbegun', () => {
     await until(() => run.system.counters().get('n1')?.begun === 1);
     await writer.ask.write({ from: 1, to: 5 });
     writer.tell.writeAndExit({ from: 6, to: 8 });
-    // These, and what ended their node.
+    // The three notes, and the message that crashed their node.
     await until(() => sum(run, 'deadLostWithNode') === 4);
     await run.system.kill('n1');
     await until(() => lines().length >= 5);
     expect(lines()).toEqual(numbers(1, 5));
-    // The one that slept was begun.
+    // The sleep message had begun, so it is lost too.
     expect(sum(run, 'deadLostWithNode')).toBe(5);
   });
 
-  it('survives several lives', async () => {
+  it('messages survive several restarts', async () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const expected: string[] = [];
@@ -216,7 +216,7 @@ describe('with redeliver: unbegun', () => {
 });
 
 describe('with redeliver: begun', () => {
-  it('a message that ends its node twice is put into quarantine, and the others are handled', async () => {
+  it('a message that crashes its node twice is quarantined, and the others are handled', async () => {
     const { run, journal } = await start('begun');
     await using _ = run;
     for (let n = 1; n <= 5; n++) journal.tell.note({ n });
@@ -230,7 +230,7 @@ describe('with redeliver: begun', () => {
   });
 
   it.each(['exit', 'exitLater'] as const)(
-    'to blame is who ran then, or if nobody did, who awaited: %s',
+    'the running handler is blamed for a crash or, if none was running, those that were awaiting: %s',
     async (exit) => {
       const { run, journal } = await start('begun');
       await using _ = run;
@@ -248,7 +248,7 @@ describe('with redeliver: begun', () => {
   );
 
   it.each(['noteAndWait', 'noteAndPutAside'] as const)(
-    'nobody is to blame where the program ends the node: %s',
+    'no message is blamed when the program kills the node: %s',
     async (note) => {
       const { run, journal } = await start('begun');
       await using _ = run;
@@ -256,7 +256,7 @@ describe('with redeliver: begun', () => {
       journal.tell[note]({ n: 1 });
       for (let life = 1; life <= 4; life++) {
         await until(() => lines().length === life);
-        // It has written, and now it awaits: others are served.
+        // Another actor answers only after the handler has logged its note and yielded.
         await until(async () => (await settled(other.ask.ping())) === 'pong');
         const up = run.event('node-up');
         await run.system.kill('n1');
@@ -267,7 +267,7 @@ describe('with redeliver: begun', () => {
     },
   );
 
-  it('what was begun and had not ended is handled again', async () => {
+  it('a message whose handler had started but not finished is handled again', async () => {
     const { run, journal } = await start('begun');
     await using _ = run;
     journal.tell.noteAndWait({ n: 1 });
@@ -280,7 +280,7 @@ describe('with redeliver: begun', () => {
     expect(lines()).toEqual(['1', '1']);
   });
 
-  it('messages that were put aside hold up none behind them, however many they are', async () => {
+  it('stashed messages do not block later ones, however many there are', async () => {
     const { run } = await start('begun');
     await using _ = run;
     const counter = await run.system.spawn(Counter, undefined, { node: 'n1' });
@@ -288,13 +288,13 @@ describe('with redeliver: begun', () => {
     const padding = 'x'.repeat(500);
     for (let n = 1; n <= 2_000; n++) {
       counter.tell.add(padding as never);
-      // It comes behind them.
+      // This ask is behind the stashed messages.
       if (n % 100 === 0) expect(await counter.ask.get()).toBe(0);
     }
   });
 });
 
-describe('nodes that redeliver, whose actors wait for one another, and whose mailboxes hold more than a ring does', () => {
+describe('with redelivery, actors that wait for each other and mailboxes larger than a ring', () => {
   const flood = 30_000;
   const patient = { timeout: 60_000 };
   const knots = async (run: Running, ...nodes: string[]): Promise<KnotRef[]> =>
@@ -305,7 +305,7 @@ describe('nodes that redeliver, whose actors wait for one another, and whose mai
     hangTimeout: false as const,
   }));
 
-  it('let one go on that waits for room, where its answer is waited for', async () => {
+  it('a sender paused by backpressure continues if its receiver is waiting for its reply', async () => {
     await using run = await running({ nodes });
     const [sender, asker] = (await knots(run, 'n1', 'n2')) as [KnotRef, KnotRef];
     const answer = asker.ask.askAfter({ of: sender, milliseconds: 1_000 }, patient);
@@ -314,7 +314,7 @@ describe('nodes that redeliver, whose actors wait for one another, and whose mai
     await until(async () => (await asker.ask.taken(undefined, patient)) === flood);
   });
 
-  it('let an ask through that is behind the messages for one that waits for its asker', async () => {
+  it('an ask gets past the messages for an actor that is waiting for the caller of that ask', async () => {
     await using run = await running({ nodes });
     const [full, target, asker, sender] = (await knots(run, 'n1', 'n1', 'n2', 'n2')) as KnotRef[] &
       [KnotRef, KnotRef, KnotRef, KnotRef];
@@ -329,7 +329,7 @@ describe('nodes that redeliver, whose actors wait for one another, and whose mai
 });
 
 describe('a node that redelivers and stays down', () => {
-  it('gives its messages to the dead letters, with what they said, to be replayed', async () => {
+  it('moves its messages to the dead letters with their content, so that they can be replayed', async () => {
     const { run, journal } = await start('unbegun', { restarts: 0 });
     await using _ = run;
     const spare = await run.system.spawn(Journal, file, { node: 'n2' });
@@ -338,7 +338,7 @@ describe('a node that redelivers and stays down', () => {
     journal.tell.note({ n: 11, padding: move(new ArrayBuffer(8)) });
     await run.event('node-down');
     expect(sum(run, 'deadNodeDown')).toBe(10);
-    // The exit, and what nobody could keep.
+    // The exit message, and the one whose transferred buffer could not be kept.
     expect(sum(run, 'deadLostWithNode')).toBe(2);
     expect(sum(run, 'deadMalformed')).toBe(0);
     expect(run.system.deadLetters.list().map(({ payload }) => payload)).toContainEqual({ n: 7 });
@@ -348,14 +348,14 @@ describe('a node that redelivers and stays down', () => {
     expect(await settled(journal.ask.ping())).toBe('TROUPE_NODE_DOWN');
   });
 
-  it('and nobody else is told of the asks that a dead node had sent it', async () => {
+  it('does not fail unrelated asks that share correlation ids with those from a dead node', async () => {
     const nodes = [{ name: 'n1', redeliver: 'unbegun', restarts: 0 } as const, { name: 'n2' }, { name: 'n3' }];
     await using run = await running({ nodes });
     const journal = await run.system.spawn(Journal, file, { node: 'n1' });
     const writer = await run.system.spawn(Writer, journal, { node: 'n2' });
     const other = await run.system.spawn(Journal, file, { node: 'n3' });
     journal.tell.hang(60_000);
-    // Each node numbers its asks from 1.
+    // Each node numbers its asks from 1, so their ids overlap.
     await writer.ask.ask(50);
     const answer = settled(other.ask.sleep(1_000));
     await run.system.kill('n2');

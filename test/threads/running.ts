@@ -1,4 +1,4 @@
-/** Systems for tests: with quiet logs that can be read, and events that can be waited for. */
+/** Creates systems for tests, with captured logs and awaitable events. */
 
 import { loggerOf } from '@troupe/actors';
 import { type CreateOptions, createSystem, type Logger, type LogLevel, type System, type SystemEvent } from 'troupe';
@@ -13,7 +13,7 @@ export interface Running extends AsyncDisposable {
   readonly system: System;
   readonly events: readonly SystemEvent[];
   readonly log: readonly LogRecord[];
-  /** Resolves with the first event from now on, or in the past from `since` on, that matches. */
+  /** Resolves with the next matching event. */
   event<T extends SystemEvent['type']>(
     type: T,
     matches?: (event: SystemEvent & { type: T }) => boolean,
@@ -50,7 +50,7 @@ function recorder(log: LogRecord[]): Logger {
   return loggerOf((level) => (fields, text) => log.push({ level, fields, text }));
 }
 
-/** What an ask, or any promise, comes to: its value, or the code of its error. */
+/** Resolves with a promise's value, or with the code of its error. */
 export const settled = async (promise: Promise<unknown>): Promise<unknown> =>
   promise.then(
     (value) => value,

@@ -1,4 +1,6 @@
-/** A node that sleeps polls for the answer to an ask, and so reads its rings without having been woken by a port. */
+/**
+ * A sleeping node polls for the reply to an ask, so it reads its rings from the caller's context instead of a port's.
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -8,7 +10,7 @@ import { running } from './running.ts';
 
 const ASKS = 300;
 
-it('what comes while a program waits for its answer is not handled in that program’s async scope', async () => {
+it('messages that arrive while a program awaits a reply are not handled in the async context of that program', async () => {
   await using run = await running({ nodes: 1 });
   const witness = await run.system.spawn(Witness, undefined, { node: 'main' });
   const prompter = await run.system.spawn(Prompter, witness, { node: 'n1' });

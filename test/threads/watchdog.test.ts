@@ -8,7 +8,7 @@ const hasEnded = ({ events }: { events: readonly { type: string }[] }): boolean 
   events.some(({ type }) => type === 'node-down');
 
 describe('the watchdog', () => {
-  it('ends a node whose thread waits for ever, and says so', async () => {
+  it('terminates a node whose thread is blocked, and reports that it was waiting', async () => {
     await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 1_500 }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });
     const down = run.event('node-down');
@@ -17,11 +17,11 @@ describe('the watchdog', () => {
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
-  it('says when a node that is to end lingers in a native call, by an event and in the log', async () => {
+  it('emits an event and logs a warning when a native call delays termination', async () => {
     await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 1_000 }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });
     const [lingers, down] = [run.event('node-lingers'), run.event('node-down')];
-    // Seconds on any machine; how many does not matter.
+    // This takes several seconds on any machine. The exact time does not matter.
     victim.tell.hash(12_000_000);
     expect(await lingers).toMatchObject({ node: 'n1', reason: expect.stringMatching(/native call/) });
     expect(run.log.some(({ level, text }) => level === 'warn' && text?.includes('native call'))).toBe(true);
@@ -30,7 +30,7 @@ describe('the watchdog', () => {
     await until(async () => (await settled(victim.ask.get())) === 0);
   });
 
-  it('leaves alone a node that works hard and still turns its loop, and one that sleeps', async () => {
+  it('ignores a busy node that still runs its event loop, and an idle one', async () => {
     await using run = await running({
       nodes: [
         { name: 'n1', hangTimeout: 2_000 },
@@ -38,15 +38,15 @@ describe('the watchdog', () => {
       ],
     });
     const busy = await run.system.spawn(Victim, undefined, { node: 'n1' });
-    // Longer than its time. A machine that gives a thread nothing for so long is taken for a hang.
+    // The total exceeds hangTimeout. A thread that got no CPU time for that long would be treated as hung.
     for (let i = 0; i < 80; i++) await busy.ask.spin(30);
     expect(hasEnded(run)).toBe(false);
   });
 
-  it('takes its own stall for what it is', async () => {
+  it('does not blame a node for a stall of its own thread', async () => {
     await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 1_000 }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1' });
-    // Node and watchdog are silent for longer than its time. The watchdog looks again before the node has turned its loop.
+    // Both threads are blocked for longer than hangTimeout, and the watchdog resumes before the node does.
     const spin = victim.ask.spin(1_400);
     const until = performance.now() + 1_300;
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -55,7 +55,7 @@ describe('the watchdog', () => {
     expect(hasEnded(run)).toBe(false);
   });
 
-  it('is off under a debugger', async () => {
+  it('is disabled under a debugger', async () => {
     inspector.open(0);
     try {
       await using run = await running({ nodes: [{ name: 'n1', hangTimeout: 200 }] });
@@ -67,14 +67,14 @@ describe('the watchdog', () => {
     }
   });
 
-  it('is off for a node that says so', async () => {
+  it('is disabled by hangTimeout: false', async () => {
     await using run = await running({ nodes: [{ name: 'n1', hangTimeout: false }] });
     const victim = await run.system.spawn(Victim, undefined, { node: 'n1' });
     expect(await victim.ask.spin(700)).toBe('done');
     expect(hasEnded(run)).toBe(false);
   });
 
-  it('is not needed for the end of a system: a node that hangs hardly makes it longer than the time it was given', async () => {
+  it('is not needed for shutdown: a hung node barely delays it beyond the drain timeout', async () => {
     const { system } = await running({ nodes: [{ name: 'n1', hangTimeout: false }] });
     const victim = await system.spawn(Victim, undefined, { node: 'n1' });
     victim.tell.hang();

@@ -32,7 +32,7 @@ test('a Node that is too old gets help, and is told so by every command', async 
   const onOldNode = ['--import', `data:text/javascript,${encodeURIComponent(old)}`, MAIN];
   expect((await run(process.execPath, [...onOldNode, '--help'])).stdout).toContain('doctor');
   await expect(run(process.execPath, [...onOldNode, 'sim', 'raft'])).rejects.toMatchObject({
-    stderr: expect.stringContaining('TroupeError: Expected Node 24 or later, got 20.20.2.'),
+    stderr: expect.stringContaining('TroupeError: Troupe needs Node.js 24 or later, but this is 20.20.2.'),
   });
 });
 

@@ -1,7 +1,8 @@
 /**
- * The compute pool: threads for stateless work, shared by all nodes of a system, as many as there are cores. One pool costs
- * less than one a node, and work that takes long leaves the nodes' loops alone. piscina runs it; it is loaded and started
- * with the first task. Orders and outcomes are bytes here (see `work.ts` in actors), so values keep the rules of messages.
+ * The compute pool: worker threads for stateless tasks, shared by all nodes of a system. One pool is cheaper than one
+ * per node, and it keeps long computations off the nodes' event loops. It is built on piscina, which is loaded when the
+ * first task arrives. Tasks and results are encoded (see `work.ts` in @troupe/actors), so they follow the same value
+ * rules as messages.
  */
 
 import {
@@ -19,22 +20,34 @@ import type PQueue from 'p-queue';
 import type { Piscina } from 'piscina';
 import { totalLogger } from './log.ts';
 
+/** Options for the pool of threads that runs compute tasks. */
 export interface ComputePoolOptions {
-  /** Threads. Default: as many as there are cores. */
+  /**
+   * The maximum number of threads.
+   *
+   * @default the number of CPU cores
+   */
   readonly threads?: number;
-  /** Tasks that may wait for a thread; one more is refused. Default 4,096. */
+  /**
+   * The maximum number of tasks waiting for a thread. Further tasks fail with `TROUPE_COMPUTE_FULL`.
+   *
+   * @default 4_096
+   */
   readonly queueMax?: number;
 }
 
 const QUEUE_MAX_DEFAULT = 4_096;
-/** A thread that has nothing to do for so long is let go. Milliseconds. */
+/** How long a thread may be idle before it is stopped, in milliseconds. */
 const IDLE = 10_000;
 
 interface Threads {
   readonly pool: Piscina;
-  /** As many tasks at once as there are threads. Those that wait in piscina do so for threads that it has, not for those that it may have. */
+  /**
+   * Limits concurrency to `threadsMax`. Tasks queued inside piscina would wait for existing threads instead of new
+   * ones.
+   */
   readonly tasks: PQueue;
-  /** Why it has no thread, and gets none. */
+  /** The error that left the pool permanently without threads. */
   failure: unknown;
 }
 
@@ -67,14 +80,14 @@ export class PiscinaPool implements ComputePool {
       const error = threads?.failure ?? thrown;
       throw actorError(
         'TROUPE_COMPUTE_LOST',
-        `Expected the task '${order.name}' to end, got the end of its thread: ${plainError(error).message}`,
+        `The thread running task '${order.name}' exited before the task finished: ${plainError(error).message}`,
         { task: order.name, url: order.url },
         error,
       );
     }
   }
 
-  /** Ends all threads, whatever they do. */
+  /** Terminates all threads, including those that are running a task. */
   async close(): Promise<void> {
     this.isClosed = true;
     const threads = await this.threads?.catch(() => undefined);
@@ -89,24 +102,28 @@ export class PiscinaPool implements ComputePool {
         minThreads: 1,
         maxThreads: this.threadsMax,
         idleTimeout: IDLE,
-        // Else a thread blocks between tasks: what one has left running stands still, and fails whichever comes next.
+        // With atomics, a thread blocks between tasks. Work that a task left running would freeze, then fail the next
+        // task.
         atomics: 'disabled',
       });
       const threads: Threads = { pool, tasks: new Queue({ concurrency: this.threadsMax }), failure: undefined };
       pool.on('error', (error) => this.onIdleEnd(threads, error));
       return threads;
     } catch (error) {
-      // The next task tries again.
+      // Let the next task try again.
       this.threads = undefined;
       throw error;
     }
   }
 
-  /** A thread has ended that had no task: by what one had left running, or before its first. */
+  /**
+   * Handles a thread that exited with no task, either during startup or because of work that an earlier task left
+   * running.
+   */
   private onIdleEnd(threads: Threads, error: unknown): void {
-    this.log.warn({ err: error }, 'a thread of the compute pool has ended while it had no task');
+    this.log.warn({ err: error }, 'an idle compute pool thread exited');
     if (threads.pool.threads.length > 0 || this.isClosed) return;
-    // piscina starts none in its place, and tasks would wait for ever.
+    // piscina does not replace the last thread, so queued tasks would wait forever.
     threads.failure = error;
     this.threads = undefined;
     void end(threads);
@@ -116,13 +133,13 @@ export class PiscinaPool implements ComputePool {
     const { queueMax, threadsMax } = this;
     return actorError(
       'TROUPE_COMPUTE_FULL',
-      `Expected at most ${queueMax} tasks to wait for the compute pool's ${threadsMax} threads, got one more: '${task}'. Await some before the next, or allow more by compute: { queueMax }.`,
+      `Cannot run task '${task}': ${queueMax} tasks are already waiting for the compute pool's ${threadsMax} threads. Await some tasks before submitting more, or raise compute.queueMax.`,
       { task, queueMax, threads: threadsMax },
     );
   }
 }
 
-/** Fails what waits, before anything of it would have new threads started. */
+/** Clears the queue first, so that waiting tasks do not start new threads. */
 function end({ pool, tasks }: Threads): Promise<void> {
   tasks.clear();
   return pool.destroy();
@@ -134,4 +151,4 @@ function positive(option: string, value: number): number {
 }
 
 const stopped = (): Error =>
-  actorError('TROUPE_STOPPED', 'Expected a running system to compute on, got one that is stopping or has stopped.');
+  actorError('TROUPE_STOPPED', 'Cannot run a compute task: the system is stopping or has stopped.');

@@ -1,4 +1,4 @@
-/** What a thread of the compute pool does: loads a task's module, runs the task, and tells its outcome. */
+/** The entry point of a compute pool thread. Loads a task's module, runs the task and returns the encoded result. */
 
 import { setImmediate } from 'node:timers/promises';
 import * as util from 'node:util';
@@ -22,7 +22,10 @@ export default async function work(order: WorkOrder): Promise<WorkBytes> {
   }
 }
 
-/** A rejection that nobody awaits ends the thread while its own task is there to fail; what was printed is out before the outcome. */
+/**
+ * Waits one turn of the event loop, so that an unhandled rejection fails the task that caused it. Then flushes stdout
+ * and stderr, so that the task's output appears before its result.
+ */
 async function settle(): Promise<void> {
   await setImmediate();
   for (const stream of [process.stdout, process.stderr])

@@ -1,4 +1,4 @@
-/** What a node had said, asked and owned before it ended: its next life begins without any of it. */
+/** A node's next incarnation must not inherit the requests, replies or names of the previous one. */
 
 import * as util from 'node:util';
 import { MessageChannel } from 'node:worker_threads';
@@ -10,7 +10,7 @@ import type { RingMade } from './outbound-lane.ts';
 import { createDoorbellMemory, createRingMemory, Doorbell, RingWriter } from './ring/index.ts';
 
 const endings: (() => void)[] = [];
-/** Ends when the test says so. */
+/** Finishes stopping only when the test lets it. */
 const Reluctant = defineActor(import.meta, 'Reluctant', {
   init: () => ({}),
   on: { get: () => 1 },
@@ -41,7 +41,7 @@ function end(stage: Stage, node: number): void {
 
 const tableOf = ({ names }: Kernel) => (names as unknown as { readonly table: ReadonlyMap<string, unknown> }).table;
 
-it('an answer to what it had asked does not go to its next life, which numbers its requests anew', async () => {
+it('a reply to a dead node does not reach its next incarnation, which reuses request ids', async () => {
   await using stage = new Stage();
   const id = stage.idOf((await stage.system.spawn(Reluctant, undefined, { node: 'main' })) as never);
   {
@@ -59,7 +59,7 @@ it('an answer to what it had asked does not go to its next life, which numbers i
   expect(next.heard.map(({ payload }) => (payload as { request?: number }).request)).not.toContain(1);
 });
 
-it('its names are free, and it is given none that it had asked for', async () => {
+it('a dead node loses its names, including those it was still waiting for', async () => {
   await using stage = new Stage();
   using owner = new HostileNode(stage, 2);
   using node = new HostileNode(stage, 1);
@@ -77,7 +77,7 @@ it('its names are free, and it is given none that it had asked for', async () =>
   expect([...tableOf(stage.kernel).keys()]).toEqual([]);
 });
 
-it('who monitors an actor of it, or links to one, while it is down is told so once', async () => {
+it('monitoring or linking to an actor on a node that is down gives one signal each', async () => {
   await using stage = new Stage();
   new HostileNode(stage, 1)[Symbol.dispose]();
   end(stage, 1);
@@ -91,13 +91,13 @@ it('who monitors an actor of it, or links to one, while it is down is told so on
   expect(await watcher.ask.downs()).toBe(2);
 });
 
-it('what it had said to this node is heard at once, though its messages wait for room', async () => {
+it('the control messages of a dead node are handled immediately, even if its tells are blocked', async () => {
   await using stage = new Stage();
   const slow = await stage.system.spawn(Slow, undefined, { node: 'main', mailbox: { capacity: 1 } });
   const target = stage.idOf(slow as never);
   {
     using before = new HostileNode(stage, 1);
-    // More than this node takes beyond a full mailbox; the rest fits into the ring.
+    // More than the overflow allowance. The rest stay in the ring.
     for (let n = 0; n < 6_000; n++) await before.say(DATA, { type: FrameType.Tell, target });
     await before.say(REPLY, { type: FrameType.Control, payload: { op: 'no-such' } });
     before.publish();
@@ -110,7 +110,7 @@ it('what it had said to this node is heard at once, though its messages wait for
   await stage.until('all messages to be handled', () => stage.counters.ended === 6_000);
 });
 
-it('a ring that it had offered to this life is not read again where main, which had not heard of that, passes it on', async () => {
+it('a ring that a dead writer had already offered is not read again when main hands it over', async () => {
   await using stage = new Stage();
   const slow = await stage.system.spawn(Slow, undefined, { node: 'main' });
   const memory = createRingMemory(1 << 16, { redelivers: true });

@@ -1,6 +1,6 @@
 export type Draw = (n: number) => number;
 
-/** Integers below n, the same for the same seed. */
+/** Returns a seeded generator of integers from 0 to `n - 1`. */
 export function generator(seed: number): Draw {
   let state = (seed * 0x9e37_79b9) >>> 0 || 1;
   return (n) => {

@@ -1,4 +1,4 @@
-/** A module that is never done loading. */
+/** A module that never finishes loading. */
 
 export const defined = true;
 await new Promise(() => {});

@@ -1,11 +1,14 @@
-/** A node that asks without end, and never reads what it is told: what is kept for it has bounds, and what is beyond is refused or counted. */
+/**
+ * A peer that sends endless requests and never reads replies must use only bounded memory. The excess is rejected or
+ * counted.
+ */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { defineActor, defineTopic, FrameType } from '@troupe/actors';
 import { describe, expect, it } from 'vitest';
 import { DATA, HostileNode, Stage } from './hostile-node.fixture.ts';
 
-/** As in `control.ts`, `node-quota.ts` and `outbound-lane.ts`. */
+/** These match the limits in `control.ts`, `node-quota.ts` and `outbound-lane.ts`. */
 const REQUESTS_OPEN_MAX = 65_536;
 const QUOTA = 262_144;
 const REPLIES_WAITING_MAX = 65_536;
@@ -33,25 +36,25 @@ async function say(other: HostileNode, times: number, message: (i: number) => ob
   await other.isRead();
 }
 
-/** What it was told by now, besides that it came up. */
+/** Returns what the peer has received so far, except the `recovered` notice. */
 function told(other: HostileNode): unknown[] {
   other.drain();
-  // Its reading wakes nobody: it has doorbells of its own.
+  // The peer has its own doorbells, so reading does not wake the kernel. Publishing does.
   other.publish();
   return other.heard
     .map(({ payload }) => payload)
     .filter((payload) => (payload as { op?: string } | undefined)?.op !== 'recovered');
 }
 
-/** It reads a stream that never ends, and has given no credit yet. */
+/** Opens an infinite stream for the peer without granting any credit. */
 async function openStream(stage: Stage, other: HostileNode): Promise<void> {
   const full = await stage.system.spawn(Full, undefined, { node: 'main' });
   await other.say(DATA, { type: FrameType.Ask, kind: 2, target: stage.idOf(full as never), correlation: 1 });
   await other.isRead();
 }
 
-describe('of a node that asks without end', { timeout: 60_000 }, () => {
-  it('so many requests are open, and the next is refused', async () => {
+describe('with a peer that sends endless requests, a node', { timeout: 60_000 }, () => {
+  it('limits the open requests and rejects the next one', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const full = await stage.system.spawn(Full, undefined, { node: 'main', shutdown: 10 });
@@ -63,7 +66,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(told(other)).toEqual([]);
     await other.control({ op: 'room', id, wait: REQUESTS_OPEN_MAX, request: REQUESTS_OPEN_MAX + 1 });
     expect(await other.answerTo(REQUESTS_OPEN_MAX + 1)).toMatchObject({ error: { code: 'TROUPE_NODE_BUSY' } });
-    // All get their answer in the end, and others may come.
+    // All pending requests are answered eventually, and new ones are accepted again.
     await stage.system.stop(full);
     await stage.until('all to be answered', () => told(other).length > REQUESTS_OPEN_MAX);
     await other.control({ op: 'name-find', name: 'nobody', request: REQUESTS_OPEN_MAX + 2 });
@@ -71,7 +74,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('and wants no answer, none waits: what may take a while has to be a request', async () => {
+  it('rejects a slow operation that has no request id', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const full = await stage.system.spawn(Full, undefined, { node: 'main', shutdown: 10 });
@@ -89,7 +92,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     ).toBeUndefined();
   });
 
-  it('so many monitors stand, and the next is told why it does not', async () => {
+  it('limits the monitors, and reports the reason to the next watcher', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const id = stage.idOf((await stage.system.spawn(Full, undefined, { node: 'main' })) as never);
@@ -105,24 +108,24 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(told(other)).toHaveLength(1);
   });
 
-  it('and does not read what it is told, so many signals wait, and the next are dropped and counted', async () => {
+  it('limits the signals queued for a peer that does not read, and counts those it drops', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
-    // Its ring takes some thousands besides.
+    // The ring holds a few thousand more.
     await say(other, 2 * REPLIES_WAITING_MAX, (i) => ({ op: 'name-find', name: 'nobody', request: i + 1 }));
     await stage.until('the first drops', () => stage.counters.repliesDropped > 0);
     const dropped = stage.counters.repliesDropped;
-    // Requests of this node are refused to who makes them.
+    // This node's own requests to the peer are rejected locally.
     const ref = stage.kernel.refs.known(1, 7);
     await expect(stage.kernel.control.call(1, { op: 'describe-wait', id: ref.id })).rejects.toMatchObject({
       code: 'TROUPE_NODE_BUSY',
     });
-    // An answer of a handler has room besides: there are no more than it has asked for.
+    // A handler's reply is still queued, because replies are bounded by the peer's own asks.
     const full = await stage.system.spawn(Full, undefined, { node: 'main' });
     await other.say(DATA, { type: FrameType.Ask, kind: 0, target: stage.idOf(full as never), correlation: 3 });
     await other.isRead();
     expect(stage.counters).toMatchObject({ failed: 0, repliesDropped: dropped });
-    // Once it reads, it is served again.
+    // Once the peer reads, it is served again.
     await stage.until('all that waited', () => {
       return told(other).length + stage.counters.repliesDropped >= 2 * REPLIES_WAITING_MAX;
     });
@@ -132,7 +135,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('but no end of a tie is, of which one turn may have one for each actor', async () => {
+  it('never drops termination signals, of which one turn can produce one per actor', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const actor = await stage.system.spawn(Full, undefined, { node: 'main' });
@@ -146,7 +149,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(told(other).at(-1)).toMatchObject({ request: 1 });
   });
 
-  it('nor what is published, of which half as much waits: its answers have room', async () => {
+  it('limits published messages to half of the queue, which leaves space for replies', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const news = defineTopic<number>('news');
@@ -158,7 +161,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(told(other).at(-1)).toMatchObject({ request: 1 });
   });
 
-  it('and streams go on, whatever was published', async () => {
+  it('keeps streams running when published messages fill their share', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     await openStream(stage, other);
@@ -171,7 +174,7 @@ describe('of a node that asks without end', { timeout: 60_000 }, () => {
     expect(told(other).at(-1)).toMatchObject({ op: 'stream-item', value: 0 });
   });
 
-  it('nor the items of a stream that it has credit for: it ends, and is told so, and its actor goes on', async () => {
+  it('ends a stream with an error instead of dropping its items, and its actor keeps running', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     await openStream(stage, other);

@@ -1,4 +1,4 @@
-/** A module that nobody has loaded yet. */
+/** A module that is not loaded until a test asks for it. */
 
 import { defineActor } from '@troupe/actors';
 

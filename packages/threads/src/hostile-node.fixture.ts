@@ -1,4 +1,4 @@
-/** A kernel on rings, and beside it, in the same thread, another node that says whatever a test wants it to say. */
+/** A real kernel on rings, and a fake peer node in the same thread that sends whatever a test specifies. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as util from 'node:util';
@@ -35,10 +35,10 @@ import { RingTransport } from './ring-transport.ts';
 
 export { DATA, REPLY };
 
-/** Turns within which whatever is to happen happens, or the test says what did not. */
+/** How many event loop turns to wait for a condition before failing. */
 const TURNS_MAX = 20_000;
 
-/** A ref as its node writes it, to wherever: see `RefData`. */
+/** A ref with arbitrary wire data (see `RefData`). */
 export class Forged {
   readonly data: unknown;
 
@@ -53,7 +53,7 @@ const references: ReferenceHook = {
   decode: (data) => new Forged(data),
 };
 
-/** What the node says on a lane, in the order of `RingWriter.write`; what is left out is 0 or undefined. */
+/** The fields of a frame, in the order of `RingWriter.write`. Omitted fields are 0 or `undefined`. */
 export interface Said {
   readonly type: number;
   readonly kind?: number;
@@ -65,13 +65,13 @@ export interface Said {
   readonly extra?: unknown;
 }
 
-/** The kernel under attack, of node 0, `main`; or of node 1, `n1`, where home is what is hostile. */
+/** The kernel under test. It is node 0 (`main`), or node 1 (`n1`) when the test fakes the main node. */
 export class Stage implements AsyncDisposable {
   readonly kernel: Kernel;
   readonly transport: RingTransport;
   readonly system: System;
   readonly warnings: string[] = [];
-  /** What would have ended the node. */
+  /** Uncaught errors, which would have crashed a real node. */
   readonly thrown: unknown[] = [];
   private readonly onThrown = (error: unknown): void => {
     this.thrown.push(error);
@@ -111,13 +111,13 @@ export class Stage implements AsyncDisposable {
     return readCounters(this.kernel.stats);
   }
 
-  /** The id under which the actor is known to other nodes. */
+  /** Returns the id by which other nodes address the actor. */
   idOf(ref: Ref<never>): number {
     const { cell } = ref as unknown as { readonly cell: Parameters<Kernel['refs']['exportId']>[0] };
     return this.kernel.refs.exportId(cell);
   }
 
-  /** Resolves when it holds. @throws (rejects) with `what` when it does not within so many turns */
+  /** Resolves when the condition holds. Rejects, naming `what`, after TURNS_MAX turns. */
   async until(what: string, holds: () => boolean): Promise<void> {
     for (let turn = 0; !holds(); turn++) {
       if (turn === TURNS_MAX) throw new Error(`Expected ${what} within ${TURNS_MAX} turns, got none.`);
@@ -125,7 +125,7 @@ export class Stage implements AsyncDisposable {
     }
   }
 
-  /** The number of the first request of this sort that the other node is sent. */
+  /** Waits for the peer to receive a control message with this `op`, and returns its request id. */
   async heard(other: HostileNode, op: string): Promise<number> {
     const find = () => other.heard.find(({ payload }) => (payload as { op?: unknown } | undefined)?.op === op);
     await this.until(`a message '${op}'`, () => {
@@ -148,11 +148,11 @@ export class Stage implements AsyncDisposable {
   }
 }
 
-/** The other side: writes what it wants, on the lane that it wants, and reads what it is told. */
+/** The fake peer. It writes arbitrary frames to either lane, and records the frames it receives. */
 export class HostileNode implements Disposable {
   readonly node: number;
   readonly channel = new MessageChannel();
-  /** Control messages and answers to it, as they came. */
+  /** The frames received, in order. */
   readonly heard: { readonly type: number; readonly correlation: number; readonly payload: unknown }[] = [];
   private readonly stage: Stage;
   private readonly doorbells = createDoorbellMemory(3);
@@ -173,7 +173,7 @@ export class HostileNode implements Disposable {
     return (this.writers.get(lane) as { readonly memory: RingMemory }).memory;
   }
 
-  /** What it says is read in a later turn. @throws (rejects) where the ring is never read again */
+  /** Writes a frame, which is read in a later turn. Rejects if the ring stays full. */
   async say(lane: Lane, said: Said): Promise<void> {
     const { writer } = this.writers.get(lane) as { readonly writer: RingWriter };
     const { type, kind = 0, target = 0, sender = 0, correlation = 0, deadline = 0, payload, extra } = said;
@@ -186,7 +186,7 @@ export class HostileNode implements Disposable {
     }
   }
 
-  /** A control message, published. */
+  /** Writes and publishes a control message. */
   async control(message: object): Promise<void> {
     await this.say(REPLY, { type: FrameType.Control, payload: message });
     this.publish();
@@ -197,7 +197,7 @@ export class HostileNode implements Disposable {
     this.channel.port2.postMessage(0);
   }
 
-  /** Resolves when all that was said has been read. */
+  /** Resolves when the kernel has read all frames. */
   async isRead(): Promise<void> {
     this.publish();
     for (const { writer, memory } of this.writers.values())
@@ -241,7 +241,7 @@ export class HostileNode implements Disposable {
 
   private readonly readers: RingReader[] = [];
 
-  /** Reads what it was told so far. */
+  /** Reads the frames received so far. */
   drain(): void {
     for (const reader of this.readers) {
       reader.drain(1 << 20, {
@@ -254,7 +254,7 @@ export class HostileNode implements Disposable {
     }
   }
 
-  /** The answer to a request of its own. */
+  /** Waits for the answer to one of the peer's requests. */
   async answerTo(request: number): Promise<{ readonly value?: unknown; readonly error?: unknown }> {
     const find = () =>
       this.heard.find(({ payload }) => (payload as { request?: unknown } | undefined)?.request === request);

@@ -1,7 +1,7 @@
 /**
- * A node that says anything at all, by sound rings: each frame is understood, or refused and counted; none ends the kernel
- * that it is said to. What frames do that are damaged is shown in `ring/`. TROUPE_HOSTILE_FRAMES sets how many (default
- * 20,000); TROUPE_TORTURE_SEED which.
+ * Fuzzes a kernel with arbitrary frames in intact rings. Each frame must be handled, or rejected and counted, without
+ * crashing the kernel. Corrupted rings are tested in `ring/`. TROUPE_HOSTILE_FRAMES sets the number of frames (default
+ * 20,000), and TROUPE_TORTURE_SEED sets the seed.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -72,7 +72,7 @@ function anything(draw: Draw, depth = 0): unknown {
   }
 }
 
-/** Of the sort that the field asks for, more often than not: so that what is said gets beyond the first look. */
+/** Usually returns a value of the right type for the field, so that messages get past the first validation. */
 function plausible(field: string, draw: Draw): unknown {
   if (draw(4) === 0) return anything(draw);
   switch (field) {
@@ -119,7 +119,7 @@ function message(draw: Draw): unknown {
 }
 
 describe('a hostile node', () => {
-  it(`ends nothing by ${FRAMES} frames of any type, for any target, with anything in them`, {
+  it(`cannot crash a kernel with ${FRAMES} frames of arbitrary type, target and content`, {
     timeout: 300_000,
   }, async () => {
     const draw = generator(SEED);
@@ -147,12 +147,12 @@ describe('a hostile node', () => {
     expect(stage.counters.framesRefused).toBeGreaterThan(FRAMES / 10);
     expect(stage.counters.enqueued).toBeGreaterThan(0);
     expect(stage.warnings).toContain('a frame was refused');
-    // The node goes on.
+    // The node still works.
     const fresh = await system.spawn(Patient, undefined, { node: 'main' });
     expect(await fresh.ask.ask('well')).toBe('well');
   });
 
-  it('ends nothing by what it says on the port that announces rings', async () => {
+  it('cannot crash a kernel with malformed ring announcements', async () => {
     const draw = generator(SEED);
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
@@ -169,13 +169,13 @@ describe('a hostile node', () => {
       { ...made, lane: 7 },
       { ...made, lane: '__proto__' },
       { ...made, id: 1 },
-      // Another node's, which it would settle.
+      // The id of another node's ring, which this peer could then settle.
       { ...made, id: '2/1/0' },
       { ...made, memory: { ...memory, data: new SharedArrayBuffer(100) } },
       { ...made, memory: { ...memory, spill: kept.spill } },
       { ...made, memory: kept, survives: null },
       { ...made, memory: kept, survives: { asksSince: 'x' } },
-      // It has said so already.
+      // A second ring for the same lane.
       made,
     ];
     for (const one of wrong) other.channel.port2.postMessage(one);
@@ -194,7 +194,7 @@ describe('a hostile node', () => {
     await stage.until('every ring to be refused', () => stage.counters.framesRefused - before >= refused);
     expect(stage.counters.framesRefused - before).toBe(refused);
     expect(stage.thrown).toEqual([]);
-    // Its own rings are read as before.
+    // The peer's valid rings are still read.
     const patient = await stage.system.spawn(Patient, undefined, { node: 'main' });
     await other.say(DATA, {
       type: FrameType.Ask,

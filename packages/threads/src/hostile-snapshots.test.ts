@@ -1,4 +1,7 @@
-/** What a node says of a snapshot is another thread's word: it is refused and counted, it ends that snapshot at most, and never a node. */
+/**
+ * Malformed snapshot messages from a peer are rejected and counted. They may abort that snapshot, but never crash a
+ * node.
+ */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as util from 'node:util';
@@ -10,7 +13,7 @@ import { DATA, HostileNode, REPLY, Stage } from './hostile-node.fixture.ts';
 
 const Keeper = defineActor(import.meta, 'Keeper', { init: () => ({ items: 0 }), on: { get: (state) => state.items } });
 
-/** Runs while its state is copied. */
+/** A hook that runs while the Flooder's state is being copied. */
 const flood = { run: (): void => {} };
 const Flooder = defineActor(import.meta, 'Flooder', {
   init: () => ({
@@ -34,14 +37,14 @@ const part = (record: unknown): object => {
   return piece(bytes, bytes.length);
 };
 
-/** Home takes a snapshot, in which both others have a part. */
+/** Starts a snapshot on the main node that involves both peers. */
 async function taking(
   stage: Stage,
   first: HostileNode,
 ): Promise<{ end: Promise<SystemSnapshot | unknown>; id: string }> {
   const end = stage.system.snapshot({ timeout: 5_000 }).catch((error: unknown) => error);
   const [id] = stage.kernel.snapshots.takings.keys();
-  // Those of the one before may come late.
+  // Match by id, because markers of the previous snapshot may arrive late.
   await stage.until('its marker', () => {
     first.drain();
     return first.heard.some(({ payload }) => (payload as { id?: unknown } | null)?.id === id);
@@ -70,8 +73,8 @@ async function answers(node: HostileNode, id: string, said: readonly object[]): 
 const DONE = { op: 'snapshot-done', pieces: 0, lastId: 5, root: 0 };
 const doneOf = (pieces: number): object => ({ ...DONE, pieces });
 
-describe('home, which takes snapshots', () => {
-  it('ends one in which a part is malformed, names the node, and takes the next', async () => {
+describe('the main node, while taking a snapshot,', () => {
+  it('aborts on a malformed part, names the node, and can take the next snapshot', async () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using two = new HostileNode(stage, 2);
@@ -86,7 +89,7 @@ describe('home, which takes snapshots', () => {
       [{ op: 'snapshot-part', definitions: [], piece: { bytes: new ArrayBuffer(4), ends: new ArrayBuffer(3) } }],
       [DONE, DONE],
       [DONE, piece(new Uint8Array(0))],
-      // One was lost on its way.
+      // One piece was lost in transit.
       [part(1), doneOf(2)],
     ];
     for (const said of wrong) {
@@ -105,7 +108,7 @@ describe('home, which takes snapshots', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('keeps no more of definitions than of records: all of it counts', async () => {
+  it('counts definitions toward maxBytes, as well as records', async () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using _two = new HostileNode(stage, 2);
@@ -116,7 +119,7 @@ describe('home, which takes snapshots', () => {
     expect(await end).toMatchObject({ data: { reason: 'more bytes than allowed', node: 'n1' } });
   });
 
-  it('has in it what was asked and is on its way, but for what was cancelled ahead of that', async () => {
+  it('includes asks in flight, except those cancelled in advance', async () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using two = new HostileNode(stage, 2);
@@ -132,7 +135,7 @@ describe('home, which takes snapshots', () => {
     expect(asks).toEqual([8 * nodes.length + 1]);
   });
 
-  it('says of one whose records are malformed what node has made them, when it is looked into', async () => {
+  it('names the node that sent malformed records when the snapshot is read', async () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using two = new HostileNode(stage, 2);
@@ -163,7 +166,7 @@ describe('home, which takes snapshots', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('tries again where its last attempt may be what a node has too many of: the first is refused at once', async () => {
+  it('retries after a too-many-snapshots rejection that its previous attempt may have caused, but not after a first attempt', async () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using _two = new HostileNode(stage, 2);
@@ -186,7 +189,7 @@ describe('home, which takes snapshots', () => {
     expect(await second).toMatchObject({ data: { reason: 'timed out' } });
   });
 
-  it('is told of snapshots that it does not take, and says that they are over', async () => {
+  it('answers messages about unknown snapshots with snapshot-over', async () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using _two = new HostileNode(stage, 2);
@@ -201,8 +204,8 @@ describe('home, which takes snapshots', () => {
   });
 });
 
-describe('a node that has a part in snapshots', () => {
-  it('records as many as it may, whatever markers come, and gives them up where it is told so by home alone', async () => {
+describe('a worker node that takes part in snapshots', () => {
+  it('limits its concurrent recordings, and abandons them only when the main node says so', async () => {
     await using stage = new Stage({ index: 1 });
     using home = new HostileNode(stage, 0);
     using other = new HostileNode(stage, 2);
@@ -230,7 +233,7 @@ describe('a node that has a part in snapshots', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('says all of what it has recorded, though home has not read its answers for long', async () => {
+  it('sends its whole recording even if its reply queue to the main node is full', async () => {
     await using stage = new Stage({ index: 1 });
     using home = new HostileNode(stage, 0);
     using other = new HostileNode(stage, 2);
@@ -248,7 +251,7 @@ describe('a node that has a part in snapshots', () => {
     const said = (): { readonly op: string }[] => home.heard.map(({ payload }) => payload as { readonly op: string });
     await stage.until('the end of its part', () => {
       home.drain();
-      // Home rings another doorbell.
+      // The fake main node rings a different doorbell.
       stage.transport.lookAgain();
       return said().at(-1)?.op === 'snapshot-done';
     });
@@ -257,12 +260,12 @@ describe('a node that has a part in snapshots', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('takes whatever comes while it records', async () => {
+  it('tolerates arbitrary frames while it records', async () => {
     await using stage = new Stage({ index: 1 });
     using home = new HostileNode(stage, 0);
     using other = new HostileNode(stage, 2);
     await other.control(markerOf('s'));
-    // It has begun once its own marker has left.
+    // Recording has begun once the node has sent its own marker.
     await stage.heard(home, 'snapshot-marker');
     for (const payload of [null, undefined, 5, 'text', [], { op: 7 }, { op: 'down' }, { op: 'publish', topic: 't' }])
       await home.say(REPLY, { type: FrameType.Control, payload });
@@ -278,7 +281,7 @@ describe('a node that has a part in snapshots', () => {
     await home.isRead();
   });
 
-  it('refuses what is told to it as to an actor and is no marker, and a marker that names others than are up', async () => {
+  it('rejects a malformed marker, and one whose node list differs from the running nodes', async () => {
     await using stage = new Stage({ index: 1 });
     using home = new HostileNode(stage, 0);
     using other = new HostileNode(stage, 2);
@@ -300,7 +303,7 @@ describe('a node that has a part in snapshots', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('is restored by home alone, and in order', async () => {
+  it('accepts restore requests only from the main node, and only in order', async () => {
     await using stage = new Stage({ index: 1 });
     using _home = new HostileNode(stage, 0);
     using other = new HostileNode(stage, 2);

@@ -1,4 +1,4 @@
-/** A node whose messages bear times that are none, or none that can be: each is refused and counted, and ends nothing. */
+/** Messages with missing or invalid timestamps are rejected and counted, without crashing the receiver. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type ClockOption, defineActor, FrameType, SystemCausality, type TraceEvent } from '@troupe/actors';
@@ -19,7 +19,7 @@ const Listener = defineActor(import.meta, 'Listener', {
   },
 });
 
-/** A listener of a system with this clock, and a node that can tell it anything. */
+/** Creates a system with the given clock, a listener, and a fake peer that can send it anything. */
 async function hearing(clock: ClockOption | undefined) {
   const system = SystemCausality.of({ clock, trace: { limit: 1_000 } }, ['main', 'n1', 'n2']) as SystemCausality;
   const stage = new Stage({ causality: system.main });
@@ -34,14 +34,14 @@ async function hearing(clock: ClockOption | undefined) {
 }
 
 const COUNTER_MAX = 2 ** 52;
-/** With a vector clock of three nodes. */
+/** Invalid timestamps for a vector clock of three nodes. */
 const MALFORMED: readonly unknown[] = [
   undefined,
   null,
   '5',
   {},
   [],
-  // The Lamport time alone, where there is a clock.
+  // Only the Lamport time, although the system has a vector clock.
   5,
   [1],
   [1, 0, 1],
@@ -61,8 +61,8 @@ const MALFORMED: readonly unknown[] = [
   [1, [], undefined],
 ];
 
-describe('a node with wrong times', () => {
-  it('is refused message by message, and its asks are told why', async () => {
+describe('a peer that sends invalid timestamps', () => {
+  it('has each message rejected, and its asks fail with the reason', async () => {
     await using all = await hearing('vector');
     const { system, stage, other, listener, target } = all;
     const before = stage.counters;
@@ -81,7 +81,7 @@ describe('a node with wrong times', () => {
       return failures().length === MALFORMED.length;
     });
     for (const { payload } of failures()) expect(payload).toMatchObject({ code: 'TROUPE_STAMP_REFUSED' });
-    // A sound one is heard.
+    // A valid message is still delivered.
     await other.say(DATA, { type: FrameType.Tell, kind: 0, target, extra: [1, 0, 3, 0] });
     await other.isRead();
     await stage.until('one to be heard', () => stage.counters.enqueued - stage.counters.ended === 0);
@@ -90,7 +90,7 @@ describe('a node with wrong times', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('has no other word than a time taken for the time of its message', async () => {
+  it('cannot pass a non-numeric value as the timestamp of a message', async () => {
     await using all = await hearing('lamport');
     const { stage, other, listener, target } = all;
     for (const times of [['soon'], [{}], [6]])
@@ -102,7 +102,7 @@ describe('a node with wrong times', () => {
     expect(await listener.ask.sentAt()).toEqual([{ time: 5, node: 'n1' }]);
   });
 
-  it('can bring no clock near the end of its numbers, nor itself out of hearing', async () => {
+  it('cannot push a clock near overflow, and its messages are still delivered', async () => {
     for (const [clock, width] of [
       ['lamport', 0],
       ['vector', 3],
@@ -124,7 +124,7 @@ describe('a node with wrong times', () => {
     }
   });
 
-  it('ahead of all clocks is refused by a hybrid one', async () => {
+  it('is rejected by a hybrid clock if it is far in the future', async () => {
     await using all = await hearing('hybrid');
     const { stage, other, listener, target } = all;
     const ahead = Date.now() + 60_000;
@@ -134,7 +134,7 @@ describe('a node with wrong times', () => {
     expect(await listener.ask.heard()).toBe(0);
   });
 
-  it('writes whatever it wants into its trace: what is no event is counted, and the rest is read', async () => {
+  it('can corrupt only its own trace: invalid events are counted, and the rest are read', async () => {
     const draw = generator(7);
     const system = SystemCausality.of({ clock: 'vector', trace: { limit: 100 } }, ['main', 'n1']) as SystemCausality;
     const stage = new Stage({ causality: system.main });

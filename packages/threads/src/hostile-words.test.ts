@@ -1,4 +1,4 @@
-/** What a node may not do to another by words that are sound in themselves, one by one. Floods of any words are in `hostile-node.test.ts`. */
+/** Control messages that a peer is not allowed to send, case by case. `hostile-node.test.ts` has the fuzz test. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Down, defineActor, FrameType, type Ref } from '@troupe/actors';
@@ -27,7 +27,7 @@ const Counter = defineActor(import.meta, 'Counter', {
   },
   signals: { down: (state, { reason }: Down) => void state.heard.push(reason.kind) },
 });
-/** A definition's key as this thread knows it. */
+/** The definition's URL, key and interface in this thread. */
 const {
   url,
   key,
@@ -52,8 +52,8 @@ const refOf = (node: number, id: number, of = key, kinds: unknown = KINDS): Forg
 
 const malformed = expect.objectContaining({ code: 'TROUPE_CONTROL_MALFORMED' });
 
-describe('a request that is not as it must be', () => {
-  it('is refused, counted and answered: whoever asked does not wait for ever', async () => {
+describe('a control request', () => {
+  it('that is malformed is rejected, counted and answered, so that its caller does not wait forever', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const wrong = [
@@ -70,13 +70,13 @@ describe('a request that is not as it must be', () => {
     for (let request = 0; request < wrong.length - 1; request++)
       expect((await other.answerTo(request)).error, `request ${request}`).toEqual(malformed);
     await other.isRead();
-    // The one with another's url is refused by its handler, not by its look.
+    // The request with a mismatched URL passes validation and is rejected by its handler.
     expect(stage.counters.framesRefused).toBe(wrong.length - 1);
     expect(stage.kernel.guests.toArray()).toHaveLength(0);
     expect(stage.thrown).toEqual([]);
   });
 
-  it('whose answer is not as it must be fails', async () => {
+  it('fails if its answer is malformed', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const spawned = stage.system.spawn(Counter, undefined, { node: 'n1' });
@@ -87,7 +87,7 @@ describe('a request that is not as it must be', () => {
     expect(stage.counters.framesRefused).toBe(1);
   });
 
-  it('an answer that nobody waits for, or that another node gives, changes nothing', async () => {
+  it('is not affected by an unexpected answer, or by one from the wrong node', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     using third = new HostileNode(stage, 2);
@@ -103,7 +103,7 @@ describe('a request that is not as it must be', () => {
 });
 
 describe('an ask from another node', () => {
-  it('that has the number of one which is open is refused: its answer would come to the next life of that node', async () => {
+  it('is rejected if it reuses an open correlation id, or its reply could reach the next incarnation', async () => {
     await using stage = new Stage();
     const ids: number[] = [];
     for (let i = 0; i < 2; i++)
@@ -118,7 +118,7 @@ describe('an ask from another node', () => {
     }
     using next = new HostileNode(stage, 1);
     for (const answer of late.splice(0)) answer();
-    // Behind all that was answered.
+    // This answer comes after any replies to the asks.
     await next.control({ op: 'name-find', name: 'nobody', request: 1 });
     await next.answerTo(1);
     expect(next.heard.filter(({ type }) => type === FrameType.Reply)).toEqual([]);
@@ -132,7 +132,7 @@ const Late = defineActor(import.meta, 'Late', {
 });
 
 describe('a module that another node names', () => {
-  it('is not imported where it carries its own code, or is no URL of a module', async () => {
+  it('is not imported if its URL carries inline code or is not a module URL', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const strike = 'globalThis.struck = true';
@@ -146,7 +146,7 @@ describe('a module that another node names', () => {
 });
 
 describe('a ref from another node', () => {
-  it('makes nobody import the module that it names', async () => {
+  it('does not cause its module to be imported', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const counter = await stage.system.spawn(Counter, undefined, { node: 'main' });
@@ -165,7 +165,7 @@ describe('a ref from another node', () => {
     expect(loaded).toEqual([]);
   });
 
-  it('is refused with its frame where it names no node, no id, or kinds that no handler can have', async () => {
+  it('is rejected with its frame if its node, id or message kinds are invalid', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const counter = await stage.system.spawn(Counter, undefined, { node: 'main' });
@@ -173,7 +173,7 @@ describe('a ref from another node', () => {
       refOf(3, 5),
       refOf(-1, 5),
       refOf(1, 0),
-      // Would throw at whoever tells it something.
+      // This id would make every send to the ref throw.
       refOf(1, 2 ** 32),
       refOf(1, 0.5),
       refOf(1, 5, key, ['constructor']),
@@ -193,7 +193,7 @@ describe('a ref from another node', () => {
     expect(await counter.ask.seen()).toBeUndefined();
   });
 
-  it('does not say what a definition of this thread has for handlers', async () => {
+  it('cannot override the interface of a local definition', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const counter = await stage.system.spawn(Counter, undefined, { node: 'main' });
@@ -206,18 +206,18 @@ describe('a ref from another node', () => {
   });
 });
 
-describe('a node does not speak for others', () => {
-  it('an id that an actor has is not given to one that it starts', async () => {
+describe('a node cannot act for others:', () => {
+  it('it cannot spawn an actor under an id that is in use', async () => {
     await using stage = new Stage({ firstId: 10 });
     using other = new HostileNode(stage, 1);
     const counter = await stage.system.spawn(Counter, undefined, { node: 'main' });
     const id = stage.idOf(counter as never);
     await other.control({ ...SPAWN, id, request: 1 });
     expect((await other.answerTo(1)).error).toEqual(malformed);
-    // Never given out.
+    // An id that was never issued.
     await other.control({ ...SPAWN, id: id + 5, request: 2 });
     expect((await other.answerTo(2)).error).toEqual(malformed);
-    // One of an earlier life is; but once.
+    // An id from an earlier incarnation is accepted, but only once.
     await other.control({ ...SPAWN, id: 4, request: 3 });
     expect((await other.answerTo(3)).value).toBe(4);
     await other.control({ ...SPAWN, id: 4, request: 4 });
@@ -225,7 +225,7 @@ describe('a node does not speak for others', () => {
     expect(stage.kernel.exported(id)?.ref).toBe(counter);
   });
 
-  it('the children of another are not its to halt, discard or revive', async () => {
+  it('it cannot halt, discard or revive the children of another node', async () => {
     await using stage = new Stage();
     using parent = new HostileNode(stage, 1);
     using other = new HostileNode(stage, 2);
@@ -243,7 +243,7 @@ describe('a node does not speak for others', () => {
     expect(stage.kernel.guests.toArray()).toHaveLength(0);
   });
 
-  it('that a supervisor awaits an actor again is taken back by that one alone, and ends with its node', async () => {
+  it('only the supervisor can cancel its reservation of a name, which also ends when its node exits', async () => {
     await using stage = new Stage();
     using supervisor = new HostileNode(stage, 1);
     using other = new HostileNode(stage, 2);
@@ -258,7 +258,7 @@ describe('a node does not speak for others', () => {
     expect(await stage.system.whereis('child')).toBeUndefined();
   });
 
-  it('links, exits, ends, names and offers of actors that are not its own are refused', async () => {
+  it('its links, exits, down signals, names and offers for actors of other nodes are rejected', async () => {
     await using stage = new Stage();
     using owner = new HostileNode(stage, 1);
     using other = new HostileNode(stage, 2);
@@ -290,7 +290,7 @@ describe('a node does not speak for others', () => {
     expect(await counter.ask.heard()).toEqual([]);
     expect(String(await stage.system.whereis('theirs'))).toBe('n1/Counter#5');
     expect((await stage.system.find('pool')).map(String)).toEqual(['n1/Counter#5']);
-    // From its own node each is believed.
+    // The same messages are accepted from the node that owns the actor.
     await owner.control({ op: 'down', watcher: id, ref: theirs, reason: killed });
     await owner.control({ op: 'name-release', name: 'theirs', claim });
     await owner.control({ op: 'withdraw', key: 'pool', ref: theirs });
@@ -301,7 +301,7 @@ describe('a node does not speak for others', () => {
     await stage.until('the linked actor to end', () => stage.counters.failed === 1);
   });
 
-  it('events of the system bear the name of the node that tells them, and no node tells of nodes', async () => {
+  it('its system events carry its own name, and it cannot report node events', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const events: unknown[] = [];
@@ -321,8 +321,8 @@ describe('a node does not speak for others', () => {
   });
 });
 
-describe('an actor that another node has ordered', () => {
-  it('is not started once that node has ended: nobody would ever stop it', async () => {
+describe('an actor that another node requested', () => {
+  it('is not started after that node has exited, because nothing would ever stop it', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     await using nobody = await stage.system.spawn(Counter, undefined, { node: 'main' });
@@ -351,7 +351,7 @@ describe('an actor that another node has ordered', () => {
 });
 
 describe('a stream from another node', () => {
-  it('that is opened by no number, or by that of another, fails at who reads it, and ends nothing', async () => {
+  it('fails at its reader if its id is invalid or already in use, without crashing the node', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const spawned = stage.system.spawn(Source, undefined, { node: 'n1' });
@@ -381,7 +381,7 @@ describe('a stream from another node', () => {
     expect(stage.thrown).toEqual([]);
   });
 
-  it('that sends more than it has credit for is ended on this side, and what is over is refused', async () => {
+  it('is closed locally if it exceeds its credit, and the excess is rejected', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const spawned = stage.system.spawn(Source, undefined, { node: 'n1' });
@@ -420,7 +420,7 @@ const Source = defineActor(import.meta, 'Source', {
 });
 
 describe('the log', () => {
-  it('of a node that is told nonsense all the time has a line a second, and says how many it stands for', async () => {
+  it('is rate-limited when a peer keeps sending malformed frames', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     for (let i = 0; i < 5_000; i++) await other.say(1, { type: FrameType.Control, payload: i });

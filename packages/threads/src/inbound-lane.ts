@@ -1,4 +1,4 @@
-/** One lane from another node: a reader over its ring, and the way of its frames into the kernel. */
+/** One lane from another node. Reads its ring and passes the frames to the kernel. */
 
 import { ATTEMPTS_MAX, DATA, FrameType, Held, type Kernel, type Redelivery, Stat, Verdict } from '@troupe/actors';
 import { Decoder } from '@troupe/codec';
@@ -23,18 +23,18 @@ export class InboundLane {
   declare readonly sink: FrameSink;
   declare readonly made: RingMade;
   declare private readonly kernel: Kernel;
-  /** Called when the frame that was left should be offered again. */
+  /** Called when a frame that was left in the ring should be offered again. */
   onResume: () => void = () => {};
   /**
-   * Its writer has ended, and nobody waits for the answers to its asks. Worse: the next life of that node numbers its own anew,
-   * and would take them for answers to those.
+   * Whether the writer has died. Its asks are then dropped. No caller is waiting for them, and the node's next
+   * incarnation reuses correlation ids, so it would mistake the replies for its own.
    */
   isLegacy = false;
   private held = 0;
   private onNoneHeld: (() => void) | undefined = undefined;
 
   /**
-   * @param blamesWaiting whether what awaited in the last life of this node may have ended it
+   * @param blamesWaiting Whether handlers that were awaiting are suspected of this node's last crash.
    * @throws TROUPE_RING_MEMORY_INVALID
    */
   constructor(
@@ -62,12 +62,12 @@ export class InboundLane {
     if (made.survives !== undefined) reader.recover(blamesWaiting);
   }
 
-  /** Messages that its writer wrote, and nobody will read. */
+  /** The number of messages written but not read. */
   get unread(): number {
     return this.made.lane === DATA ? readLedger(this.made.memory).unread : 0;
   }
 
-  /** Its writer has ended, and all that it had published is read. @returns messages that it had not published */
+  /** Called after reading all that a dead writer published. @returns the number of messages it never published. */
   writeOff(): number {
     return this.made.lane === DATA ? writeOff(this.made.memory) : 0;
   }
@@ -76,7 +76,7 @@ export class InboundLane {
     this.made.outOfBand.close();
   }
 
-  /** Calls back once nothing that was read is held any more. */
+  /** Calls back once all frames that were read have been released. */
   whenNoneHeld(then: () => void): void {
     if (this.held === 0) return then();
     this.onNoneHeld = () => {
@@ -87,7 +87,8 @@ export class InboundLane {
 
   private plainSink(): FrameSink {
     const { kernel, node } = this;
-    // By itself: what a closure captures is allocated at each call, whether or not the closure is made.
+    // A separate function, because V8 allocates a closure's captured variables on every call, even if it is not
+    // created.
     const beyond: FrameSink['frame'] = (type, kind, target, sender, correlation, deadline, payload, extra) =>
       this.beyond(target, () =>
         kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra),
@@ -103,7 +104,9 @@ export class InboundLane {
     };
   }
 
-  /** Tells are held until they are handled. Asks are not: an ask fails with its node, and its asker knows. */
+  /**
+   * Holds tells in the ring until they are handled. Asks are not held, because their callers see them fail in a crash.
+   */
   private holdingSink(reader: RedeliveringReader, redelivery: Redelivery): FrameSink {
     const { kernel, node, made } = this;
     let position = 0;
@@ -128,7 +131,7 @@ export class InboundLane {
         return this.beyond(target, () => kernel.arrivals.receiveHeld(node, kind, target, sender, payload, hold, extra));
       },
       refused: (reason, type, kind, target, sender, correlation, error) => {
-        // What moved a buffer, or came from a node that has ended too: nobody has kept it for this life.
+        // The content of a survivor is gone if it transferred a buffer, or if its writer has died too.
         const isLost = reason === 'out-of-band' && made.survives !== undefined;
         if (isLost && type === FrameType.Tell) kernel.deadLetters.count('lost-with-node', 1);
         else if (!isLost || !isStale(made.survives, correlation))
@@ -137,7 +140,10 @@ export class InboundLane {
     };
   }
 
-  /** The mailbox has no room for what was offered: it is taken beyond that, or stays in the ring until there is some. */
+  /**
+   * Handles a frame for a full mailbox. It uses the node's overflow allowance, or stays in the ring until there is
+   * capacity.
+   */
   private beyond(target: number, offer: () => Verdict): RingVerdict {
     const { arrivals } = this.kernel;
     const verdict = arrivals.beyond(this.reader.offeredBytes, offer);
@@ -158,11 +164,13 @@ export class InboundLane {
   }
 }
 
-/** Its asker was told already. */
+/** Whether an ask was sent to an earlier incarnation, so that its caller has already seen it fail. */
 const isStale = (survives: RingMade['survives'], correlation: number): boolean =>
   survives !== undefined && (survives.asksSince === undefined || ((correlation - survives.asksSince) | 0) < 0);
 
-/** A message in a ring that redelivers: released when it begins or when it has ended, as the node's option says. */
+/**
+ * A message held in a redelivering ring. It is released when its handler begins or finishes, depending on `redeliver`.
+ */
 class RingHeld extends Held {
   override postmark: Held['postmark'] = undefined;
   declare private readonly lane: InboundLane;
@@ -194,7 +202,7 @@ class RingHeld extends Held {
   override putAside(): void {
     if (this.isReleased) return;
     this.reader.putAside(this.position);
-    // The message that has it put back may come by the same ring.
+    // Move it out of the ring, because the message that unstashes it may have to come through the same ring.
     this.giveWay();
   }
 
@@ -202,7 +210,7 @@ class RingHeld extends Held {
     return !this.isReleased && this.lane.node === node && this.reader.isOldest(this.position);
   }
 
-  /** What finds no room beside the ring is the actor's alone. */
+  /** If the spill area is full, the message is released. The actor keeps it, but it will not be redelivered. */
   override giveWay(): void {
     if (!this.isReleased && !this.reader.moveAway(this.position)) this.end();
   }

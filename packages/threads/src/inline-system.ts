@@ -1,4 +1,4 @@
-/** A system without threads: one node, in the calling thread. */
+/** A system with a single node, which runs on the calling thread. */
 
 import { availableParallelism } from 'node:os';
 import {
@@ -16,11 +16,17 @@ import {
 import { type ComputePoolOptions, PiscinaPool } from './compute-pool.ts';
 import { nodeHost } from './node-host.ts';
 
+/** Options for `inlineSystem`. */
 export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
-  /** The pool that runs tasks: also a system without nodes on threads computes on them. */
+  /** Options for the compute pool. Tasks run on worker threads even in an inline system. */
   readonly compute?: ComputePoolOptions;
 }
 
+/**
+ * Creates an actor system that runs on the calling thread. Most programs call `createSystem` from `troupe` instead.
+ *
+ * @throws TROUPE_OPTION_INVALID if an option is invalid.
+ */
 export function inlineSystem(options: InlineOptions, log: Logger): System {
   const compute = new PiscinaPool(availableParallelism(), options.compute, log);
   const host = nodeHost(nowhere, log, compute);
@@ -41,15 +47,17 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
     kill: killNone,
   };
   const system = new System(kernel, systemHost, options);
-  // A running system keeps its process alive, until it is stopped or told not to; one that was refused does not.
+  // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => {}, 2 ** 30);
   return system;
 }
 
-/** Milliseconds between two looks. */
+/** The polling interval, in milliseconds. */
 const LOOK = 2;
 
-/** Waits until `isQuiet` holds so many times in a row, or the time is over; it is told how much of that is left. */
+/**
+ * Polls until `isQuiet` is true `times` times in a row, or `timeout` expires. `isQuiet` receives the remaining time.
+ */
 export async function quiet(
   isQuiet: (left: number) => boolean | Promise<boolean>,
   timeout: number,

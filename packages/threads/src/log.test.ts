@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { jsonFields, jsonLogger } from './log.ts';
 
-describe('the logger of JSON lines', () => {
-  it('writes what is at its level or above, in pino’s shape', () => {
+describe('jsonLogger', () => {
+  it('writes records at or above its level, in the format of pino', () => {
     const lines: string[] = [];
     const log = jsonLogger('warn', (line) => lines.push(line));
     log.info({}, 'not this');
@@ -10,7 +10,7 @@ describe('the logger of JSON lines', () => {
     expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ level: 40, node: 'n1', msg: 'this' }]);
   });
 
-  it('shows errors with their causes, so many of them, though the last be the first', () => {
+  it('includes a limited number of causes, even if they form a cycle', () => {
     const error = new RangeError('a circle');
     error.cause = error;
     let shown = jsonFields({ err: error })['err'] as Record<string, unknown> | undefined;
@@ -23,7 +23,7 @@ describe('the logger of JSON lines', () => {
     expect(depth).toBeGreaterThan(1);
   });
 
-  it('never throws, whatever it is given', () => {
+  it('never throws, whatever the fields contain', () => {
     const { proxy, revoke } = Proxy.revocable({}, {});
     revoke();
     const circle: Record<string, unknown> = {};

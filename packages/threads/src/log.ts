@@ -1,12 +1,19 @@
-/** Logs without a logger: warnings and worse, as JSON lines on stderr, in pino's shape. */
+/** The default logger, which writes JSON lines in pino's format. */
 
 import { type Logger, type LogLevel, loggerOf, plainError, readable } from '@troupe/actors';
 
-/** Pino's numbers. */
+/** The numeric levels that pino uses. */
 const LEVELS: { readonly [L in LogLevel]: number } = { trace: 10, debug: 20, info: 30, warn: 40, error: 50, fatal: 60 };
 
+/** The names of all log levels. */
 export const LOG_LEVELS: ReadonlySet<LogLevel> = new Set(Object.keys(LEVELS) as LogLevel[]);
 
+/**
+ * Creates a logger that formats each record as one line of JSON, in pino's format.
+ *
+ * @param least The lowest level to log.
+ * @param write Receives each line, including its newline.
+ */
 export function jsonLogger(least: LogLevel, write: (line: string) => void): Logger {
   return loggerOf((level) => (fields, text) => {
     if (LEVELS[level] < LEVELS[least]) return;
@@ -16,7 +23,7 @@ export function jsonLogger(least: LogLevel, write: (line: string) => void): Logg
   });
 }
 
-/** The same logger, but it never throws: that a log can't be written, or has no such level, is not the matter of who is logged. */
+/** Wraps a logger so that it never throws. A broken logger must not fail the code that is logging. */
 export function totalLogger(log: Logger): Logger {
   let isTold = false;
   return loggerOf((level) => (fields, text) => {
@@ -26,14 +33,17 @@ export function totalLogger(log: Logger): Logger {
       if (isTold) return;
       isTold = true;
       process.emitWarning(
-        `Expected logger.${level} to take a record, got an error: ${plainError(error).message}. Records are lost; this is said once.`,
+        `logger.${level} threw, so log records are being lost: ${plainError(error).message}. This warning is shown only once.`,
         'TroupeLoggerWarning',
       );
     }
   });
 }
 
-/** Errors as pino shows them: type, message, stack, code and cause. What has no JSON becomes text. */
+/**
+ * Makes log fields serializable. Errors get pino's fields (type, message, stack, code, cause). Other non-JSON values
+ * become text.
+ */
 export function jsonFields(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
   const shown: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields))
@@ -41,7 +51,7 @@ export function jsonFields(fields: Readonly<Record<string, unknown>>): Record<st
   return shown;
 }
 
-/** Of one from another node any field may be anything: what is shown are its bones, which have text and numbers only. */
+/** An error from another node may have any values in its fields, so only its serializable fields are logged. */
 function shownError(error: unknown): Record<string, unknown> {
   const cause = causeOf(error);
   const { name, message, stack, code } = plainError(error) as Error & { readonly code?: string | number };

@@ -1,7 +1,7 @@
-/** The world as Node gives it to a kernel: clock, turns, randomness, async scope, values, modules. Any thread. */
+/** The services that a kernel needs, implemented on Node.js for any thread. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-// The global of this name is a getter.
+// Imported because the `performance` global is a getter, which is slower.
 import { performance } from 'node:perf_hooks';
 import {
   type Alarm,
@@ -20,22 +20,29 @@ import { nodeInspector } from './node-inspector.ts';
 import { loadModule } from './node-thread.ts';
 import { soon } from './soon.ts';
 
+/** A kernel's `Host` on Node.js. */
 export interface NodeHost extends Host {
-  /** Timers of the kernel keep the process alive, or no longer do. */
+  /** Sets whether the kernel's timers keep the process alive. */
   setRef(isRef: boolean): void;
 }
 
 const { timeOrigin, nodeTiming } = performance;
 
 /**
- * A thread's time counts from its own start: from the common origin, clocks of all threads agree. The `duration` of Node's own entry is
- * `performance.now()` without the check of its receiver, which takes a fifth of the call.
+ * Adds `timeOrigin` so that the clocks of all threads agree. `nodeTiming.duration` is the same as `performance.now()`,
+ * but faster because it skips the receiver check.
  */
 const now = (): Milliseconds => timeOrigin + nodeTiming.duration;
 
-/** Half the price of `exit`. */
+/** Runs a function outside the current async scope. This is faster than `AsyncLocalStorage.exit`. */
 const outside: AsyncScope['outside'] = AsyncLocalStorage.snapshot();
 
+/**
+ * Creates the host that gives a kernel its clock, scheduling, randomness, async context and module loading.
+ *
+ * @param transport Carries frames to other nodes.
+ * @param compute Runs compute tasks, if this node owns the pool.
+ */
 export function nodeHost(transport: Transport, log: Logger, compute?: ComputePool): NodeHost {
   const storage = new AsyncLocalStorage<object>();
   const alarms = new Set<NodeAlarm>();
@@ -71,7 +78,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
   };
 }
 
-/** setTimeout counts in 32 bits and whole milliseconds; longer delays are taken in steps. */
+/** The longest delay that `setTimeout` supports. Longer delays are split into several timeouts. */
 const DELAY_MAX = 2 ** 31 - 1;
 
 class NodeAlarm implements Alarm {
@@ -102,7 +109,10 @@ class NodeAlarm implements Alarm {
   }
 }
 
-/** Draws from the system's entropy, 1,024 words at a time. What gives it is loaded at the first draw: a thread starts sooner. */
+/**
+ * Returns a source of cryptographic randomness, fetched 1,024 words at a time. `node:crypto` loads lazily for faster
+ * startup.
+ */
 function entropy(): Choose {
   const pool = new Uint32Array(1_024);
   let at = pool.length;

@@ -1,4 +1,4 @@
-/** A program that sends values while V8 is put through what its argument names, and prints what came of it. */
+/** A program that copies values while V8 undergoes the stress named by its argument, and prints the results. */
 
 import { once } from 'node:events';
 import { Session } from 'node:inspector/promises';
@@ -28,7 +28,7 @@ function refuses(): boolean {
   return !succeeds(() => copier.copy(Object.defineProperty(message(0), 'hidden', { value: 0 })));
 }
 
-/** In the first three V8 reads the source of functions again that it has compiled before. */
+/** In the first three cases, V8 reparses functions that it has already compiled. */
 const ORDEALS: Readonly<Record<string, () => unknown>> = {
   collector() {
     for (let times = 0; times < 3; times++) globalThis.gc?.();

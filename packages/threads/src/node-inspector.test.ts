@@ -1,4 +1,4 @@
-/** V8's flags are the process's: each case has its own. */
+/** V8 flags apply to the whole process, so each case runs in its own. */
 
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 
 const PROGRAM = fileURLToPath(new URL('./node-inspector.fixture.ts', import.meta.url));
 const USUAL = { refuses: true, compares: true, flagIsOn: false, cachedCodeIsValid: true };
-/** A function that has been compiled to machine code keeps its bytecode for longer than a test would wait. */
+/** Disables the optimizing compilers, because optimized functions keep their bytecode longer than a test can wait. */
 const DROPS_CODE = ['--expose-gc', '--stress-flush-code', '--no-opt', '--no-maglev', '--no-sparkplug'];
 
 async function run(flags: readonly string[], ordeal = '', intrinsics = ''): Promise<unknown> {
@@ -17,13 +17,13 @@ async function run(flags: readonly string[], ordeal = '', intrinsics = ''): Prom
 }
 
 it.each([
-  ['as Node comes', [], ''],
-  ['after the collector has dropped unused code', DROPS_CODE, 'collector'],
+  ['with default flags', [], ''],
+  ['after garbage collection has flushed unused code', DROPS_CODE, 'collector'],
   ['under a debugger, a profiler and coverage', [], 'tools'],
   ['after the stack has overflowed in a comparison', [], 'overflow'],
-  ['where eight threads begin to at once', [], 'threads'],
+  ['when eight threads start concurrently', [], 'threads'],
   ['with frozen intrinsics', ['--frozen-intrinsics'], ''],
-])('hidden classes are compared, and V8’s flags are left as they were, %s', async (_when, flags, ordeal) => {
+])('hidden classes are compared and V8 flags are restored %s', async (_when, flags, ordeal) => {
   expect(await run(flags, ordeal)).toEqual(USUAL);
 });
 
@@ -33,8 +33,8 @@ it('a flag that the program was started with stays on', async () => {
 
 it.each([
   ['TROUPE_V8_INTRINSICS is off', [], 'off'],
-  ['the process has to ask for permissions', ['--permission', '--allow-fs-read=*'], ''],
-  ['no code is made of strings', ['--disallow-code-generation-from-strings'], ''],
-])('properties are listed where %s', async (_when, flags, intrinsics) => {
+  ['the permission model is enabled', ['--permission', '--allow-fs-read=*'], ''],
+  ['code generation from strings is disallowed', ['--disallow-code-generation-from-strings'], ''],
+])('properties are enumerated instead when %s', async (_when, flags, intrinsics) => {
   expect(await run(flags, '', intrinsics)).toEqual({ ...USUAL, compares: false });
 });

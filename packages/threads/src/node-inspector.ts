@@ -1,13 +1,13 @@
-/** What Node tells of a value, for the codec. */
+/** Gives the codec access to Node.js's functions for inspecting values. */
 
 import * as util from 'node:util';
 import { type ValueInspector, valueInspector } from '@troupe/codec';
 
-/** Whoever restricts what the process may do would not have V8's intrinsics allowed in it, for however short a time. */
+/** A process that runs under the permission model should not have V8 intrinsics enabled, even briefly. */
 const mayUseIntrinsics = process.env['TROUPE_V8_INTRINSICS'] !== 'off' && process.permission === undefined;
 
-/** `node:v8` is loaded when it is needed: a thread starts sooner. */
+/** Loads `node:v8` lazily, for faster thread startup. */
 const setFlags = (flags: string): void => process.getBuiltinModule('node:v8').setFlagsFromString(flags);
 
-/** The inspector of this thread's node. With `TROUPE_V8_INTRINSICS=off` in the environment it compares no hidden classes. */
+/** This thread's value inspector. Setting `TROUPE_V8_INTRINSICS=off` disables its comparison of hidden classes. */
 export const nodeInspector: ValueInspector = valueInspector(util, mayUseIntrinsics ? setFlags : undefined);

@@ -35,7 +35,7 @@ function life(): NodeLife {
   });
 }
 
-test('a call that a node does not answer fails in time, and says which', async () => {
+test('an unanswered call times out with an error that names it', async () => {
   const node = life();
   await node.ready();
   const never = node.call('dance', () => new Promise<void>(() => {}), 20);
@@ -43,7 +43,7 @@ test('a call that a node does not answer fails in time, and says which', async (
   await node.terminate('the test is over');
 });
 
-test('a call under way when the thread ends fails with its end, and so does every later one', async () => {
+test('a call in flight fails when the thread exits, and so does every later call', async () => {
   const node = life();
   await node.ready();
   const call = node.call('dance', () => new Promise<void>(() => {}));
@@ -53,7 +53,7 @@ test('a call under way when the thread ends fails with its end, and so does ever
   await expect(node.call('sing', () => Promise.resolve())).rejects.toMatchObject({ code: 'TROUPE_NODE_DOWN' });
 });
 
-test('a thread that ends before it is ready has not started', async () => {
+test('a thread that exits before it is ready fails with TROUPE_NODE_START', async () => {
   const node = life();
   const ready = expect(node.ready()).rejects.toMatchObject({ code: 'TROUPE_NODE_START' });
   await node.terminate('the test is over');

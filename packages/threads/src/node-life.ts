@@ -1,5 +1,6 @@
 /**
- * One life of a node's thread: started once, ended once. Calls to it are answered in time, or fail: no call outlives the thread.
+ * One incarnation of a node: a worker thread that starts and exits once. Every control call to it has a timeout, and
+ * fails if the thread exits.
  */
 
 import { setFlagsFromString } from 'node:v8';
@@ -14,56 +15,60 @@ import type { NodeAdmin, NodeSetup } from './node-setup.ts';
 import type { RingNotice } from './ring-registry.ts';
 import { ThreadGate } from './thread-gate.ts';
 
-/** How a thread has ended. */
+/** Describes why a thread exited. */
 export interface NodeEnd {
-  /** For people. */
+  /** A human-readable reason. */
   readonly reason: string;
-  /** What it threw outside of any actor, if it did. */
+  /** The error thrown outside any actor, if there was one. */
   readonly error: unknown;
-  /** Who ordered it, if someone did. */
+  /** Who requested the termination, if it was deliberate. */
   readonly orderedBy: string | undefined;
 }
 
 interface NodeLifeHandlers {
-  /** Called once. */
+  /** Called once, when the thread has exited. */
   ended(end: NodeEnd): void;
-  /** It was ended by order, and has not ended yet: a native call has not returned. */
+  /** Called if termination is delayed by a native call that has not returned. */
   lingers(reason: string): void;
-  /** It has made a data ring, or offers it anew. */
+  /** Called when the node creates a data ring, or offers one to its reader's next incarnation. */
   made(notice: RingNotice): void;
-  /** A data ring is done with. */
+  /** Called when a data ring no longer needs tracking. */
   settled(id: string): void;
-  /** It reported what makes no sense. */
+  /** Called when the node sends a malformed report. */
   refused(): void;
 }
 
 type RemoteAdmin = Comlink.Remote<NodeAdmin>;
 
 /**
- * 1. A thread loads a `.ts` file, and Node strips its types in WebAssembly, which calls JavaScript; 2. after a thousand such
- * calls V8 compiles a wrapper for them, and frees that of a thread that has ended, if it was the last to use it; 3. now and then
- * its table of code pages has lost the page, and V8 ends the whole process: `Check failed: jit_page.has_value()`. Hence: those
- * calls keep the wrapper that V8 comes with. A budget of so many calls is never used up.
+ * Works around this V8 crash:
+ * 1. A thread loads a `.ts` file. Node.js strips its types using WebAssembly, which calls JavaScript.
+ * 2. After about a thousand such calls V8 compiles a wrapper. It frees the wrapper when the last thread using it exits.
+ * 3. Occasionally the page is missing from V8's code page table, and the process aborts with `Check failed:
+ * jit_page.has_value()`.
+ *
+ * This budget is too large ever to be reached, so the calls keep using V8's generic wrapper.
  */
 const GENERIC_WRAPPERS = '--wasm-wrapper-tiering-budget=2000000000';
 
-/** A call of the control plane that takes longer has failed. Milliseconds. */
+/** The timeout for control calls, in milliseconds. */
 export const CALL_TIMEOUT = 10_000;
-/** The same until the thread has started: where nothing is compiled yet, and many start at once, that can take long. */
+/** The timeout for calls during startup, which is slow with a cold compile cache or many threads starting together. */
 const START_TIMEOUT = 60_000;
-/** An end waits for native calls; after this it is said so. Milliseconds. */
+/** How long termination may wait for a native call before the delay is reported, in milliseconds. */
 const LINGER_NOTICE = 1_000;
 
 const ENTRY = new URL('./node-worker.ts', import.meta.url).href;
 
 /**
- * Each thread evaluates all modules anew. The cache of Node spares it compiling them, and where they are TypeScript stripping
- * their types: a thread then starts in a sixth of the time. So this turns it on before the first file, and is none itself: one
- * in TypeScript would have the stripper loaded for it alone. Threads that are terminated do not write what
- * they compiled, so it is written after a second.
+ * A bootstrap module that speeds up thread startup, since every thread evaluates all modules again.
  *
- * Half of what is left is finding files, of which there are two hundred. Where one of Troupe's own names another by its path,
- * there is nothing to find.
+ * It enables the Node.js compile cache before the first file loads, which saves compiling and type stripping. It is a
+ * data URL because a TypeScript file would itself need the type stripper. The cache is flushed after a second, because
+ * terminated threads do not write it.
+ *
+ * Much of the remaining time goes to module resolution, so a hook resolves relative imports among Troupe's own files
+ * without touching the file system.
  */
 const BOOT = new URL(
   `data:text/javascript,${encodeURIComponent(`
@@ -90,23 +95,23 @@ const BOOT = new URL(
 export class NodeLife {
   readonly policy: NodePolicy;
   readonly worker: Worker;
-  /** What ends the thread goes by it. */
+  /** The thread is always terminated through this gate. */
   private readonly gate = new ThreadGate();
-  /** It has started, and takes frames. */
+  /** Whether the node has started and accepts frames. */
   isUp = false;
   private readonly admin: RemoteAdmin;
   private readonly index: number;
   private readonly handlers: NodeLifeHandlers;
   private readonly log: Logger;
   private readonly reports: MessagePort;
-  /** Fail the calls under way. */
+  /** One function per call in flight, which fails that call. */
   private readonly calls = new Set<() => void>();
   private verdict: { readonly why: string; readonly orderedBy: string | undefined } | undefined = undefined;
   private thrown: { readonly error: unknown } | undefined = undefined;
   private end: NodeEnd | undefined = undefined;
   private ending: Promise<void> | undefined = undefined;
 
-  /** @throws TROUPE_NODE_START where the operating system allows no more threads */
+  /** @throws TROUPE_NODE_START if the operating system cannot create another thread. */
   constructor(policy: NodePolicy, setup: Omit<NodeSetup, 'reports' | 'gate'>, log: Logger, handlers: NodeLifeHandlers) {
     this.policy = policy;
     this.index = setup.index;
@@ -128,7 +133,7 @@ export class NodeLife {
       this.reports.close();
       throw threadError(
         'TROUPE_NODE_START',
-        `Expected node ${policy.name} to start, got no thread for it: ${plainError(error).message}.`,
+        `Cannot start node ${policy.name}: its thread could not be created: ${plainError(error).message}.`,
         { node: policy.name },
         error,
       );
@@ -143,7 +148,7 @@ export class NodeLife {
     this.worker.once('exit', (code) => this.onExit(code));
   }
 
-  /** Resolves when the node takes frames. @throws (rejects) TROUPE_NODE_START */
+  /** Resolves when the node accepts frames. @throws (rejects with) TROUPE_NODE_START */
   async ready(): Promise<void> {
     try {
       await this.call('ready', (admin) => admin.ready());
@@ -152,14 +157,16 @@ export class NodeLife {
       const why = this.end === undefined ? 'it did not answer in time' : this.end.reason;
       throw threadError(
         'TROUPE_NODE_START',
-        `Expected node ${this.policy.name} to start, got its end: ${why}.`,
+        `Cannot start node ${this.policy.name}: ${why}.`,
         { node: this.policy.name },
         this.end === undefined ? error : this.end.error,
       );
     }
   }
 
-  /** @throws (rejects) TROUPE_NODE_CALL when it takes too long, TROUPE_NODE_DOWN when the thread has ended or ends */
+  /**
+   * Makes a control call. @throws (rejects with) TROUPE_NODE_CALL on timeout, or TROUPE_NODE_DOWN if the thread exits.
+   */
   call<T>(
     what: string,
     make: (admin: RemoteAdmin) => Promise<T>,
@@ -174,7 +181,7 @@ export class NodeLife {
       };
       const onEnd = (): void => settle(() => reject(this.down()));
       const timer = setTimeout(() => settle(() => reject(late(this.policy.name, what, limit))), limit);
-      // The thread keeps the process alive, where it should be; this must not.
+      // Whether the process stays alive depends on the worker's ref state, not on this timer.
       timer.unref();
       this.calls.add(onEnd);
       make(this.admin).then(
@@ -184,15 +191,20 @@ export class NodeLife {
     });
   }
 
-  /** A call whose failure is the other's end, of which all are told anyway. */
+  /**
+   * Makes a call without awaiting it. A failure caused by the thread's exit is ignored, because that is reported
+   * separately.
+   */
   notify(what: string, make: (admin: RemoteAdmin) => Promise<void>): void {
     this.call(what, make).catch((error) => {
       if (this.end === undefined)
-        this.log.warn({ node: this.policy.name, call: what, err: error }, 'a node did not take a notice');
+        this.log.warn({ node: this.policy.name, call: what, err: error }, 'control call to a node failed');
     });
   }
 
-  /** Ends the thread, wherever it is but in an addon; what follows is as after any other end. Resolves when it has ended. */
+  /**
+   * Terminates the thread once it is outside native addon calls. This is handled like any other exit. Resolves on exit.
+   */
   async terminate(why: string, orderedBy?: string): Promise<void> {
     if (this.end !== undefined) return;
     this.verdict ??= { why, orderedBy };
@@ -216,7 +228,7 @@ export class NodeLife {
     const reason = this.verdict?.why ?? (thrown === undefined ? exitReason(code) : thrownReason(thrown.error));
     const end = { reason, error: thrown?.error, orderedBy: this.verdict?.orderedBy };
     this.end = end;
-    // What it said last is worth most.
+    // Drain the port, because the thread's last reports are the most useful for diagnosis.
     for (let last = receiveMessageOnPort(this.reports); last !== undefined; last = receiveMessageOnPort(this.reports))
       this.take(last.message);
     this.reports.close();
@@ -237,27 +249,27 @@ export class NodeLife {
   }
 
   private down(): Error {
-    return threadError('TROUPE_NODE_DOWN', `Expected node ${this.policy.name} to be up, got its end.`, {
+    return threadError('TROUPE_NODE_DOWN', `Node ${this.policy.name} is down.`, {
       node: this.policy.name,
     });
   }
 }
 
 function late(node: string, what: string, limit: number): Error {
-  return threadError('TROUPE_NODE_CALL', `Expected node ${node} to answer '${what}' within ${limit} ms, got nothing.`, {
+  return threadError('TROUPE_NODE_CALL', `Node ${node} did not answer '${what}' within ${limit} ms.`, {
     node,
   });
 }
 
-const exitReason = (code: number): string => `its thread ended with code ${code}: process.exit was called there`;
+const exitReason = (code: number): string => `its thread called process.exit with code ${code}`;
 
 function thrownReason(error: unknown): string {
   const { code, url } = (error ?? {}) as { readonly code?: unknown; readonly url?: unknown };
   if (code === 'ERR_WORKER_OUT_OF_MEMORY')
-    return 'it ran out of memory: allow it more by resourceLimits, or give it less to hold';
+    return 'it ran out of memory: raise its resourceLimits, or reduce its memory use';
   if (code === 'ERR_MODULE_NOT_FOUND' && url === ENTRY)
-    return `there is no ${ENTRY}, since a bundler took Troupe in: let it leave packages out, as esbuild does with --packages=external`;
-  // Anything can be thrown, and not everything can be made text.
+    return `${ENTRY} is missing because Troupe was bundled: mark packages as external, for example with esbuild --packages=external`;
+  // Any value can be thrown, including ones that cannot be converted to a string.
   const { name, message } = plainError(error);
   const text = error instanceof Error ? `${name}: ${message}` : message;
   return `it threw outside of an actor: ${clause(text)}`;

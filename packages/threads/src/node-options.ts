@@ -1,4 +1,4 @@
-/** What a program says of its nodes. */
+/** The options of worker nodes, and their validation. */
 
 import type { ResourceLimits } from 'node:worker_threads';
 import {
@@ -15,22 +15,51 @@ import {
 import { checkedLimits } from './resource-limits.ts';
 import { isRingSize, RING_BYTES_DEFAULT, RING_BYTES_MAX, RING_BYTES_MIN } from './ring/memory.ts';
 
+/** Options for one worker node. */
 export interface NodeOptions {
-  /** Unique; not `main`, which is the calling thread. */
+  /**
+   * A unique name of up to 64 letters, digits, dots, dashes or underscores. `main` is reserved for the calling thread.
+   */
   readonly name: string;
-  /** The thread's limits; a node that exceeds them is ended and restarted. One huge allocation still ends the process. */
+  /**
+   * The worker's resource limits. A node that exceeds them is terminated and restarted. A single huge allocation can
+   * still crash the whole process.
+   */
   readonly resourceLimits?: ResourceLimits;
-  /** Restarts of the node within `restartPeriod` milliseconds; one more, and it stays down. Default 5 in 10,000. */
+  /**
+   * The maximum number of restarts within `restartPeriod`. If the node exits again after that, it stays down.
+   *
+   * @default 5
+   */
   readonly restarts?: number;
+  /**
+   * The time window for `restarts`, in milliseconds.
+   *
+   * @default 10_000
+   */
   readonly restartPeriod?: number;
   /**
-   * How long a start waits that follows one that failed: `min` milliseconds, and longer each time in a row. Default { min: 100 },
-   * else as for actors.
+   * The delay before retrying a failed start. It begins at `min` milliseconds and grows with each consecutive failure.
+   * A node that was up restarts immediately.
+   *
+   * @default { min: 100, max: 30_000, factor: 2, jitter: 0.2 }
    */
   readonly backoff?: BackoffOptions;
-  /** A node that gives no sign of life for so long, although it is not idle, is ended. Milliseconds, default 5,000; false: never. */
+  /**
+   * How long the node's event loop may be blocked before the node is terminated, in milliseconds. A node that is
+   * blocked without using the CPU gets twice as long. `false` disables the watchdog.
+   *
+   * @default 5_000
+   */
   readonly hangTimeout?: number | false;
-  /** What the restarted node gets again of the messages that other nodes had told it. Default `none`. */
+  /**
+   * Which tells from other nodes are redelivered after the node restarts.
+   * - `none`: no messages.
+   * - `unbegun`: those whose handler had not started, so each is handled at most once.
+   * - `begun`: also those whose handler had not finished, so a message may be handled more than once.
+   *
+   * @default 'none'
+   */
   readonly redeliver?: Redelivery;
 }
 
@@ -43,10 +72,10 @@ const NODE_DEFAULTS = {
   hangTimeout: 5_000,
   redeliver: 'none',
 } as const;
-/** A thread takes megabytes, and each pair of nodes that talk two rings. */
+/** Each thread takes megabytes of memory, and each pair of communicating nodes needs its own rings. */
 const NODES_MAX = 256;
 
-/** How many, or the options of each, or its name alone. */
+/** The worker nodes of a system: either a count, or a list with a name or options for each node. */
 export type NodesOption = number | readonly (string | NodeOptions)[];
 
 /** @throws TROUPE_OPTION_INVALID */
@@ -58,7 +87,7 @@ export function nodeOptions(nodes: NodesOption): NodePolicy[] {
   }
   if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > NODES_MAX)
     throw optionInvalid('nodes', `'inline', an integer from 1 to ${NODES_MAX}, or a list of as many options`, nodes);
-  // Unlike `map`, this does not pass over holes.
+  // Unlike `map`, `Array.from` does not skip holes in the array.
   const policies = Array.from(nodes, (node) => policy(typeof node === 'string' ? { name: node } : node));
   const names = new Set<string>(['main']);
   for (const { name } of policies) {
@@ -68,14 +97,18 @@ export function nodeOptions(nodes: NodesOption): NodePolicy[] {
   return policies;
 }
 
-/** @throws TROUPE_OPTION_INVALID */
+/**
+ * Validates the `ringBytes` option and returns it, or its default.
+ *
+ * @throws TROUPE_OPTION_INVALID unless it is a power of two from 1 KiB to 1 GiB.
+ */
 export function ringBytesOption(bytes: number = RING_BYTES_DEFAULT): number {
   if (isRingSize(bytes)) return bytes;
   throw optionInvalid('ringBytes', `a power of two from ${RING_BYTES_MIN} to ${RING_BYTES_MAX}`, bytes);
 }
 
 function policy(options: NodeOptions): NodePolicy {
-  mustBeObject('each of nodes that is no name', options);
+  mustBeObject('each entry of nodes that is not a name', options);
   mustHaveOnly('a node', options, ['name', 'resourceLimits', ...Object.keys(NODE_DEFAULTS)]);
   const {
     name,

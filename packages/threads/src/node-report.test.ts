@@ -6,15 +6,15 @@ import { createRingMemory } from './ring/index.ts';
 const memory = createRingMemory(1_024);
 const made = { id: '1/1/0', node: 2, life: 1, memory };
 
-describe('a report of a node', () => {
-  it('is read where it is a log record, or says of a ring that it was made or settled', () => {
+describe('a report from a node', () => {
+  it('is accepted if it is a log record or a ring notice', () => {
     expect(readReport(1, { made })).toEqual({ made });
     expect(readReport(1, { settled: '2/1/0' })).toEqual({ settled: '2/1/0' });
     for (const text of ['text', undefined])
       expect(readReport(1, { log: ['warn', { a: 1 }, text] })).toEqual({ log: ['warn', { a: 1 }, text] });
   });
 
-  it('is none where it says anything else', () => {
+  it('is rejected if it is malformed', () => {
     const wrong: readonly unknown[] = [
       undefined,
       null,
@@ -42,7 +42,7 @@ describe('a report of a node', () => {
 });
 
 describe('a log record', () => {
-  it('is written whatever the fields of its error are', () => {
+  it('is written whatever values the fields of its error have', () => {
     const lines: string[] = [];
     const log = jsonLogger('info', (line) => lines.push(line));
     const odd = { toString: 1, valueOf: 1 };

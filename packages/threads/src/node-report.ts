@@ -1,4 +1,4 @@
-/** What a node tells main without being asked, looked at before it is believed. */
+/** Validates the reports that a node sends to the main node. */
 
 import type { LogLevel } from '@troupe/actors';
 import { LOG_LEVELS } from './log.ts';
@@ -7,7 +7,7 @@ import { assertRingMemory, type RingMemory } from './ring/memory.ts';
 import { isRingIdOf } from './ring-made.ts';
 import type { RingNotice } from './ring-registry.ts';
 
-/** Undefined where it is no report of this node. Never throws. */
+/** Returns `undefined` if the value is not a valid report from this node. Never throws. */
 export function readReport(node: number, what: unknown): NodeReport | undefined {
   if (typeof what !== 'object' || what === null) return undefined;
   const { log, made, settled } = what as Partial<Record<'log' | 'made' | 'settled', unknown>>;

@@ -1,4 +1,4 @@
-/** What a worker is told when its node starts, and what main and worker call on one another: the control plane. */
+/** The control plane: the data that a worker starts with, and the calls and reports between it and the main node. */
 
 import type { MessagePort } from 'node:worker_threads';
 import type { CausalitySetup, KernelOptions, LogLevel, Redelivery } from '@troupe/actors';
@@ -6,59 +6,59 @@ import type { Heirloom, RingNotice } from './ring-registry.ts';
 
 export interface NodeSetup {
   readonly index: number;
-  /** Which life of the node this is, from 1. */
+  /** The incarnation number, starting at 1. */
   readonly life: number;
   readonly nodes: readonly string[];
   readonly options: Partial<KernelOptions>;
-  /** Where the system has a clock, or records. */
+  /** Set if the system has a logical clock or records a trace. */
   readonly causality?: CausalitySetup | undefined;
-  /** Counters: see `Stat`. They outlive the thread. */
+  /** The node's counters (see `Stat`). They are in shared memory, so they outlive the thread. */
   readonly stats: SharedArrayBuffer;
   readonly doorbells: SharedArrayBuffer;
-  /** Of this life's thread: see `ThreadGate`. */
+  /** The memory of this thread's `ThreadGate`. */
   readonly gate: SharedArrayBuffer;
   readonly cores: number;
   readonly ringBytes: number;
-  /** What each node gets again after a restart. */
+  /** The `redeliver` option of each node. */
   readonly redelivery: readonly Redelivery[];
-  /** Whether messages whose handlers awaited something may have ended the last life. */
+  /** Whether handlers that were awaiting are suspected of the previous incarnation's crash. */
   readonly blamesWaiting: boolean;
-  /** Above every id that an earlier life of this node gave out. */
+  /** The first actor id to use. It is higher than any id from an earlier incarnation. */
   readonly firstId: number;
-  /** To the nodes that are up. */
+  /** Ports to the other running nodes. */
   readonly ports: readonly NodePort[];
-  /** The nodes that stay down, and why each has ended. */
+  /** The nodes that are permanently down, with the reasons. */
   readonly gone: readonly { readonly node: number; readonly reason: string }[];
-  /** Rings of nodes that have ended, which an earlier life of this node had not read to the end. */
+  /** Rings from dead writers that an earlier incarnation of this node had not finished reading. */
   readonly heirlooms: readonly Heirloom[];
-  /** Log records and rings made, to main. */
+  /** The port for log records and ring notices to the main node. */
   readonly reports: MessagePort;
 }
 
-/** The way to one life of another node. */
+/** A port to one incarnation of another node. */
 export interface NodePort {
   readonly node: number;
   readonly life: number;
   readonly port: MessagePort;
 }
 
-/** What a node tells main without being asked. */
+/** A message that a node sends to the main node on its own initiative. */
 export type NodeReport =
   | { readonly log: readonly [level: LogLevel, fields: Readonly<Record<string, unknown>>, text: string | undefined] }
   | { readonly made: RingNotice }
   | { readonly settled: string };
 
-/** What main calls on a node. */
+/** The methods that the main node calls on a worker node. */
 export interface NodeAdmin {
-  /** Resolves once the node takes frames. */
+  /** Resolves once the node accepts frames. */
   ready(): void;
   connect(node: number, port: MessagePort, life: number): void;
   inherit(heirlooms: readonly Heirloom[]): void;
   disconnect(node: number, reason: string, isFinal: boolean): void;
-  /** How many frames it has written to other nodes; undefined where it is not quiet. */
+  /** Returns the number of frames written to other nodes if the node is idle, or else `undefined`. */
   writtenIfQuiet(): number | undefined;
-  /** All that was sent from here or to here has been read, and what came to nothing is on the home node's list. */
+  /** Forwards dead letters to the main node, and returns whether all frames to and from this node have been read. */
   isRead(): boolean;
-  /** Ends what runs on it. */
+  /** Shuts down the node's kernel and transport. */
   close(): void;
 }

@@ -1,9 +1,10 @@
 /**
- * Supervises the nodes of a system as actors are supervised: starts their threads, learns of their ends, restarts them
- * within an intensity, and tells all others. What the end of a node means for actors is their kernels' matter.
+ * Supervises the worker nodes of a system. It starts their threads, detects exits, restarts nodes within their restart
+ * intensity, and notifies the other nodes. The kernels handle the consequences for actors.
  *
- * Each pair of living threads has one channel of its own. A thread that starts is given its ends to all that live then,
- * also to those that still start; these are called to take theirs. So two that start at once miss each other in no order.
+ * Each pair of running threads has its own message channel. A new thread gets a port to every existing thread,
+ * including those that are still starting, and each of those gets the other end by a control call. Two threads that
+ * start concurrently are therefore always connected.
  */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
@@ -33,7 +34,7 @@ interface NodeSupervisorSetup {
   readonly kernel: Kernel;
   readonly transport: RingTransport;
   readonly nodes: readonly NodePolicy[];
-  /** Of all nodes, main's first. */
+  /** The names of all nodes, starting with main. */
   readonly names: readonly string[];
   readonly doorbells: SharedArrayBuffer;
   readonly cores: number;
@@ -45,25 +46,27 @@ interface NodeSupervisorSetup {
 interface Node {
   readonly index: number;
   readonly policy: NodePolicy;
-  /** Of the life under way or to come. */
+  /** The counters of the current or next incarnation. */
   stats: SharedArrayBuffer;
   life: NodeLife | undefined;
   lives: number;
   readonly record: NodeLives;
-  /** Its last life ended while no handler ran, and nobody had ordered that: one that awaited may be at fault. */
+  /**
+   * Whether handlers that were awaiting are suspected of the last crash: no handler was running, and it was not a kill.
+   */
   blamesWaiting: boolean;
-  /** It was up once: from then on it is restarted. */
+  /** Whether the node has ever been up. Only then is it restarted. */
   hasStarted: boolean;
-  /** Stays down. */
+  /** Whether the node is permanently down. */
   isGone: boolean;
 }
 
 const STOPPED = 'the system was stopped';
-/** How long a node may take to say that it is there, once its actors have ended. One that hangs never does. Milliseconds. */
+/** How long a node may take to answer a ping during shutdown before it is assumed to hang, in milliseconds. */
 const ANSWER_TIMEOUT = 500;
-/** How long nodes have to end what runs on them. Milliseconds. */
+/** How long a node may take to shut down, in milliseconds. */
 const CLOSE_TIMEOUT = 2_000;
-/** A start waits for files now and then: several of them use a core better than one. */
+/** Starting a thread involves waiting for files, so several concurrent starts use a CPU core better than one. */
 const STARTS_PER_CORE = 4;
 
 export class NodeSupervisor {
@@ -71,7 +74,7 @@ export class NodeSupervisor {
   private readonly nodes: Node[];
   private readonly watchdog: Watchdog;
   private readonly rings = new RingRegistry();
-  /** Starts under way and to come. */
+  /** The queue of running and pending starts. */
   private starts: Promise<PQueue> | undefined = undefined;
   private isClosing = false;
   private isRef = true;
@@ -92,11 +95,11 @@ export class NodeSupervisor {
     this.watchdog = new Watchdog(setup.kernel.host.log, (name, why) => this.end(name, why));
   }
 
-  /** Starts all nodes. @throws (rejects) TROUPE_NODE_START */
+  /** Starts all nodes. @throws (rejects with) TROUPE_NODE_START */
   async start(): Promise<void> {
     this.watchdog.start();
     const starts = await this.startQueue();
-    // Those that wait for their turn when another has failed are not started any more.
+    // If one start fails, the system closes and the queued starts are skipped.
     await Promise.all(
       this.nodes.map((node) => starts.add(() => (this.isClosing ? undefined : this.startThread(node)))),
     );
@@ -107,10 +110,14 @@ export class NodeSupervisor {
   }
 
   /**
-   * Was there a moment at which no node, main included, had anything to do, and nothing was on its way? Each answers at a moment
-   * of its own: 1. n1 is quiet, and says so; 2. n2 tells it something, which it reads; 3. n2 is quiet, and says so. Hence all are
-   * asked twice, and none may have written to another in between. The second round follows at once, and what stays on a node
-   * does not count: timers that beat leave room for both.
+   * Returns whether there was a moment when all nodes, including main, were idle and no frame was in flight. One round
+   * of polling is not enough, because nodes answer at different times:
+   * 1. n1 reports that it is idle.
+   * 2. n2 sends n1 a message, and n1 reads it.
+   * 3. n2 reports that it is idle.
+   *
+   * All nodes are therefore polled twice, and none may have written to another in between. The second round starts
+   * immediately and local activity between rounds is ignored, so periodic timers do not prevent success.
    *
    * @paper Mattern: Algorithms for distributed termination detection (1987)
    */
@@ -122,12 +129,12 @@ export class NodeSupervisor {
     return after?.every((frames, node) => frames === before[node]) ?? false;
   }
 
-  /** Has all been read that was sent from or to any node? */
+  /** Returns whether all frames to and from the worker nodes have been read. */
   async isRead(limit: number): Promise<boolean> {
     return (await this.askAll('isRead', (admin) => admin.isRead(), true, limit)).every(Boolean);
   }
 
-  /** By node; undefined where one is not quiet. */
+  /** Returns each node's count of written frames, or `undefined` if any node is busy. */
   private async writtenIfQuiet(limit: number): Promise<readonly unknown[] | undefined> {
     const { kernel, transport } = this.setup;
     if (!kernel.isQuiet || !transport.isQuiet) return undefined;
@@ -138,21 +145,24 @@ export class NodeSupervisor {
     return written.includes(undefined) ? undefined : written;
   }
 
-  /** Undefined for a node that is being restarted, or that takes longer than `limit` to say; `ofGone` for one that stays down. */
+  /**
+   * Calls every node. The result is `undefined` for one that is restarting or times out, and `ofGone` if it is
+   * permanently down.
+   */
   private askAll<T>(
     what: string,
     ask: (admin: Comlink.Remote<NodeAdmin>) => Promise<T>,
     ofGone: T,
     limit: number,
   ): Promise<(T | undefined)[]> {
-    // Without end, it would be none that a timer can count.
+    // `limit` may be infinite, which a timer cannot represent.
     const time = Math.min(limit, CALL_TIMEOUT);
     return Promise.all(
       this.nodes.map(({ life, isGone }) => (isGone ? ofGone : life?.call(what, ask, time).catch(() => undefined))),
     );
   }
 
-  /** Ends a node's thread, as a crash would: it is restarted. */
+  /** Terminates a node's thread. It is restarted as after a crash. */
   async kill(name: string, orderedBy: string): Promise<void> {
     await this.end(name, `it was killed by order of ${orderedBy}`, orderedBy);
   }
@@ -162,7 +172,7 @@ export class NodeSupervisor {
     for (const { life } of this.nodes) life?.setRef(isRef);
   }
 
-  /** The system ends: nodes that are not up come up no more, and what waits for them is given up. Those that hang are not waited for. */
+  /** Begins shutdown. Stops restarts, gives up on nodes that are not up, and terminates nodes that do not answer. */
   async halt(): Promise<void> {
     this.isClosing = true;
     this.watchdog.stop();
@@ -175,7 +185,7 @@ export class NodeSupervisor {
     );
   }
 
-  /** Ends all nodes. What is in their rings is counted, whoever of them ends first. */
+  /** Stops all nodes. Messages left in their rings are counted, whichever end stops first. */
   async close(): Promise<void> {
     await Promise.all(
       this.nodes.map(async ({ life }) => {
@@ -186,7 +196,7 @@ export class NodeSupervisor {
     this.passOnRings();
   }
 
-  /** Resolves when the node takes frames. @throws (rejects) TROUPE_NODE_START */
+  /** Resolves when the node accepts frames. @throws (rejects with) TROUPE_NODE_START */
   private async startThread(node: Node): Promise<void> {
     const { kernel, transport } = this.setup;
     const { index, stats } = node;
@@ -205,8 +215,8 @@ export class NodeSupervisor {
       life = this.newLife(node, ports);
     } catch (error) {
       for (const { port } of [{ port: home.port2 }, ...meetings]) port.close();
-      // Without a thread nothing else tells of this end, which brings the next try.
-      this.onEnd(node, { reason: 'there was no thread for it', error, orderedBy: undefined });
+      // No thread means no exit event, so report the exit here to schedule the next attempt.
+      this.onEnd(node, { reason: 'its thread could not be created', error, orderedBy: undefined });
       throw error;
     }
     life.setRef(this.isRef);
@@ -222,12 +232,12 @@ export class NodeSupervisor {
     kernel.nodeUp(index);
   }
 
-  /** @throws TROUPE_NODE_START where there is no thread for it */
+  /** @throws TROUPE_NODE_START if the thread cannot be created. */
   private newLife(node: Node, ports: readonly NodePort[]): NodeLife {
     const { kernel, names, doorbells, cores, ringBytes, redelivery, options } = this.setup;
     const { index, stats, lives } = node;
     this.rings.begins(index, lives);
-    // Those that nobody has offered to the last life.
+    // Rings whose writers have died, so that no other node will offer them to the new incarnation.
     const heirlooms = this.rings.heirlooms(index);
     return new NodeLife(
       node.policy,
@@ -261,13 +271,13 @@ export class NodeSupervisor {
     );
   }
 
-  /** Ends a thread for a reason; what follows is as after any other end. */
+  /** Terminates a node's thread. This is handled like any other exit. */
   private async end(name: string, why: string, orderedBy?: string): Promise<void> {
     const node = this.nodes.find(({ policy }) => policy.name === name);
     if (node === undefined)
       throw threadError(
         'TROUPE_NODE_UNKNOWN',
-        `Expected one of the nodes [${this.setup.names.slice(1).join(', ')}], got '${name}'.`,
+        `Unknown worker node '${name}'. Use one of [${this.setup.names.slice(1).join(', ')}].`,
         { node: name },
       );
     if (node.isGone) throw this.setup.kernel.control.nodeDown(node.index);
@@ -277,10 +287,7 @@ export class NodeSupervisor {
   private onLingering(node: Node, reason: string): void {
     const { kernel } = this.setup;
     const { name } = node.policy;
-    kernel.host.log.warn(
-      { node: name, reason },
-      'a node is being ended, and has not ended yet: a native call there has not returned',
-    );
+    kernel.host.log.warn({ node: name, reason }, 'node termination is waiting for a native call to return');
     kernel.observers.tell({ type: 'node-lingers', node: name, reason });
   }
 
@@ -290,25 +297,25 @@ export class NodeSupervisor {
     this.watchdog.forget(name);
     node.life = undefined;
     new Doorbell(doorbells, node.index, () => {}).set(VACANT);
-    // At the first start whoever waits for it is told, and the system does not come to be.
+    // A failed first start rejects `start()`, so the system is never created.
     if (!node.hasStarted) return;
     const delay = this.isClosing ? undefined : node.record.nextStart(performance.now(), kernel.host.choose);
     const isFinal = delay === undefined;
     const { [Stat.Turns]: turns, [Stat.Serving]: serving } = statsBlock(node.stats);
-    // One that has not begun to serve says nothing of the life before.
+    // An incarnation that never ran a turn gives no new evidence, so keep the previous value.
     if (turns !== 0) node.blamesWaiting = orderedBy === undefined && serving !== 1;
     const lost = this.settle(node, reason, isFinal);
     if (this.isClosing) return;
     const fields = { node: name, reason, lost, restarts: !isFinal, delay };
-    if (orderedBy === undefined) kernel.host.log.error({ ...fields, err: error }, 'a node has ended');
-    else kernel.host.log.warn({ ...fields, orderedBy }, 'a node was ended by order');
+    if (orderedBy === undefined) kernel.host.log.error({ ...fields, err: error }, 'node exited');
+    else kernel.host.log.warn({ ...fields, orderedBy }, 'node was killed');
     kernel.nodeDown(node.index, reason, isFinal, lost, delay);
     this.passOnRings();
     if (delay === 0) void this.restart(node);
     else if (delay !== undefined) kernel.timers.after(delay, () => void this.restart(node));
   }
 
-  /** Settles the account of a life that has ended, and tells all others. @returns how many messages were lost with it */
+  /** Accounts for a dead incarnation and notifies the other nodes. @returns the number of messages lost with it. */
   private settle(node: Node, reason: string, isFinal: boolean): number {
     const { kernel, transport } = this.setup;
     node.isGone = isFinal;
@@ -317,14 +324,17 @@ export class NodeSupervisor {
     if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
     for (const other of this.nodes)
       other.life?.notify('disconnect', (admin) => admin.disconnect(node.index, reason, isFinal));
-    // New ones at once: whoever reads counters from now on must not find the old ones twice.
+    // Replace the counters in the same step as adding them to the totals, so that they are never counted twice.
     kernel.causality?.system?.ended(node.index, reason, kernel.host.clock.now(), !this.isClosing);
     node.record.over(stats);
     node.stats = newStats();
     return lost;
   }
 
-  /** Rings whose writer is dead, and whose reader has begun a new life without them, or never will. */
+  /**
+   * Hands orphaned rings to readers that restarted without them, or to the dead letters if the reader is permanently
+   * down.
+   */
   private passOnRings(): void {
     for (const { index, life, isGone } of this.nodes) {
       const heirlooms = isGone || life !== undefined ? this.rings.heirlooms(index) : [];
@@ -340,7 +350,7 @@ export class NodeSupervisor {
     }
   }
 
-  /** A start takes a core for a while, and has a time limit: of any number of nodes only so many start at once. */
+  /** Limits concurrent starts, because each one uses a CPU core for a while and has a timeout. */
   private startQueue(): Promise<PQueue> {
     const concurrency = STARTS_PER_CORE * Math.max(1, this.setup.cores);
     return (this.starts ??= import('p-queue').then(({ default: Queue }) => new Queue({ concurrency })));
@@ -354,8 +364,8 @@ export class NodeSupervisor {
       const { life } = node;
       await start.catch(async (error) => {
         if (this.isClosing) return;
-        this.setup.kernel.host.log.error({ node: node.policy.name, err: error }, 'a node could not be restarted');
-        // Its end, if it has not come yet, brings the next try.
+        this.setup.kernel.host.log.error({ node: node.policy.name, err: error }, 'node failed to restart');
+        // If the thread is still running, terminating it triggers the next attempt.
         await life?.terminate('it did not start in time');
       });
     });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { loadModule } from './node-thread.ts';
 
-it('a module whose top-level await never settles is given up in time, and said to be', async () => {
+it('loading a module times out with a clear error if its top-level await never settles', async () => {
   const url = new URL('./hanging.fixture.ts', import.meta.url).href;
   for (let time = 1; time <= 2; time++)
     await expect(loadModule(url, 100)).rejects.toMatchObject({

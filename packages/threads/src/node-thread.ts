@@ -1,8 +1,8 @@
 /**
- * Marks a thread as a node's, so that a program which a node loads by mistake makes no second system there: the call is
- * refused, and so is the spawn that had the program loaded.
+ * Marks a thread as belonging to a node, so that a program which the node imports by mistake cannot create a second
+ * system there. The `createSystem` call fails, and so does the spawn that imported the module.
  *
- * The call's rejection is often not handled, as in `main()` at a module's top level. That alone does not end the node.
+ * That rejection is often unhandled, as with a top-level `main()` call. It does not crash the node.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -11,23 +11,23 @@ import { threadError } from './errors.ts';
 
 interface NodeThread {
   readonly name: string;
-  /** The calls that were refused so far. */
+  /** The errors of the `createSystem` calls rejected so far. */
   readonly refused: TroupeError[];
-  /** Whose code runs: modules that load at the same time don't answer for one another. */
+  /** Identifies the import that is running, so that concurrent imports are not blamed for each other's calls. */
   readonly loading: AsyncLocalStorage<Load>;
 }
 
-/** A module on its way, with all that it imports. */
+/** An import in progress, including its dependencies. */
 interface Load {
-  /** Its call that was refused. */
+  /** The error of its rejected `createSystem` call, if any. */
   refused: unknown;
 }
 
-// Two copies of this module may be loaded in one thread.
+// A registered symbol, because one thread may load two copies of this module.
 const NODE_THREAD: unique symbol = Symbol.for('troupe.node-thread') as never;
 const thread = (): NodeThread | undefined => (globalThis as { [NODE_THREAD]?: NodeThread })[NODE_THREAD];
 
-/** @param isActors whether an actor takes the blame for what nobody has awaited */
+/** @param isActors Attributes an unhandled rejection to an actor, and returns whether it could. */
 export function becomeNodeThread(name: string, isActors: (reason: unknown) => boolean = () => false): void {
   const refused: TroupeError[] = [];
   (globalThis as { [NODE_THREAD]?: NodeThread })[NODE_THREAD] = {
@@ -37,21 +37,25 @@ export function becomeNodeThread(name: string, isActors: (reason: unknown) => bo
   };
   process.on('unhandledRejection', (reason) => {
     if (refused.includes(reason as TroupeError)) return;
-    // As if nobody listened: it ends the thread, unless an actor fails for it, or the user's code sees to it.
+    // Keep the default behavior of crashing the thread, unless an actor takes the failure or the user has a listener.
     if (process.listenerCount('unhandledRejection') === 1 && !isActors(reason)) throw reason;
   });
-  // Where a listener of the user's throws, `process.exit` does so too, and its caller's actor fails: the thread would go on, though
-  // Node runs no `nextTick` in it any more. The second call asks no listener.
+  // If a user's exit listener throws, `process.exit` throws too and only the calling actor fails. The thread would keep
+  // running, although Node.js no longer runs `nextTick` callbacks in it. A second call skips the listeners.
   process.on('exit', () => setImmediate(() => process.exit()));
 }
 
-/** @throws TROUPE_SYSTEM_IN_NODE on a node's thread */
+/**
+ * Checks that the calling thread is not a worker node or compute thread of a running system.
+ *
+ * @throws TROUPE_SYSTEM_IN_NODE if it is.
+ */
 export function mustNotBeNode(): void {
   const node = thread();
   if (node === undefined) return;
   const error = threadError(
     'TROUPE_SYSTEM_IN_NODE',
-    `Expected createSystem to be called by the program, got a call on node ${node.name} of a running system: a module that defines actors also makes a system when it is loaded. Move the actors to a module of their own, or make the system only where isMainThread is true.`,
+    `Cannot call createSystem on node ${node.name} of a running system. A module that defines actors also creates a system when it is imported. Move the actors to a separate module, or call createSystem only if isMainThread is true.`,
     { node: node.name },
   );
   node.refused.push(error);
@@ -60,18 +64,22 @@ export function mustNotBeNode(): void {
   throw error;
 }
 
-/** Carries its own code, or names what is no module of a program: whoever asks for it names no definition. */
+/** URL schemes that carry inline code or name built-in modules. An actor definition never comes from these. */
 const NO_MODULES: ReadonlySet<string> = new Set(['data:', 'node:', 'javascript:']);
 
-/** So long may a module take, with all that it imports. Milliseconds. */
+/** The timeout for importing a module and its dependencies, in milliseconds. */
 const LOAD_TIMEOUT = 30_000;
 
-/** Imports a user's module, that another node may have named. @throws (rejects) TROUPE_MODULE_LOAD, TROUPE_SYSTEM_IN_NODE, and what the module throws */
+/**
+ * Imports a user module, whose URL may come from another node.
+ *
+ * @throws (rejects with) TROUPE_MODULE_LOAD, TROUPE_SYSTEM_IN_NODE, or any error that the module throws.
+ */
 export async function loadModule(url: string, limit = LOAD_TIMEOUT): Promise<unknown> {
   if (!URL.canParse(url) || NO_MODULES.has(new URL(url).protocol)) {
     throw new TroupeError(
       'TROUPE_MODULE_LOAD',
-      `Expected the URL of a module that defines actors, as import.meta has it, got ${JSON.stringify(url.slice(0, 100))}.`,
+      `Cannot load ${JSON.stringify(url.slice(0, 100))}: it is not the URL of a module that can define actors. Pass import.meta to the definition.`,
       { data: { url: url.slice(0, 1_000) } },
     );
   }
@@ -82,26 +90,26 @@ export async function loadModule(url: string, limit = LOAD_TIMEOUT): Promise<unk
     const module = await node.loading.run(load, () => importInTime(url, limit));
     if (load.refused === undefined) return module;
   } catch (error) {
-    // One that was loaded before throws what it threw then.
+    // A module that failed earlier throws the same error on every import.
     if (node.refused.includes(error as TroupeError)) load.refused = error;
     if (load.refused === undefined) throw error;
   }
   throw threadError(
     'TROUPE_SYSTEM_IN_NODE',
-    `Expected ${url} to define actors and do nothing else when node ${node.name} loads it, got a call of createSystem. Move the actors to a module of their own, or make the system only where isMainThread is true.`,
+    `Module ${url} called createSystem when node ${node.name} imported it. Move the actors to a separate module, or call createSystem only if isMainThread is true.`,
     { url, node: node.name },
     load.refused,
   );
 }
 
-/** What a module awaits at its top level may never come. */
+/** Imports with a timeout, because a top-level await may never finish. */
 function importInTime(url: string, limit: number): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const late = (): void =>
       reject(
         new TroupeError(
           'TROUPE_MODULE_LOAD',
-          `Expected ${url} to load within ${limit} ms, got no end of it: something that it awaits at its top level, or a module that it imports, has not come. Await it in hooks.started, or in the task.`,
+          `Module ${url} did not load within ${limit} ms. A top-level await in it or in one of its imports has not finished. Move that await into hooks.started or into the task.`,
           { data: { url, limit } },
         ),
       );

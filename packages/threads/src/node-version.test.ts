@@ -2,17 +2,17 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { isSupported, mustBeSupported } from './node-version.ts';
 
-it('refuses a Node that is too old, and says which to take', () => {
+it('rejects a Node.js version that is too old, and names the required one', () => {
   expect(() => mustBeSupported('20.20.2')).toThrow(
     expect.objectContaining({
       code: 'TROUPE_NODE_VERSION',
       message:
-        'Expected Node 24 or later, got 20.20.2. Install a newer one, or run the program with `npx node@24 FILE`.',
+        'Troupe needs Node.js 24 or later, but this is 20.20.2. Install a newer version, or run the program with `npx node@24 FILE`.',
     }),
   );
 });
 
-it('takes what the packages say that they take', () => {
+it('accepts the versions that the package manifest declares', () => {
   const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
   const { engines } = JSON.parse(manifest) as { engines: { node: string } };
   const least = Number(engines.node.slice('>='.length));

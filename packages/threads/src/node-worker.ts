@@ -1,4 +1,4 @@
-/** A node's thread: a kernel on rings, with main's control plane over the parent port. */
+/** The entry point of a worker node. Runs a kernel over rings, and serves control calls on the parent port. */
 
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Causality, Kernel, loggerOf, Stat } from '@troupe/actors';
@@ -11,7 +11,7 @@ import { becomeNodeThread } from './node-thread.ts';
 import { RingTransport } from './ring-transport.ts';
 import { ThreadGate } from './thread-gate.ts';
 
-/** Milliseconds. */
+/** The heartbeat interval, in milliseconds. */
 const HEARTBEAT = 50;
 
 const setup = workerData as NodeSetup;
@@ -40,7 +40,7 @@ kernel.observers.add((event) => {
   if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
 });
 
-// The watchdog's heartbeat: a loop that hangs does not come to its timers.
+// The heartbeat for the watchdog. A blocked event loop runs no timers, so the counter stops.
 setInterval(() => {
   (kernel.stats[Stat.Heartbeat] as number)++;
   transport.lookAgain();

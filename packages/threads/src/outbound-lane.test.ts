@@ -14,7 +14,7 @@ const Sink = defineActor(import.meta, 'Sink', {
   },
 });
 
-it('its reader has the ring before main takes it for given, in each life: the thread may end between the two', async () => {
+it('a ring is announced to its reader before main, in case the writer dies in between', async () => {
   await using stage = new Stage();
   const [first, second] = [new MessageChannel(), new MessageChannel()];
   const given: unknown[] = [];
@@ -42,8 +42,8 @@ it('its reader has the ring before main takes it for given, in each life: the th
   expect(given).toEqual(['0/1/0', 1, '0/1/0', '0/1/0', 2, '0/1/0']);
 });
 
-describe('a buffer that is moved, and sent later', () => {
-  /** More than a frame may have. Nobody writes to it, so it takes no memory. */
+describe('a moved buffer that is sent later', () => {
+  /** Larger than the frame size limit. It is never written to, so it takes no physical memory. */
   const bytes = ENCODER_DEFAULTS.maxBytes + 1;
 
   async function spawnSink(stage: Stage, other: HostileNode) {
@@ -62,7 +62,7 @@ describe('a buffer that is moved, and sent later', () => {
     return heard().map(({ payload }) => (payload as { readonly bytes: ArrayBuffer }).bytes.byteLength);
   }
 
-  it('is still moved when its frame has waited for room', async () => {
+  it('is still transferred after its frame waited in the backlog', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const sink = await spawnSink(stage, other);
@@ -73,7 +73,7 @@ describe('a buffer that is moved, and sent later', () => {
     expect(await sizesHeard(stage, other, FrameType.Tell, 2)).toEqual([bytes, bytes]);
   });
 
-  it('is still moved when its stream is opened', async () => {
+  it('is still transferred when its stream is opened', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const stream = (await spawnSink(stage, other)).stream.read({ bytes: move(new ArrayBuffer(bytes)) });

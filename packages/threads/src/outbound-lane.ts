@@ -1,8 +1,9 @@
 /**
- * One lane to another node: its ring, made at first use, and what found the ring full, which waits here, checked and copied.
+ * One lane to another node. Its ring is created on first use. When the ring is full, frames are validated, copied and
+ * kept in a backlog.
  *
- * A lane into a node that redelivers outlives that node's thread: while there is none it takes frames as before, and the
- * next life is given the same memory.
+ * A lane into a node with redelivery outlives that node's thread. It keeps accepting frames while the node restarts,
+ * and the next incarnation gets the same memory.
  */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
@@ -21,14 +22,19 @@ import {
 } from './ring/index.ts';
 import type { RingReports } from './ring-registry.ts';
 
-/** What a writer says to a reader of a ring that it has made, or that an earlier life of the reader had. */
+/**
+ * The message that a writer sends to announce a new ring, or to offer an existing one to the reader's next incarnation.
+ */
 export interface RingMade {
   readonly lane: Lane;
   readonly memory: RingMemory;
   readonly outOfBand: MessagePort;
-  /** Where main knows the ring. */
+  /** The id under which the main node tracks the ring. */
   readonly id: string;
-  /** For a ring that an earlier life had: asks before this correlation have failed with it, where there is one; or else all. */
+  /**
+   * Set for a ring inherited from an earlier incarnation. Asks with a correlation id below `asksSince` have already
+   * failed. If `asksSince` is `undefined`, all asks have.
+   */
   readonly survives: { readonly asksSince: number | undefined } | undefined;
 }
 
@@ -38,7 +44,7 @@ export interface LaneSetup {
   readonly flushes: FlushQueue;
   readonly doorbell: Doorbell;
   readonly ringBytes: number;
-  /** Unique among the rings of all nodes. */
+  /** Returns an id that is unique across all nodes. */
   readonly nextRingId: () => string;
   readonly reports: RingReports | undefined;
 }
@@ -46,15 +52,15 @@ export interface LaneSetup {
 export class OutboundLane {
   declare readonly node: number;
   declare readonly lane: Lane;
-  /** Its memory outlives the reader's thread. */
+  /** Whether the ring's memory outlives the reader's thread. */
   declare readonly redelivers: boolean;
-  /** The lane that this one's reader stays behind: it must know that ring first. */
+  /** The lane whose earlier frames are read before this lane's. Its ring must be announced first. */
   ahead: OutboundLane | undefined = undefined;
   declare private readonly setup: LaneSetup;
   private writer: RingWriter | undefined = undefined;
   private memory: RingMemory | undefined = undefined;
   private outOfBand: MessagePort | undefined = undefined;
-  /** To the life of the node that is there now. */
+  /** The port to the node's current incarnation. */
   declare private port: MessagePort | undefined;
   declare private life: number;
   private id = '';
@@ -72,8 +78,8 @@ export class OutboundLane {
   }
 
   /**
-   * @returns whether it had room: otherwise the frame waits, and its sender should
-   * @throws TROUPE_NODE_BUSY on the reply lane, where too many wait
+   * @returns Whether the ring had capacity. If not, the frame is in the backlog and the sender should wait.
+   * @throws TROUPE_NODE_BUSY on the reply lane if its backlog is full.
    */
   send(
     type: FrameType,
@@ -98,12 +104,12 @@ export class OutboundLane {
     return this.backlog.isEmpty;
   }
 
-  /** Nothing waits here, and nothing in the ring is unread. */
+  /** Whether the backlog is empty and the ring has no unread frames. */
   get isQuiet(): boolean {
     return this.hasRoom && (this.memory === undefined || readLedger(this.memory).unread === 0);
   }
 
-  /** Frames written into its ring; wraps at 2^32. */
+  /** The number of frames written to the ring, modulo 2^32. */
   get written(): number {
     return this.writer?.counters.frames ?? 0;
   }
@@ -112,7 +118,7 @@ export class OutboundLane {
     this.backlog.onRoom(resume);
   }
 
-  /** Its reader's thread has ended; the lane waits for the next. */
+  /** Called when the reader's thread exits. The lane waits for the next incarnation. */
   detach(): void {
     this.writer?.flush();
     this.outOfBand?.close();
@@ -121,7 +127,7 @@ export class OutboundLane {
     this.ahead = undefined;
   }
 
-  /** The next life of its reader takes over what is in the ring. */
+  /** Hands the ring and its contents to the reader's next incarnation. */
   attach(port: MessagePort, life: number): void {
     this.port = port;
     this.life = life;
@@ -132,9 +138,9 @@ export class OutboundLane {
   }
 
   /**
-   * Its reader's thread has ended, and the lane ends with it.
+   * Closes the lane after its reader's thread has exited.
    *
-   * @returns how many messages in the ring were not read
+   * @returns The number of unread messages in the ring.
    */
   close(): number {
     this.isClosed = true;
@@ -145,7 +151,10 @@ export class OutboundLane {
     return unread;
   }
 
-  /** As `close`, for a lane that redelivers: nobody will read what is in its ring, so it is given back. */
+  /**
+   * Returns the ring of a redelivering lane whose reader will not restart, so that the caller can read back its
+   * messages.
+   */
   takeBack(): { readonly memory: RingMemory; readonly outOfBand: MessagePort } | undefined {
     if (this.writer === undefined || this.memory === undefined) return undefined;
     const theirs = this.makeOutOfBand();
@@ -154,7 +163,7 @@ export class OutboundLane {
     return { memory: this.memory, outOfBand: theirs };
   }
 
-  /** The system ends. */
+  /** Flushes the ring and releases the lane's resources. */
   release(): void {
     if (this.writer !== undefined) {
       this.writer.flush();
@@ -171,7 +180,7 @@ export class OutboundLane {
     const encoder = new Encoder({
       inspector: kernel.host.inspector,
       references: kernel.refs,
-      // Where the path of what is refused begins.
+      // The start of the path in errors about values that cannot be sent.
       root: this.lane === DATA ? 'payload' : 'value',
     });
     this.writer = new RingWriter(this.memory, encoder, {
@@ -197,8 +206,9 @@ export class OutboundLane {
     const made = { id, lane, memory, outOfBand, survives } satisfies RingMade;
     if (this.port === undefined) outOfBand.close();
     else this.port.postMessage(made, [outOfBand]);
-    // Also one whose reader's life has ended: where this thread ends, too, before the next begins, only main knows of it. And after
-    // the reader: 1. main hears that this life has the ring; 2. this thread ends; 3. the reader was never given it, and nobody gives it.
+    // Notify main even if the reader is dead: should this thread die before the reader restarts, only main knows of the
+    // ring. Notify main after the reader. Otherwise a crash in between would leave main believing that the reader has a
+    // ring it never got.
     if (lane === DATA) this.setup.reports?.made({ id, node, life, memory });
   }
 

@@ -1,4 +1,7 @@
-/** What a node takes for full mailboxes: by messages and by bytes, and never more; the rest waits in its ring, in order. */
+/**
+ * A node accepts a limited overflow, in messages and in bytes, for full mailboxes. The rest waits in its ring, in
+ * order.
+ */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { defineActor, FrameType, type Ref } from '@troupe/actors';
@@ -10,14 +13,14 @@ const BYTES_MAX = 1 << 23;
 const MIB = 1 << 20;
 const CAPACITY = 2;
 
-/** Handles a message when the test lets it. */
+/** Handlers wait until the test resolves this gate. */
 let gate: PromiseWithResolvers<void>;
 
 const Slow = defineActor(import.meta, 'Slow', {
   init: () => ({ handled: [] as number[] }),
   mailbox: { capacity: CAPACITY },
   on: {
-    /** Is in no mailbox while it waits. */
+    /** Keeps the actor busy without taking up a mailbox slot. */
     async wait() {
       await gate.promise;
     },
@@ -54,7 +57,7 @@ async function flooded(messages: number, bytes: number) {
       });
     other.publish();
   };
-  /** Resolves when it takes no more, and says how many wait in its mailbox. */
+  /** Resolves with the mailbox depth once it has stopped growing. */
   const settled = async (): Promise<number> => {
     let depth = -1;
     for (let still = 0; still < 200; still++) {
@@ -79,35 +82,35 @@ async function flooded(messages: number, bytes: number) {
   return { stage, other, flood, settled, handled, [Symbol.asyncDispose]: dispose };
 }
 
-describe('mailboxes with the rule block, for messages from other nodes', () => {
-  it('are overdrawn by so many bytes, however few messages that is', async () => {
+describe('for messages from other nodes, mailboxes with the rule block', () => {
+  it('overflow up to a byte limit, however few messages that is', async () => {
     await using run = await flooded(20, MIB);
     await run.flood(0);
-    // A frame is a little more than what it carries.
+    // A frame is slightly larger than its payload.
     const most = Math.floor(BYTES_MAX / MIB) - 1;
     expect(await run.settled()).toBe(CAPACITY + most);
     await run.handled(20);
-    // What was overdrawn is paid back: there is as much again.
+    // The allowance is restored once the messages have been handled.
     gate = Promise.withResolvers();
     await run.flood(20);
     expect(await run.settled()).toBe(CAPACITY + most);
   });
 
-  it('are overdrawn by so many messages, however small they are', async () => {
+  it('overflow up to a message limit, however small the messages are', async () => {
     await using run = await flooded(5_000, 0);
     void run.flood(0).catch(() => {});
     expect(await run.settled()).toBe(CAPACITY + MESSAGES_MAX);
     await run.handled(5_000);
   });
 
-  it('take no message beyond their bound that alone is larger than the overdraft, and get it when there is room', async () => {
+  it('accept a message larger than the whole overflow allowance only when they have capacity', async () => {
     await using run = await flooded(4, BYTES_MAX + 1);
     await run.flood(0);
     expect(await run.settled()).toBe(CAPACITY);
     await run.handled(4);
   });
 
-  it('hold up their own lane at that bound, and no other node', async () => {
+  it('block only the lane that reached the limit', async () => {
     await using run = await flooded(20, MIB);
     using third = new HostileNode(run.stage, 2);
     const quick = await run.stage.system.spawn(Quick, undefined, { node: 'main' });

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { checkedLimits } from './resource-limits.ts';
 
 describe('the resource limits of a node', () => {
-  it('are passed on where a thread can start with them', () => {
+  it('are accepted if a thread can start with them', () => {
     expect(checkedLimits('n1', undefined)).toEqual({});
     const limits = { maxOldGenerationSizeMb: 16, maxYoungGenerationSizeMb: 8, stackSizeMb: 1 };
     expect(checkedLimits('n1', limits)).toEqual(limits);
     expect(checkedLimits('n1', { stackSizeMb: 1 })).toEqual({ stackSizeMb: 1 });
   });
 
-  it('leave a thread that comes to the end of its heap room to end in, where they limit that', () => {
+  it('limit the young generation along with the old one, so that a thread can shut down at its limit', () => {
     const semiSpaces = 3;
     const roomMb = 16;
     for (const young of [{}, { maxYoungGenerationSizeMb: undefined }]) {
@@ -18,7 +18,7 @@ describe('the resource limits of a node', () => {
     }
   });
 
-  it('are refused where they would end the process, or where they are none', () => {
+  it('are rejected if they are invalid or would abort the process', () => {
     const wrong: readonly unknown[] = [
       5,
       null,

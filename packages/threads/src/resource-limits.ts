@@ -1,13 +1,15 @@
 /**
- * The limits of a node's thread, checked before it starts: what V8 can't start with ends the whole process, not the thread.
+ * Validates a node's resource limits before it starts, because limits that V8 cannot start with abort the whole
+ * process.
  */
 
 import type { ResourceLimits } from 'node:worker_threads';
 import { optionInvalid } from '@troupe/actors';
 
 /**
- * The least that a node starts with, with some room: below a heap of 3 MB, or a stack of 0.2, the process ends. A stack holds
- * any value that may be sent: one that it did not hold would be refused where it arrives, and later ones of its shapes with it.
+ * The minimum limits, with a safety margin. The process aborts with less than about 3 MB of heap or 0.2 MB of stack.
+ * The stack must also be deep enough to decode any valid value. Otherwise the receiver would reject the value, and
+ * later values with the same shapes too.
  */
 const LEAST: Readonly<Record<keyof ResourceLimits, number>> = {
   maxOldGenerationSizeMb: 16,
@@ -15,12 +17,12 @@ const LEAST: Readonly<Record<keyof ResourceLimits, number>> = {
   codeRangeSizeMb: 1,
   stackSizeMb: 1,
 };
-/** Node counts the bytes of a stack in 64 bits, and the process ends where they are more. */
+/** The maximum for any limit. The process aborts if the stack size in bytes overflows 64 bits. */
 const MOST = 2 ** 20;
 /**
- * Of a thread whose old generation is limited, where the program does not say. Node gives a thread that has come to its limit
- * 16 MB more to end in, and one collection may move a third of the young generation there. By itself V8 takes 192 MB for that:
- * what it moves at once is then more than those 16, and V8 ends the whole process.
+ * The default young generation size when the old generation is limited. Node.js grants a thread that reaches its limit
+ * 16 MB more to shut down in, and one collection can promote a third of the young generation. With V8's default of 192
+ * MB that exceeds the 16 MB, and V8 aborts the whole process.
  */
 const YOUNG_DEFAULT = 48;
 
@@ -30,10 +32,11 @@ export function checkedLimits(node: string, limits: unknown): ResourceLimits {
   if (typeof limits !== 'object' || limits === null || Array.isArray(limits))
     throw invalid(node, `an object with any of ${Object.keys(LEAST).join(', ')}`, limits);
   for (const [name, value] of Object.entries(limits)) {
-    if (!Object.hasOwn(LEAST, name)) throw invalid(node, `of ${Object.keys(LEAST).join(', ')}`, name);
+    if (!Object.hasOwn(LEAST, name))
+      throw invalid(node, `an object whose keys are among ${Object.keys(LEAST).join(', ')}`, name);
     const least = LEAST[name as keyof ResourceLimits];
     if (value !== undefined && !(typeof value === 'number' && value >= least && value <= MOST))
-      throw invalid(node, `with ${name} a number from ${least} to ${MOST}`, value);
+      throw invalid(node, `an object whose ${name} is a number from ${least} to ${MOST}`, value);
   }
   const { maxOldGenerationSizeMb, maxYoungGenerationSizeMb = YOUNG_DEFAULT } = limits as ResourceLimits;
   return maxOldGenerationSizeMb === undefined ? limits : { ...limits, maxYoungGenerationSizeMb };

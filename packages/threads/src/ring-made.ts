@@ -1,4 +1,4 @@
-/** What a writer says to a reader of a ring, looked at before it is believed: it came through a port, from another thread. */
+/** Validates a ring announcement, which arrives through a port from another thread. */
 
 import { MessagePort } from 'node:worker_threads';
 import { DATA, REPLY } from '@troupe/actors';
@@ -9,11 +9,11 @@ import { assertRingMemory } from './ring/memory.ts';
 
 const ID_LENGTH_MAX = 64;
 
-/** Ids begin with the writer's node: so no node can settle another's rings. */
+/** Ring ids start with the writer's node index, so that no node can claim another node's rings. */
 export const isRingIdOf = (node: number, id: unknown): id is string =>
   typeof id === 'string' && id.length <= ID_LENGTH_MAX && id.startsWith(`${node}/`);
 
-/** Of a ring that the node named writes. @throws TROUPE_RING_MEMORY_INVALID */
+/** Validates an announcement from the node `from`. @throws TROUPE_RING_MEMORY_INVALID */
 export function checkRingMade(from: number, message: unknown): RingMade {
   const { lane, memory, outOfBand, id, survives } = message as Partial<Record<keyof RingMade, unknown>>;
   const sound =
@@ -25,14 +25,14 @@ export function checkRingMade(from: number, message: unknown): RingMade {
   if (!sound) {
     throw new TroupeError(
       'TROUPE_RING_MEMORY_INVALID',
-      `Expected a ring's lane, id, memory and port from node ${from}, got something else.`,
+      `Node ${from} announced a ring without a valid lane, id, memory and port.`,
     );
   }
   assertRingMemory(memory);
   return message as RingMade;
 }
 
-/** A ring that redelivers has both of its areas. */
+/** A redelivering ring must have both its shape log and its spill area. */
 function isMemory(memory: unknown): memory is RingMemory {
   if (typeof memory !== 'object' || memory === null) return false;
   const { shapes, spill } = memory as Partial<RingMemory>;

@@ -3,7 +3,7 @@ import { createRingMemory, type RingMemory, readLedger } from './ring/index.ts';
 import { PUBLISHED_FRAMES, WRITTEN_FRAMES } from './ring/memory.ts';
 import { RingRegistry } from './ring-registry.ts';
 
-/** A ring whose writer wrote so many frames, of which none was read. */
+/** Returns a ring with `frames` unread frames. */
 function ring(frames: number, redelivers = false): RingMemory {
   const memory = createRingMemory(1_024, { redelivers });
   const control = new Int32Array(memory.control);
@@ -13,7 +13,7 @@ function ring(frames: number, redelivers = false): RingMemory {
   return memory;
 }
 
-/** Nodes 1 and 2 live their first lives. */
+/** Returns a registry in which nodes 1 and 2 are in their first incarnation. */
 function registry(): RingRegistry {
   const rings = new RingRegistry();
   rings.begins(1, 1);
@@ -21,8 +21,8 @@ function registry(): RingRegistry {
   return rings;
 }
 
-describe('a ring of which one end is dead', () => {
-  it('is left to the other end, whichever that is', () => {
+describe('a ring with one dead end', () => {
+  it('is left for the other end to settle', () => {
     for (const dead of [1, 2]) {
       const rings = registry();
       rings.made(1, { id: 'a', node: 2, life: 1, memory: ring(5) });
@@ -33,8 +33,8 @@ describe('a ring of which one end is dead', () => {
   });
 });
 
-describe('a ring whose ends are both dead, and that neither has settled', () => {
-  it('is counted once, in whatever order they died', () => {
+describe('an unsettled ring with two dead ends', () => {
+  it('is counted once, whichever end died first', () => {
     for (const [first, second] of [
       [1, 2],
       [2, 1],
@@ -48,7 +48,7 @@ describe('a ring whose ends are both dead, and that neither has settled', () => 
     }
   });
 
-  it('is counted also where its reader has begun a new life, which knows nothing of it', () => {
+  it('is counted even if its reader has restarted without it', () => {
     const rings = registry();
     rings.made(1, { id: 'a', node: 2, life: 1, memory: ring(5) });
     expect(rings.ended(2)).toBe(0);
@@ -56,18 +56,18 @@ describe('a ring whose ends are both dead, and that neither has settled', () => 
     expect(rings.ended(1)).toBe(5);
   });
 
-  it('is not lost where it redelivers: the next life of its reader gets it, once', () => {
+  it('is handed once to the next incarnation of its reader if it redelivers', () => {
     const rings = registry();
     const memory = ring(5, true);
     rings.made(1, { id: 'a', node: 2, life: 1, memory });
     expect(rings.ended(1)).toBe(0);
-    // Its reader lives, and reads it to the end.
+    // Its reader is still alive and reading it.
     expect(rings.heirlooms(2)).toEqual([]);
     expect(rings.ended(2)).toBe(0);
     rings.begins(2, 2);
     expect(rings.heirlooms(2)).toEqual([{ id: 'a', from: 1, memory }]);
     expect(rings.heirlooms(2)).toEqual([]);
-    // That life ends too, before it had read it.
+    // That incarnation also dies before it has read the ring.
     expect(rings.ended(2)).toBe(0);
     rings.begins(2, 3);
     expect(rings.heirlooms(2)).toHaveLength(1);
@@ -78,21 +78,21 @@ describe('a ring whose ends are both dead, and that neither has settled', () => 
   });
 });
 
-describe('a ring that its writer keeps for the next life of its reader', () => {
-  it('is its matter as long as it lives', () => {
+describe('a ring that its writer keeps for the next incarnation of its reader', () => {
+  it('is left to the writer while the writer is alive', () => {
     const rings = registry();
     const memory = ring(5, true);
     rings.made(1, { id: 'a', node: 2, life: 1, memory });
     rings.ended(2);
     rings.begins(2, 2);
     expect(rings.heirlooms(2)).toEqual([]);
-    // Offered to that life, and then its writer dies: that life has it.
+    // The writer offers it to the new incarnation and then dies, so the reader already has it.
     rings.made(1, { id: 'a', node: 2, life: 2, memory });
     rings.ended(1);
     expect(rings.heirlooms(2)).toEqual([]);
   });
 
-  it('is passed on to a life that had begun already, where its writer dies before it could offer it', () => {
+  it('is handed to a restarted reader if the writer dies before offering it', () => {
     const rings = registry();
     rings.made(1, { id: 'a', node: 2, life: 1, memory: ring(5, true) });
     rings.ended(2);
@@ -102,8 +102,8 @@ describe('a ring that its writer keeps for the next life of its reader', () => {
   });
 });
 
-describe('what a node reports of rings', () => {
-  it('settles those that it writes or reads, and no others', () => {
+describe('ring reports from a node', () => {
+  it('settle only the rings that it writes or reads', () => {
     const rings = registry();
     rings.begins(3, 1);
     rings.made(1, { id: 'a', node: 2, life: 1, memory: ring(5) });
@@ -112,7 +112,7 @@ describe('what a node reports of rings', () => {
     expect(rings.ended(2)).toBe(5);
   });
 
-  it('is taken up to a bound for each writer', () => {
+  it('are limited per writer', () => {
     const rings = registry();
     const memory = ring(1);
     for (let n = 0; n < 4_100; n++) rings.made(1, { id: `${n}`, node: 2, life: 1, memory });

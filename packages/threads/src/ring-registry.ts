@@ -1,17 +1,17 @@
 /**
- * What main knows of the data rings between its workers, so that one is accounted for although both its ends are dead.
+ * The main node's record of the data rings between workers, so that a ring is accounted for even if both ends die.
  *
- * While one end lives, that end settles: a writer counts what its reader left unread, or keeps the ring for the reader's next
- * life; a reader reads to the end what its writer had published. It then says so. A ring that nobody has settled when its
- * second end dies is settled here: what was in it is lost and counted, or given to the next life of a node that redelivers.
+ * While one end is alive, that end settles the ring and reports it. A surviving writer counts the unread messages, or
+ * keeps the ring for the reader's next incarnation. A surviving reader reads all that was published. If both ends die
+ * first, the registry counts the messages as lost or, with redelivery, hands the ring to the reader's next incarnation.
  */
 
 import { type RingMemory, readLedger } from './ring/index.ts';
 
-/** What the writer of a ring says when it has made one, or offers it to the reader's next life. */
+/** A writer's report that it created a ring, or offered one to the reader's next incarnation. */
 export interface RingNotice {
   readonly id: string;
-  /** The reader's node, and which of its lives. */
+  /** The reader's node index. `life` is its incarnation. */
   readonly node: number;
   readonly life: number;
   readonly memory: RingMemory;
@@ -19,11 +19,11 @@ export interface RingNotice {
 
 export interface RingReports {
   made(notice: RingNotice): void;
-  /** There is nothing in it any more that anyone waits for, or it has been counted. */
+  /** Reports that the ring holds no more messages to deliver or to count as lost. */
   settled(id: string): void;
 }
 
-/** A ring of a dead writer, for the next life of its reader. */
+/** A ring from a dead writer, to be handed to the reader's next incarnation. */
 export interface Heirloom {
   readonly id: string;
   readonly from: number;
@@ -39,7 +39,7 @@ interface Ring {
   isWriterDead: boolean;
 }
 
-/** Rings of one writer that nobody has settled: one for each other node and life of it, so this many only where it errs. */
+/** The limit on unsettled rings per writer. There is one per reader incarnation, so only a faulty node reaches it. */
 const RINGS_MAX = 4_096;
 
 interface NodeState {
@@ -51,7 +51,7 @@ export class RingRegistry {
   private readonly rings = new Map<string, Ring>();
   private readonly nodes = new Map<number, NodeState>();
 
-  /** A life of a node begins. */
+  /** Records the start of a node's incarnation. */
   begins(node: number, life: number): void {
     this.nodes.set(node, { life, isAlive: true });
   }
@@ -66,13 +66,13 @@ export class RingRegistry {
     }
   }
 
-  /** Either end says so, and no other node. */
+  /** Forgets a ring. Only its writer or reader may settle it. */
   settled(by: number, id: string): void {
     const ring = this.rings.get(id);
     if (ring?.from === by || ring?.to === by) this.rings.delete(id);
   }
 
-  /** @returns how many messages were in rings whose other end is dead too, and that nobody gets */
+  /** Records a node's exit. @returns the number of messages lost in rings whose ends are now both dead. */
   ended(node: number): number {
     const state = this.nodes.get(node);
     if (state !== undefined) state.isAlive = false;
@@ -86,7 +86,7 @@ export class RingRegistry {
     return lost;
   }
 
-  /** Takes the rings that a node which redelivers should get again, and that no living writer offers it. */
+  /** Returns the orphaned redelivery rings for a node, and assigns them to its current incarnation. */
   heirlooms(node: number): Heirloom[] {
     const life = this.nodes.get(node)?.life ?? 0;
     const found: Heirloom[] = [];
@@ -104,7 +104,7 @@ export class RingRegistry {
     return count;
   }
 
-  /** Nobody reads it, and nobody will offer it. */
+  /** Whether the ring is orphaned: its writer is dead, and so is the incarnation that was reading it. */
   private isLeft(ring: Ring): boolean {
     const reader = this.nodes.get(ring.to);
     return ring.isWriterDead && (reader === undefined || !reader.isAlive || reader.life !== ring.toLife);

@@ -1,13 +1,14 @@
 /**
- * Frames between nodes over rings in shared memory: two lanes for each ordered pair of nodes, made at first use.
+ * Carries frames between nodes over rings in shared memory. Each ordered pair of nodes has two lanes, created on first
+ * use.
  *
- * The data lane carries tells and asks; replies and control have a lane of their own, so that neither waits behind a full
- * mailbox; and no message overtakes what was published there before it, such as a link to the actor that it ends. The port of
- * a pair of nodes carries two things only: the memory of a ring that was made, and wake-ups.
+ * The data lane carries tells and asks. The reply lane carries replies and control messages, so that they never wait
+ * behind a full mailbox. A message never overtakes a frame published earlier on the reply lane, such as a link to the
+ * actor that the message crashes. The port between two nodes carries only ring announcements and wake-ups.
  *
- * When a node ends, the other side of each of its rings settles the account. What it had published is still handled, before
- * anything of its next life. What it wrote and did not publish, or did not read, is lost and counted; but a lane into a node
- * that redelivers waits for its next life.
+ * When a node dies, the other end of each ring accounts for its messages. Frames that the node published are still
+ * handled, before any from its next incarnation. Frames that it did not publish or did not read are counted as lost,
+ * except that a lane with redelivery waits for the next incarnation.
  */
 
 import { MessageChannel, MessagePort, receiveMessageOnPort } from 'node:worker_threads';
@@ -30,15 +31,15 @@ import { checkRingMade } from './ring-made.ts';
 import type { Heirloom, RingReports } from './ring-registry.ts';
 import { soon } from './soon.ts';
 
-/** Another node, as long as one life of its thread lasts. */
+/** The connection to one incarnation of another node. */
 interface Peer {
   readonly node: number;
   readonly port: MessagePort;
   readonly lanes: readonly [data: OutboundLane, reply: OutboundLane];
   readonly inbound: InboundLane[];
-  /** Lanes of which it has made its ring: one each. */
+  /** The lanes for which the peer has announced a ring. Each may have only one. */
   readonly made: Set<Lane>;
-  /** Rings that are read once those of an earlier life have been. */
+  /** Rings that must wait until those of the peer's previous incarnation have been read. */
   readonly early: RingMade[];
 }
 
@@ -47,43 +48,46 @@ interface RingTransportOptions {
   /** The doorbells of all nodes. */
   readonly doorbells: SharedArrayBuffer;
   readonly cores: number;
-  /** Bytes of a ring, a power of two. */
+  /** The size of each ring in bytes, a power of two. */
   readonly ringBytes: number;
-  /** What each node gets again after a restart. */
+  /** The `redeliver` option of each node. */
   readonly redelivery: readonly Redelivery[];
-  /** This node's life, among its lives. */
+  /** This node's incarnation number. */
   readonly life: number;
-  /** Whether messages whose handlers awaited something may have ended the last one. */
+  /** Whether handlers that were awaiting are suspected of the previous incarnation's crash. */
   readonly blamesWaiting?: boolean;
-  /** Main's ears; main itself needs none. */
+  /** Sends ring notices to the main node. Not set on the main node itself. */
   readonly reports?: RingReports;
 }
 
-/** Frames of a dead node handled at once. */
+/** The batch size for reading a dead node's frames. */
 const LEGACY_FRAMES = 4_096;
 const NO_WAY = -1;
 
 export class RingTransport implements Transport {
   declare private readonly options: RingTransportOptions;
   private readonly peers: (Peer | undefined)[] = [];
-  /** Data lanes into nodes that are being restarted, and redeliver. */
+  /** Redelivering data lanes whose reader is restarting. */
   private readonly waiting = new Map<number, OutboundLane>();
-  /** Rings of nodes that have ended which are not read to their end: mailboxes here had no room. */
+  /** Rings from dead nodes that still hold frames because mailboxes here were full. */
   private readonly legacies = new Map<number, InboundLane[]>();
-  /** Rings of earlier lives of this node which their writers have offered to this one: one for each that lived when it began. */
+  /** The ids of the inherited rings that living writers have offered to this incarnation, at most one per writer. */
   private readonly offered = new Set<string>();
   private readonly doorbells: Doorbell[] = [];
   declare private readonly pump: Pump;
-  /** A turn of the dispatcher ends with a flush, and one of the pump begins with it; whatever else writes needs one of its own. */
+  /**
+   * The dispatcher flushes at the end of its turn, and the pump at the start of its next. Other writes schedule a
+   * flush.
+   */
   private readonly flushes = new FlushQueue((flush) => {
     if (!this.kernel.dispatcher.isServing && !this.pump.flushesSoon) soon(flush);
   });
   private kernel!: Kernel;
   private rings = 0;
-  /** Of a peer, and of the last frame, by node and lane: the next mostly takes it too, and to find it takes a tenth of a send. */
+  /** Caches the last lane used, keyed by node and lane kind. The next frame usually takes the same one. */
   private lastWay = NO_WAY;
   private lastLane: OutboundLane | undefined = undefined;
-  /** Frames have arrived since the last one was written. */
+  /** Whether frames have arrived since the last one was written. */
   private hasHeard = false;
 
   constructor(options: RingTransportOptions) {
@@ -107,18 +111,18 @@ export class RingTransport implements Transport {
     );
   }
 
-  /** Before the first frame. */
+  /** Must be called before the first frame is sent. */
   start(kernel: Kernel): void {
     this.kernel = kernel;
     this.pump.start();
   }
 
-  /** Now and then: see `Pump.lookAgain`. */
+  /** Called periodically. See `Pump.lookAgain`. */
   lookAgain(): void {
     this.pump.lookAgain();
   }
 
-  /** Publishes what the turn that ends has written. */
+  /** Publishes the frames written in the current turn. */
   flush(): void {
     this.flushes.flush();
   }
@@ -147,8 +151,9 @@ export class RingTransport implements Transport {
   }
 
   /**
-   * A program that has had answers asks again: the first of these asks travels while it makes the others, so that both threads work.
-   * Nothing of an actor's does: whoever has its answer would find the handler not counted as ended yet.
+   * Flushes the program's first ask after it receives replies, so that the other thread works while the program makes
+   * more asks. An actor's frames are not flushed early, because a caller could then get the reply before the handler is
+   * counted as finished.
    */
   private hurry(type: FrameType, sender: number): void {
     this.hasHeard = false;
@@ -165,7 +170,7 @@ export class RingTransport implements Transport {
     else lane.onRoom(resume);
   }
 
-  /** A life of another node begins. */
+  /** Connects a new incarnation of another node. */
   connect(node: number, port: MessagePort, life: number): void {
     const data = this.waiting.get(node);
     this.waiting.delete(node);
@@ -183,9 +188,9 @@ export class RingTransport implements Transport {
   }
 
   /**
-   * A life of another node has ended; `isFinal`: there will be no other.
+   * Disconnects a dead incarnation of another node. `isFinal` means that the node will not restart.
    *
-   * @returns how many messages were lost on their way there or from there
+   * @returns The number of messages lost in either direction.
    */
   disconnect(node: number, isFinal: boolean): number {
     const lost = this.endPeer(node, isFinal);
@@ -194,17 +199,17 @@ export class RingTransport implements Transport {
       this.waiting.delete(node);
       this.giveUp(waiting);
     }
-    // It may have ended between two steps: "this node is awake now" was said, and the wake-up not sent.
+    // The node may have died after marking this node's doorbell as awake, but before sending the wake-up.
     this.pump.wake();
     return lost;
   }
 
-  /** Rings of nodes that have ended, which an earlier life of this node had not read to the end. */
+  /** Takes over rings from dead writers that an earlier incarnation of this node had not finished reading. */
   inherit(heirlooms: readonly Heirloom[]): void {
     for (const { id, from, memory } of heirlooms) {
-      // Its writer ended before it could tell main.
+      // The writer offered this ring itself, but died before it could notify main.
       if (this.offered.has(id)) continue;
-      // What went out of band is gone with its writer.
+      // Out-of-band content was lost with the writer, so use a closed port.
       const { port1, port2 } = new MessageChannel();
       port1.close();
       const made: RingMade = { id, lane: DATA, memory, outOfBand: port2, survives: { asksSince: undefined } };
@@ -214,8 +219,8 @@ export class RingTransport implements Transport {
   }
 
   /**
-   * What is in a ring that nobody will read goes to the dead letters, to be read and replayed. Not the asks: they have failed
-   * with their node, and where another node wrote them, their numbers are those of other asks here.
+   * Moves the tells in a ring that no node will read to the dead letters, where they can be inspected and replayed.
+   * Asks are skipped: they have already failed, and another writer's correlation ids would match unrelated asks here.
    */
   giveUpRing(from: number, node: number, memory: RingMemory, outOfBand?: MessagePort): void {
     const { kernel } = this;
@@ -232,7 +237,7 @@ export class RingTransport implements Transport {
       },
       refused: (reason, type, kind, target, _sender, correlation, error) => {
         if (type === FrameType.Ask) return;
-        // What moved a buffer, or came from a node that has ended too: nobody has kept it.
+        // The content is gone if it transferred a buffer, or if its writer has died too.
         if (reason === 'out-of-band') kernel.deadLetters.count('lost-with-node', 1);
         else kernel.arrivals.refused(node, type, kind, target, correlation, reason, error);
       },
@@ -240,7 +245,7 @@ export class RingTransport implements Transport {
     outOfBand?.close();
   }
 
-  /** Nothing waits to be written, and nothing that has arrived waits to be read. */
+  /** Whether no frames are waiting to be written or read. */
   get isQuiet(): boolean {
     if (this.legacies.size > 0) return false;
     for (const lane of this.waiting.values()) if (!lane.isQuiet) return false;
@@ -253,14 +258,14 @@ export class RingTransport implements Transport {
     );
   }
 
-  /** Frames written to the nodes that are up: a number to compare with an earlier one. */
+  /** The total frames written to running nodes. It is meaningful only in comparison with an earlier value. */
   get written(): number {
     let frames = 0;
     for (const peer of this.peers) for (const lane of peer?.lanes ?? []) frames += lane.written;
     return frames;
   }
 
-  /** @returns how many messages of nodes that have ended nobody has read, and now nobody will */
+  /** Closes all lanes. @returns the number of messages from dead nodes that were never read. */
   close(): number {
     this.flush();
     this.pump.stop();
@@ -317,14 +322,14 @@ export class RingTransport implements Transport {
 
   private findLane(node: number, type: FrameType): OutboundLane | undefined {
     const lane = this.peers[node]?.lanes[laneOf(type)];
-    // An ask fails with its node rather than wait for the next.
+    // Only tells wait for a restarting node. Asks fail instead.
     if (lane === undefined) return type === FrameType.Tell ? this.waiting.get(node) : undefined;
     this.lastWay = 2 * node + laneOf(type);
     this.lastLane = lane;
     return lane;
   }
 
-  /** A ring that it has made. */
+  /** Handles a ring announcement from a peer. */
   private accept(peer: Peer, message: object): void {
     if (this.peers[peer.node] !== peer) return;
     let made: RingMade;
@@ -333,7 +338,8 @@ export class RingTransport implements Transport {
     } catch (error) {
       return this.refuse(peer.node, message, error);
     }
-    if (peer.made.has(made.lane)) return this.refuse(peer.node, made, 'it has one of this lane already');
+    if (peer.made.has(made.lane))
+      return this.refuse(peer.node, made, 'the node already announced a ring for this lane');
     peer.made.add(made.lane);
     if (made.survives !== undefined) this.offered.add(made.id);
     if (made.lane === DATA && this.legacies.has(peer.node)) peer.early.push(made);
@@ -369,7 +375,7 @@ export class RingTransport implements Transport {
   private endPeer(node: number, isFinal: boolean): number {
     const peer = this.peers[node];
     if (peer === undefined) return 0;
-    // The rings that it made last are still in the port.
+    // The peer's last ring announcements may still be in the port.
     for (let left = receiveMessageOnPort(peer.port); left !== undefined; left = receiveMessageOnPort(peer.port))
       if (typeof left.message === 'object' && left.message !== null) this.accept(peer, left.message);
     this.setPeer(node, undefined);
@@ -388,14 +394,15 @@ export class RingTransport implements Transport {
     return lost;
   }
 
-  /** Reads to the end what a node that has ended had published. @returns what it wrote and had not published */
+  /** Reads all that a dead node published. @returns the number of messages it wrote but never published. */
   private bequeath(node: number, inbounds: readonly (InboundLane | undefined)[]): number {
     const legacy = this.legacies.get(node) ?? [];
     for (const inbound of inbounds) {
       if (inbound === undefined) continue;
       inbound.isLegacy = true;
       inbound.reader.stayBehind(undefined);
-      // What kernels say is read at once, whatever holds up the messages: its next life would be taken for who has said it.
+      // Read the reply lane first, even if messages are blocked. Later, its frames would be attributed to the next
+      // incarnation.
       if (inbound.made.lane === REPLY) legacy.unshift(inbound);
       else legacy.push(inbound);
     }
@@ -413,7 +420,7 @@ export class RingTransport implements Transport {
         this.goOn(node, legacy);
       };
       while (reader.isReady) reader.drain(LEGACY_FRAMES, sink);
-      // A mailbox here has no room. No answer waits behind it: those have a lane of their own.
+      // A mailbox here is full. No reply waits behind it, because replies have their own lane.
       if (reader.isBlocked) return lost;
       lost += inbound.writeOff();
       this.settle(inbound);
@@ -438,7 +445,7 @@ export class RingTransport implements Transport {
     if (lost > 0) this.kernel.deadLetters.count('lost-with-node', lost);
   }
 
-  /** The node will not be restarted. */
+  /** Moves a lane's messages to the dead letters, because its reader will not restart. */
   private giveUp(lane: OutboundLane): void {
     const ring = lane.takeBack();
     if (ring !== undefined) this.giveUpRing(this.options.index, lane.node, ring.memory, ring.outOfBand);

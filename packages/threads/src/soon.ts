@@ -1,6 +1,6 @@
 const settled = Promise.resolve();
 
-/** Runs in a microtask. `queueMicrotask` makes an async resource for each call, which takes longer than a message. */
+/** Runs a function in a microtask. Faster than `queueMicrotask`, which creates an async resource on every call. */
 export function soon(run: () => void): void {
   void settled.then(run);
 }

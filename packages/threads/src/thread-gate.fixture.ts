@@ -1,9 +1,9 @@
-/** A thread that goes into an addon, so to speak, stays there until it is let go, and comes back for another call. */
+/** A thread that simulates an addon call: it enters the gate, blocks until released, leaves, and then tries again. */
 
 import { isMainThread, workerData } from 'node:worker_threads';
 import { ThreadGate } from './thread-gate.ts';
 
-/** Words that the thread shares with its test. */
+/** Indexes of the words that the thread shares with the test. */
 export const Word = { Calls: 0, MayLeave: 1, Left: 2 } as const;
 
 if (!isMainThread) comeAndGo(workerData);
@@ -12,7 +12,7 @@ function comeAndGo({ memory, words }: { readonly memory: SharedArrayBuffer; read
   const gate = new ThreadGate(memory);
   for (;;) {
     gate.enter();
-    // A call within the call.
+    // A nested call.
     gate.enter();
     Atomics.add(words, Word.Calls, 1);
     Atomics.notify(words, Word.Calls);

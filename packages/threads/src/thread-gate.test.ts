@@ -6,7 +6,7 @@ import { ThreadGate } from './thread-gate.ts';
 
 const FIXTURE = new URL('./thread-gate.fixture.ts', import.meta.url);
 
-/** A thread that is inside. */
+/** Starts a thread and waits until it is inside the gate. */
 async function inside() {
   const gate = new ThreadGate();
   const words = new Int32Array(new SharedArrayBuffer(3 * Int32Array.BYTES_PER_ELEMENT));
@@ -23,7 +23,7 @@ async function inside() {
   };
 }
 
-it('ends a thread once it has come out, and lets it in no more', async () => {
+it('terminates a thread after its call has returned, and allows no further call', async () => {
   const { gate, worker, words, letGo } = await inside();
   let hasEnded = false;
   const ended = gate.terminate(worker).then(() => {
@@ -36,7 +36,7 @@ it('ends a thread once it has come out, and lets it in no more', async () => {
   expect([gate.close(), words[Word.Left], words[Word.Calls]]).toEqual([true, 1, 1]);
 });
 
-it('keeps a thread that comes to a closed gate there until it is ended', async () => {
+it('blocks a thread that reaches a closed gate until it is terminated', async () => {
   const { gate, worker, words, letGo } = await inside();
   expect(gate.close()).toBe(false);
   letGo();
@@ -46,13 +46,13 @@ it('keeps a thread that comes to a closed gate there until it is ended', async (
   expect(words[Word.Calls]).toBe(1);
 });
 
-it('ends a thread in the end that does not come out', async () => {
+it('terminates a thread whose call does not return, after the time limit', async () => {
   const { gate, worker, words } = await inside();
   expect(await gate.terminate(worker, 20)).toBe(1);
   expect([gate.close(), words[Word.Left]]).toEqual([false, 0]);
 });
 
-it('waits for a thread at the end of the process, holding that up, and no longer than it may', async () => {
+it('closeAndWait blocks until the call returns or the time limit passes', async () => {
   const { gate, worker, letGo } = await inside();
   gate.closeAndWait(20);
   expect(gate.close()).toBe(false);
@@ -62,7 +62,7 @@ it('waits for a thread at the end of the process, holding that up, and no longer
   await gate.terminate(worker);
 });
 
-it('listens for the end of the process only while there are threads', async () => {
+it('listens for process exit only while there are threads', async () => {
   const before = process.listenerCount('exit');
   const threads = [await inside(), await inside()];
   for (const { gate, worker } of threads) gate.closeAtExit(worker);

@@ -1,56 +1,64 @@
 /**
- * Keeps whoever ends a thread out while that thread is inside of a native addon. Node aborts the whole process where an
- * addon can't throw any more since its thread is being ended, and a lock that an addon took in a thread that was ended may be
- * held for ever.
+ * Prevents a thread from being terminated while it is inside a native addon. Node.js aborts the whole process if an
+ * addon throws during termination, and a lock that the addon holds may never be released.
  *
- * One word of shared memory excludes the two: the thread marks it where it goes in, and the other where it closes it. What
- * is inside comes out, and is ended then; what comes to a closed gate waits there for its end.
+ * One word of shared memory provides the mutual exclusion. The thread sets INSIDE during an addon call, and the
+ * terminating thread sets CLOSED. A call in progress finishes first. A thread that reaches a closed gate blocks until
+ * it is terminated.
  */
 
 import type { Worker } from 'node:worker_threads';
 
 const INSIDE = 1;
 const CLOSED = 2;
-/** How long a call of an addon is waited for. After that its thread is ended all the same. Milliseconds. */
+/** How long to wait for an addon call before terminating the thread anyway, in milliseconds. */
 const CALL_LIMIT = 10_000;
-/** The same at the end of the process, for all threads together. Milliseconds. */
+/** The same limit at process exit, shared by all threads. */
 const EXIT_LIMIT = 1_000;
 const POLL = 1;
 
-/** Well known, so that whoever guards an addon needs to know neither threads nor hosts. */
+/** A registered symbol, so that code which calls an addon can find the gate without depending on this package. */
 const GUARD: unique symbol = Symbol.for('troupe.thread-guard') as never;
 
+/**
+ * Delays the termination of a worker thread until it has left native addon code, where terminating it could abort the
+ * process. The parent creates the gate and passes `memory` to the worker, which creates its own `ThreadGate` on that
+ * memory.
+ */
 export class ThreadGate {
-  /** To be passed to the thread. */
+  /** The shared memory to pass to the worker. */
   readonly memory: SharedArrayBuffer;
   private readonly word: Int32Array;
-  /** Calls within one another, and beside one another where they await. */
+  /** The number of addon calls in progress, whether nested or concurrent. */
   private depth = 0;
 
+  /** @param memory The `memory` of the parent's gate. Omit it to create a new gate. */
   constructor(memory = new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
     this.word = new Int32Array(memory);
   }
 
-  /** On the thread itself, before it loads an addon: from now on packages that know of gates enter this one. */
+  /**
+   * Registers this gate for the current thread, so that packages with addons use it. Call it before loading any addon.
+   */
   guardThisThread(): void {
     (globalThis as { [GUARD]?: ThreadGate })[GUARD] = this;
   }
 
-  /** A call of an addon begins. Does not return where the thread is being ended. */
+  /** Marks the start of an addon call. Never returns if the gate is closed. */
   enter(): void {
     if (this.depth++ > 0) return;
     if (Atomics.compareExchange(this.word, 0, 0, INSIDE) === 0) return;
     for (;;) Atomics.wait(this.word, 0, CLOSED);
   }
 
-  /** The call has returned. */
+  /** Marks the end of an addon call. */
   leave(): void {
     if (--this.depth > 0) return;
     if (Atomics.and(this.word, 0, ~INSIDE) !== INSIDE) Atomics.notify(this.word, 0);
   }
 
-  /** On the thread that owns the other: the process, when it exits, ends its threads wherever they are, so this closes first. */
+  /** Closes the gate when the process exits, because exiting terminates all threads. Call it on the parent thread. */
   closeAtExit(worker: Worker): void {
     if (atExit.size === 0) process.on('exit', closeAll);
     atExit.add(this);
@@ -60,21 +68,28 @@ export class ThreadGate {
     });
   }
 
-  /** Ends the thread that has this gate, outside of any addon. Resolves to its exit code. @param limit milliseconds */
+  /**
+   * Terminates the worker once it is outside any addon call.
+   *
+   * @param limit How long to wait for a call in progress, in milliseconds. Defaults to 10,000.
+   * @returns The worker's exit code.
+   */
   async terminate(worker: Worker, limit: number = CALL_LIMIT): Promise<number> {
-    // Timers keep the process alive meanwhile; Atomics.waitAsync would not. The id of a thread that has ended is -1.
+    // Poll with timers, which keep the process alive, unlike Atomics.waitAsync. An exited worker has a threadId of -1.
     const end = performance.now() + limit;
     while (!this.close() && worker.threadId !== -1 && performance.now() < end)
       await new Promise((resolve) => setTimeout(resolve, POLL));
     return worker.terminate();
   }
 
-  /** Lets the thread into no addon any more. Whether it is in none now. */
+  /** Blocks further addon calls. Returns `true` if no call is in progress. */
   close(): boolean {
     return (Atomics.or(this.word, 0, CLOSED) & INSIDE) === 0;
   }
 
-  /** As `close`, and holds up its caller until the thread has come out. @param limit milliseconds */
+  /**
+   * Like `close`, but blocks the calling thread for up to `limit` milliseconds until the call in progress has finished.
+   */
   closeAndWait(limit: number): void {
     if (!this.close()) Atomics.wait(this.word, 0, INSIDE | CLOSED, limit);
   }

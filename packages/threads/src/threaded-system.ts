@@ -1,4 +1,7 @@
-/** A system whose nodes are worker threads. The calling thread is a node too: `main`, home of names and of what is spawned outside actors. */
+/**
+ * A system whose nodes are worker threads. The calling thread is also a node, called `main`. It holds the name
+ * registry, and supervises the actors that are spawned from outside any actor.
+ */
 
 import { availableParallelism } from 'node:os';
 import {
@@ -20,21 +23,40 @@ import { NodeSupervisor } from './node-supervisor.ts';
 import { createDoorbellMemory } from './ring/index.ts';
 import { RingTransport } from './ring-transport.ts';
 
+/** Options for `threadedSystem`. */
 export interface ThreadedOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
-  /** How many worker nodes (`n1`, `n2`, …), or of each its name, or its options. */
+  /**
+   * The worker nodes: either a count (they are named `n1`, `n2` and so on), or a list with a name or options for each.
+   */
   readonly nodes: NodesOption;
-  /** Bytes of each ring between two nodes: a power of two. Default 262,144. */
+  /**
+   * The size of each shared-memory ring between two nodes, in bytes. Must be a power of two.
+   *
+   * @default 262_144
+   */
   readonly ringBytes?: number;
-  /** The pool that runs tasks. */
+  /** Options for the compute pool. */
   readonly compute?: ComputePoolOptions;
 }
 
-/** Milliseconds between two looks of the calling thread whether it may sleep. */
+/** How often the main node re-checks for work while it is asleep, in milliseconds. */
 const LOOK_AGAIN = 100;
 
-/** How long what was sent may take to be read when the system ends. Milliseconds. */
+/** How long shutdown waits for frames in flight to be read, in milliseconds. */
 const READ_TIMEOUT = 1_000;
 
+/**
+ * Creates an actor system with nodes on worker threads, and resolves when all of them have started. Most programs call
+ * `createSystem` from `troupe` instead.
+ *
+ * @throws TROUPE_OPTION_INVALID if an option is invalid.
+ * @throws TROUPE_NODE_START if a node cannot start.
+ * @example
+ * ```ts
+ * await using system = await threadedSystem({ nodes: 2 }, jsonLogger('warn', (line) => process.stderr.write(line)));
+ * const counter = await system.spawn(Counter, undefined, { node: 'n1' });
+ * ```
+ */
 export async function threadedSystem(options: ThreadedOptions, log: Logger): Promise<System> {
   const nodes = nodeOptions(options.nodes);
   const names = ['main', ...nodes.map((node) => node.name)];
@@ -42,7 +64,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const cores = availableParallelism();
   const ringBytes = ringBytesOption(options.ringBytes);
   process.setSourceMapsEnabled(true);
-  // The calling thread is not restarted.
+  // The main node is never restarted.
   const redelivery = ['none' as const, ...nodes.map(({ redeliver }) => redeliver)];
   const transport = new RingTransport({ index: 0, life: 1, doorbells, cores, ringBytes, redelivery });
   const compute = new PiscinaPool(cores, options.compute, log);
@@ -64,7 +86,8 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const systemHost: SystemHost = {
     close: async () => {
       await supervisor.halt();
-      // All actors have stopped: what is read now is a dead letter, with its content, and what is not is only counted.
+      // All actors have stopped. Messages that are read now become dead letters with their content. Unread ones are
+      // only counted.
       await quiet(async (left) => transport.isQuiet && (await supervisor.isRead(left)), READ_TIMEOUT);
       await Promise.all([supervisor.close(), compute.close()]);
       const unread = transport.close();
@@ -78,12 +101,12 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
       supervisor.setRef(isRef);
     },
     counters: () => supervisor.counters(),
-    // One look has asked all nodes twice.
+    // One success is enough, because `isQuiet` already polls every node twice.
     quiet: (timeout) => quiet((left) => supervisor.isQuiet(left), timeout, 1),
     kill: (name, orderedBy) => supervisor.kill(name, orderedBy),
   };
   const system = new System(kernel, systemHost, options);
-  // A running system keeps its process alive, until it is stopped or told not to; one that was refused does not.
+  // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => transport.lookAgain(), LOOK_AGAIN);
   try {
     await supervisor.start();

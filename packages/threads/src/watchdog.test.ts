@@ -5,7 +5,7 @@ import { Watchdog } from './watchdog.ts';
 
 const TIMEOUT = 300;
 
-it('does not take a loop for a native call, or for a wait, where the machine gives its thread little', async () => {
+it('recognizes a loop even if the thread gets little CPU time', async () => {
   const worker = {
     performance: { eventLoopUtilization: () => ({ idle: 0, active: 1, utilization: 1 }) },
     cpuUsage: async () => {
@@ -24,15 +24,15 @@ it('does not take a loop for a native call, or for a wait, where the machine giv
     );
     watchdog.start();
     watchdog.watch('n1', worker, new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT), TIMEOUT);
-    // The watchdog's own timers keep no process alive.
+    // The watchdog's timers do not keep the process alive.
     setTimeout(() => resolve('nothing'), 10_000).unref();
   });
   expect(why).toMatch(/in a loop that takes \d+% of a CPU/);
 });
 
-it('gives a node its time anew where its own thread stalls while it judges', async () => {
+it('restarts the timeout of a node if its own thread stalls during the check', async () => {
   let stalledUntil = 0;
-  /** It hangs: busy, and silent. */
+  /** A hung worker, with a busy event loop and no heartbeat. */
   const worker = {
     performance: { eventLoopUtilization: () => ({ idle: 0, active: 1, utilization: 1 }) },
     cpuUsage: async () => {
@@ -55,13 +55,13 @@ it('gives a node its time anew where its own thread stalls while it judges', asy
     );
     watchdog.start();
     watchdog.watch('n1', worker, new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT), TIMEOUT);
-    // The watchdog's own timers keep no process alive.
+    // The watchdog's timers do not keep the process alive.
     setTimeout(() => resolve(Number.NaN), 10_000).unref();
   });
   expect(endedAt - stalledUntil).toBeGreaterThanOrEqual(TIMEOUT);
 });
 
-it('gives a native call as much time again: it may copy a long text, and return', async () => {
+it('gives a native call a second timeout period, because it may only be copying a long string', async () => {
   const stats = new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT);
   const worker = {
     performance: { eventLoopUtilization: () => ({ idle: 0, active: 1, utilization: 1 }) },
@@ -74,7 +74,7 @@ it('gives a native call as much time again: it may copy a long text, and return'
   );
   watchdog.start();
   watchdog.watch('n1', worker, stats, TIMEOUT);
-  // After the first time is over, and the second in which it was to say what processor time it used.
+  // Wait out the first period and the one-second timeout for reporting CPU time.
   await new Promise((resolve) => setTimeout(resolve, TIMEOUT + 1_500));
   statsBlock(stats)[Stat.Heartbeat] = 1;
   await new Promise((resolve) => setTimeout(resolve, TIMEOUT / 2));

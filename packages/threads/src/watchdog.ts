@@ -1,32 +1,36 @@
 /**
- * Ends nodes that hang: a handler in an endless loop can't be stopped otherwise.
+ * Terminates nodes that hang, which is the only way to stop a handler in an infinite loop.
  *
- * A node is silent when its heartbeat, a counter in shared memory that a timer of its loop beats, stands still while that
- * loop is busy. One that sleeps is not busy; one that works hard still beats. After `hangTimeout` of silence the thread is
- * asked what processor time it used meanwhile: V8 answers that for it even within a loop. One that ran all along hangs.
- * One that hardly ran waits for something, or was not given a core: it gets as much time again. So does one that does not
- * even answer: it is in a native call, which nothing can interrupt, and which may be the copying of a long text.
+ * Each node increments a heartbeat counter in shared memory from a timer. A node is unresponsive if its heartbeat stops
+ * while its event loop is busy. An idle node is not busy, and a heavily loaded one still beats.
  *
- * The watchdog knows its own stalls: where its timer came late, every node gets its time anew. Under a debugger it is off.
+ * After `hangTimeout`, the watchdog samples the thread's CPU time, which V8 reports even during a loop. A thread that
+ * is using the CPU is terminated. One that is not may be blocked or starved of CPU, so it gets a second period. So does
+ * one that does not answer: it is in an uninterruptible native call, which may only be copying a long string.
+ *
+ * If the watchdog's own timer is late, all timeouts start over. The watchdog is disabled while the inspector is open.
  */
 
 import inspector from 'node:inspector';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
 
-/** Milliseconds between two looks. */
+/** The interval between checks, in milliseconds. */
 const LOOK = 100;
-/** A look that comes later than this says that the watchdog's own thread stalled. */
+/** A longer gap between checks means that the watchdog's own thread stalled. */
 const STALL = LOOK * 5;
-/** The part of the time that an event loop is busy when it hangs. */
+/** The minimum event loop utilization of a node that hangs. */
 const BUSY = 0.95;
-/** The part of the time for which a thread has the processor when it runs. On a crowded machine it is not near 1. */
+/** The minimum CPU share of a thread that counts as running. On a loaded machine it can be far below 1. */
 const RUNS = 0.25;
-/** One that waits has it for less than this; a loop on a crowded machine for more. */
+/** A blocked thread has a CPU share below this. A looping one has more, even on a loaded machine. */
 const WAITS = 0.05;
-/** How long a thread may take to say what processor time it used: a crowded machine may give it no core for a while. Milliseconds. */
+/**
+ * How long a thread may take to report its CPU time, in milliseconds. On a loaded machine it may not be scheduled for a
+ * while.
+ */
 const CPU_TIMEOUT = 1_000;
-/** Silences of `hangTimeout` after which a thread that hardly runs, or does not answer, is ended too. */
+/** The number of `hangTimeout` periods after which even a blocked thread is terminated. */
 const SILENCES_MAX = 2;
 
 interface Watched {
@@ -94,7 +98,7 @@ export class Watchdog {
     }
   }
 
-  /** It gave a sign of life, or is given its time anew. */
+  /** Restarts the timeout for a node. */
   private begin(watched: Watched, beat: number, now: number): void {
     watched.beat = beat;
     watched.since = now;
@@ -110,18 +114,21 @@ export class Watchdog {
     const { beat, silences, since } = watched;
     const cpu = await cpuShare(watched.worker);
     watched.isJudged = false;
-    // It beat while it was asked, has ended, or this thread stalled.
+    // Stop if the node has exited, its heartbeat resumed, or this thread stalled during the measurement.
     if (this.watched.get(node) !== watched || watched.since !== since || watched.silences !== silences) return;
     if ((watched.stats[Stat.Heartbeat] ?? 0) !== beat) return;
     if ((cpu === undefined || cpu < RUNS) && ++watched.silences < SILENCES_MAX) return;
     this.watched.delete(node);
     const silence = Math.round(performance.now() - watched.since);
-    const why = `it gave no sign of life for ${silence} ms, its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
-    this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'a node that hangs could not be ended'));
+    const why = `it was unresponsive for ${silence} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
+    this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'failed to terminate a hung node'));
   }
 }
 
-/** The part of a moment for which the thread has the processor; NaN where Node can't tell, undefined where the thread does not. */
+/**
+ * Samples the thread's CPU share. Returns NaN if Node.js cannot measure it, or `undefined` if the thread does not
+ * answer.
+ */
 async function cpuShare(worker: Worker): Promise<number | undefined> {
   if (typeof worker.cpuUsage !== 'function') return Number.NaN;
   const start = performance.now();
@@ -132,7 +139,7 @@ async function cpuShare(worker: Worker): Promise<number | undefined> {
   return second === undefined ? undefined : (second - first) / (performance.now() - start);
 }
 
-/** Milliseconds. */
+/** Returns the thread's total CPU time, in milliseconds. */
 async function cpuTime(worker: Worker): Promise<number | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<undefined>((resolve) => {

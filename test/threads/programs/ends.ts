@@ -1,4 +1,4 @@
-/** A program that ends in the way that its argument names, and says what it found. Run by `ends.test.ts`. */
+/** A program that runs the shutdown scenario named by its argument, and prints the results. Run by `ends.test.ts`. */
 
 import { createHook } from 'node:async_hooks';
 import { createServer } from 'node:http';
@@ -22,7 +22,7 @@ async function busy(nodes = 2): Promise<System> {
   return system;
 }
 
-/** A system whose node has failed to start, and waits for its next start. */
+/** Returns a system whose node has failed to start and is waiting to retry. */
 async function inBackoff(): Promise<System> {
   const backoff = { min: 60_000, max: 60_000 };
   const system = await createSystem({ nodes: [{ name: 'n1', restarts: 100, backoff }] });
@@ -37,7 +37,7 @@ async function inBackoff(): Promise<System> {
   return system;
 }
 
-/** Threads, handles and timers, also those that keep no process alive; not what this program says things by. */
+/** All open threads, handles and timers, including unref'd ones, except those used for this program's output. */
 const open = new Map<number, string>();
 createHook({
   init(id, type) {
@@ -47,7 +47,7 @@ createHook({
   destroy: (id) => void open.delete(id),
 }).enable();
 
-/** What is left after a moment: closing takes one. */
+/** Returns the resources that are still open after allowing time for them to close. */
 async function resources(): Promise<readonly string[]> {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
@@ -58,7 +58,7 @@ async function resources(): Promise<readonly string[]> {
   return [...open.values()];
 }
 
-/** As the package signal-exit, which many others bring: where nobody else listens, it ends the process at once. */
+/** Mimics the widely used signal-exit package, which exits the process immediately if it is the only listener. */
 function leaveIfAlone(): void {
   if (process.listenerCount('SIGTERM') > 1) return;
   process.off('SIGTERM', leaveIfAlone);
@@ -94,7 +94,7 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
     await system[Symbol.asyncDispose]();
     say(await resources());
   },
-  /** More nodes than start at once. */
+  /** Uses more nodes than can start concurrently. */
   async disposedInRestarts() {
     const nodes = 4 * availableParallelism() + 2;
     const system = await createSystem({ nodes });
@@ -103,7 +103,7 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
     await system[Symbol.asyncDispose]();
     say(await resources());
   },
-  /** Its records have no reader. */
+  /** Logs errors after the test has closed stderr. */
   async unheard() {
     await using system = await createSystem({ nodes: process.argv[3] === 'inline' ? 'inline' : 1 });
     const victim = await system.spawn(Victim);
@@ -177,7 +177,7 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
     say('ended');
   },
   async sigtermServing() {
-    // As the first process of a container is.
+    // Simulates PID 1 in a container, which ignores the default action of a signal.
     if (process.argv[3] === 'spared') process.kill = () => true;
     if (process.argv[3] === 'listening') process.once('SIGTERM', () => setTimeout(() => server.close(), 1_500));
     if (process.argv[3] === 'leaving') process.on('SIGTERM', leaveIfAlone);

@@ -1,16 +1,18 @@
 /**
- * The doorbells of a system's nodes: one for each node, in one shared memory, a cache line each.
+ * Doorbells wake sleeping nodes. Each node has one, on its own cache line in a buffer that all nodes share.
  *
- * A node that has nothing to do says so and sleeps; whoever then publishes something for it wakes it, once a sleep. No
- * wake-up is lost, because both sides write before they read (Atomics are sequentially consistent):
+ * An idle node marks itself asleep. The first producer that then publishes a frame for it wakes it. No wake-up is lost,
+ * because both sides write before they read, and Atomics are sequentially consistent:
  *
  *   producer  1 publish the tail        consumer  a state := ASLEEP
  *             2 read the state                    b read every tail (the re-check)
  *
- * Without b, schedule "consumer finds the rings empty, 1, 2 (still awake: no ring), a" sleeps on a published frame.
- * With 2 before 1, "2, a, b, 1" does. As it is, 2 before a means 1 before b, so b sees the frame.
+ * Without b, the consumer could find the rings empty, then 1, 2 and a would leave it asleep on a published frame. With
+ * 2 before 1, the order 2, a, b, 1 would do the same. As written, if 2 precedes a then 1 precedes b, so b sees the
+ * frame.
  *
- * `wake` is the host's, a MessagePort in production; it may come late or twice, and must not throw.
+ * The host supplies `wake`, which posts to a MessagePort in production. A wake-up may arrive late or twice. `wake` must
+ * not throw.
  */
 import { integerOption } from './option.ts';
 
@@ -22,13 +24,13 @@ type NodeActivity = typeof VACANT | typeof AWAKE | typeof ASLEEP;
 const DOORBELL_SLOTS_MAX = 1024;
 const SLOT_WORDS = 32;
 
-/** Memory for the doorbells of up to `slots` nodes. */
+/** Allocates the doorbells for up to `slots` nodes. */
 export function createDoorbellMemory(slots: number): SharedArrayBuffer {
   integerOption('slots', slots, 1, DOORBELL_SLOTS_MAX);
   return new SharedArrayBuffer(slots * SLOT_WORDS * 4);
 }
 
-/** One node's doorbell, as its owner and as everyone else sees it. */
+/** One node's doorbell, used by both its owner and its producers. */
 export class Doorbell {
   readonly #words: Int32Array;
   readonly #word: number;
@@ -46,24 +48,27 @@ export class Doorbell {
     return Atomics.load(this.#words, this.#word) as NodeActivity;
   }
 
-  /** A restarted node listens on another port. */
+  /** Replaces the wake function, because a restarted node has a new port. */
   set wake(wake: () => void) {
     this.#wake = wake;
   }
 
-  /** Producer's side, after publishing: wakes the node if it sleeps. The exchange picks one of several producers. */
+  /**
+   * Called by a producer after publishing. Wakes the node if it is asleep. The compare-exchange lets only one producer
+   * do so.
+   */
   ring(): void {
     if (Atomics.load(this.#words, this.#word) !== ASLEEP) return;
     if (Atomics.compareExchange(this.#words, this.#word, ASLEEP, AWAKE) !== ASLEEP) return;
     this.#wake();
   }
 
-  /** Owner's side. The host sets VACANT for a node that has died, so that it no longer counts as busy. */
+  /** Called by the owner. The host sets VACANT for a dead node, so that it no longer counts as busy. */
   set(activity: typeof VACANT | typeof AWAKE): void {
     Atomics.store(this.#words, this.#word, activity);
   }
 
-  /** Owner's side: true when it may sleep; `idle` is the re-check of everything that could hold work. */
+  /** Called by the owner. Returns `true` if it may sleep. `idle` must re-check every source of work. */
   fallAsleep(idle: () => boolean): boolean {
     Atomics.store(this.#words, this.#word, ASLEEP);
     if (idle()) return true;
@@ -71,7 +76,10 @@ export class Doorbell {
     return false;
   }
 
-  /** How many nodes are awake now, working or spinning: a spin with more of them than cores takes a core from one that works. */
+  /**
+   * Counts the nodes that are working or polling. With more of them than CPU cores, polling takes time from useful
+   * work.
+   */
   busyNodes(): number {
     const words = this.#words;
     let busy = 0;

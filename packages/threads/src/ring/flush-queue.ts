@@ -1,12 +1,14 @@
 /**
- * Publishes what a node has written once its turn ends: a writer reports its first unpublished frame (`onPending`), and all
- * that reported are flushed together in one microtask. Whoever knows that its turn ends calls `flush` itself.
+ * Publishes a node's frames at the end of its turn. Each writer registers on its first unpublished frame (`onPending`),
+ * and one microtask flushes them all. A caller that knows its turn is ending can call `flush` directly.
  */
 import type { RingWriter } from './writer.ts';
 
 export class FlushQueue {
   readonly #microtask: (task: () => void) => void;
-  /** Those that reported stand before `count`: setting the length of an array costs more than flushing a writer. */
+  /**
+   * The registered writers are the first `count` entries. Resizing the array would cost more than flushing a writer.
+   */
   #writers: (RingWriter | undefined)[] = [];
   #spare: (RingWriter | undefined)[] = [];
   #count = 0;
@@ -16,7 +18,7 @@ export class FlushQueue {
     this.#microtask = microtask;
   }
 
-  /** A writer may report again after it published a full batch: to flush it twice is harmless. */
+  /** A writer may register again after publishing a full batch. Flushing it twice is harmless. */
   readonly add = (writer: RingWriter): void => {
     this.#writers[this.#count++] = writer;
     if (this.#count === 1) this.#microtask(this.#run);

@@ -1,20 +1,20 @@
 /**
- * Reads one frame from memory that another thread can write: every word is read once, checked, and only then used.
- * Its fields go straight to the sink. They are stored only where the frame is left or refused, so that one in the ring costs no allocation but
- * its payload.
+ * Parses one frame from memory that another thread can write. Every word is read once and validated before use. The
+ * fields are passed straight to the sink, and stored only if the frame is left or rejected. A normal in-ring frame
+ * therefore allocates nothing but its payload.
  */
 import * as frames from './frame.ts';
 import type { FrameView } from './frame-view.ts';
 import { movedBytes, type OutOfBandReceiver } from './out-of-band.ts';
 
-/** In the place of a sink's verdict: the frame was not offered. */
+/** The outcome for a malformed frame, which is not offered to the sink. */
 export const REFUSED = 3;
 export type Outcome = frames.Verdict | typeof REFUSED;
 
 type Left = [type: number, kind: number, target: number, sender: number, number, number, unknown, unknown];
 type Refused = Parameters<frames.FrameSink['refused']>;
 
-/** Thrown by the parser itself; whatever else is thrown is the decoder's. */
+/** Thrown by the parser itself. Any other exception comes from the decoder. */
 class Fault {
   declare readonly reason: frames.Refusal;
 
@@ -27,7 +27,7 @@ const BAD_HEADER = new Fault('header');
 const BAD_PART = new Fault('out-of-band');
 
 export class FrameParser {
-  /** Of the frame being offered: header and content, wherever the content was. */
+  /** The size of the current frame, including its header and any out-of-band content. */
   bytes = 0;
   declare private readonly decoder: frames.FrameDecoder;
   declare private readonly outOfBand: OutOfBandReceiver | undefined;
@@ -41,7 +41,10 @@ export class FrameParser {
     this.typeMax = typeMax;
   }
 
-  /** `length` lies within the memory; `header` is the frame's second word, without the marks that are its reader's own. */
+  /**
+   * The caller has checked that `length` is within the memory. `header` is the frame's second word, minus the reader's
+   * marks.
+   */
   offer(
     view: FrameView,
     offset: number,
@@ -97,21 +100,21 @@ export class FrameParser {
     return verdict;
   }
 
-  /** The frame that was left, which can't be decoded twice. */
+  /** Offers the frame that the sink left, using the stored values because a frame cannot be decoded twice. */
   offerAgain(handle: number, sink: frames.FrameSink): frames.Verdict {
     const verdict = sink.frame(...(this.left as Left), handle);
     if (verdict !== frames.LEAVE) this.left = undefined;
     return verdict;
   }
 
-  /** What a sink is to be told of the frame that was refused. */
+  /** Returns the arguments for `FrameSink.refused` about the rejected frame. */
   takeRefused(): Refused {
     const refused = this.refused as Refused;
     this.refused = undefined;
     return refused;
   }
 
-  /** Its header says nothing that can be believed. */
+  /** Rejects a frame whose header cannot be trusted at all. */
   private refuseBlank(flags: number): Outcome {
     this.refused = [(flags & frames.READER_FLAGS) === 0 ? 'length' : 'header', 0, 0, 0, 0, 0, undefined];
     return REFUSED;
@@ -131,7 +134,7 @@ export class FrameParser {
     const extraBytes = words[at + 3]!;
     const hasPayload = (flags & frames.FLAG_PAYLOAD) !== 0;
     const hasExtra = (flags & frames.FLAG_EXTRA) !== 0;
-    // Both, before either is refused: what is kept for a survivor is let go by asking for it.
+    // Take both parts before rejecting either, because a part kept for a survivor is freed only by taking it.
     const payloadPart = hasPayload ? this.outOfBand?.take(payloadId) : undefined;
     const extraPart = hasExtra ? this.outOfBand?.take(extraId) : undefined;
     let payload: unknown;

@@ -1,4 +1,4 @@
-/** The typed views of one memory that holds frames: a ring's data, or its spill area. */
+/** Typed views of a buffer that holds frames: either a ring's data or its spill area. */
 import {
   ATTEMPT_MASK,
   ATTEMPT_UNIT,
@@ -21,11 +21,11 @@ export class FrameView {
   constructor(memory: SharedArrayBuffer) {
     this.words = new Int32Array(memory);
     this.floats = new Float64Array(memory);
-    // A Buffer, since decoders read strings through its methods where they can.
+    // Use a Buffer, because decoders read strings through its methods when they can.
     this.bytes = Buffer.from(memory);
   }
 
-  /** What the frame at this offset takes of the memory, 0 where nothing plausible stands there. */
+  /** Returns the bytes that the frame at `offset` occupies, or 0 if there is no plausible frame. */
   span(offset: number, available: number): number {
     const word = this.words[offset >> 2]!;
     const span = ((word & LENGTH_MASK) + 7) & ~7;
@@ -36,7 +36,7 @@ export class FrameView {
     return (this.words[(offset >> 2) + 1]! & 0xff) === TYPE_PADDING;
   }
 
-  /** Fills a stretch that holds no frames, which wraps at `size`, with padding. */
+  /** Fills a range with padding frames, wrapping around at `size`. */
   pad(position: number, bytes: number, size: number): void {
     for (let done = 0; done < bytes; ) {
       const offset = (position + done) & (size - 1);
@@ -47,32 +47,35 @@ export class FrameView {
     }
   }
 
-  /** Padding, or a frame that nobody needs any more. */
+  /** Returns whether this is padding or a released frame. */
   isSpent(offset: number): boolean {
     const word = this.words[(offset >> 2) + 1]!;
     return (word & 0xff) === TYPE_PADDING || ((word >>> 24) & FLAG_RELEASED) !== 0;
   }
 
-  /** Adds the ids of what the frame has out of band, if it is a placeholder. */
+  /** Adds the frame's out-of-band part ids to `parts`, if it is a placeholder. */
   addParts(offset: number, parts: Set<number>): void {
     if (((this.words[(offset >> 2) + 1]! >>> 24) & FLAG_OUT_OF_BAND) === 0) return;
     const ids = (offset + LONG_HEADER_BYTES) >> 2;
     for (const id of [this.words[ids]! >>> 0, this.words[ids + 2]! >>> 0]) if (id !== 0) parts.add(id);
   }
 
-  /** A plain store: `terminate()` ends the thread between stores, and who looks afterwards has seen it end. */
+  /**
+   * A plain store is enough: `terminate()` stops a thread between stores, and the next reader starts after it has
+   * exited.
+   */
   markReleased(offset: number): void {
     const at = (offset >> 2) + 1;
     this.words[at] = this.words[at]! | (FLAG_RELEASED << 24);
   }
 
-  /** Counts an attempt to handle the frame; stays at the most that can be told. */
+  /** Counts an attempt to handle the frame. The count saturates at its maximum. */
   markBegun(offset: number): void {
     const at = (offset >> 2) + 1;
     if (this.attempts(offset) < ATTEMPTS_TOLD_MAX) this.words[at] = this.words[at]! + (ATTEMPT_UNIT << 24);
   }
 
-  /** Takes back an attempt: no handler is at work on the frame any more, and it is not released. */
+  /** Undoes an attempt, for a frame that is still held but that no handler is working on. */
   markAside(offset: number): void {
     const at = (offset >> 2) + 1;
     const isAttempt = this.attempts(offset) > 0;
@@ -84,7 +87,10 @@ export class FrameView {
     this.words[at] = this.words[at]! | (FLAG_WAITS << 24);
   }
 
-  /** After a death. That of a handler which only awaited is no attempt, unless it may be to blame. */
+  /**
+   * Called after a crash. Discounts the attempt of a handler that was only awaiting, unless such handlers are
+   * suspected.
+   */
   settleAttempt(offset: number, blamesWaiting: boolean): void {
     const at = (offset >> 2) + 1;
     const word = this.words[at]!;

@@ -1,14 +1,17 @@
 /**
- * A frame in a ring: a header of int32 words at an offset that is a multiple of 8, then one encoded payload, then
- * perhaps one encoded extra value.
+ * The layout of a frame in a ring. It starts at a multiple of 8 with a header of int32 words, followed by the encoded
+ * payload and an optional encoded extra value.
  *
  *   short (16 bytes)  magic(8) length(24) | type(8) kind(16) flags(8) | target | sender
  *   long  (32 bytes)  short, then deadline (float64, ms) | correlation | bytes of the payload
  *
- * A tell has no correlation, deadline or extra and takes the short one. `length` counts header and content, not the
- * padding to the next multiple of 8. A payload of `undefined` takes no bytes. Type 0 is padding up to the end of the
- * buffer. An out-of-band frame is long, and its content are four words: the ids and sizes of payload and extra.
- * The flags from ATTEMPT_UNIT upwards are the reader's: a redelivering reader marks there what was begun, awaits, and was released.
+ * A frame with no correlation, deadline or extra value, such as a plain tell, uses the short header. `length` covers
+ * the header and content, but not the padding to the next multiple of 8. An `undefined` payload takes no bytes. Type 0
+ * is padding up to the end of the buffer.
+ *
+ * An out-of-band frame has a long header and four words of content: the id and size of the payload and of the extra
+ * value. The flag bits from ATTEMPT_UNIT upward belong to a redelivering reader, which uses them to mark a frame as
+ * begun, awaiting or released.
  */
 
 export const MAGIC = 0xa7;
@@ -34,20 +37,22 @@ export const FLAG_RELEASED = 64;
 export const FLAG_WAITS = 128;
 export const READER_FLAGS = ATTEMPT_MASK | FLAG_RELEASED | FLAG_WAITS;
 
-/** What `RingWriter.write` answers. */
+/** The results of `RingWriter.write`. */
 export const FULL = 0;
 export const SENT = 1;
 export type WriteResult = typeof FULL | typeof SENT;
 
-/** What a sink answers: it has the frame. */
+/** A sink's verdict that it has taken the frame. */
 export const TAKEN = 0;
-/** The target has no room: the ring offers the same frame again after `resume()`, and stops until then. */
+/** The target is full. The reader stops until `resume()`, then offers the same frame again. */
 export const LEAVE = 1;
-/** The sink has the frame, and its memory stays until `release(position)`; only in a ring that redelivers. */
+/**
+ * The sink has taken the frame, but its memory is kept until `release(position)`. Only valid in a redelivering ring.
+ */
 export const HELD = 2;
 export type Verdict = typeof TAKEN | typeof LEAVE | typeof HELD;
 
-/** Why a reader refused a frame. */
+/** The reasons for which a reader rejects a frame. */
 export const REFUSALS = ['length', 'header', 'payload', 'out-of-band', 'tail'] as const;
 export type Refusal = (typeof REFUSALS)[number];
 
@@ -64,8 +69,8 @@ export interface FrameSink {
     position: number,
   ): Verdict;
   /**
-   * A frame that was counted and dropped. Its header fields are as they stood in memory and 0 where they can't be told;
-   * `correlation` lets an ask be answered with the reason.
+   * Called for a malformed frame, which has been counted and dropped. The header fields are as found in memory, or 0 if
+   * unreadable. `correlation` allows an ask to be answered with the error.
    */
   refused(
     reason: Refusal,
@@ -78,42 +83,52 @@ export interface FrameSink {
   ): void;
 }
 
-/** Where announcements go that must outlive the decoder. */
+/** Stores shape announcements that must outlive the decoder. */
 export interface AnnouncementLog {
-  /** `record` is a frame that announces the same, whatever its value is. False where there is no room: then it is not announced. */
+  /**
+   * Appends an encoded value that makes the same announcement. Returns `false` if the log is full, and then nothing is
+   * announced.
+   */
   append(record: Uint8Array): boolean;
-  /** What was announced since `mark` is taken back. */
+  /** Removes the announcements made since `mark`. */
   rewind(mark: number): void;
 }
 
 /**
- * What a ring asks of an encoder. It may announce shapes in band: what it announces is known to the decoder once the frames
- * before are decoded. The optional members are for encoders that do, or that move buffers.
+ * The encoder that a ring needs. It may announce object shapes in band, and the decoder learns them by decoding frames
+ * in order. The optional members are for encoders that announce shapes or transfer buffers.
  */
 export interface FrameEncoder {
-  /** The end offset, or -1 where it does not fit below `limit`, which leaves no trace. */
+  /** Returns the end offset, or -1 without any lasting effect if the value does not fit below `limit`. */
   encodeInto(value: unknown, target: Uint8Array, position: number, limit: number): number;
-  /** The same, where that is quick, announces nothing and moves nothing; else -1. It never throws. */
+  /**
+   * The fast path of `encodeInto`, for values that announce and transfer nothing. Returns -1 otherwise. Never throws.
+   */
   encodeUsual?(value: unknown, target: Uint8Array, position: number, limit: number): number;
-  /** As `encodeInto`, for a row of numbers beside a payload; undefined where it is none. */
+  /** Like `encodeInto`, for an extra value that is an array of numbers. Returns `undefined` for any other array. */
   encodeNumbers?(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined;
-  /** Into a buffer of its own, in the same stream. */
+  /** Encodes into a new buffer, as part of the same stream of announcements. */
   encode(value: unknown): Uint8Array;
-  /** How much has been announced. Numbers are not reused, but after a `rewind`. */
+  /** The number of announcements so far. Shape numbers are reused only after `rewind`. */
   readonly mark?: number;
-  /** Forgets what was announced since, in frames that were not sent. */
+  /** Forgets the announcements made since `mark`, because their frames were not sent. */
   rewind?(mark: number): void;
-  /** Some frames were not understood, and others are on their way: what is announced again has other numbers than before. */
+  /**
+   * Announces all shapes again after the reader rejected a frame. They get new numbers, as frames in flight use the old
+   * ones.
+   */
   announceAnew?(): void;
-  /** Before the first frame: from then on nothing is announced that finds no room in the log. */
+  /** Called before the first frame. From then on, a shape is announced only if it fits in the log. */
   logTo?(log: AnnouncementLog): void;
-  /** Throws while a value is being encoded: a getter in it would have another frame written in the place of its own. */
+  /**
+   * Throws if an encoding is in progress, as when a getter sends a message and would overwrite the frame being written.
+   */
   assertIdle?(): void;
-  /** The buffers that the last encoding moved rather than copied. Only a payload may move any. */
+  /** The buffers that the last encoding transferred rather than copied. Only a payload may transfer buffers. */
   readonly transfers?: readonly ArrayBuffer[];
 }
 
 export interface FrameDecoder {
-  /** Throws on anything malformed. What it returns never aliases `source`. */
+  /** Throws on malformed input. The result never shares memory with `source`. */
   decode(source: Uint8Array, start: number, end: number, transfers?: readonly ArrayBuffer[]): unknown;
 }

@@ -1,4 +1,4 @@
-/** What a frame's header can carry; anything else would arrive changed. */
+/** Checks that values fit in a frame header. Out-of-range values would be silently truncated. */
 import { TroupeError } from '@troupe/protocol';
 import { KIND_MAX, TYPE_MAX, TYPE_PADDING } from './frame.ts';
 

@@ -1,17 +1,20 @@
 /**
- * The held frames of a ring that redelivers: which are begun, which are released, and how far head may go.
+ * Tracks the held frames of a redelivering ring: which have begun, which are released, and how far the head may
+ * advance.
  *
- * The marks stand in the frames' own headers, in shared memory, and head only advances over a prefix of spent frames. So
- * whatever was not released when a thread died still lies between head and tail, and a new reader finds it. `begun` marks
- * count attempts: a host that redelivers only what no handler had begun releases a frame at its beginning and never marks;
- * one that also redelivers what was begun and not ended marks at the beginning, releases at the end, and sees in the
- * attempts whether a message has killed its node twice. A handler that awaited when its node ended is marked as such: whether
- * it may be to blame is for the next reader to say.
+ * The marks are stored in the frames' headers in shared memory, and the head advances only over spent frames (released
+ * ones and padding). Any frame that was not released when a thread died is therefore still between head and tail for
+ * the next reader.
  *
- * One unreleased frame would pin all behind it. When a quarter of the ring is spent behind one, the oldest held frames move
- * to the spill area, until an eighth is. The host moves others there, as it wants: what they wait for may stand behind them.
+ * With `unbegun` redelivery, a frame is released when its handler begins. With `begun`, it is marked at the beginning
+ * and released at the end, and the attempt count shows whether it has crashed its node twice. A frame whose handler is
+ * awaiting has its own mark, and the next reader decides whether that counts as an attempt.
  *
- * A handle is a position in the ring as a number that does not wrap, or a negative number for a survivor from the spill area.
+ * One unreleased frame pins everything behind it. Once a quarter of the ring is spent but pinned, the oldest held
+ * frames move to the spill area until at most an eighth is. The host also moves frames there when they wait for a later
+ * message in the same ring.
+ *
+ * A handle is a ring position that does not wrap, or a negative number for a survivor from the spill area.
  */
 import { PADDING_BYTES_MIN } from './frame.ts';
 import type { FrameView } from './frame-view.ts';
@@ -24,14 +27,14 @@ export class Holding {
   readonly spill: Spill;
   readonly #view: FrameView;
   readonly #size: number;
-  /** Handle of what is read next; a parked frame, which has no verdict yet, counts as not read. */
+  /** The handle of the next frame to read. A parked frame has no verdict yet, and counts as unread. */
   #read: number;
-  /** Handle before which everything is spent. */
+  /** The handle before which all frames are spent. */
   #head: number;
   #spentBytes = 0;
-  /** Frames between head and read. */
+  /** The number of frames between head and read. */
   #frames = 0;
-  /** Of these, those that are not released: this side's own count, whatever the marks in shared memory say. */
+  /** How many of those are unreleased. This is counted locally, independently of the marks in shared memory. */
   #unreleased = 0;
   #givenUp = 0;
   #spilled = 0;
@@ -45,12 +48,12 @@ export class Holding {
     this.#read = this.#head;
   }
 
-  /** As the position that is published. */
+  /** The head as a wrapping position, ready to publish. */
   get head(): number {
     return this.#head | 0;
   }
 
-  /** Times that a foreign hand changed a held frame, so that nothing read by then is held any more. */
+  /** How often a held frame was found corrupted, which drops all holds on the frames read so far. */
   get givenUp(): number {
     return this.#givenUp;
   }
@@ -59,17 +62,17 @@ export class Holding {
     return this.#spilled;
   }
 
-  /** Releases of what was not held. */
+  /** The number of operations on frames that were not held. */
   get strays(): number {
     return this.#strays;
   }
 
-  /** Frames read that are not freed. */
+  /** The number of frames read but not yet freed. */
   get frames(): number {
     return this.#frames;
   }
 
-  /** Moves past a frame, or padding (`frames` 0), and gives its handle. */
+  /** Advances past a frame, or past padding if `frames` is 0. Returns its handle. */
   reads(span: number, frames: 0 | 1): number {
     const handle = this.#read;
     this.#read += span;
@@ -78,7 +81,7 @@ export class Holding {
     return handle;
   }
 
-  /** Takes back the last `reads` of a frame. */
+  /** Undoes the last `reads` of a frame. */
   unreads(span: number): void {
     this.#read -= span;
     this.#frames--;
@@ -97,7 +100,7 @@ export class Holding {
     return handle === this.#head;
   }
 
-  /** To the spill area. @returns false where there is no room */
+  /** Moves a held frame to the spill area. @returns `false` if that is full. */
   moveAway(handle: number): boolean {
     if (this.spill.offsetOf(handle) !== undefined) return true;
     const isMoved = this.#isHeld(handle) && this.#moveToSpill(handle);
@@ -109,13 +112,13 @@ export class Holding {
     this.#mark(handle, 'markWaiting');
   }
 
-  /** Once for each frame. */
+  /** Must be called once per frame. */
   release(handle: number): void {
     if (this.spill.offsetOf(handle) !== undefined) {
       this.spill.release(handle);
       return;
     }
-    // Also one that was changed since it was read.
+    // Update the local count even if the frame was corrupted after it was read.
     if (handle >= this.#head && handle < this.#read) this.#letGo();
     const offset = handle & (this.#size - 1);
     if (!this.#isHeld(handle)) this.#strays++;
@@ -126,14 +129,16 @@ export class Holding {
     this.advance();
   }
 
-  /** Counts what was found spent, padding (`frames` 0) or a frame, and moves head over it if it can. */
+  /** Accounts for padding (`frames` is 0) or an already released frame, and advances the head if possible. */
   settle(span: number, frames: 0 | 1): void {
     this.#spentBytes += span;
     if (frames === 1) this.#letGo();
     this.advance();
   }
 
-  /** Frees the ring of what pins too much of it. Never while a frame is being offered. */
+  /**
+   * Spills the oldest held frames if they pin too much of the ring. Must not be called while a frame is being offered.
+   */
   relieve(): void {
     if (this.#spentBytes <= this.#size / SPENT_SHARE_MAX) return;
     while (this.#spentBytes > this.#size / SPENT_SHARE_AFTER_SPILL) {
@@ -143,10 +148,10 @@ export class Holding {
   }
 
   /**
-   * After a death: the frames up to tail that are not spent. One of which the dead reader had a copy in the spill area,
-   * `lastSpilled`, and which it had not marked yet, is marked now.
+   * Counts the unspent frames up to `tail` after a crash. If the dead reader had copied a frame to the spill area
+   * (`lastSpilled`) but not yet released the original, the original is released now.
    *
-   * @param parts gets the ids of what they have out of band
+   * @param parts Receives the ids of the survivors' out-of-band parts.
    */
   countSurvivors(tail: number, lastSpilled: number | undefined, blamesWaiting: boolean, parts: Set<number>): number {
     let survivors = 0;
@@ -168,18 +173,18 @@ export class Holding {
     return survivors;
   }
 
-  /** Moves head over what is spent. */
+  /** Advances the head over spent frames. */
   advance(): void {
     while (this.#head < this.#read) {
       const offset = this.#head & (this.#size - 1);
       const span = this.#view.span(offset, this.#size - offset);
       if (span < PADDING_BYTES_MIN || span > this.#read - this.#head) {
-        // Sound when it was read, so another thread has written over it.
+        // The frame was valid when it was read, so another thread has overwritten it.
         this.#giveUp();
         return;
       }
       if (!this.#view.isSpent(offset)) {
-        // Marked, or of another length, when it was last looked at: a foreign hand, which would pin the ring for ever.
+        // If every frame was released, this one has been overwritten and would pin the ring forever.
         if (this.#unreleased === 0) this.#giveUp();
         return;
       }
@@ -222,7 +227,7 @@ export class Holding {
     const offset = handle & (this.#size - 1);
     const span = this.#view.span(offset, this.#size - offset);
     if (span < PADDING_BYTES_MIN || !this.spill.add(handle, this.#view, offset, span)) return false;
-    // The copy stands before the original is spent: a death in between leaves both, and recovery drops one.
+    // Copy before releasing the original. A crash in between leaves both, and recovery drops one.
     this.#view.markReleased(offset);
     this.#spentBytes += span;
     this.#letGo();

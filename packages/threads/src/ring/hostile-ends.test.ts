@@ -1,4 +1,6 @@
-/** The words that both ends of a ring share, written by the end that should not: the other end loses nothing but that ring. */
+/**
+ * One end of a ring overwrites shared words that belong to the other. The other end must lose nothing but that ring.
+ */
 
 import { MessageChannel } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
@@ -24,7 +26,7 @@ import { RingWriter } from './writer.ts';
 const INT32_MIN = -(2 ** 31);
 const INT32_MAX = 2 ** 31 - 1;
 
-/** A writer that never writes a frame, but always publishes something. */
+/** Publishes one padding frame, as a writer that never sends real frames would. */
 function publishPadding(memory: RingMemory): void {
   const control = new Int32Array(memory.control);
   const words = new Int32Array(memory.data);
@@ -36,21 +38,24 @@ function publishPadding(memory: RingMemory): void {
 }
 
 describe('a writer', () => {
-  it.each([false, true])('cannot set the marks of a reader: such a frame is refused (redelivers: %s)', (redelivers) => {
-    const memory = createRingMemory(1_024, { redelivers });
-    const { bell } = sleepingBell();
-    const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: bell });
-    const Reader = redelivers ? RedeliveringReader : RingReader;
-    const reader = new Reader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
-    const sink = new RecordingSink();
-    for (const payload of ['marked', 'next']) writer.write(1, 0, 0, 0, 0, 0, payload, undefined);
-    new Int32Array(memory.data)[1]! |= FLAG_RELEASED << 24;
-    writer.flush();
-    reader.drain(10, sink);
-    expect([sink.refusals.map(({ reason }) => reason), sink.payloads]).toEqual([['header'], ['next']]);
-  });
+  it.each([false, true])(
+    'cannot set the marks of a reader: such a frame is rejected (redelivers: %s)',
+    (redelivers) => {
+      const memory = createRingMemory(1_024, { redelivers });
+      const { bell } = sleepingBell();
+      const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: bell });
+      const Reader = redelivers ? RedeliveringReader : RingReader;
+      const reader = new Reader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
+      const sink = new RecordingSink();
+      for (const payload of ['marked', 'next']) writer.write(1, 0, 0, 0, 0, 0, payload, undefined);
+      new Int32Array(memory.data)[1]! |= FLAG_RELEASED << 24;
+      writer.flush();
+      reader.drain(10, sink);
+      expect([sink.refusals.map(({ reason }) => reason), sink.payloads]).toEqual([['header'], ['next']]);
+    },
+  );
 
-  it('of nothing but padding does not keep its reader’s node from its timers', () => {
+  it('that publishes only padding does not starve the timers of the reading node', () => {
     const memory = createRingMemory();
     const { bell } = sleepingBell();
     const reader = new RingReader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
@@ -60,7 +65,7 @@ describe('a writer', () => {
     const pump = new Pump(
       new Doorbell(createDoorbellMemory(1), 0, () => {}),
       {
-        // Another thread writes meanwhile.
+        // Simulates another thread writing in between.
         microtask: (task) =>
           void microtasks.push(() => {
             publishPadding(memory);
@@ -81,7 +86,7 @@ describe('a writer', () => {
     expect(immediates).toBe(1);
   });
 
-  it('whose ledger says anything is not believed more frames than its ring can hold', () => {
+  it('with corrupt counts is credited with at most as many frames as its ring can hold', () => {
     const memory = createRingMemory(1_024);
     const control = new Int32Array(memory.control);
     for (const [written, consumed] of [
@@ -102,7 +107,7 @@ describe('a writer', () => {
 });
 
 describe('a writer into a ring that redelivers', () => {
-  it('that takes back the marks of its reader does not pin the ring: what was let go of is free', () => {
+  it('cannot pin the ring by clearing the marks of its reader', () => {
     const memory = createRingMemory(1_024, { redelivers: true });
     const words = new Int32Array(memory.data);
     const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: sleepingBell().bell });
@@ -114,7 +119,7 @@ describe('a writer into a ring that redelivers', () => {
     reader.drain(10, sink);
     const [first, second, third] = sink.seen.map(({ position }) => position) as [number, number, number];
     reader.release(second);
-    // It looks as if nobody had released it.
+    // Clear the released mark.
     const at = (second >> 2) + 1;
     words[at] = words[at]! & ~(FLAG_RELEASED << 24);
     reader.release(first);
@@ -126,7 +131,7 @@ describe('a writer into a ring that redelivers', () => {
 });
 
 describe('a reader', () => {
-  it('that writes into the log of shapes makes no write throw, and what is logged is read by the next', () => {
+  it('that corrupts the length of the shape log breaks neither the writer nor the next reader', () => {
     for (const length of [-4, INT32_MIN, INT32_MAX, 3, 1 << 20]) {
       const memory = createRingMemory(1_024, { redelivers: true });
       const control = new Int32Array(memory.control);
@@ -145,8 +150,8 @@ describe('a reader', () => {
   });
 });
 
-describe('a way out of band', () => {
-  it('on which something comes under no id goes on with what comes after it', () => {
+describe('an out-of-band channel', () => {
+  it('skips messages with an invalid id', () => {
     const { port1, port2 } = new MessageChannel();
     const receiver = new PortReceiver(port2);
     const bytes = Uint8Array.of(1);
@@ -158,7 +163,7 @@ describe('a way out of band', () => {
     port1.close();
   });
 
-  it('keeps one part for each id that survivors name, until another is asked for', () => {
+  it('keeps one part for each survivor id, until another id is requested', () => {
     const { port1, port2 } = new MessageChannel();
     const receiver = new PortReceiver(port2);
     for (const [index, id] of [1, 1, 2, 3, 4, 5].entries())
@@ -171,7 +176,7 @@ describe('a way out of band', () => {
     port1.close();
   });
 
-  it('that is flooded looks past what can have been posted again once, not at each take', () => {
+  it('that is flooded applies its extra skip allowance once, not on every take', () => {
     const { port1, port2 } = new MessageChannel();
     const receiver = new PortReceiver(port2);
     for (let n = 0; n < 3_000; n++) port1.postMessage({ id: 1, bytes: Uint8Array.of(1), transfers: [] });
@@ -185,7 +190,7 @@ describe('a way out of band', () => {
 });
 
 describe('a doorbell that others have overwritten', () => {
-  it('keeps no node asleep that has work: it looks again now and then', () => {
+  it('does not keep a node with work asleep, because the node re-checks periodically', () => {
     const bells = createDoorbellMemory(1);
     const mine = new Doorbell(bells, 0, () => {});
     const memory = createRingMemory();
@@ -212,7 +217,7 @@ describe('a doorbell that others have overwritten', () => {
     pump.lookAgain();
     run();
     expect(sink.payloads).toEqual(['lost']);
-    // And the bell rings again.
+    // The re-check also repairs the doorbell.
     pump.lookAgain();
     new Int32Array(bells)[0] = 7;
     pump.lookAgain();

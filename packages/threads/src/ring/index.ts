@@ -1,4 +1,4 @@
-/** The shared-memory data plane: rings between nodes, their doorbells, and a node's loop over them. */
+/** The shared-memory data plane: rings between nodes, doorbells, and the loop that reads a node's rings. */
 export { createDoorbellMemory, Doorbell, VACANT } from './doorbell.ts';
 export { RING_ERRORS } from './errors.ts';
 export { FlushQueue } from './flush-queue.ts';

@@ -1,6 +1,6 @@
 /**
- * All interleavings of a few processes: each is a generator that yields before every access to shared memory, with what it
- * remembers, and perhaps what it waits for. States that were met before are not explored again.
+ * Explores all interleavings of a few processes. Each process is a generator that yields before every access to shared
+ * memory, giving its local state and optionally a condition to wait for. Visited states are not explored again.
  */
 
 export interface Step {
@@ -11,21 +11,21 @@ export interface Step {
 }
 
 export interface Model {
-  /** All that is shared, as plain data. */
+  /** All shared state, as plain data. */
   readonly shared: object;
   readonly processes: readonly Generator<Step, void>[];
-  /** What is wrong when no process can go on, or undefined. */
+  /** Checks a terminal state. Returns a description of the problem, or `undefined`. */
   final(): string | undefined;
-  /** What is wrong in any state. */
+  /** Checks every state in the same way. */
   always?(): string | undefined;
 }
 
 export interface Exploration {
   readonly states: number;
-  /** States in which nobody can go on. */
+  /** The number of terminal states. */
   readonly ends: number;
   readonly violation: string | undefined;
-  /** The indices of the processes, step by step, that lead to the violation. */
+  /** The sequence of process indexes that leads to the violation. */
   readonly schedule: readonly number[];
 }
 

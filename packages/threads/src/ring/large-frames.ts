@@ -1,14 +1,16 @@
 /**
- * What a writer sends out of band: encoded to buffers of their own, posted, and remembered until the reader has freed the
- * placeholder, so that these bytes are bounded. A ring that redelivers keeps them until the frame is released (in shared
- * memory, so that nothing is copied a second time), to post them again to the reader that replaces a dead one. What moves
- * buffers can't be kept.
+ * Tracks the frames that a writer sends out of band. Their content is encoded into separate buffers and posted, and it
+ * counts toward a byte limit until the reader frees the placeholder.
+ *
+ * A redelivering ring also keeps the content until the frame is released, so that it can be posted again to the
+ * reader's next incarnation. It is kept in shared memory to avoid another copy. Content that transfers buffers cannot
+ * be kept.
  */
 import { TroupeError } from '@troupe/protocol';
 import type { FrameEncoder } from './frame.ts';
 import { movedBytes, type OutOfBandSender } from './out-of-band.ts';
 
-/** One frame's content. An undefined part is an undefined value. */
+/** The encoded content of one frame. An `undefined` part stands for the value `undefined`. */
 export interface LargeFrame {
   readonly payload: Uint8Array | undefined;
   readonly extra: Uint8Array | undefined;
@@ -16,7 +18,7 @@ export interface LargeFrame {
 }
 
 interface Retained {
-  /** The tail after the placeholder: freed once head has reached it. */
+  /** The tail position after the placeholder. The part is freed once the head reaches it. */
   readonly position: number;
   readonly id: number;
   readonly byteLength: number;
@@ -26,18 +28,21 @@ interface Retained {
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
 
 export class LargeFrames {
-  /** In a ring that redelivers: the parts that the spill area refers to, or undefined where that can't be told now. */
+  /**
+   * For a redelivering ring, returns the part ids that the spill area refers to, or `undefined` if that is unknown
+   * right now.
+   */
   readonly #spilledParts: (() => ReadonlySet<number> | undefined) | undefined;
   readonly #bytesMax: number;
   readonly #retained: Retained[] = [];
   /**
-   * Kept although head has passed them, for frames in the spill area. No part of the bound: their values wait in mailboxes,
-   * and whoever waits for room is woken by head alone.
+   * Parts kept for frames in the spill area after the head has passed them. They do not count toward the limit, because
+   * their messages are already in mailboxes and only head movement wakes a waiting writer.
    */
   #spilled: readonly Retained[] = [];
   #sender: OutOfBandSender | undefined;
   #byteLength = 0;
-  /** The frame that found no room last, and comes first when there is some. @units bytes */
+  /** The size of the last frame that did not fit, which is retried first. @units bytes */
   #refused = 0;
   #lastId = 0;
   #posted = 0;
@@ -52,7 +57,7 @@ export class LargeFrames {
     this.#bytesMax = bytesMax;
   }
 
-  /** Bytes that the reader has not freed. */
+  /** The bytes that the reader has not freed. */
   get byteLength(): number {
     return this.#byteLength;
   }
@@ -66,24 +71,28 @@ export class LargeFrames {
     return this.#lastId;
   }
 
-  /** Ids are unsigned, never 0, and wrap. */
+  /** Ids are unsigned 32-bit integers that wrap around and skip 0. */
   get nextId(): number {
     return this.#lastId === 0xffff_ffff ? 1 : this.#lastId + 1;
   }
 
-  /** Not even what was refused last has room: to try it again before that means to encode it in vain. */
+  /** Whether the last frame that did not fit still would not. Retrying now would encode it for nothing. */
   get isFull(): boolean {
     return this.#retained.length > 0 && this.#byteLength + Math.max(1, this.#refused) > this.#bytesMax;
   }
 
-  /** The encoder refuses what is too large for any frame. */
+  /** Encodes a frame's content. The encoder throws if it exceeds the absolute size limit. */
   encode(encoder: FrameEncoder, payload: unknown, extra: unknown): LargeFrame {
     const bytes = payload === undefined ? undefined : encoder.encode(payload);
     const transfers = encoder.transfers ?? NO_TRANSFERS;
     return { payload: bytes, extra: extra === undefined ? undefined : encoder.encode(extra), transfers };
   }
 
-  /** False where the bound leaves no room now. Throws TROUPE_FRAME_TOO_LARGE or TROUPE_FRAME_TRANSFER_REFUSED. */
+  /**
+   * Posts the content. Returns `false` if the byte limit is reached.
+   *
+   * @throws TROUPE_FRAME_TOO_LARGE, TROUPE_FRAME_TRANSFER_REFUSED
+   */
   post(frame: LargeFrame, position: number): boolean {
     const byteLength = (frame.payload?.byteLength ?? 0) + movedBytes(frame.transfers) + (frame.extra?.byteLength ?? 0);
     const sender = this.#sender;
@@ -97,7 +106,7 @@ export class LargeFrames {
     return true;
   }
 
-  /** Forgets what lies before head, but for what the spill area still refers to. */
+  /** Forgets the parts before `head`, except those that the spill area still refers to. */
   free(head: number): void {
     let count = 0;
     for (const item of this.#retained) {
@@ -111,7 +120,7 @@ export class LargeFrames {
     this.#spilled = [...this.#spilled, ...passed].filter(({ id }) => parts === undefined || parts.has(id));
   }
 
-  /** Posts what is kept to the reader that replaces a dead one. */
+  /** Posts the kept parts to the reader's next incarnation, and returns their number. */
   repost(sender: OutOfBandSender): number {
     this.#sender = sender;
     let count = 0;
@@ -125,7 +134,7 @@ export class LargeFrames {
 
   #postPart(sender: OutOfBandSender, bytes: Uint8Array, transfers: readonly ArrayBuffer[], position: number): void {
     const id = this.nextId;
-    // Posting may detach them.
+    // Measure first, because posting may detach the buffers.
     const byteLength = bytes.byteLength + movedBytes(transfers);
     const kept = this.#spilledParts !== undefined && transfers.length === 0 ? inSharedMemory(bytes) : undefined;
     try {
@@ -133,7 +142,7 @@ export class LargeFrames {
     } catch (error) {
       throw new TroupeError(
         'TROUPE_FRAME_TRANSFER_REFUSED',
-        `Expected ${transfers.length} moved ArrayBuffers that can be handed over, got a refusal. Move each buffer once, and send a copy of what WebAssembly or Node's pool of small Buffers keeps.`,
+        `Cannot transfer the ${transfers.length} moved ArrayBuffers of a message. Move each buffer only once, and send a copy of memory that belongs to WebAssembly or to the Node.js Buffer pool.`,
         { cause: error },
       );
     }
@@ -152,7 +161,7 @@ function inSharedMemory(bytes: Uint8Array): Uint8Array {
 function tooLarge(byteLength: number): TroupeError {
   return new TroupeError(
     'TROUPE_FRAME_TOO_LARGE',
-    `Expected a message that fits in the ring's share, got one of ${byteLength} bytes. Give the ring a way out of band.`,
+    `Cannot write a message of ${byteLength} bytes: it exceeds the ring's frame size limit. Give the ring an out-of-band channel.`,
     { data: { byteLength } },
   );
 }

@@ -2,7 +2,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { assertRingMemory, createRingMemory } from './memory.ts';
 
-it('a ring’s memory may come from another realm, as where a test runner loads the program into a context of its own', () => {
+it('ring memory may come from another realm, as it does when a test runner uses a VM context', () => {
   const Foreign = runInNewContext('SharedArrayBuffer') as SharedArrayBufferConstructor;
   const foreign = (memory: SharedArrayBuffer): SharedArrayBuffer => {
     const copy = new Foreign(memory.byteLength);

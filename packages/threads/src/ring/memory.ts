@@ -1,12 +1,13 @@
 /**
- * The memory of one ring: a single producer, a single consumer, frames in one direction.
+ * The memory of a single-producer, single-consumer ring.
  *
- * `data` holds the frames and its size is a power of two. `control` holds the words both sides share, each group on a
- * cache line of its own: on one line they cost up to eight times (false sharing). 128 bytes, since processors fetch
- * lines of 64 in pairs. A redelivering ring has two areas more: `shapes`, the log of what the encoder has announced, and
- * `spill`, where frames go that would pin the ring.
+ * `data` holds the frames, and its size is a power of two. `control` holds the shared counters, with each group on its
+ * own cache line to avoid false sharing. Lines are spaced 128 bytes apart because processors fetch 64-byte lines in
+ * pairs. A redelivering ring has two more areas: `shapes` logs the encoder's announcements, and `spill` takes held
+ * frames that would pin the ring.
  *
- * Head and tail count bytes and wrap at 2^32, so a difference is `(tail - head) | 0` and an offset is `tail & (size - 1)`.
+ * Head and tail count bytes and wrap at 2^32, so their distance is `(tail - head) | 0` and an offset is `tail & (size -
+ * 1)`.
  */
 import { types } from 'node:util';
 import { TroupeError } from '@troupe/protocol';
@@ -16,15 +17,23 @@ import { integerOption } from './option.ts';
 export interface RingMemory {
   readonly control: SharedArrayBuffer;
   readonly data: SharedArrayBuffer;
-  /** Present when frames may be held for redelivery. */
+  /** `shapes` and `spill` are present only in a redelivering ring. */
   readonly shapes?: SharedArrayBuffer;
   readonly spill?: SharedArrayBuffer;
 }
 
 interface RingMemoryOptions {
-  /** Frames may be held until they are released, and survive their reader's thread. Default false. */
+  /**
+   * Whether frames can be held until released, so that they survive a crash of the reader.
+   *
+   * @default false
+   */
   readonly redelivers?: boolean;
-  /** Bytes of each half of the spill area. Default: the size of the ring. */
+  /**
+   * The size of each half of the spill area, in bytes.
+   *
+   * @default the size of the ring
+   */
   readonly spillBytes?: number;
 }
 
@@ -33,37 +42,37 @@ export const RING_BYTES_MAX = 1 << 30;
 export const RING_BYTES_DEFAULT = 1 << 18;
 const SHAPES_BYTES = 1 << 17;
 
-/** The largest frame within a ring is one in this many parts of it, so that one frame can't fill it. */
+/** A frame may take at most 1/SHARES of the ring, so that one frame cannot fill it. */
 const SHARES = 8;
 const LINE_WORDS = 32;
 const IDENTITY_VALUE = 0x7200_0001;
 
-/** Words of `control`. */
+/** Word indexes into `control`. */
 const IDENTITY = 0;
 export const TAIL = 1 * LINE_WORDS;
 export const HEAD = 2 * LINE_WORDS;
-/** 1 while the writer wants to hear of room. */
+/** 1 while the writer is waiting for free capacity. */
 export const WANTS_ROOM = 3 * LINE_WORDS;
-/** Frames that the reader has refused: so it does not know what they had announced. */
+/** The number of frames that the reader rejected. It has missed any shapes that they announced. */
 export const REFUSED_FRAMES = 3 * LINE_WORDS + 1;
-/** The writer's ledger: what it has published and written in frames, so that a death can be accounted for. */
+/** The writer's counts of frames published and written, used to account for messages after a crash. */
 export const PUBLISHED_FRAMES = 4 * LINE_WORDS;
 export const SHAPES_LENGTH = 4 * LINE_WORDS + 1;
-/** On a line of its own, since it changes with every frame. */
+/** On its own cache line, because it changes with every frame. */
 export const WRITTEN_FRAMES = 7 * LINE_WORDS;
-/** The reader's ledger: the frames that it has moved past, and in a ring that redelivers those before head. */
+/** The reader's counts of frames consumed and, in a redelivering ring, of frames before the head. */
 export const CONSUMED_FRAMES = 5 * LINE_WORDS;
 export const FREED_FRAMES = 5 * LINE_WORDS + 1;
-/** Which half of the spill area is in use, 0 or 1; what each holds in bytes stands in the two words after it. */
+/** The active half of the spill area, 0 or 1. The next two words hold the bytes used in each half. */
 export const SPILL_HALF = 6 * LINE_WORDS;
 const CONTROL_WORDS = 8 * LINE_WORDS;
 
-/** Makes the memory of one ring; it can be posted to both sides. `bytes` is a power of two. */
+/** Allocates the memory for one ring, which can be posted to both ends. `bytes` must be a power of two. */
 export function createRingMemory(bytes: number = RING_BYTES_DEFAULT, options: RingMemoryOptions = {}): RingMemory {
   if (!isRingSize(bytes)) {
     throw new TroupeError(
       'TROUPE_RING_OPTION_INVALID',
-      `Expected the bytes of a ring to be a power of two between ${RING_BYTES_MIN} and ${RING_BYTES_MAX}, got ${bytes}.`,
+      `Expected the size of a ring to be a power of two between ${RING_BYTES_MIN} and ${RING_BYTES_MAX}, got ${bytes}.`,
     );
   }
   const spillBytes = integerOption('spillBytes', options.spillBytes ?? bytes, 64, RING_BYTES_MAX) & ~7;
@@ -75,20 +84,20 @@ export function createRingMemory(bytes: number = RING_BYTES_DEFAULT, options: Ri
   return { control, data, shapes, spill: new SharedArrayBuffer(2 * spillBytes) };
 }
 
-/** What both sides have counted in shared memory, readable after either has died. The counts wrap at 2^32. */
+/** Frame counts derived from shared memory, which stay readable after either end dies. */
 interface RingLedger {
-  /** Frames written and never published: they died with the writer. */
+  /** Frames that were written but never published. */
   readonly unpublished: number;
-  /** Frames published, or about to be, and not read. */
+  /** Frames that were written but not read, including unpublished ones. */
   readonly unread: number;
 }
 
-/** For a ring that at least one side has stopped using. */
+/** Reads the frame counts. They are exact only once at least one end has stopped using the ring. */
 export function readLedger(memory: RingMemory): RingLedger {
   assertRingMemory(memory);
   const control = new Int32Array(memory.control);
   const written = control[WRITTEN_FRAMES]!;
-  // Either side could write these words: no ring holds more frames than fit into it.
+  // Either end could have corrupted these words, so clamp the result to what the ring can hold.
   const most = memory.data.byteLength / SHORT_HEADER_BYTES;
   const between = (later: number, earlier: number): number => Math.min(Math.max(0, (later - earlier) | 0), most);
   return {
@@ -98,10 +107,10 @@ export function readLedger(memory: RingMemory): RingLedger {
 }
 
 /**
- * For whoever has read all that a dead writer had published: the rest is lost, and a later reader of this ring must not count
- * it once more.
+ * Writes off a dead writer's unpublished frames as lost, so that a later reader does not count them again. Call it
+ * after reading all published frames.
  *
- * @returns how many frames
+ * @returns The number of frames lost.
  */
 export function writeOff(memory: RingMemory): number {
   const { unread } = readLedger(memory);
@@ -110,21 +119,24 @@ export function writeOff(memory: RingMemory): number {
   return unread;
 }
 
-/** The bytes that one frame may take of a ring. */
+/** Returns the maximum size of one frame within a ring. */
 export function shareBytes(size: number): number {
-  // An integer for V8, too: else the writer reckons its room in floating point.
+  // `| 0` makes V8 treat the result as an integer. Otherwise the writer computes its free space in floating point.
   return Math.min(size / SHARES, FRAME_BYTES_MAX) | 0;
 }
 
-/** Free bytes at which a writer that asked for room is woken: then the next write can't find the ring full at once. */
+/** Returns the free bytes at which a waiting writer is woken. This is enough that its next write cannot fail. */
 export function roomBytes(size: number): number {
   return (2 * size) / SHARES;
 }
 
-/** Of any realm: test runners load a program into a context of its own, where ports hand it shared memory of the outer one. */
+/**
+ * Works across realms, unlike `instanceof`. Test runners load code in a VM context whose ports deliver outer-realm
+ * buffers.
+ */
 const { isSharedArrayBuffer } = types;
 
-/** Checks what came through a message port before anything is read from it. */
+/** Validates ring memory that arrived through a message port. */
 export function assertRingMemory(memory: RingMemory): void {
   const { control, data, shapes, spill } = memory;
   const sound =
@@ -138,7 +150,7 @@ export function assertRingMemory(memory: RingMemory): void {
   if (!sound) {
     throw new TroupeError(
       'TROUPE_RING_MEMORY_INVALID',
-      'Expected ring memory as createRingMemory makes it, got something else. Pass it on unchanged.',
+      'Invalid ring memory. Create it with createRingMemory and pass it on unchanged.',
     );
   }
 }

@@ -1,4 +1,4 @@
-/** Options are validated once, where they are given. */
+/** Validates the integer options of rings, doorbells and pumps. */
 import { TroupeError } from '@troupe/protocol';
 
 export function integerOption(name: string, value: number, min: number, max: number): number {

@@ -1,13 +1,13 @@
 /**
- * The way around a ring for frames that are larger than its share, and for moved ArrayBuffers.
+ * The side channel for frames that are too large for a ring, and for transferred ArrayBuffers.
  *
- * The writer posts the bytes and leaves a placeholder in the ring, so that FIFO holds. It posts before it publishes; the
- * reader meets the placeholder after the publish, so the message is already in the port and is taken synchronously. One
- * that is not there is missing for good: it is refused and counted, never waited for. Ids grow, so a message older than
- * the one asked for belongs to a frame that was refused, and is dropped and counted.
+ * The writer posts the content to a port and writes a placeholder to the ring, which preserves FIFO order. It posts
+ * before it publishes, so the reader can always take the content synchronously. Missing content will never arrive, so
+ * its frame is rejected and counted. Ids increase, so a message older than the requested one belongs to a rejected
+ * frame, and is dropped and counted.
  *
- * A reader that replaces a dead one asks in another order, the spill area first, and not for what was handled already. So it
- * says beforehand which parts it will ask for, and only those are kept when they are passed.
+ * After a crash, the new reader requests parts in a different order: the spill area comes first, and handled frames are
+ * skipped. It declares in advance which parts it needs, and only those are kept when they are passed over.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
@@ -17,22 +17,22 @@ export interface OutOfBandItem {
 }
 
 export interface OutOfBandSender {
-  /** Throws where a buffer can't be handed over; then nothing was posted. */
+  /** Throws without posting anything if a buffer cannot be transferred. */
   post(id: number, bytes: Uint8Array, transfers: readonly ArrayBuffer[]): void;
 }
 
 export interface OutOfBandReceiver {
-  /** What was posted under this id, once; undefined where it is not there. */
+  /** Removes and returns the content with this id, or returns `undefined` if it is missing. */
   take(id: number): OutOfBandItem | undefined;
   /**
-   * After a death: these ids are asked for in any order, and before all others.
+   * Declares, after a crash, that these ids will be requested before all others and in any order.
    *
-   * @param repostedMax how many parts the writer can have posted again, wanted or not
+   * @param repostedMax The maximum number of parts that the writer may have posted again, whether needed or not.
    */
   expectSurvivors(ids: Iterable<number>, repostedMax: number): void;
 }
 
-/** How many foreign or stale messages one `take` looks past, besides those that were posted again. */
+/** How many malformed or stale messages one `take` skips, not counting reposted ones. */
 const SKIPS_MAX = 1024;
 
 export class PortSender implements OutOfBandSender {
@@ -45,7 +45,7 @@ export class PortSender implements OutOfBandSender {
   post(id: number, bytes: Uint8Array, transfers: readonly ArrayBuffer[]): void {
     const buffer = bytes.buffer;
     const whole = bytes.byteOffset === 0 && bytes.byteLength === buffer.byteLength;
-    // A slice of a pool can't be transferred: it would detach the pool. Shared memory is shared, not transferred.
+    // Transferring a slice of a pool would detach the whole pool. Shared memory is not transferred either.
     const list = whole && buffer instanceof ArrayBuffer ? [buffer, ...transfers] : [...transfers];
     this.#port.postMessage({ id, bytes, transfers }, list);
   }
@@ -55,16 +55,18 @@ export class PortReceiver implements OutOfBandReceiver {
   readonly #port: MessagePort;
   #ahead: { readonly id: number; readonly item: OutOfBandItem } | undefined;
   #dropped = 0;
-  /** The parts that survivors have yet to ask for, with those of them that were passed. Let go when another is asked for. */
+  /**
+   * The ids that survivors have yet to request, with their content if already received. Cleared by any other request.
+   */
   #survivors: Map<number, OutOfBandItem | undefined> | undefined;
-  /** Skips beyond `SKIPS_MAX`, for all takes together. */
+  /** Extra skips allowed beyond `SKIPS_MAX`, shared by all calls to `take`. */
   #spareSkips = 0;
 
   constructor(port: MessagePort) {
     this.#port = port;
   }
 
-  /** Messages that no frame asked for. */
+  /** The number of messages that no frame requested. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -97,7 +99,7 @@ export class PortReceiver implements OutOfBandReceiver {
   #takeKept(survivors: Map<number, OutOfBandItem | undefined>, id: number): OutOfBandItem | undefined {
     const kept = survivors.get(id);
     if (survivors.delete(id)) return kept;
-    // The survivors are read. What is left was named by frames that have been changed since.
+    // All survivors have been read. Any remaining parts belong to frames that were corrupted.
     for (const left of survivors.values()) if (left !== undefined) this.#dropped++;
     this.#survivors = undefined;
     return undefined;
@@ -116,7 +118,7 @@ export class PortReceiver implements OutOfBandReceiver {
     const message = received.message;
     if (typeof message !== 'object' || message === null) return 'foreign';
     const { id, bytes, transfers } = message as { id?: unknown; bytes?: unknown; transfers?: unknown };
-    // An id that is none would stand before all others for ever.
+    // A non-integer id would never compare as stale, and would block all later messages.
     if (!Number.isInteger(id) || !(bytes instanceof Uint8Array) || !Array.isArray(transfers)) return 'foreign';
     if (!transfers.every((transfer) => transfer instanceof ArrayBuffer)) return 'foreign';
     return { id: id as number, item: { bytes, transfers } };

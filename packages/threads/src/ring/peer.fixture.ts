@@ -1,4 +1,6 @@
-/** The other thread of threads.test.ts: reads, echoes or writes as its role says, until it has done so or is killed. */
+/**
+ * The worker for threads.test.ts. It reads, echoes or writes frames according to its role, until it is done or killed.
+ */
 import * as util from 'node:util';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
@@ -19,13 +21,13 @@ export interface PeerData {
   readonly fromPeer: RingMemory;
   readonly largeToPeer: MessagePort;
   readonly largeFromPeer: MessagePort;
-  /** Frames of a count. */
+  /** The number of frames to expect. */
   readonly count: number;
-  /** Word 0: how many frames were handled in order. Word 1: how many were not as expected. */
+  /** Word 0 counts the frames handled. Word 1 counts those with unexpected content. */
   readonly progress: SharedArrayBuffer;
 }
 
-/** What frame `n` of a test carries: sizes vary, some go out of band. */
+/** Returns the payload of frame `n`. Sizes vary, and some payloads go out of band. */
 export function payloadOf(n: number): { n: number; text: string; bytes?: Uint8Array } {
   const text = 'é'.repeat(n % 37);
   return n % 997 === 5 ? { n, text, bytes: new Uint8Array(20_000).fill(n) } : { n, text };
@@ -73,7 +75,7 @@ function run(data: PeerData, port: MessagePort): void {
       if (!isPayloadOf(next, payload)) progress[1] = 1 + (progress[1] as number);
       next++;
       if (data.role === 'hold') {
-        // Begins every other frame at once, and never gets to the rest.
+        // Release every second frame immediately, and hold the rest forever.
         if (next % 2 === 0) (reader as RedeliveringReader).release(position);
         if (next === data.count) port.postMessage('held');
         progress[0] = next;
@@ -84,7 +86,7 @@ function run(data: PeerData, port: MessagePort): void {
           throw new Error('full');
       }
       progress[0] = next;
-      // Once the ledger has it too.
+      // Report in a microtask, after the reader has counted this frame.
       if (next === data.count && data.role === 'count') queueMicrotask(() => port.postMessage('counted'));
       return TAKEN;
     },

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { createDoorbellMemory, Doorbell } from './doorbell.ts';
 import { Polling } from './polling.ts';
 
-/** The rest of the policy is tested where it is used: pump.test.ts. */
+/** The rest of the polling policy is tested in pump.test.ts. */
 describe('a spin', () => {
   function spinning(): Polling {
     const polling = new Polling(new Doorbell(createDoorbellMemory(1), 0, () => {}), { cores: 2 });
@@ -11,14 +11,14 @@ describe('a spin', () => {
     return polling;
   }
 
-  it('has paid where something comes in its time', () => {
+  it('counts as successful if work arrives before its deadline', () => {
     const polling = spinning();
     expect(polling.goesOn(1_000.01)).toBe(true);
     polling.found();
     expect(polling).toMatchObject({ spinsPaid: 1, spinsLost: 0 });
   });
 
-  it('stays lost where only the last look before sleep finds something', () => {
+  it('counts as unsuccessful if only the final check before sleeping finds work', () => {
     const polling = spinning();
     expect(polling.goesOn(1_001)).toBe(false);
     expect(polling.isDue).toBe(false);

@@ -1,65 +1,75 @@
 /**
- * Whether a node whose rings are empty polls on, and for how long, since to be woken takes some 60 µs: after traffic, only while no
- * more nodes are awake than there are cores, longer where the last pause was short, and seldom where pauses are long and polling has
- * not paid lately. A node that sleeps also polls for the answer to an ask of its own.
+ * Decides whether a node with empty rings keeps polling, and for how long. Polling avoids the latency of sleeping and
+ * being woken.
  *
- * Times are milliseconds on the clock of its `Pump`, which does the polling.
+ * A node polls only after traffic, and only while there are no more awake nodes than CPU cores. It polls longer if the
+ * last gap in traffic was short, and rarely if gaps are long and recent polling found nothing. A sleeping node also
+ * polls for the reply to its own ask.
+ *
+ * Times are milliseconds on the clock of the `Pump`, which does the polling.
  */
 import type { Doorbell } from './doorbell.ts';
 import { integerOption } from './option.ts';
 
 export interface PollingOptions {
-  /** Nodes that may be awake for one of them to spin. */
+  /** The maximum number of awake nodes at which polling is allowed. */
   readonly cores: number;
-  /** How long to poll for more: where the last pause was short, and where it was not. A maximum of 0 never polls. */
+  /** How long to poll after a short gap (max) and after a long one (min). A maximum of 0 disables polling. */
   readonly spinMicrosMax?: number;
   readonly spinMicrosMin?: number;
 }
 
 const POLLING_DEFAULTS = { spinMicrosMax: 50, spinMicrosMin: 20 } as const;
 
-/** What waking takes of the pause that a sleeping node sees, both ways: without it that pause might have been polled through. */
+/** The round-trip wake-up latency. It is included in the gaps that a sleeping node measures, but not when polling. */
 const WAKE_MS = 0.15;
-/** A pause between two conversations, and not within one. */
+/** A gap longer than this separates two bursts of traffic. */
 const REST_MS = 5;
-/** After so many pollings in vain, and where pauses are long, only one in so many is tried. */
+/** With long gaps, after LOST_SPINS_MAX unsuccessful spins only one gap in LONG_PAUSES_PER_SPIN is polled. */
 const LOST_SPINS_MAX = 4;
 const LONG_PAUSES_PER_SPIN = 8;
 /**
- * Where pauses are short and polling is in vain all the same, waking takes longer than the polling: two nodes then wake each
- * other for every message. Every so many pauses one polling lasts longer, finds the answer, and from then on both poll.
+ * If gaps are short but polling still fails, waking takes longer than a spin, and two nodes wake each other for every
+ * message. An occasional longer spin catches the reply, after which both nodes keep polling.
  */
 const LOST_SPINS_PER_LONG_SPIN = 16;
 const LONG_SPIN_FACTOR = 6;
 /**
- * After eight of these in vain, the other node has no processor to answer on while this one polls: a container or a virtual machine
- * may have fewer than it says. Polling would take all the time there is: only one in so many pauses tries it.
+ * If eight long spins fail too, the other node probably has no CPU while this one polls. A container or virtual machine
+ * can have fewer CPUs than it reports. Polling would then waste all the time, so only one gap in SHORT_PAUSES_PER_SPIN
+ * is polled.
  */
 const LOST_SPINS_WHERE_SHORT_MAX = 8 * LOST_SPINS_PER_LONG_SPIN;
 const SHORT_PAUSES_PER_SPIN = 64;
-/** After so many that found something, the one in vain is likely the other side's collector at work, not the end of traffic. */
+/**
+ * After this many successful spins in a row, spin longer: a gap is then more likely the peer's GC than the end of
+ * traffic.
+ */
 const PAID_SPINS_FOR_LONG_SPIN = 32;
 const ASKS_UNPOLLED_MAX = 1_023;
 
 export class Polling {
-  /** Spins that found something, and those that did not. */
+  /** The numbers of spins that found work and that did not. */
   spinsPaid = 0;
   spinsLost = 0;
   declare private readonly doorbell: Doorbell;
   declare private readonly cores: number;
   declare private readonly spinMsMax: number;
   declare private readonly spinMsMin: number;
-  /** `traffic`: something came, and the rings have not been found empty since. `spin` and `answer` poll, `until` then. */
+  /**
+   * `traffic`: work arrived and the rings have not been empty since. `spin` and `answer`: polling until the time
+   * `until`.
+   */
   private phase: 'none' | 'traffic' | 'spin' | 'answer' = 'none';
   private until = 0;
-  /** Asks that are slept through after polling for one was in vain, and how many of them are left. */
+  /** How many asks skip polling after an unsuccessful attempt, and how many of those remain. */
   private asksUnpolled = 0;
   private asksUnpolledLeft = 0;
   /** When the rings were first found empty. */
   private idleSince = 0;
   private pausesAreShort = false;
   private lostInARow = 0;
-  /** The same where pauses are short, since the last rest. */
+  /** Consecutive unsuccessful spins during short gaps, since the last gap longer than REST_MS. */
   private lostWhereShort = 0;
   private paidInARow = 0;
   private pausesInVain = 0;
@@ -72,7 +82,7 @@ export class Polling {
     this.spinMsMin = integerOption('spinMicrosMin', chosen.spinMicrosMin, 0, 10_000) / 1000;
   }
 
-  /** Whether `polls` may say yes: else the clock need not be read. */
+  /** Whether `polls` could return `true`. If not, the caller can skip reading the clock. */
   get isDue(): boolean {
     return this.phase !== 'none';
   }
@@ -85,8 +95,8 @@ export class Polling {
   }
 
   /**
-   * Whether a sleeping node polls for the answer to this ask, which saves one of two wake-ups. Where that is in vain, since the
-   * handler takes a while or has to run on this processor, it does so ever more seldom.
+   * Returns whether a sleeping node should poll for the reply to an ask, which saves one of two wake-ups. It backs off
+   * exponentially if that fails, as it does when the handler is slow or needs this CPU.
    */
   triesAsk(): boolean {
     if (this.asksUnpolledLeft === 0) return this.spinMsMax > 0;
@@ -99,7 +109,7 @@ export class Polling {
     this.until = now + WAKE_MS + this.spinMsMax;
   }
 
-  /** Something has come. */
+  /** Records that work has arrived. */
   found(): void {
     if (this.phase === 'answer') this.asksUnpolled >>= 1;
     else if (this.phase === 'spin') {
@@ -112,7 +122,7 @@ export class Polling {
     this.phase = 'traffic';
   }
 
-  /** The rings are empty, and polling `isDue`. @returns whether to poll them now */
+  /** Called when the rings are empty and `isDue` is set. @returns whether to poll now. */
   polls(now: number): boolean {
     if (this.phase !== 'traffic') return true;
     this.idleSince = now;
@@ -122,7 +132,10 @@ export class Polling {
     return true;
   }
 
-  /** Nothing has come, in a turn that began to poll at this time if it did. @returns false where the node should sleep */
+  /**
+   * Called after a turn that found nothing, with the time that it began polling. @returns `false` if the node should
+   * sleep.
+   */
   goesOn(polledAt: number): boolean {
     if (this.phase === 'answer') {
       if (polledAt < this.until && this.hasCore()) return true;

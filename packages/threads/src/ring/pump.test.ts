@@ -9,7 +9,7 @@ import { RedeliveringReader } from './redelivering-reader.ts';
 import { AnnouncingDecoder, AnnouncingEncoder, RecordingSink } from './ring.fixture.ts';
 import { RingWriter } from './writer.ts';
 
-/** Microtasks and immediates by hand; each look at the clock takes a microsecond. */
+/** A manually driven scheduler. Each clock read advances the time by one microsecond. */
 class ManualScheduler implements PumpScheduler {
   readonly microtasks: (() => void)[] = [];
   readonly immediates: (() => void)[] = [];
@@ -45,7 +45,7 @@ class ManualScheduler implements PumpScheduler {
     return count;
   }
 
-  /** One iteration of an event loop. */
+  /** Runs one iteration of the event loop. */
   iterate(): void {
     this.runMicrotasks();
     for (const task of this.immediates.splice(0)) {
@@ -92,7 +92,7 @@ class Node {
 }
 
 describe('a pump', () => {
-  it('hands over in one turn what has come on a ring and on the one that it stays behind', () => {
+  it('delivers frames from a ring and from the ring it stays behind in the same turn', () => {
     const node = new Node();
     const [behind, ahead] = [node.ring(), node.ring()];
     behind.reader.stayBehind(ahead.reader);
@@ -107,7 +107,7 @@ describe('a pump', () => {
     expect(turns).toEqual([[1, 1]]);
   });
 
-  it('tells before frames are handed over and after, once a turn, with the time where it has polled', () => {
+  it('calls arriving and arrived once per turn, passing the time if it polled', () => {
     const node = new Node({ spinMicrosMax: 1_000 });
     const { reader, sink, send } = node.ring();
     const told: (string | number)[] = [];
@@ -120,7 +120,7 @@ describe('a pump', () => {
     send(2);
     node.pump.wake();
     expect(told).toEqual(['arriving', 0, 'arrived', 2]);
-    // The next is published while it polls, so it knows the time of that turn.
+    // The next frame is published during polling, so the pump knows the time of that turn.
     let looks = 0;
     const { now } = ManualScheduler.prototype;
     node.scheduler.now = () => {
@@ -131,7 +131,7 @@ describe('a pump', () => {
     expect(told.slice(4)).toEqual(['arriving now', 2, 'arrived', 3]);
   });
 
-  it('sleeps beside a tail that can not be, although that looks like a frame to who polls', () => {
+  it('sleeps despite an invalid tail, which looks like a frame to the polling check', () => {
     const node = new Node();
     const memory = createRingMemory();
     const reader = new RingReader(memory, new AnnouncingDecoder(), {
@@ -149,7 +149,7 @@ describe('a pump', () => {
     expect(sink.payloads).toEqual([]);
   });
 
-  it('has what arrived before a sink threw handled in the same turn', () => {
+  it('still handles the frames delivered before a sink threw, in the same turn', () => {
     const node = new Node();
     const { reader, sink, send } = node.ring();
     let handled = 0;
@@ -171,7 +171,7 @@ describe('a pump', () => {
     expect(handled).toBe(1);
   });
 
-  it('sleeps when there is nothing, with nothing pending, and is woken by the first frame', () => {
+  it('sleeps with nothing scheduled when idle, and is woken by the first frame', () => {
     const node = new Node();
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);
@@ -190,7 +190,7 @@ describe('a pump', () => {
     node.pump.wake();
     node.pump.wake();
     node.scheduler.runAll();
-    // Waking for nothing is harmless.
+    // A spurious wake-up is harmless.
     expect(node.pump.counters.sleeps).toBe(4);
     expect(sink.payloads).toEqual([0]);
   });
@@ -205,7 +205,7 @@ describe('a pump', () => {
     expect(sink.payloads).toEqual([0, 1, 2]);
   });
 
-  it('serves the rings in turn, a bounded number of frames each', () => {
+  it('serves the rings round-robin, with a limited number of frames each', () => {
     const node = new Node({ framesPerRingMax: 10 });
     const order: string[] = [];
     for (const name of ['a', 'b']) {
@@ -266,17 +266,17 @@ describe('a pump', () => {
       }
       return longestSlice;
     };
-    // In milliseconds: what a 1 ms timer may come late.
+    // The results are how late a timer could fire, in milliseconds.
     expect(flood(0.05, 500)).toBeLessThan(2);
     expect(flood(0.0001, 1500)).toBeLessThan(2);
     expect(flood(0.0001, 1500)).toBeLessThan(2);
-    // Only the turn that meets the slow ones first is longer, by the frames that fast ones had earned.
+    // Only the first turn with slow handlers is longer, because its frame limit was tuned for fast ones.
     expect(flood(0.01, 1500)).toBeLessThan(12);
     expect(flood(0.01, 1500)).toBeLessThan(2);
     expect(sink.seen.length).toBe(6500);
   });
 
-  it('spins for a bounded time after traffic, longer where the last pause was short', () => {
+  it('spins for a limited time after traffic, and longer if the last gap was short', () => {
     const node = new Node({ spinMicrosMin: 20, spinMicrosMax: 50 });
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);
@@ -294,25 +294,25 @@ describe('a pump', () => {
     expect(spin(0.01)).toBeCloseTo(0.05, 2);
     expect(spin(5)).toBeCloseTo(0.02, 2);
     expect(node.pump.counters.spinsLost).toBe(3);
-    // Once four have not paid, one in eight is tried, as long as pauses are long.
+    // With long gaps, after four unsuccessful spins it tries only one gap in eight.
     for (let i = 0; i < 41; i++) spin(5);
     expect(node.pump.counters.spinsLost).toBe(3 + 1 + 5);
-    // Where pauses are short it always tries, and one in sixteen for longer, in case the other side is slow to wake.
+    // With short gaps it always spins, and one spin in sixteen is longer in case the peer is slow to wake.
     const spins = Array.from({ length: 32 }, () => spin(0.01));
     expect(spins.filter((ms) => ms > 0.049 && ms < 0.06).length).toBeGreaterThan(25);
     expect(spins.filter((ms) => ms > 0.29 && ms < 0.33).length).toBe(2);
-    // After eight of these in vain the other side seems to have no processor while this one polls.
+    // After eight unsuccessful long spins, it assumes that the peer has no CPU while this node polls.
     for (let i = 0; i < 100; i++) spin(0.01);
     const { spinsLost } = node.pump.counters;
     for (let i = 0; i < 640; i++) spin(0.01);
     expect(node.pump.counters.spinsLost - spinsLost).toBeLessThan(20);
-    // After a rest it is worth trying again.
+    // After a long gap it tries again.
     spin(10);
     for (let i = 0; i < 10; i++) spin(0.01);
     expect(node.pump.counters.spinsLost - spinsLost).toBeGreaterThan(20);
   });
 
-  it('finds what arrives while it spins, without being rung', () => {
+  it('finds frames that arrive while it spins, without a wake-up', () => {
     const node = new Node();
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);
@@ -327,7 +327,7 @@ describe('a pump', () => {
     expect(node.pump.counters.spinsPaid).toBe(1);
   });
 
-  it('says that it flushes soon only where a microtask will, also if it is stopped before that', () => {
+  it('reports flushesSoon only if a microtask will flush, even when it is stopped first', () => {
     const { pump, scheduler } = new Node();
     let flushes = 0;
     scheduler.flush = () => flushes++;
@@ -339,7 +339,7 @@ describe('a pump', () => {
     expect([flushes, pump.flushesSoon]).toEqual([1, false]);
   });
 
-  it('does not say that it flushes soon while it waits for the event loop', () => {
+  it('does not report flushesSoon while it waits for the event loop', () => {
     const node = new Node({ framesPerSliceMax: 1 });
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);
@@ -349,9 +349,12 @@ describe('a pump', () => {
     expect([node.scheduler.immediates.length, node.pump.flushesSoon]).toEqual([1, false]);
   });
 
-  describe('gives a writer its memory back', () => {
+  describe('frees ring memory for the writer', () => {
     const BYTES = 1 << 16;
-    /** Whether all memory was free when each turn's frames were handled, with so many frames a turn; and at the end. */
+    /**
+     * Runs turns with the given frame counts. Returns whether the ring was all free as each turn was handled, and at
+     * the end.
+     */
     function freeWhenHandled(turns: readonly number[], payload = ''): boolean[] {
       const node = new Node();
       const { writer, reader, sink } = node.ring(BYTES);
@@ -369,20 +372,20 @@ describe('a pump', () => {
       return [...free, writer.freeBytes === BYTES];
     }
 
-    it('before several frames are handled, and after a single one is, but before it sleeps', () => {
+    it('before handling a batch, but after handling a single frame and before sleeping', () => {
       expect(freeWhenHandled([2])).toEqual([true, true]);
       expect(freeWhenHandled([1])).toEqual([false, true]);
     });
 
-    it('before a long frame is handled', () => {
+    it('before handling a large frame', () => {
       expect(freeWhenHandled([1], 'x'.repeat(1_000))).toEqual([true, true]);
     });
 
-    it('also where each turn finds a single frame, and none finds the ring empty', () => {
+    it('even if every turn finds a single frame and the ring is never empty', () => {
       expect(freeWhenHandled([1, 1, 1, 1])).toEqual([false, true, false, true, true]);
     });
 
-    it('at once in a ring that redelivers, whose next reader would be offered the frame again', () => {
+    it('immediately in a redelivering ring, whose next reader would get the frame again', () => {
       const { bell, pump, scheduler } = new Node();
       const memory = createRingMemory(BYTES, { redelivers: true });
       const reader = new RedeliveringReader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
@@ -398,7 +401,7 @@ describe('a pump', () => {
     });
   });
 
-  describe('that sleeps, and expects an answer', () => {
+  describe('that is asleep and expects a reply', () => {
     function asker(options: Partial<PumpOptions> = {}) {
       const node = new Node(options);
       const { scheduler, pump } = node;
@@ -406,7 +409,7 @@ describe('a pump', () => {
       pump.add(reader, sink);
       pump.start();
       scheduler.runAll();
-      /** @returns whether the answer was found by polling */
+      /** @returns whether polling found the reply. */
       const ask = (answerMs: number): boolean => {
         scheduler.time += 10;
         const [answerAt, wakes] = [scheduler.time + answerMs, node.wakes];
@@ -423,16 +426,16 @@ describe('a pump', () => {
       return { node, send, ask, polled };
     }
 
-    it('polls for it, for as long as the other node takes to wake and little more', () => {
+    it('polls for slightly longer than the other node takes to wake', () => {
       expect(asker().polled(20, 0.15)).not.toContain(false);
       expect(asker().ask(0.25)).toBe(false);
     });
 
-    it('does so ever more seldom where it is in vain, and again where it pays', () => {
+    it('backs off when polling fails, and resumes when it succeeds', () => {
       const { ask, polled } = asker();
       ask(1);
       expect(polled(3, 0.1)).toEqual([false, true, true]);
-      // Of these the first, the third, the seventh and so on.
+      // Only the first, third, seventh and so on of these asks are polled for.
       polled(2 ** 7 - 1, 1);
       expect(polled(200, 0.1).indexOf(true)).toBe(2 ** 7 - 1);
       polled(5_000, 1);
@@ -440,7 +443,7 @@ describe('a pump', () => {
       expect(later.slice(1_023)).not.toContain(false);
     });
 
-    it('lets the event loop go on, where a program asks again and again without returning to it', () => {
+    it('does not starve the event loop when a program asks in a loop', () => {
       const { node, send } = asker();
       const { scheduler, pump } = node;
       const isPolledFor = (): boolean => {
@@ -457,7 +460,7 @@ describe('a pump', () => {
       expect(isPolledFor()).toBe(true);
     });
 
-    it('does not when told not to, or while more nodes are awake than there are cores', () => {
+    it('does not poll if polling is disabled, or more nodes are awake than there are CPU cores', () => {
       expect(asker({ spinMicrosMax: 0 }).ask(0.1)).toBe(false);
       const { node, ask } = asker({ cores: 1 });
       new Doorbell(node.bells, 1, () => {}).set(AWAKE);
@@ -465,14 +468,14 @@ describe('a pump', () => {
     });
   });
 
-  it('does not spin in microtasks while what arrived waits for the event loop to go on', () => {
+  it('does not spin in microtasks while delivered work waits for the event loop', () => {
     const node = new Node();
     const { scheduler } = node;
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);
     node.pump.start();
     scheduler.runAll();
-    // Who serves what arrives has had its slice: it goes on in an immediate, and so late answers.
+    // The dispatcher has used up its time slice, so it continues in an immediate.
     let servedAt = 0;
     scheduler.arrived = () => {
       if (servedAt > 0) return;
@@ -486,12 +489,12 @@ describe('a pump', () => {
     node.pump.wake();
     scheduler.runAll();
     expect(servedAt - start).toBeLessThan(0.005);
-    // And then it polls, as after all traffic.
+    // After that the pump polls, as it does after any traffic.
     expect(node.pump.counters).toMatchObject({ spinsLost: 1, sleeps: 2 });
     expect(node.pump.isAsleep).toBe(true);
   });
 
-  it('does not spin without traffic, when told not to, or while more nodes are awake than there are cores', () => {
+  it('does not spin without traffic, if polling is disabled, or if more nodes are awake than there are CPU cores', () => {
     const lost = (options: Partial<PumpOptions>, busy: number, frames: number): number => {
       const node = new Node(options);
       for (let slot = 1; slot <= busy; slot++) new Doorbell(node.bells, slot, () => {}).set(AWAKE);
@@ -510,7 +513,7 @@ describe('a pump', () => {
     expect(lost({ spinMicrosMax: 0 }, 0, 1)).toBe(0);
   });
 
-  it('sleeps on a blocked ring, and goes on with it after resume', () => {
+  it('sleeps on a blocked ring, and continues after resume', () => {
     const node = new Node();
     const { reader, sink, send } = node.ring();
     sink.verdict = () => LEAVE;
@@ -526,7 +529,7 @@ describe('a pump', () => {
     expect(sink.payloads).toEqual([0, 1]);
   });
 
-  it('calls back a writer that waits for room, once, and asks anew before it sleeps', () => {
+  it('calls back a waiting writer once when it has capacity, and renews its request before sleeping', () => {
     const node = new Node();
     const { writer, reader, sink } = node.ring(1024);
     let calls = 0;
@@ -536,7 +539,7 @@ describe('a pump', () => {
     node.pump.awaitRoom(writer, () => calls++);
     node.scheduler.runAll();
     expect(calls).toBe(0);
-    // The reading node frees all, and rings; here, its slot stands for the writing node.
+    // The reader frees the whole ring. In this test the same node plays the writer, so wake it by hand.
     reader.drain(1000, sink);
     node.pump.wake();
     node.scheduler.runAll();
@@ -553,7 +556,7 @@ describe('a pump', () => {
     expect(calls).toBe(2);
   });
 
-  it('calls back a writer once a turn, though that finds no room after all', () => {
+  it('calls back a writer only once per turn, even if it waits again', () => {
     const node = new Node();
     const { writer } = node.ring(1024);
     let calls = 0;
@@ -566,7 +569,7 @@ describe('a pump', () => {
     expect(calls).toBe(1);
   });
 
-  it('stops at once, leaves nothing pending, and can start again without running twice', () => {
+  it('stops immediately with nothing scheduled, and can restart without running twice', () => {
     const node = new Node({ framesPerRingMax: 1 });
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);
@@ -589,7 +592,7 @@ describe('a pump', () => {
     expect(sink.seen.length).toBe(10);
   });
 
-  it('goes on after a sink has thrown', () => {
+  it('keeps running after a sink throws', () => {
     const node = new Node();
     const { reader, sink, send } = node.ring();
     sink.verdict = ({ payload }) => {
@@ -605,7 +608,7 @@ describe('a pump', () => {
     expect(node.pump.isAsleep).toBe(true);
   });
 
-  it('forgets a ring that was removed, also while it serves it', () => {
+  it('stops serving a ring that is removed, even during its drain', () => {
     const node = new Node({ framesPerRingMax: 2 });
     const { reader, sink, send } = node.ring();
     node.pump.add(reader, sink);

@@ -1,14 +1,13 @@
 /**
- * A node's loop over its inbound rings. It drains them in turn, a bounded number of frames each, and goes on in a
- * microtask, so that promises run in between; after a slice of frames or of time it goes on after the event loop's
- * phases, so that timers and sockets are served under a flood.
+ * A node's loop over its inbound rings. Each turn drains a bounded number of frames from every ring, and continues in a
+ * microtask so that promises can run. After a slice of frames or time it yields to the event loop, so that timers and
+ * sockets are served under load.
  *
- * When the rings are empty it polls on for a moment, through microtasks, where that pays (polling.ts). Then it says that it sleeps,
- * looks once more (doorbell.ts tells why), and does nothing until the doorbell's `wake` calls it, or its node asks another something
- * (`expectAnswer`).
+ * When the rings are empty, it may poll briefly in microtasks (see polling.ts). It then marks itself asleep and checks
+ * once more (see doorbell.ts). It sleeps until the doorbell wakes it or its node sends an ask (`expectAnswer`).
  *
- * A blocked ring (its sink answered LEAVE) is not work until `resume`. Writers that wait for room are looked at each turn.
- * Time and scheduling are injected; nothing stays pending while it sleeps, nor once it has stopped.
+ * A ring whose sink answered LEAVE is skipped until `resume`. Writers waiting for capacity are checked every turn. The
+ * clock and scheduler are injected. Nothing stays scheduled while the pump is asleep or stopped.
  */
 import { AWAKE, type Doorbell } from './doorbell.ts';
 import type { FrameSink } from './frame.ts';
@@ -19,25 +18,28 @@ import type { RingWriter } from './writer.ts';
 
 export interface PumpScheduler {
   microtask(task: () => void): void;
-  /** After the event loop has served timers and sockets. */
+  /** Runs a task after the event loop has served timers and sockets. */
   immediate(task: () => void): void;
-  /** At once, but not in the caller's async scope, which all turns until the next sleep would inherit. */
+  /**
+   * Runs a task now, outside the caller's async scope. Otherwise all turns until the next sleep would inherit that
+   * scope.
+   */
   outside?(task: () => void): void;
-  /** Milliseconds, monotonic. */
+  /** Returns a monotonic time in milliseconds. */
   now(): number;
-  /** Frames are about to be handed over, and `arrived` follows in this turn. `now` is the time if it is known, else 0. */
+  /** Called before a turn delivers frames. `now` is the current time if known, or else 0. */
   arriving?(now: number): void;
-  /** What arrived in this turn is handled now, where that need not wait for a microtask of its own. */
+  /** Called after a turn has delivered frames, so that they can be handled without waiting for another microtask. */
   arrived?(): void;
-  /** What was written goes out now: this node will look at its rings for a while, and others wait. */
+  /** Publishes pending writes before this node polls, because other nodes are waiting for them. */
   flush?(): void;
-  /** What has arrived waits for the event loop to go on: polling in microtasks would hold it up, and whoever waits for it. */
+  /** Returns whether delivered work is waiting for the event loop, which polling in microtasks would delay. */
   isYielding?(): boolean;
 }
 
 export interface PumpOptions extends PollingOptions {
   readonly framesPerRingMax?: number;
-  /** A slice ends after so many frames, or so many microseconds. */
+  /** A slice ends after this many frames, or after `sliceMicrosMax` microseconds. */
   readonly framesPerSliceMax?: number;
   readonly sliceMicrosMax?: number;
 }
@@ -54,11 +56,11 @@ const PUMP_DEFAULTS = {
   sliceMicrosMax: 1000,
 } as const;
 
-/** Looks at the rings between two looks at the clock, and at the promises that wait: they take about half of the time. */
+/** The number of polls between reading the clock and running pending promises, which are comparatively expensive. */
 const POLLS_PER_SPIN = 32;
-/** Frames a ring and turn, at first and at least: the bound follows how long they take. */
+/** The initial and minimum number of frames per ring and turn. The limit adapts to how long frames take. */
 const FRAMES_PER_RING_MIN = 16;
-/** Small turns between two looks at the clock. */
+/** The number of small turns between clock reads. */
 const TURNS_PER_CLOCK = 16;
 
 interface Inbound {
@@ -79,20 +81,26 @@ export class Pump {
   private inbound: readonly Inbound[] = [];
   private first = 0;
   private state: State = 'stopped';
-  /** A turn is in some queue: there is never more than one. */
+  /** Where the next turn is queued. At most one turn is queued at a time. */
   private scheduled: 'microtask' | 'slice' | undefined = undefined;
   private sliceFrames = 0;
   private sliceStart = 0;
   private lastLook = 0;
-  /** Frames a ring and turn, at present. */
+  /** The current limit on frames per ring and turn. */
   declare private framesPerRing: number;
-  /** Since the event loop last went on. Each time begins a slice: a loop of asks and promises would otherwise never let it. */
+  /**
+   * Whether the pump has polled for a reply in this turn of the event loop. Each such poll starts a new slice, so
+   * without this limit a loop of asks would starve the event loop.
+   */
   private hasExpected = false;
-  /** When this turn began to poll. */
+  /** The time at which this turn began polling. */
   private polledAt = 0;
-  /** In this turn frames were handed over, which are not handled yet. */
+  /** Whether this turn has delivered frames that have not been handled yet. */
   private arriving = false;
-  /** Whose last drain was of a single frame: most likely somebody waits for the answer to that, and says the next thing there. */
+  /**
+   * The ring whose last drain had exactly one frame. It is probably a request-reply exchange, so the next frame will
+   * come there.
+   */
   private partner: RingReader | undefined = undefined;
   private turns = 0;
   private sleeps = 0;
@@ -117,7 +125,7 @@ export class Pump {
     return this.state === 'asleep';
   }
 
-  /** A microtask is queued that begins with the scheduler's `flush`. */
+  /** Whether a microtask is queued that will start by calling the scheduler's `flush`. */
   get flushesSoon(): boolean {
     return this.scheduled === 'microtask';
   }
@@ -132,19 +140,19 @@ export class Pump {
     if (this.partner === reader) this.partner = undefined;
   }
 
-  /** The target of the frame that a sink left has room. */
+  /** Resumes a blocked ring because the target of its parked frame has capacity. */
   resume(reader: RingReader): void {
     reader.resume();
     this.kick();
   }
 
-  /** Calls back once, in a later turn, when the writer has room. A second call replaces the first. */
+  /** Calls back once, in a later turn, when the writer has capacity. A second call replaces the first. */
   awaitRoom(writer: RingWriter, onRoom: () => void): void {
     this.waiting.set(writer, onRoom);
     if (writer.wantRoom()) this.kick();
   }
 
-  /** For a writer whose reader is gone. */
+  /** Cancels `awaitRoom` for a writer whose reader is gone. */
   forgetRoom(writer: RingWriter): void {
     this.waiting.delete(writer);
   }
@@ -160,7 +168,7 @@ export class Pump {
     this.waiting.clear();
   }
 
-  /** What the doorbell's `wake` leads to, in a task of its own. Harmless when awake. */
+  /** Handles a doorbell wake-up. Must be called in its own task. Does nothing if the pump is awake. */
   wake(): void {
     if (this.state !== 'asleep') return;
     this.awaken();
@@ -168,8 +176,8 @@ export class Pump {
   }
 
   /**
-   * For a timer of the host: a node that sleeps looks whether it may. The doorbell is memory that every node can write; one
-   * that errs there must not keep others asleep.
+   * Re-checks whether a sleeping node has work. The host calls this periodically, because every node can write to the
+   * doorbell memory and a faulty one must not keep others asleep.
    */
   lookAgain(): void {
     if (this.state !== 'asleep' || this.doorbell.fallAsleep(this.isIdleForSleep)) return;
@@ -177,11 +185,11 @@ export class Pump {
     this.turn();
   }
 
-  /** This node has asked another. If it sleeps, it polls for the answer where that pays. */
+  /** Called when this node sends an ask. If the pump is asleep, it may poll for the reply. */
   expectAnswer(): void {
     if (this.state !== 'asleep' || this.hasExpected || !this.polling.triesAsk()) return;
     this.hasExpected = true;
-    // Behind the flush: the other node wakes meanwhile.
+    // Queue this behind the flush, so that the other node is already waking up.
     this.scheduler.microtask(() => this.outside(this.pollForAnswer));
   }
 
@@ -242,7 +250,7 @@ export class Pump {
       goesOn = moved > 0 ? this.afterTraffic(moved) : this.whenIdle();
       if (goesOn === 'microtask' && this.scheduler.isYielding?.() === true) goesOn = 'slice';
     } finally {
-      // A sink that throws ends the process, or is survived by whoever catches it there: the node goes on either way.
+      // If a sink throws and the host survives the exception, the pump must keep running.
       if (this.arriving) this.handle();
       if (this.state === 'running' && goesOn !== 'no') this.goOn(goesOn);
     }
@@ -260,7 +268,7 @@ export class Pump {
     else this.scheduler.immediate(this.turnOfNextSlice);
   }
 
-  /** Every ring once, starting with another one each time. `now` is the time, or 0. */
+  /** Drains every ring once, starting with a different one each turn. `now` is the current time, or 0 if unknown. */
   private drain(now: number): number {
     const inbound = this.inbound;
     const count = inbound.length;
@@ -283,7 +291,8 @@ export class Pump {
       } else reader.catchUp();
       if (++index === count) index = 0;
     }
-    // What waited for another ring comes in this turn still: else an answer, or an actor's end, is acted on before what it had told.
+    // Retry rings that waited for another ring in this same turn. Otherwise an actor's reply or exit would be handled
+    // before the tells it sent earlier.
     if (behind !== undefined) for (const { reader, sink } of behind) moved += reader.drain(this.framesPerRing, sink);
     return moved;
   }
@@ -291,7 +300,7 @@ export class Pump {
   private serveWaiting(): number {
     if (this.waiting.size === 0) return 0;
     let served = 0;
-    // Who finds no room after all waits again, for a later turn.
+    // Iterate over a copy, so that a writer that registers again waits for a later turn.
     for (const [writer, onRoom] of [...this.waiting]) {
       if (!writer.hasRoom()) continue;
       this.waiting.delete(writer);
@@ -312,7 +321,10 @@ export class Pump {
     return now - this.sliceStart >= this.sliceMs ? 'slice' : 'microtask';
   }
 
-  /** Handlers run within a drain or right after it: the slower they are, the fewer frames a turn, so that timers fire. */
+  /**
+   * Adapts the frames per turn to the speed of the handlers, which run during or just after a drain, so that timers
+   * still fire.
+   */
   private adapt(tookMs: number, moved: number): void {
     const aimMs = this.sliceMs / 2;
     if (tookMs > aimMs) {
@@ -323,10 +335,10 @@ export class Pump {
     }
   }
 
-  /** Polls for a moment, where that pays: what it finds is read in the same turn. */
+  /** Polls briefly, if that is worthwhile. Returns whether there is work, which is then read in the same turn. */
   private spinFinds(): boolean {
     if (!this.polling.isDue) return false;
-    // Before anything else: others wait for it.
+    // Flush first, because other nodes are waiting.
     this.scheduler.flush?.();
     this.polledAt = this.scheduler.now();
     if (!this.polling.polls(this.polledAt)) return false;
@@ -350,12 +362,12 @@ export class Pump {
   private isIdle(): boolean {
     const inbound = this.inbound;
     for (let index = 0; index < inbound.length; index++) if (inbound[index]!.reader.seemsReady) return false;
-    // An iterator for each look would keep the collector busy.
+    // Check the size first to avoid allocating an iterator on every poll.
     if (this.waiting.size > 0) for (const writer of this.waiting.keys()) if (writer.hasRoom()) return false;
     return true;
   }
 
-  /** The last look before sleep: what waits for room asks anew, see `RingWriter.wantRoom`. */
+  /** The final check before sleeping. Waiting writers renew their requests (see `RingWriter.wantRoom`). */
   private readonly isIdleForSleep = (): boolean => {
     for (const { reader } of this.inbound) if (reader.isReady) return false;
     for (const writer of this.waiting.keys()) if (writer.wantRoom()) return false;

@@ -1,13 +1,15 @@
 /**
- * The consumer's side of a ring. `drain` offers what is published, in order, to a sink, and publishes head once.
+ * The consumer's side of a ring. `drain` offers the published frames to a sink in order, then publishes the head once.
  *
- * Memory that another thread writes is not trusted: each word is read once and checked, lengths and positions are bounded,
- * and whatever the decoder throws is caught. A frame with a plausible length is skipped by it, counted, and reported with
- * its header, so that an ask can be answered. Without a plausible length no boundary can be told, so the rest of what is
- * published is skipped, and the writer's ledger tells how many frames that were. A tail that can't be is ignored until the
- * writer publishes a good one. Nothing throws out of `drain` but the sink.
+ * Shared memory is not trusted. Each word is read once and validated, lengths and positions are bounded, and decoder
+ * errors are caught. Only the sink's errors propagate from `drain`.
+ * - A malformed frame with a plausible length is skipped, counted, and reported with its header so that an ask can be
+ * answered.
+ * - An implausible length hides the next frame boundary, so all published frames are skipped. The writer's count shows
+ * how many.
+ * - An invalid tail is ignored until the writer publishes a valid one.
  *
- * A ring ends with this reader (see `readLedger`); one that redelivers has a `RedeliveringReader`.
+ * A plain ring dies with its reader (see `readLedger`). A redelivering ring uses `RedeliveringReader`.
  */
 import { TroupeError } from '@troupe/protocol';
 import type { Doorbell } from './doorbell.ts';
@@ -29,31 +31,34 @@ import { integerOption } from './option.ts';
 import type { OutOfBandReceiver } from './out-of-band.ts';
 
 export interface RingReaderOptions {
-  /** The writing node's: rung when there is room again for a writer that asked. */
+  /** The writing node's doorbell, rung when a waiting writer has capacity again. */
   readonly writerDoorbell: Doorbell;
   readonly outOfBand?: OutOfBandReceiver;
-  /** The largest frame type that is known. */
+  /** The highest valid frame type. */
   readonly typeMax?: number;
 }
 
 export interface RingReaderCounters {
-  /** Frames that the reader has moved past, since the ring was made. */
+  /** The frames consumed since the ring was created. */
   readonly consumed: number;
-  /** Frames offered and taken or held, by this reader. */
+  /** The frames that this reader's sink has taken or held. */
   readonly frames: number;
   readonly refused: Readonly<Record<frames.Refusal, number>>;
-  /** Frames, as best can be known, that lay behind an implausible length or in a changed header. */
+  /** An estimate of the frames skipped because of an implausible length or a corrupted header. */
   readonly skippedFrames: number;
 }
 
-/** Where a frame stands that its target had no room for; what it says stays in the parser. Outside the ring, span is 0. */
+/**
+ * The location of a frame whose target was full. The parser keeps its values. `span` is 0 for a frame in the spill
+ * area.
+ */
 export interface Parked {
   readonly handle: number;
   readonly position: number;
   readonly span: number;
 }
 
-/** A longer frame, above all one out of band, may take what its writer waits for. */
+/** The head is published immediately after a larger frame, because the writer may be waiting for its space. */
 const LAG_BYTES_MAX = 512;
 
 export class RingReader {
@@ -65,21 +70,21 @@ export class RingReader {
   declare protected read: number;
   declare protected publishedHead: number;
   private ahead: RingReader | undefined;
-  /** A tail of this ring that waits until the one ahead is read so far. */
+  /** A tail of this ring that becomes readable once the ring ahead has been read up to `ahead`. */
   private awaited: { readonly tail: number; readonly ahead: number } | undefined;
   private parked: Parked | undefined;
-  /** Something is to be offered before the next frame of the ring. */
+  /** Whether a parked or spilled frame must be offered before the next frame in the ring. */
   protected hasLeftOver = false;
   protected blocked = false;
   protected draining = false;
   protected moved = 0;
   private paddings = 0;
-  /** The last drain has not published head. */
+  /** Whether the last drain deferred publishing the head. */
   private isLagging = false;
-  /** Kept, or the compiler would drop the reads. */
+  /** Stores the prefetched words so that the compiler does not remove the reads. */
   protected prefetched = 0;
   private badTail: number | undefined;
-  /** Frames may have been passed over without being counted. */
+  /** Whether frames may have been skipped without being counted. */
   private inDoubt = false;
   declare protected consumed: number;
   private frames = 0;
@@ -107,24 +112,24 @@ export class RingReader {
     this.refusals = this.control[REFUSED_FRAMES]!;
   }
 
-  /** Of the frame being offered: its size, wherever its content was. */
+  /** The size of the frame being offered, including any out-of-band content. */
   get offeredBytes(): number {
     return this.parser.bytes;
   }
 
-  /** A sink answered LEAVE, and nobody has called `resume` since. */
+  /** Whether the sink answered LEAVE and `resume` has not been called since. */
   get isBlocked(): boolean {
     return this.blocked;
   }
 
-  /** Whether `drain` would offer something. The re-check before sleep. */
+  /** Whether `drain` would offer a frame. Used for the re-check before sleeping. */
   get isReady(): boolean {
     return !this.blocked && (this.hasLeftOver || this.publishedTail() !== this.read);
   }
 
   /**
-   * Whether it is worth to drain, for those who poll: a plain read, since an atomic one is a call. It may lag, and take a tail
-   * that can't be for one, so whoever would sleep asks `isReady`.
+   * A cheaper `isReady` for polling, using a non-atomic read. It may be stale or accept an invalid tail, so use
+   * `isReady` before sleeping.
    */
   get seemsReady(): boolean {
     return (this.control[TAIL] !== this.read || this.hasLeftOver) && !this.blocked;
@@ -140,14 +145,14 @@ export class RingReader {
   }
 
   /**
-   * Offers at most `max` frames, and returns how many it moved past, with paddings.
+   * Offers up to `max` frames, and returns the number consumed, including padding.
    *
-   * @param mayLag the caller drains again soon, or calls `catchUp`: head may stay behind a single short frame until then, whose
-   * answer would wait for the atomic store
+   * @param mayLag Whether the caller will drain again or call `catchUp` soon. If so, the head is not published after a
+   * single short frame, so that its reply is not delayed by the atomic store.
    */
   drain(max: number, sink: frames.FrameSink, mayLag = false): number {
     if (this.blocked) return 0;
-    if (this.draining) throw misused('Expected a sink not to drain the ring that offers it a frame.');
+    if (this.draining) throw misused('Cannot drain a ring from within its own sink.');
     this.draining = true;
     this.moved = 0;
     this.paddings = 0;
@@ -165,7 +170,7 @@ export class RingReader {
     return this.moved + this.paddings;
   }
 
-  /** Publishes the head that the last drain has left behind, if it has. */
+  /** Publishes the head if the last drain deferred it. */
   catchUp(): void {
     if (!this.isLagging) return;
     this.isLagging = false;
@@ -173,8 +178,8 @@ export class RingReader {
   }
 
   /**
-   * For those who poll: fetches the cache lines of the next short frame, so that they come over from the writer's core together with
-   * the tail, and not after it. What is read is not looked at.
+   * Prefetches the cache lines of the next short frame while polling, so that they arrive from the writer's CPU core
+   * together with the tail. The values are not used.
    */
   prefetch(): void {
     const { words } = this.view;
@@ -183,28 +188,32 @@ export class RingReader {
   }
 
   /**
-   * No frame of this ring is offered before what its writer had published earlier in that one, as long as that is not blocked.
-   * Whoever drains this one drains that, too.
+   * Orders this ring behind another from the same writer. A frame here is offered only after all frames published
+   * earlier in `ahead`, unless `ahead` is blocked. The caller must drain both rings.
    */
   stayBehind(ahead: RingReader | undefined): void {
     this.ahead = ahead;
   }
 
-  /** The target of the frame that was left has room: it is offered again first. */
+  /** Unblocks the ring. The parked frame is offered first. */
   resume(): void {
     this.blocked = false;
   }
 
-  /** How far it may read. Its own tail is loaded first: what was published ahead before that is then seen, too. */
+  /**
+   * Returns how far this ring may be read. Its own tail is loaded first, so all earlier frames in `ahead` are then
+   * visible.
+   */
   private tailBehind(ahead: RingReader | undefined): number {
     const tail = this.publishedTail();
     if (ahead === undefined || !ahead.seemsReady || !ahead.isReady) {
       this.awaited = undefined;
       return tail;
     }
-    // Kept until all of it is read: else each drain, however short, would wait for all that the other holds by then.
+    // Keep the snapshot until it is fully read. Otherwise every drain would wait for the latest frames in the other
+    // ring.
     if (this.awaited?.tail === this.read) this.awaited = undefined;
-    // Not until that one is empty, which under a flood it never is.
+    // Wait for a snapshot of the other tail, not for an empty ring, which never happens under load.
     const awaited = (this.awaited ??= { tail, ahead: ahead.publishedTail() });
     return ((awaited.ahead - ahead.read) | 0) > 0 ? this.read : awaited.tail;
   }
@@ -224,7 +233,7 @@ export class RingReader {
     else this.meet(position, span, length, header, sink);
   }
 
-  /** A frame of a plausible length, which `read` has moved past. */
+  /** Handles a frame with a plausible length. `read` has already moved past it. */
   protected meet(position: number, span: number, length: number, header: number, sink: frames.FrameSink): void {
     const outcome = this.parser.offer(this.view, position & (this.size - 1), length, header, position, sink);
     this.follow(outcome, position, position, span, sink);
@@ -232,7 +241,7 @@ export class RingReader {
 
   protected passPadding(_span: number): void {
     this.inDoubt = true;
-    // It counts as work done: a writer of nothing else would hold its reader's node in microtasks.
+    // Count padding as work, or a writer of nothing but padding could keep this node spinning in microtasks.
     this.paddings++;
   }
 
@@ -241,7 +250,7 @@ export class RingReader {
     this.count(span);
     if (outcome === REFUSED) return this.refuse(sink);
     this.frames++;
-    if (outcome === frames.HELD) throw misused('Expected frames to be held only in a ring made to redeliver.');
+    if (outcome === frames.HELD) throw misused('Cannot hold a frame in a ring without redelivery.');
   }
 
   private park(parked: Parked): void {
@@ -263,24 +272,25 @@ export class RingReader {
 
   protected count(span: number): void {
     this.moved++;
-    // A survivor from the spill area was consumed from the ring long ago.
+    // A survivor from the spill area was already counted when it left the ring.
     if (span === 0) return;
     this.consumed = (this.consumed + 1) | 0;
-    // Plain and per frame: it lies on a line of the reader's own, and is read when the reader is dead.
+    // A plain store per frame is cheap because the cache line is the reader's own. The count must be exact if the
+    // reader dies.
     this.control[CONSUMED_FRAMES] = this.consumed;
   }
 
   /**
-   * All up to tail is read: what the ledger has besides lay in frames whose headers were changed, and is gone. Only a refusal
-   * or a padding makes it worth a look, since the ledger's line is the writer's, and dear. It counts frames before a tail
-   * that is read after it.
+   * Called after reading up to the tail. Any extra frames in the writer's count were hidden by corrupted headers, and
+   * are lost. This runs only after a rejection or padding, because reading the writer's cache line is expensive. The
+   * count is loaded before the tail, so it covers no later frames.
    */
   private reconcile(): void {
     const published = Atomics.load(this.control, PUBLISHED_FRAMES);
     if (this.publishedTail() !== this.read) return;
     this.inDoubt = false;
     const missing = (published - this.consumed) | 0;
-    // More than the ring can hold is not the writer's word.
+    // A count above the ring's capacity is corrupt.
     if (missing <= 0 || missing > this.size / frames.SHORT_HEADER_BYTES) return;
     this.skippedFrames += missing;
     this.consumed = published;
@@ -295,7 +305,7 @@ export class RingReader {
     sink.refused(...refused);
   }
 
-  /** No boundary can be told from here to tail. */
+  /** Skips to the tail, because the next frame boundary is unknown. */
   protected skip(position: number, tail: number, sink: frames.FrameSink): void {
     const bytes = (tail - position) | 0;
     const published = (this.control[PUBLISHED_FRAMES]! - this.consumed) | 0;
@@ -310,13 +320,13 @@ export class RingReader {
     sink.refused('length', 0, 0, 0, 0, 0, undefined);
   }
 
-  /** Later frames may build on what a refused one announced: its writer announces all anew. */
+  /** Makes the writer announce all shapes again, because later frames may depend on those in a rejected frame. */
   protected missAnnouncements(): void {
     this.refusals = (this.refusals + 1) | 0;
     this.control[REFUSED_FRAMES] = this.refusals;
   }
 
-  /** The tail, or where it can't be one, what has been read: so nothing is there. */
+  /** Returns the tail. If it is invalid, returns the read position so that the ring appears empty. */
   protected publishedTail(): number {
     const tail = Atomics.load(this.control, TAIL);
     const available = (tail - this.read) | 0;
@@ -328,12 +338,12 @@ export class RingReader {
     return this.read;
   }
 
-  /** Gives the writer back what nobody needs any more. */
+  /** Returns consumed space to the writer. */
   protected free(): void {
     this.publish(this.parked === undefined ? this.read : this.parked.position);
   }
 
-  /** Publishes head, and then looks whether the writer waits for room: in this order, see doorbell.ts. */
+  /** Publishes the head, then checks for a waiting writer. The order matters (see doorbell.ts). */
   protected publish(head: number): void {
     if (head === this.publishedHead) return;
     this.publishedHead = head;

@@ -44,7 +44,7 @@ class Node {
     return this.sink.seen[index]?.position as number;
   }
 
-  /** The thread dies, and another takes its place, with nothing but the memory. */
+  /** Simulates a crash: a new reader takes over with nothing but the shared memory. */
   dies(blamesWaiting = true, outOfBand?: OutOfBandReceiver): number {
     this.reader = this.#newReader(outOfBand);
     this.sink = new RecordingSink();
@@ -52,7 +52,7 @@ class Node {
     return this.reader.recover(blamesWaiting);
   }
 
-  /** As `dies`, and from now on what is out of band comes by a port, which gives it in the order of posting. */
+  /** Like `dies`, but out-of-band content now comes through a real port, in posting order. */
   diesAndGetsPort(): Disposable & { readonly receiver: PortReceiver } {
     const { port1, port2 } = new MessageChannel();
     const receiver = new PortReceiver(port2);
@@ -67,7 +67,7 @@ class Node {
 }
 
 describe('a ring that redelivers', () => {
-  it('offers all survivors of the spill area first, also one at a time and where they are left', () => {
+  it('offers the survivors from the spill area first, even one at a time or when the sink leaves them', () => {
     const node = new Node(4096);
     for (let n = 0; n < 4; n++) node.tell(n);
     node.drain();
@@ -96,7 +96,7 @@ describe('a ring that redelivers', () => {
     expect(node.writer.freeBytes).toBe(4096);
   });
 
-  it('offers what was not released again, in order, before anything newer, and knows its shapes', () => {
+  it('offers unreleased frames again in order, before newer ones, and knows their shapes', () => {
     const node = new Node(4096);
     for (let n = 0; n < 6; n++) node.tell(n % 2 === 0 ? { even: n } : { odd: n });
     node.drain();
@@ -114,7 +114,7 @@ describe('a ring that redelivers', () => {
     expect(control[CONSUMED_FRAMES]).toBe(control[PUBLISHED_FRAMES]);
   });
 
-  it('counts how often the handling of a frame was begun by nodes that died', () => {
+  it('counts how many crashed incarnations began handling a frame', () => {
     const node = new Node(4096);
     for (let i = 0; i < 2; i++) node.tell(i);
     for (let life = 0; life < 6; life++) {
@@ -130,7 +130,7 @@ describe('a ring that redelivers', () => {
     }
   });
 
-  it('counts no attempt of one that awaited, unless it may be to blame', () => {
+  it('does not count the attempt of a handler that was awaiting, unless it is suspected', () => {
     const node = new Node(4096);
     node.tell('awaits');
     const attempts: number[] = [];
@@ -147,7 +147,7 @@ describe('a ring that redelivers', () => {
     expect(attempts).toEqual([0, 0, 1, 1, 2]);
   });
 
-  it('counts no attempt of one that was put aside, until it is begun again', () => {
+  it('does not count the attempt on a stashed frame until it is begun again', () => {
     const node = new Node(4096);
     node.tell('aside');
     for (const [waits, isAgain, attempts] of [
@@ -167,7 +167,7 @@ describe('a ring that redelivers', () => {
     }
   });
 
-  it('has its room for others though many were put aside, which come again for as long as there is room beside it', () => {
+  it('keeps its capacity when many frames are stashed, and redelivers those that fit in the spill area', () => {
     const node = new Node(1024, 512);
     const kept: number[] = [];
     for (let n = 0; n < 200; n++) {
@@ -187,7 +187,7 @@ describe('a ring that redelivers', () => {
     expect(node.reader.attempts).toBe(0);
   });
 
-  it('survives frames that were taken among those that are held', () => {
+  it('redelivers only the held frames when taken frames are mixed in', () => {
     const node = new Node(4096);
     for (let i = 0; i < 6; i++) node.tell(i);
     node.sink.verdict = (frame) => ((frame.payload as number) % 2 === 0 ? TAKEN : HELD);
@@ -197,7 +197,7 @@ describe('a ring that redelivers', () => {
     expect(node.sink.payloads).toEqual([1, 3, 5]);
   });
 
-  it('offers a frame that was left, and one that was in flight, again after a death', () => {
+  it('offers a parked frame, and one that was being offered, again after a crash', () => {
     const node = new Node(4096);
     for (let i = 0; i < 3; i++) node.tell(i);
     node.sink.verdict = (frame) => (frame.payload === 1 ? LEAVE : TAKEN);
@@ -228,7 +228,7 @@ describe('a ring that redelivers', () => {
     expect(node.writer.counters.outOfBandBytes).toBe(0);
   });
 
-  it('keeps a large frame for as long as it is held, also in the spill area', () => {
+  it('keeps a large frame while it is held, even in the spill area', () => {
     const node = new Node(1024);
     const large = { text: 'a'.repeat(3000) };
     node.tell(large);
@@ -252,7 +252,7 @@ describe('a ring that redelivers', () => {
     expect(node.writer.repostOutOfBand(node.outOfBand)).toBe(0);
   });
 
-  it('offers large frames again in whatever order they went to the spill area', () => {
+  it('offers large frames again regardless of the order in which they were spilled', () => {
     const node = new Node(1024);
     const [a, b, c, d, e] = [...'abcde'].map((letter) => letter.repeat(300));
     for (const text of [a, b, c, d]) node.tell(text);
@@ -270,7 +270,7 @@ describe('a ring that redelivers', () => {
   it.each(['a survivor', 'a new frame'])(
     'finds %s behind more than a thousand large ones that were handled',
     (last) => {
-      // No room in the spill area: the first frame stays where it is, and the writer keeps all that lies behind it.
+      // The spill area is too small, so the first frame pins the ring and the writer keeps all later content.
       const node = new Node(1 << 16, 64);
       const [first, handled, wanted] = ['f'.repeat(100), 'h'.repeat(8_200), 'w'.repeat(8_200)];
       node.sink.verdict = ({ payload }) => (payload === handled ? TAKEN : HELD);
@@ -288,12 +288,12 @@ describe('a ring that redelivers', () => {
     },
   );
 
-  it('moves frames that would pin the ring to the spill area, from where they outlive the node too', () => {
+  it('moves frames that would pin the ring to the spill area, where they also survive a crash', () => {
     const node = new Node(2048);
     const count = 3000;
     const released: number[] = [];
     const held: number[] = [];
-    // Every hundredth message meets a handler that waits for ever; all others are handled at once.
+    // The handler of every hundredth message waits forever. All others finish immediately.
     node.sink.verdict = ({ payload, position }) => {
       const { n } = payload as { n: number };
       if (n % 100 === 0) held.push(n);
@@ -358,7 +358,7 @@ describe('a ring that redelivers', () => {
     expect(node.dies()).toBe(0);
   });
 
-  it('pins the ring when the spill area is full too, and goes on when frames are released', () => {
+  it('stays pinned while the spill area is full, and recovers when frames are released', () => {
     const node = new Node(1024, 128);
     let refused = 0;
     for (let n = 0; n < 200; n++) {
@@ -366,7 +366,7 @@ describe('a ring that redelivers', () => {
         node.drain();
         if (node.tell(n) !== SENT) refused++;
       }
-      // The odd ones wait.
+      // Hold the odd frames.
       node.sink.verdict = ({ payload }) => ((payload as number) % 2 === 0 ? TAKEN : HELD);
       node.drain();
     }
@@ -378,7 +378,7 @@ describe('a ring that redelivers', () => {
     expect(node.tell('again')).toBe(SENT);
   });
 
-  it('drops one of the two copies that a death between copying and marking leaves', () => {
+  it('drops the duplicate left by a crash between spilling a frame and releasing the original', () => {
     const node = new Node(1024);
     node.tell('waits');
     node.drain();
@@ -387,7 +387,7 @@ describe('a ring that redelivers', () => {
       node.tell(n);
       node.drain();
     }
-    // As it was before the mark: head not moved, the frame not released.
+    // Restore the state before the release: the head has not moved, and the frame is not marked.
     const control = new Int32Array(node.memory.control);
     const words = new Int32Array(node.memory.data);
     control[2 * 32] = 0;
@@ -397,7 +397,7 @@ describe('a ring that redelivers', () => {
     expect(node.sink.payloads.filter((payload) => payload === 'waits')).toEqual(['waits']);
   });
 
-  it('tells the next reader of all shapes however large the frames were that announced them', () => {
+  it('gives the next reader all shapes, however large the frames that announced them', () => {
     const node = new Node(1 << 16);
     const kinds = Array.from({ length: 40 }, (_, n) => `key${n}`);
     for (const [n, key] of kinds.entries()) {
@@ -413,7 +413,7 @@ describe('a ring that redelivers', () => {
     expect(node.reader.counters.refused.payload).toBe(0);
   });
 
-  it('announces no shape that finds no room in the log, so that a reader to come can read all', () => {
+  it('does not announce shapes that do not fit in the log, so that a later reader can decode every frame', () => {
     const node = new Node(1 << 16);
     const kinds = Array.from({ length: 100 }, (_, n) => `key${n}${'x'.repeat(2_000)}`);
     const tellAll = (): void => {
@@ -439,7 +439,7 @@ describe('a ring that redelivers', () => {
     expect(node.reader.counters.refused.payload).toBe(0);
   });
 
-  it('keeps no place in the log for what was announced to nobody', () => {
+  it('does not log the announcements of frames that were never sent', () => {
     const node = new Node(1024);
     while (node.tell({ n: 1 }) === SENT);
     const control = new Int32Array(node.memory.control);
@@ -448,7 +448,7 @@ describe('a ring that redelivers', () => {
     expect(control[SHAPES_LENGTH]).toBe(logged);
   });
 
-  it('ignores the release of what it does not hold', () => {
+  it('ignores the release of a frame that it does not hold', () => {
     const node = new Node(1024);
     node.tell(1);
     node.drain();
@@ -459,7 +459,7 @@ describe('a ring that redelivers', () => {
     expect(node.writer.freeBytes).toBe(1024);
   });
 
-  it('gives up what it holds when another thread writes over it, and goes on', () => {
+  it('drops its holds and keeps working when another thread overwrites a held frame', () => {
     const node = new Node(1024);
     for (let i = 0; i < 3; i++) node.tell(i);
     node.drain();
@@ -473,7 +473,7 @@ describe('a ring that redelivers', () => {
 });
 
 describe('a ring that does not redeliver', () => {
-  it('refuses to hold frames and to recover', () => {
+  it('cannot hold frames or be recovered', () => {
     const memory = createRingMemory(1024);
     const writer = new RingWriter(memory, new AnnouncingEncoder(), { doorbell: bell });
     const reader = new RingReader(memory, new AnnouncingDecoder(), { writerDoorbell: bell });
@@ -481,7 +481,7 @@ describe('a ring that does not redeliver', () => {
     writer.flush();
     const sink = new RecordingSink();
     sink.verdict = () => HELD;
-    expect(() => reader.drain(1, sink)).toThrow(/Expected frames to be held only/);
+    expect(() => reader.drain(1, sink)).toThrow(/Cannot hold a frame/);
     expect(() => new RedeliveringReader(memory, new AnnouncingDecoder(), { writerDoorbell: bell })).toThrow(
       /redelivers: true/,
     );

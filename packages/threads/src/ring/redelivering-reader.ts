@@ -1,6 +1,6 @@
 /**
- * The reader of a ring that outlives it. A sink may hold a frame, whose memory then stays until it is released (`holding.ts`). A
- * reader that replaces a dead one calls `recover` first, and what was not released is offered again, before anything newer.
+ * The reader of a ring that survives a crash. A sink may hold a frame, which keeps its memory until it is released (see
+ * `holding.ts`). A replacement reader calls `recover`, then offers the unreleased frames again before any newer ones.
  */
 import * as frames from './frame.ts';
 import type { Outcome } from './frame-parser.ts';
@@ -18,24 +18,24 @@ export class RedeliveringReader extends RingReader {
   declare private readonly outOfBand: OutOfBandReceiver | undefined;
   declare private readonly shapes: SharedArrayBuffer;
   declare private readonly holding: Holding;
-  /** Frames that a dead reader left, in the spill area and in the ring up to a position. */
+  /** The frames that a dead reader left in the spill area. Those in the ring end at `survivorsEnd`. */
   private spillSurvivors: number[] = [];
   private survivorsEnd: number | undefined;
   private attemptsOffered = 0;
-  /** So much of the log of announcements has been read. */
+  /** The number of bytes of the shape log read so far. */
   private learnt = 0;
 
   constructor(memory: RingMemory, decoder: frames.FrameDecoder, options: RingReaderOptions) {
     super(memory, decoder, options);
     if (memory.spill === undefined || memory.shapes === undefined)
-      throw misused('Expected a ring made with redelivers: true. A ring without it ends with its reader.');
+      throw misused('A RedeliveringReader needs a ring created with redelivers: true.');
     this.decoder = decoder;
     this.outOfBand = options.outOfBand;
     this.shapes = memory.shapes;
     this.holding = new Holding(this.view, this.size, new Spill(this.control, memory.spill), this.read);
   }
 
-  /** Of the frame being offered: how often handling it was begun by a node that died. */
+  /** How many earlier incarnations began handling the current frame and then died. */
   get attempts(): number {
     return this.attemptsOffered;
   }
@@ -45,49 +45,53 @@ export class RedeliveringReader extends RingReader {
     return { ...super.counters, spilled, givenUp, strays };
   }
 
-  /** Its head never lags: the next reader begins there, and would be offered what this one has taken. */
+  /** Never defers publishing the head. The next reader starts there, and would get the taken frames again. */
   override drain(max: number, sink: frames.FrameSink): number {
     return super.drain(max, sink);
   }
 
-  /** Marks a held frame: a handler begins it. After a death `attempts` tells how often that was so. */
+  /** Marks that a handler has begun a held frame. After a crash, this counts toward `attempts`. */
   begin(position: number): void {
     this.holding.begin(position);
   }
 
-  /** Takes back `begin`: the frame was put aside, and no handler is at work on it. */
+  /** Undoes `begin` for a frame that was stashed. */
   putAside(position: number): void {
     this.holding.putAside(position);
   }
 
-  /** Whether the ring can have no more room before this frame is released, or moved away. */
+  /** Returns whether this frame pins the head, so that no space is freed until it is released or spilled. */
   isOldest(position: number): boolean {
     return this.holding.isOldest(position);
   }
 
-  /** Keeps a held frame beside the ring, to make room there. @returns false where nothing more can be kept: it is to be released */
+  /**
+   * Moves a held frame to the spill area. @returns `false` if that is full, in which case the caller must release the
+   * frame.
+   */
   moveAway(position: number): boolean {
     const isKept = this.holding.moveAway(position);
     if (!this.draining) this.publish(this.holding.head);
     return isKept;
   }
 
-  /** Marks a begun frame: its handler awaits something, and does nothing itself. */
+  /** Marks that a begun frame's handler is awaiting. */
   wait(position: number): void {
     this.holding.wait(position);
   }
 
-  /** Gives up a held frame, once: it is not offered again, and its memory is freed. */
+  /** Releases a held frame, which frees its memory and rules out redelivery. Call it once per frame. */
   release(position: number): void {
     this.holding.release(position);
     if (!this.draining) this.free();
   }
 
   /**
-   * Before the first drain of a reader that replaces a dead one.
+   * Recovers the frames of a dead reader. Call it before the first drain.
    *
-   * @param blamesWaiting whether frames whose handlers awaited something may have ended it: only then `attempts` counts that
-   * @returns how many frames it will offer again
+   * @param blamesWaiting Whether handlers that were awaiting are suspected of the crash. Only then do they count in
+   * `attempts`.
+   * @returns The number of frames that will be offered again.
    */
   recover(blamesWaiting = true): number {
     const { holding } = this;
@@ -99,7 +103,7 @@ export class RedeliveringReader extends RingReader {
     const tail = this.publishedTail();
     this.survivorsEnd = tail;
     const inRing = holding.countSurvivors(tail, this.spillSurvivors.at(-1), blamesWaiting, parts);
-    // The writer keeps a payload and an extra for each placeholder that it has not seen freed, here or in the spill area.
+    // The writer keeps up to two parts (payload and extra) for each unfreed placeholder in the ring or the spill area.
     const placeholdersMax = Math.floor((this.size + holding.spill.view.bytes.length) / frames.PLACEHOLDER_BYTES);
     this.outOfBand?.expectSurvivors(parts, 2 * placeholdersMax);
     return this.spillSurvivors.length + inRing;
@@ -115,7 +119,7 @@ export class RedeliveringReader extends RingReader {
     const { view, holding } = this;
     const offset = position & (this.size - 1);
     const handle = holding.reads(span, 1);
-    // Marks on any other frame are a foreign hand's, and the parser refuses it.
+    // Only survivors may carry marks. On any other frame they are corruption, and the parser rejects it.
     const isMarked = (header & MARKS) !== 0 && this.isSurvivor(position);
     if (isMarked && ((header >>> 24) & frames.FLAG_RELEASED) !== 0) {
       this.count(span);
@@ -134,7 +138,7 @@ export class RedeliveringReader extends RingReader {
 
   protected override skip(position: number, tail: number, sink: frames.FrameSink): void {
     const bytes = (tail - position) | 0;
-    // Head walks over the frames one day, so something must stand there that it can walk over.
+    // Overwrite the range with padding, so that the head can advance over it later.
     this.view.pad(position, bytes, this.size);
     this.holding.reads(bytes, 0);
     this.holding.settle(bytes, 0);
@@ -181,12 +185,12 @@ export class RedeliveringReader extends RingReader {
     this.follow(this.parser.offer(view, offset, length, header, handle, sink), handle, 0, 0, sink);
   }
 
-  /** What a refused frame announced stands in the log, too. */
+  /** Reads the log instead, because it also has the announcements of rejected frames. */
   protected override missAnnouncements(): void {
     if (this.control[SHAPES_LENGTH] !== this.learnt) this.learn();
   }
 
-  /** @returns how much of it could not be read */
+  /** Replays the shape log. @returns the number of unreadable records. */
   private learn(): number {
     this.learnt = this.control[SHAPES_LENGTH]!;
     return new ShapeLog(this.control, this.shapes).replay(this.decoder);

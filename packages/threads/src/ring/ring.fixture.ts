@@ -1,4 +1,6 @@
-/** For tests: an encoder and decoder that announce shapes in band as the codec does, and what it takes to read a ring. */
+/**
+ * Ring test helpers: a recording sink, and a simple encoder and decoder that announce shapes in band as the codec does.
+ */
 import { ASLEEP, createDoorbellMemory, Doorbell } from './doorbell.ts';
 import {
   type AnnouncementLog,
@@ -11,7 +13,7 @@ import {
 } from './frame.ts';
 import type { OutOfBandItem, OutOfBandReceiver, OutOfBandSender } from './out-of-band.ts';
 
-/** A buffer that is moved. */
+/** Marks a buffer to be transferred. */
 export class MovedBytes {
   readonly buffer: ArrayBuffer;
 
@@ -20,7 +22,10 @@ export class MovedBytes {
   }
 }
 
-/** JSON, but objects are written as arrays after the number of their keys; a new list of keys is announced before, if it can be. */
+/**
+ * Encodes to JSON, with each object as a shape number and its values. A new list of keys is announced if the log has
+ * space.
+ */
 export class AnnouncingEncoder implements FrameEncoder {
   readonly shapes: string[] = [];
   transfers: readonly ArrayBuffer[] = [];
@@ -126,7 +131,7 @@ export class RecordingSink implements FrameSink {
   ): Verdict {
     const frame = { type, kind, target, sender, correlation, deadline, payload, extra, position };
     const verdict = this.verdict(frame);
-    // A frame that was left is seen when it is taken.
+    // A frame that is left is recorded only when it is finally taken.
     if (verdict !== 1) this.seen.push(frame);
     return verdict;
   }
@@ -144,15 +149,15 @@ export class RecordingSink implements FrameSink {
   }
 }
 
-/** Both ends of a way out of band within one thread. */
+/** Both ends of an out-of-band channel, within one thread. */
 export class LoopbackOutOfBand implements OutOfBandSender, OutOfBandReceiver {
   readonly items = new Map<number, OutOfBandItem>();
 
   post(id: number, bytes: Uint8Array, transfers: readonly ArrayBuffer[]): void {
-    // What was detached before can't be handed over.
+    // A detached buffer cannot be transferred.
     for (const transfer of transfers) if (transfer.detached) throw new TypeError('already detached');
     const copy = Uint8Array.from(bytes);
-    // As a port does: what is transferred is detached here.
+    // Detach the transferred buffers, as a real port does.
     if (bytes.buffer instanceof ArrayBuffer) bytes.buffer.transfer();
     this.items.set(id, { bytes: copy, transfers: transfers.map((transfer) => transfer.transfer()) });
   }
@@ -163,11 +168,11 @@ export class LoopbackOutOfBand implements OutOfBandSender, OutOfBandReceiver {
     return item;
   }
 
-  /** It keeps everything, for any order. */
+  /** Nothing to do, because all items are kept and can be taken in any order. */
   expectSurvivors(): void {}
 }
 
-/** A doorbell of a node that sleeps, and how often it was woken. */
+/** Returns the doorbell of a sleeping node, and a count of its wake-ups. */
 export function sleepingBell(): { bell: Doorbell; wakes: () => number; sleep: () => void } {
   let wakes = 0;
   const bell = new Doorbell(createDoorbellMemory(1), 0, () => wakes++);

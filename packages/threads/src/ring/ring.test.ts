@@ -90,7 +90,7 @@ describe('a ring', () => {
     ]);
   });
 
-  it('shows a frame when its batch is published, and wakes a sleeping reader once', () => {
+  it('exposes frames when their batch is published, and wakes a sleeping reader once', () => {
     const { writer, reader, sink, wakes, sleep } = ends(4096, { batchFrames: 4 });
     for (let i = 0; i < 3; i++) tell(writer, i);
     expect(reader.isReady).toBe(false);
@@ -108,7 +108,7 @@ describe('a ring', () => {
     expect(wakes()).toBe(2);
   });
 
-  it('says when there is something to flush, once a batch', () => {
+  it('calls onPending once per batch', () => {
     let reports = 0;
     const { writer } = ends(4096, { batchFrames: 4, onPending: () => reports++ });
     for (let i = 0; i < 3; i++) tell(writer, i);
@@ -119,26 +119,29 @@ describe('a ring', () => {
     expect(reports).toBe(2);
   });
 
-  it.each([1024, 2048, 65536])('keeps order and count over many laps of %i bytes, whatever the sizes', (bytes) => {
-    const { writer, reader, sink } = ends(bytes);
-    const count = 5000;
-    let next = 0;
-    let full = 0;
-    while (sink.seen.length < count) {
-      while (next < count && tell(writer, { n: next, pad: 'x'.repeat((next * 7) % 40) }) === SENT) next++;
-      if (next < count) full++;
-      writer.flush();
-      reader.drain(1 + (next % 50), sink);
-    }
-    expect(sink.payloads.map((payload) => (payload as { n: number }).n)).toEqual(
-      Array.from({ length: count }, (_, n) => n),
-    );
-    expect(full).toBeGreaterThan(0);
-    expect(sink.refusals).toEqual([]);
-    expect(writer.freeBytes).toBe(bytes);
-  });
+  it.each([1024, 2048, 65536])(
+    'preserves order and count over many laps of %i bytes, with frames of varying size',
+    (bytes) => {
+      const { writer, reader, sink } = ends(bytes);
+      const count = 5000;
+      let next = 0;
+      let full = 0;
+      while (sink.seen.length < count) {
+        while (next < count && tell(writer, { n: next, pad: 'x'.repeat((next * 7) % 40) }) === SENT) next++;
+        if (next < count) full++;
+        writer.flush();
+        reader.drain(1 + (next % 50), sink);
+      }
+      expect(sink.payloads.map((payload) => (payload as { n: number }).n)).toEqual(
+        Array.from({ length: count }, (_, n) => n),
+      );
+      expect(full).toBeGreaterThan(0);
+      expect(sink.refusals).toEqual([]);
+      expect(writer.freeBytes).toBe(bytes);
+    },
+  );
 
-  it('goes on where its byte counts wrap at 2^32', () => {
+  it('keeps working when its byte counts wrap at 2^32', () => {
     const memory = createRingMemory(1024);
     const control = new Int32Array(memory.control);
     control[TAIL] = control[HEAD] = -512;
@@ -155,7 +158,7 @@ describe('a ring', () => {
     expect(sink.payloads).toEqual(Array.from({ length: 100 }, (_, i) => i));
   });
 
-  it('answers FULL without a trace: what the frame announced is announced again', () => {
+  it('returns FULL without side effects, so that shapes are announced again on retry', () => {
     const { writer, reader, sink, encoder } = ends(1024);
     while (tell(writer, { n: 1 }) === SENT);
     expect(encoder.mark).toBe(1);
@@ -169,7 +172,7 @@ describe('a ring', () => {
     expect(sink.payloads.at(-1)).toEqual({ other: 1 });
   });
 
-  it('takes back what a payload announced when its extra value is refused or does not fit', () => {
+  it('undoes the announcements of a payload if its extra value is rejected or does not fit', () => {
     const { writer, reader, sink, encoder } = ends(1024, { outOfBand: new LoopbackOutOfBand() });
     expect(() => writer.write(1, 0, 0, 0, 0, 0, { a: 1 }, () => 1)).toThrow('a function');
     expect(encoder.mark).toBe(0);
@@ -183,7 +186,7 @@ describe('a ring', () => {
     ]);
   });
 
-  it('has announced anew what a refused frame had announced', () => {
+  it('announces the shapes of a rejected frame again', () => {
     const { writer, reader, sink, memory } = ends();
     const put = (x: number): void => {
       expect(tell(writer, { x })).toBe(SENT);
@@ -191,7 +194,7 @@ describe('a ring', () => {
       reader.drain(10, sink);
     };
     expect(tell(writer, { x: 0 })).toBe(SENT);
-    // The first byte of its payload.
+    // Corrupt the first byte of the payload.
     new Uint8Array(memory.data)[16] = 0;
     writer.flush();
     reader.drain(10, sink);
@@ -200,7 +203,7 @@ describe('a ring', () => {
     expect(sink.payloads).toEqual([{ x: 2 }, { x: 3 }]);
   });
 
-  it('reads no frame by a shape that had its number before others were refused', () => {
+  it('never decodes a frame with a stale shape after frames were rejected', () => {
     const memory = createRingMemory(4096);
     const { bell } = sleepingBell();
     const writer = new RingWriter(memory, new Encoder({ inspector: valueInspector(util) }), { doorbell: bell });
@@ -209,17 +212,17 @@ describe('a ring', () => {
     const put = (payload: object, isTorn = false): void => {
       const start = new Int32Array(memory.control)[TAIL]!;
       tell(writer, payload);
-      // The first byte of its payload.
+      // Corrupt the first byte of the payload.
       if (isTorn) new Uint8Array(memory.data)[start + 16] = 0xc1;
       writer.flush();
     };
     const credit = { credit: 1 };
     const debit = { debit: 1 };
-    // What is seen a second time is announced.
+    // A shape is announced on its second use.
     for (const payload of [credit, credit, debit]) put(payload);
     put(credit, true);
     reader.drain(10, sink);
-    // With this one the writer learns of the refusal.
+    // The writer learns of the rejection when it flushes this frame.
     put(credit);
     put(debit, true);
     put(debit);
@@ -232,7 +235,7 @@ describe('a ring', () => {
     expect(sink.payloads.slice(4)).toEqual([debit, debit]);
   });
 
-  it('refuses fields that its header cannot carry', () => {
+  it('rejects field values that do not fit in the header', () => {
     const { writer } = ends();
     const cases: [number, number, number, number, number, number][] = [
       [0, 0, 0, 0, 0, 0],
@@ -253,7 +256,7 @@ describe('a ring', () => {
     expect(writer.pending).toBe(0);
   });
 
-  it('offers a frame that was left once more after resume, before any later one', () => {
+  it('offers a parked frame again after resume, before any later frame', () => {
     const { writer, reader, sink } = ends();
     for (let i = 0; i < 5; i++) tell(writer, i);
     writer.flush();
@@ -274,7 +277,7 @@ describe('a ring', () => {
     expect(writer.freeBytes).toBe(4096);
   });
 
-  it('wakes a writer that waits for room when a quarter is free, once', () => {
+  it('wakes a waiting writer once when a quarter of the ring is free', () => {
     const { writer, reader, sink, writerWakes } = ends(4096);
     while (tell(writer, 'x'.repeat(30)) === SENT);
     expect(writer.wantRoom()).toBe(false);
@@ -286,7 +289,7 @@ describe('a ring', () => {
     expect(writer.wantRoom()).toBe(true);
   });
 
-  it('leaves what was not published unseen, and its ledger tells how many frames died with which side', () => {
+  it('hides unpublished frames, and counts unpublished and unread frames in shared memory', () => {
     const { memory, writer, reader, sink } = ends(4096, { batchFrames: 4 });
     for (let i = 0; i < 10; i++) tell(writer, i);
     expect(reader.drain(3, sink)).toBe(3);
@@ -295,7 +298,7 @@ describe('a ring', () => {
     expect(readLedger(memory)).toEqual({ unpublished: 2, unread: 2 });
   });
 
-  it('refuses memory that is none of its own, and options out of range', () => {
+  it('rejects invalid memory and out-of-range options', () => {
     const { bell } = sleepingBell();
     expect(thrown(() => createRingMemory(1000)).code).toBe('TROUPE_RING_OPTION_INVALID');
     expect(thrown(() => createRingMemory(512)).code).toBe('TROUPE_RING_OPTION_INVALID');
@@ -311,7 +314,7 @@ describe('a ring', () => {
     );
   });
 
-  it('refuses to be drained from within its own drain', () => {
+  it('rejects a drain from within its own drain', () => {
     const { writer, reader, sink } = ends();
     tell(writer, 1);
     writer.flush();
@@ -323,8 +326,8 @@ describe('a ring', () => {
   });
 });
 
-describe('a frame out of band', () => {
-  it('keeps its place in the order', () => {
+describe('an out-of-band frame', () => {
+  it('keeps its position in the order', () => {
     const { writer, reader, sink } = ends(1024, { outOfBand: new LoopbackOutOfBand() });
     const big = { text: 'y'.repeat(10_000) };
     tell(writer, { n: 1 });
@@ -344,13 +347,13 @@ describe('a frame out of band', () => {
     expect(writer.counters.outOfBand).toBe(3);
   });
 
-  it('is refused when there is no way, and nothing stays announced', () => {
+  it('is rejected, with nothing announced, if the ring has no out-of-band channel', () => {
     const none = ends(1024);
     expect(thrown(() => tell(none.writer, { text: 'y'.repeat(500) })).code).toBe('TROUPE_FRAME_TOO_LARGE');
     expect(none.encoder.mark).toBe(0);
   });
 
-  it('finds the ring full when too many bytes are on their way, until the reader frees them', () => {
+  it('gets FULL while too many bytes are in flight, until the reader frees them', () => {
     const { writer, reader, sink, writerWakes } = ends(4096, {
       outOfBand: new LoopbackOutOfBand(),
       outOfBandBytesMax: 3000,
@@ -372,7 +375,7 @@ describe('a frame out of band', () => {
     expect(writer.counters.full).toBe(2);
   });
 
-  it('finds it full of moved buffers too: else a sender could fill the memory with them', () => {
+  it('counts transferred buffers toward the byte limit, so that they cannot exhaust memory', () => {
     const { writer, reader, sink } = ends(4096, { outOfBand: new LoopbackOutOfBand(), outOfBandBytesMax: 3000 });
     const [first, second] = [new ArrayBuffer(2000), new ArrayBuffer(2000)];
     expect(tell(writer, new MovedBytes(first))).toBe(SENT);
@@ -383,7 +386,7 @@ describe('a frame out of band', () => {
     expect(tell(writer, new MovedBytes(second))).toBe(SENT);
   });
 
-  it('has no room, once refused, before there is enough for it: else it would be encoded again and again in vain', () => {
+  it('that got FULL waits for enough capacity, so that it is not encoded repeatedly', () => {
     const { writer, reader, sink } = ends(4096, { outOfBand: new LoopbackOutOfBand(), outOfBandBytesMax: 3000 });
     expect(tell(writer, 'z'.repeat(2000))).toBe(SENT);
     expect(writer.hasRoom()).toBe(true);
@@ -396,7 +399,7 @@ describe('a frame out of band', () => {
     expect(writer.hasRoom()).toBe(true);
   });
 
-  it('carries moved buffers, whatever the size of the message', () => {
+  it('carries transferred buffers, whatever the size of the message', () => {
     const { writer, reader, sink } = ends(1024, { outOfBand: new LoopbackOutOfBand() });
     const buffer = Uint8Array.from([1, 2, 3]).buffer;
     expect(writer.write(1, 0, 0, 0, 0, 0, new MovedBytes(buffer), { extra: true })).toBe(SENT);
@@ -412,7 +415,7 @@ describe('a frame out of band', () => {
     expect(sink.payloads.at(-1)).toBe('goes on');
   });
 
-  it('that is missing is refused and counted, not waited for', () => {
+  it('whose content is missing is rejected and counted, not waited for', () => {
     const outOfBand = new LoopbackOutOfBand();
     const { writer, reader, sink } = ends(1024, { outOfBand });
     writer.write(1, 0, 0, 0, 77, 0, 'z'.repeat(2000), undefined);
@@ -426,7 +429,7 @@ describe('a frame out of band', () => {
   });
 });
 
-it('refuses also an empty message that a getter sends while its value is written, and loses none beside it', () => {
+it('rejects even an empty message that a getter sends during encoding, and loses no other message', () => {
   const memory = createRingMemory(4096);
   const { bell } = sleepingBell();
   const writer = new RingWriter(memory, new Encoder({ inspector: valueInspector(util) }), { doorbell: bell });
@@ -457,7 +460,7 @@ describe('a ring that stays behind another', () => {
     return { behind, ahead, say };
   }
 
-  it('waits for what was published there before, and not for what comes after', () => {
+  it('waits for frames published there earlier, but not for later ones', () => {
     const { behind, ahead, say } = pair();
     expect(behind.reader.drain(10, behind.sink)).toBe(0);
     say(ahead, 'second link');
@@ -470,7 +473,7 @@ describe('a ring that stays behind another', () => {
     expect(behind.sink.payloads).toEqual(['crash', 'second crash']);
   });
 
-  it('waits once for all that it had by then, however little is drained at a time', () => {
+  it('waits only once for the frames it already had, however few are drained at a time', () => {
     const { behind, ahead, say } = pair();
     say(behind, 'second crash');
     behind.reader.drain(1, behind.sink);
@@ -482,7 +485,7 @@ describe('a ring that stays behind another', () => {
     expect(behind.sink.payloads).toEqual(['crash', 'second crash']);
   });
 
-  it('does not wait for one that is blocked', () => {
+  it('does not wait for a blocked ring', () => {
     const { behind, ahead } = pair();
     ahead.sink.verdict = () => LEAVE;
     ahead.reader.drain(1, ahead.sink);

@@ -1,13 +1,13 @@
 /**
- * What the encoder has announced, in shared memory beside a ring that redelivers.
+ * A log of the encoder's shape announcements, in shared memory beside a redelivering ring.
  *
- * Announcements travel in band, once: a reader that replaces a dead one has not seen those in the frames before head. So
- * the encoder appends each announcement, without the values of its frame, to this log before the frame is published, and a
- * new reader decodes the log before it reads. That holds though the writer has died as well, and needs no answer from it.
- * What finds no room is not announced: such objects are written with their keys.
+ * Each shape is announced once, in band, so a replacement reader has missed those in frames before the head. The
+ * encoder therefore also appends each announcement to this log before publishing its frame, and a new reader decodes
+ * the log first. This works even if the writer has died too. A shape that does not fit in the log is not announced, and
+ * its objects are encoded with their keys.
  *
- * Records are a length and as many bytes, 4-aligned, one for each announcement. What is taken back is written over, also
- * while a new reader reads: such a record, and those after it, belong to frames which that reader has still to read.
+ * Each record is a length followed by that many bytes, aligned to 4. Rewound records are overwritten, possibly while a
+ * new reader is reading them. That is safe, because they belong to frames that the reader has yet to read.
  */
 import type { AnnouncementLog, FrameDecoder } from './frame.ts';
 import { SHAPES_LENGTH } from './memory.ts';
@@ -16,9 +16,9 @@ export class ShapeLog implements AnnouncementLog {
   readonly #control: Int32Array;
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
-  /** Where the writer's records begin. */
+  /** The start offset of each record that this writer appended. */
   readonly #starts: number[] = [];
-  /** The writer's own count of the log's length: the shared word is what it tells the reader, which could write it too. */
+  /** The writer's own copy of the length. It does not trust the shared word, which the reader could overwrite. */
   #length = 0;
 
   constructor(control: Int32Array, memory: SharedArrayBuffer) {
@@ -47,7 +47,7 @@ export class ShapeLog implements AnnouncementLog {
     this.#setLength(start);
   }
 
-  /** Reader's side, once. What can't be read is left out; how many records were. */
+  /** Decodes the log on the reader's side. Skips unreadable records and returns their number. */
   replay(decoder: FrameDecoder): number {
     const length = Atomics.load(this.#control, SHAPES_LENGTH);
     if (length < 0 || length > this.#bytes.byteLength) return 1;

@@ -1,10 +1,13 @@
 /**
- * Where held frames go that would pin the ring: a handler waits with its message unreleased, others behind it are done.
+ * The spill area holds frames that would otherwise pin the ring, such as one whose handler is still awaiting after
+ * later frames have finished.
  *
- * Shared memory, so that it outlives the thread. Two halves, of which one is in use: frames are appended, and when it is
- * full the live ones are copied to the other half, which then comes into use by one store. A thread that dies at any point
- * leaves one sound half. A record is a frame with two words before it: its span, and its position in the ring. Bounded by the
- * half; when that is full of live frames, `add` refuses, and the ring fills up: back-pressure.
+ * It is in shared memory, so it outlives the thread. Frames are appended to one of two halves. When that half is full,
+ * the live frames are copied to the other, and a single store switches halves. A crash at any point therefore leaves
+ * one valid half.
+ *
+ * Each record is a frame preceded by two words: its span and its ring position. When a half is full of live frames,
+ * `add` fails and the ring fills up, which applies backpressure.
  */
 import { PADDING_BYTES_MIN } from './frame.ts';
 import { FrameView } from './frame-view.ts';
@@ -21,7 +24,7 @@ export class Spill {
   readonly view: FrameView;
   readonly #control: Int32Array;
   readonly #halfBytes: number;
-  /** The live frames, oldest first, by the handle that the sink was given. */
+  /** The live frames, oldest first, keyed by the handle that the sink received. */
   readonly #records = new Map<number, Record>();
   #half: number;
   #used: number;
@@ -40,7 +43,7 @@ export class Spill {
     return this.#records.get(handle)?.offset;
   }
 
-  /** Copies a frame; false where there is no room. */
+  /** Copies a frame into the spill area. Returns `false` if it is full. */
   add(handle: number, source: FrameView, offset: number, span: number): boolean {
     const bytes = RECORD_HEADER_BYTES + span;
     if (this.#liveBytes + bytes > this.#halfBytes) return false;
@@ -65,9 +68,10 @@ export class Spill {
   }
 
   /**
-   * After a death: gives each live frame a handle, and returns the handles, oldest first. Stops at what is not sound.
+   * Assigns a handle to each live frame after a crash, and returns the handles, oldest first. Stops at the first
+   * invalid record.
    *
-   * @param parts gets the ids of what they have out of band
+   * @param parts Receives the ids of the frames' out-of-band parts.
    */
   survivors(blamesWaiting: boolean, parts: Set<number>): number[] {
     const handles: number[] = [];
@@ -79,7 +83,7 @@ export class Spill {
       if (!this.view.isSpent(offset)) {
         this.view.settleAttempt(offset, blamesWaiting);
         this.view.addParts(offset, parts);
-        // Those from the ring are not negative.
+        // Negative handles cannot collide with ring positions.
         const handle = -1 - handles.length;
         handles.push(handle);
         this.#records.set(handle, { offset, span });
@@ -90,7 +94,7 @@ export class Spill {
     return handles;
   }
 
-  /** Whether this is the copy of the frame at this position and offset of the ring, marks aside. */
+  /** Returns whether a record is a copy of the frame at this ring position and offset, ignoring its marks. */
   isCopyOf(handle: number, position: number, source: FrameView, offset: number): boolean {
     const record = this.#records.get(handle);
     if (record === undefined || this.view.words[(record.offset - 4) >> 2] !== position) return false;
@@ -109,7 +113,7 @@ export class Spill {
       record.offset = to + RECORD_HEADER_BYTES;
       used += RECORD_HEADER_BYTES + record.span;
     }
-    // Its length stands before it comes into use.
+    // Store the half's length before switching to it.
     Atomics.store(this.#control, SPILL_HALF + 1 + half, used);
     Atomics.store(this.#control, SPILL_HALF, half);
     this.#half = half;
@@ -123,8 +127,8 @@ export class Spill {
 }
 
 /**
- * For the writer: the parts out of band that live frames here refer to, by their ids. Undefined where the reader moved
- * frames meanwhile, so that some may have been missed.
+ * Called by the writer. Returns the ids of the out-of-band parts that live spilled frames refer to, or `undefined` if
+ * the reader changed the spill area during the scan.
  */
 export function spilledParts(control: Int32Array, view: FrameView): ReadonlySet<number> | undefined {
   const parts = new Set<number>();

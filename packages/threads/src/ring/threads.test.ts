@@ -14,7 +14,7 @@ import { RingReader } from './reader.ts';
 import { RedeliveringReader } from './redelivering-reader.ts';
 import { RingWriter } from './writer.ts';
 
-/** This thread's side, and a worker's. */
+/** A pair of rings between this thread and a worker. */
 class Bench {
   readonly bells = createDoorbellMemory(2);
   readonly toPeer;
@@ -60,7 +60,7 @@ class Bench {
     this.worker.on('message', (message) => message === 'wake' && this.pump.wake());
   }
 
-  /** The first message that is no wake-up. */
+  /** Returns the worker's next message, ignoring wake-ups. */
   async message(): Promise<unknown> {
     for (;;) {
       const [message] = (await once(this.worker, 'message')) as [unknown];
@@ -68,7 +68,7 @@ class Bench {
     }
   }
 
-  /** Writes frames `from` up to `count`, and waits for room as a node does. */
+  /** Writes frames `from` to `count - 1`, waiting for capacity as a node does. */
   async send(count: number, from = 0): Promise<void> {
     for (let n = from; n < count; n++) {
       while (this.writer.write(1, 2, 3, 4, 0, 0, payloadOf(n), undefined) !== SENT) {
@@ -136,7 +136,7 @@ it('echoes come back in order, while both sides sleep and wake', async () => {
     });
     expect(writer.write(1, 2, 3, 4, n, 12.5, payloadOf(n), { trace: n })).toBe(SENT);
     await back;
-    // So that the other side sleeps, now and then.
+    // Pause occasionally so that the worker falls asleep.
     if (n % 100 === 0) await new Promise((resolve) => setTimeout(resolve, 1));
   }
   expect([next, wrong]).toEqual([count, 0]);
@@ -163,11 +163,11 @@ it('a thread that is killed while it writes leaves a ring that can be read to th
   expect(wrong).toBe(0);
   const { unpublished, unread } = readLedger(fromPeer);
   expect(unread).toBe(unpublished);
-  // Of what the dead thread had written, all was read but the batch that it had not published.
+  // Everything that the dead thread wrote was read, except its unpublished batch.
   expect(Math.abs(next + unpublished - (progress[0] as number))).toBeLessThanOrEqual(1);
 });
 
-it('what a killed reader had not released is offered to the next one, before what comes later', async () => {
+it('the unreleased frames of a killed reader are offered to the next reader, before newer frames', async () => {
   const count = 60;
   const { worker, toPeer, bells, writer, progress } = await open('hold', count, 16_384, true);
   const held = bench?.message();
@@ -183,7 +183,7 @@ it('what a killed reader had not released is offered to the next one, before wha
     outOfBand,
   });
   expect(reader.recover()).toBe(count / 2 + 3);
-  // Frame 5 went out of band; it had been freed by nobody, so the writer still has its bytes.
+  // Frame 5 went out of band and was never freed, so the writer still has its content.
   writer.repostOutOfBand(new PortSender(channel.port1));
   const seen: number[] = [];
   const sink: FrameSink = {
@@ -201,7 +201,7 @@ it('what a killed reader had not released is offered to the next one, before wha
   expect(writer.freeBytes).toBe(16_384);
 });
 
-it('a worker whose pump has stopped ends by itself', async () => {
+it('a worker exits by itself once its pump has stopped', async () => {
   const { worker } = await open('count', 10, 4096);
   const exit = once(worker, 'exit');
   worker.postMessage('stop');

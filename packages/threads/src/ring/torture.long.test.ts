@@ -1,7 +1,7 @@
 /**
- * Frames that a hostile or broken thread changes after they were published: every word of the ring may hold anything, and
- * in every other ring the control words too. In some rings a few are hit, in others nearly all. TROUPE_TORTURE_FRAMES sets
- * how many are refused or skipped at least (default 1,000,000, some seconds); TROUPE_TORTURE_SEED which.
+ * Corrupts frames after they are published, as a faulty thread might. Any data word may change, and in half of the
+ * rings the control words too. Some rings have a few corrupted frames, and others nearly all. TROUPE_TORTURE_FRAMES
+ * sets the minimum number of frames to reject or skip (default 1,000,000), and TROUPE_TORTURE_SEED sets the seed.
  */
 
 import * as util from 'node:util';
@@ -24,9 +24,9 @@ const { bell } = sleepingBell();
 class Victim {
   readonly draw: Draw;
   readonly redelivers: boolean;
-  /** Whether the control words are changed too, or only what lies between head and tail. */
+  /** Whether control words are corrupted too, in addition to the data between head and tail. */
   readonly control: boolean;
-  /** Nearly every frame is hit, or a few are. */
+  /** Whether nearly every frame is corrupted, rather than a few. */
   readonly isHarsh: boolean;
   readonly outOfBand = new LoopbackOutOfBand();
   readonly memory;
@@ -90,7 +90,7 @@ class Victim {
     return this.writer.write(1 + draw(9), n, n, n, long ? n : 0, long ? n : 0, payloads[draw(6)], extra) === SENT;
   }
 
-  /** Changes something between head and tail, or a control word. */
+  /** Corrupts data between head and tail, or a control word. */
   mutate(): void {
     const draw = this.draw;
     const tail = this.controlWords[TAIL]!;
@@ -106,7 +106,7 @@ class Victim {
         this.words[word] = random;
         break;
       case 2:
-        // A plausible magic, with any length.
+        // A valid magic byte with an arbitrary length.
         this.words[at >> 2] = (0xa7 << 24) | draw(1 << (1 + draw(24)));
         break;
       case 3:
@@ -152,7 +152,7 @@ function torture(seed: number): Victim {
     ] as const;
     for (let i = victim.isHarsh ? 2 * written : draw(4); i > 0; i--) victim.mutate();
     victim.drain();
-    // What the reader published since is its own; what was changed under it is put back, as the owner's next store does.
+    // Restore the writer's corrupted words, as its next store would. The reader's words are left to the reader.
     if (victim.controlWords[TAIL] !== sound[0]) victim.controlWords[TAIL] = sound[0];
     if (victim.controlWords[PUBLISHED_FRAMES] !== sound[2]) victim.controlWords[PUBLISHED_FRAMES] = sound[2];
     victim.drain();
@@ -161,7 +161,7 @@ function torture(seed: number): Victim {
   return victim;
 }
 
-/** Takes everything from now on. */
+/** Makes the sink take every frame, and drains the ring. */
 function settle(victim: Victim): void {
   victim.settled = true;
   for (let i = 0; i < 100; i++) {
@@ -171,7 +171,7 @@ function settle(victim: Victim): void {
   if (victim.reader instanceof RedeliveringReader) for (const position of victim.held) victim.reader.release(position);
 }
 
-it(`refuses and counts ${frameCount} frames, whatever they are turned into, and never throws`, {
+it(`rejects and counts ${frameCount} arbitrarily corrupted frames without throwing`, {
   timeout: 300_000,
 }, () => {
   const refused = Object.fromEntries(REFUSALS.map((reason) => [reason, 0]));
@@ -183,17 +183,17 @@ it(`refuses and counts ${frameCount} frames, whatever they are turned into, and 
     const { counters } = victim.reader;
     const { refused: reasons } = counters;
     const where = `TROUPE_TORTURE_SEED=${seed}`;
-    // Every frame that the reader moved past was offered, refused for a reason, or skipped: none went uncounted.
+    // Every consumed frame was offered, rejected with a reason, or counted as skipped.
     const accounted =
       counters.frames + reasons.header + reasons.payload + reasons['out-of-band'] + counters.skippedFrames;
     expect(counters.consumed, where).toBeLessThanOrEqual(accounted + reasons.length);
     expect(victim.reports, where).toBe(reasons.length + reasons.header + reasons.payload + reasons['out-of-band']);
     if (!victim.control) {
-      // Nothing that was published went uncounted, and the ring is as good as new.
+      // Every published frame was counted, and the ring is fully usable again.
       settle(victim);
       const { frames } = victim.writer.counters;
       expect(victim.reader.counters.consumed, where).toBeGreaterThanOrEqual(frames);
-      // Where no boundary can be told, at least one frame is counted.
+      // Skipping an unknown boundary counts at least one frame, so the total may be slightly high.
       expect(victim.reader.counters.consumed, where).toBeLessThanOrEqual(
         frames + victim.reader.counters.refused.length,
       );
@@ -208,7 +208,7 @@ it(`refuses and counts ${frameCount} frames, whatever they are turned into, and 
     offered += counters.frames;
     skipped += counters.skippedFrames;
   }
-  // It was torture, and most frames that were not hit still arrived.
+  // Check that every kind of corruption occurred, and that many intact frames still arrived.
   for (const reason of REFUSALS) expect(refused[reason], reason).toBeGreaterThan(frameCount / 10_000);
   expect(skipped).toBeGreaterThan(frameCount / 1000);
   expect(offered).toBeGreaterThan(frameCount / 4);

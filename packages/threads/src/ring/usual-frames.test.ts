@@ -1,4 +1,4 @@
-/** The short ways of writer and reader, which only the real codec takes: what comes out is what went in. */
+/** Round-trip tests for the fast paths of the writer and reader, which only the real codec uses. */
 
 import { Decoder, Encoder } from '@troupe/codec';
 import fc from 'fast-check';
@@ -33,7 +33,7 @@ const frameOf = (n: number): Frame => ({
   extra: n % 13 === 0 ? [n] : undefined,
 });
 
-test('no byte that is not read yet is written over, however far behind the reader is, and whatever it leaves', () => {
+test('unread bytes are never overwritten, however far the reader lags and whichever frames it leaves', () => {
   const turns = fc.array(fc.tuple(fc.nat(400), fc.nat(400)), { minLength: 100, maxLength: 100 });
   fc.assert(
     fc.property(fc.constantFrom(8_192, 16_384), turns, (bytes, turns) => {
@@ -58,13 +58,13 @@ test('no byte that is not read yet is written over, however far behind the reade
   );
 });
 
-// Of a frame of an unknown type no more is read.
+// Parsing stops at an unknown type, so the correlation id is not read.
 test.each([
   ['a torn payload', 32, 0xc1, 'payload', 4, 33],
   ['an unknown type', 4, 6, 'header', 6, 0],
   ['a payload beyond its end', 28, 0xff, 'header', 4, 33],
 ] as const)(
-  'a frame with %s is told of with its fields, and the next is read',
+  'a frame with %s is reported with its fields, and the next frame is read',
   (_, at, byte, reason, type, correlation) => {
     const { memory, writer, reader, put, sink } = ring(8_192);
     const refused: unknown[][] = [];
@@ -81,7 +81,7 @@ test.each([
   },
 );
 
-test('a frame larger than a share does not go into the ring, however usual it is', () => {
+test('the fast path does not accept a frame above the size limit', () => {
   const { writer, reader, put, sink } = ring(8_192);
   const saying = (text: string): Frame => ({ ...frameOf(1), payload: { text } });
   for (let sent = 0; sent < 5_000; sent++) {
@@ -89,7 +89,7 @@ test('a frame larger than a share does not go into the ring, however usual it is
     writer.flush();
     reader.drain(1, sink);
   }
-  // One of them meets the end of the ring.
+  // Try twice, so that one attempt meets the end of the ring.
   for (let tries = 0; tries < 2; tries++)
     expect(() => put(saying('x'.repeat(1_100)))).toThrow(expect.objectContaining({ code: 'TROUPE_FRAME_TOO_LARGE' }));
 });

@@ -1,7 +1,7 @@
 /**
- * The protocol of ring and doorbell, twice: as a model, of which every interleaving of single steps is explored, with each
- * bug that the code must not have injected and found; and as the code itself, one side of which runs whole between any two
- * accesses of the other to shared memory.
+ * Tests the wake-up protocol of ring and doorbell in two ways. A model is explored in every interleaving, including
+ * variants with injected bugs that must be found. The real code is then tested by running one side to completion
+ * between any two shared memory accesses of the other.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { createDoorbellMemory, Doorbell } from './doorbell.ts';
@@ -26,7 +26,7 @@ type Bug =
 const AWAKE = 0;
 const ASLEEP = 1;
 
-/** `messages` numbers through a ring of `capacity` slots; both sides sleep when they can do nothing. */
+/** Sends `messages` numbers through a ring of `capacity` slots. Each side sleeps when it cannot proceed. */
 function ringModel(messages: number, capacity: number, bug: Bug): Model {
   const shared = {
     slots: new Array<number>(capacity).fill(0),
@@ -173,7 +173,7 @@ describe('the wake-up protocol', () => {
     { messages: 3, capacity: 1, count: 4173 },
     { messages: 4, capacity: 2, count: 7163 },
   ])(
-    'loses no frame and no wake-up in any interleaving of $messages frames through room for $capacity',
+    'loses no frame and no wake-up in any interleaving of $messages frames with capacity $capacity',
     ({ messages, capacity, count }) => {
       const { violation, states, ends, schedule } = explore(() => ringModel(messages, capacity, 'none'));
       expect(violation, `schedule ${schedule.join('')}`).toBeUndefined();
@@ -191,7 +191,7 @@ describe('the wake-up protocol', () => {
     ['ask for room only before saying asleep', 'somebody sleeps for ever'],
     ['look at the request before freeing', 'somebody sleeps for ever'],
     ['wake without exchange', 'a sleeper was woken twice'],
-  ] as const)('would break with: %s', (bug, consequence) => {
+  ] as const)('detects the injected bug: %s', (bug, consequence) => {
     const { violation, schedule } = explore(() => ringModel(3, 1, bug));
     expect(violation).toBe(consequence);
     expect(schedule.length).toBeGreaterThan(0);
@@ -200,7 +200,9 @@ describe('the wake-up protocol', () => {
 
 const originals = { load: Atomics.load, store: Atomics.store, compareExchange: Atomics.compareExchange };
 
-/** Runs `intruder` before the `index`-th access of `action` to shared memory; false when there were not so many. */
+/**
+ * Runs `intruder` before the `index`-th shared memory access of `action`. Returns `false` if there were fewer accesses.
+ */
 function intrude(index: number, action: () => void, intruder: () => void): boolean {
   let left = index;
   const before = (): void => {
@@ -260,7 +262,7 @@ class Pair {
 describe('ring and doorbell', () => {
   afterEach(() => void Object.assign(Atomics, originals));
 
-  it('lose no wake-up when a node falls asleep anywhere within a publish', () => {
+  it('lose no wake-up when a node falls asleep at any point during a publish', () => {
     let index = 0;
     for (let more = true; more; index++) {
       const pair = new Pair();
@@ -274,7 +276,7 @@ describe('ring and doorbell', () => {
     expect(index).toBeGreaterThan(3);
   });
 
-  it('lose no wake-up when a frame is published anywhere within falling asleep', () => {
+  it('lose no wake-up when a frame is published at any point while a node falls asleep', () => {
     let index = 0;
     let woken = 0;
     for (let more = true; more; index++) {
@@ -291,7 +293,7 @@ describe('ring and doorbell', () => {
     expect(woken).toBeGreaterThan(0);
   });
 
-  it('lose no room when it is freed anywhere within asking for it, or asked for anywhere within freeing it', () => {
+  it('lose no wake-up however freeing space and waiting for it interleave', () => {
     for (const asksWithinFreeing of [true, false]) {
       let index = 0;
       for (let more = true; more; index++) {

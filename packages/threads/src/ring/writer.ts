@@ -1,12 +1,12 @@
 /**
- * The producer's side of a ring. Frames are encoded in place and become visible in batches, when the tail is published;
- * so a thread that dies half-way leaves the ring readable up to the last published tail.
+ * The producer's side of a ring. Frames are encoded in place, and become visible in batches when the tail is published.
+ * If the thread dies midway, the ring is still readable up to the last published tail.
  *
- * `write` never waits. FULL leaves no trace but padding: nothing was announced to the decoder, nothing posted. A value
- * that the encoder refuses throws, and leaves none either. Whoever wants room asks for it (`wantRoom`), and its node's
- * doorbell rings once the reader has freed a quarter of the ring.
+ * `write` never blocks. If it returns FULL or the encoder throws, nothing has been announced or posted, and at most
+ * padding was written. To wait for capacity, call `wantRoom`. The reader then rings this node's doorbell once a quarter
+ * of the ring is free.
  *
- * The owner flushes at the end of its turn; `onPending` says when there is something to flush.
+ * The owner flushes at the end of its turn. `onPending` signals that there is something to flush.
  */
 import type { Doorbell } from './doorbell.ts';
 import * as frames from './frame.ts';
@@ -31,31 +31,31 @@ import { ShapeLog } from './shape-log.ts';
 import { spilledParts } from './spill.ts';
 
 export interface RingWriterOptions {
-  /** The reading node's. */
+  /** The reading node's doorbell. */
   readonly doorbell: Doorbell;
-  /** Frames larger than a share go there. Without it they are refused. */
+  /** The channel for frames that are too large for the ring. Without it, writing one throws. */
   readonly outOfBand?: OutOfBandSender;
-  /** Frames a publish. */
+  /** The number of frames per published batch. */
   readonly batchFrames?: number;
-  /** Bytes out of band that the reader has not freed: at this bound `write` answers FULL. One frame alone may exceed it. */
+  /** The limit on unfreed out-of-band bytes, at which `write` returns FULL. A single frame may exceed it. */
   readonly outOfBandBytesMax?: number;
-  /** Called with the first frame after a flush. */
+  /** Called for the first frame after a flush. */
   readonly onPending?: (writer: RingWriter) => void;
 }
 
 interface RingWriterCounters {
-  /** Frames written since the ring was made. */
+  /** The frames written since the ring was created. */
   readonly frames: number;
-  /** Writes that found no room. */
+  /** The number of writes that returned FULL. */
   readonly full: number;
   readonly outOfBand: number;
-  /** Bytes out of band that the reader has not freed. */
+  /** The out-of-band bytes that the reader has not freed. */
   readonly outOfBandBytes: number;
 }
 
 const WRITER_DEFAULTS = { batchFrames: 32, outOfBandBytesMax: 1 << 26 } as const;
 
-/** With less room, as last seen, it is worth a look at the reader's head before a frame is begun. */
+/** The fast path needs this much known free space. With less, the slow path re-reads the head. */
 const USUAL_BYTES = 512;
 const LINE_BYTES = 64;
 const CLAIM_BYTES = 4_096;
@@ -75,16 +75,16 @@ export class RingWriter {
   declare private readonly share: number;
   declare private readonly large: LargeFrames;
   declare private tail: number;
-  /** The reader's head as last seen. */
+  /** The last known value of the reader's head. */
   declare private head: number;
-  /** Cache lines from tail up to here are this core's. */
+  /** The cache lines from the tail up to this position are already owned by this CPU core. */
   private claimed = 0;
   private unpublished = 0;
   declare private written: number;
-  /** As last seen. In a ring that redelivers the reader looks into the log of announcements instead. */
+  /** The last known count of rejected frames. A redelivering reader uses the shape log instead. */
   declare private refused: number;
   declare private readonly isLogged: boolean;
-  /** Of the frame being encoded. */
+  /** Scratch fields for the frame being encoded. */
   private payloadEnd = 0;
   private transfers: readonly ArrayBuffer[] = NO_TRANSFERS;
   private mark = 0;
@@ -100,7 +100,7 @@ export class RingWriter {
     this.control = new Int32Array(memory.control);
     this.words = new Int32Array(memory.data);
     this.floats = new Float64Array(memory.data);
-    // A Buffer, since encoders write strings through its methods where they can.
+    // Use a Buffer, because encoders write strings through its methods when they can.
     this.bytes = Buffer.from(memory.data);
     this.size = memory.data.byteLength;
     this.share = shareBytes(this.size);
@@ -118,12 +118,12 @@ export class RingWriter {
     this.written = this.control[PUBLISHED_FRAMES]!;
   }
 
-  /** Frames written and not yet published. */
+  /** The number of frames written but not yet published. */
   get pending(): number {
     return this.unpublished;
   }
 
-  /** Bytes free for frames and their padding, as of now. */
+  /** The bytes currently free for frames and padding. */
   get freeBytes(): number {
     this.refreshHead();
     return this.size - ((this.tail - this.head) | 0);
@@ -139,10 +139,10 @@ export class RingWriter {
   }
 
   /**
-   * Writes one frame, to be published with its batch.
+   * Writes one frame, which is published with its batch.
    *
-   * @units deadline in ms, 0 for none; correlation 0 for none
-   * @throws TROUPE_FRAME_TOO_LARGE, TROUPE_FRAME_FIELD_INVALID, TROUPE_FRAME_TRANSFER_REFUSED, and what the encoder throws
+   * @units `deadline` in ms. A `deadline` or `correlation` of 0 means none.
+   * @throws TROUPE_FRAME_TOO_LARGE, TROUPE_FRAME_FIELD_INVALID, TROUPE_FRAME_TRANSFER_REFUSED, or any encoder error.
    */
   write(
     type: number,
@@ -192,7 +192,7 @@ export class RingWriter {
       }
       const toEnd = this.size - offset;
       const room = Math.min(free, toEnd, this.share);
-      // What is written in place may still turn into a placeholder, so less room than one needs is none.
+      // Any frame may turn out to need a placeholder, so there must be space for one.
       if (room >= frames.PLACEHOLDER_BYTES) {
         const start = offset + header;
         const end = this.encode(start, offset + room, payload, extra);
@@ -216,15 +216,15 @@ export class RingWriter {
     }
   }
 
-  /** Publishes what was written, and wakes the reader's node if it sleeps. */
+  /** Publishes the written frames, and wakes the reading node if it is asleep. */
   flush(): void {
     if (this.unpublished === 0) return;
     this.unpublished = 0;
     Atomics.store(this.control, TAIL, this.tail);
-    // After the tail, so that a reader which has read up to a later tail misses none of this count.
+    // Store the count after the tail, so that it never includes frames that the reader cannot see yet.
     Atomics.store(this.control, PUBLISHED_FRAMES, this.written);
     this.doorbell.ring();
-    // A plain read: seldom written, and never in haste.
+    // A plain read is enough, because the value rarely changes and is not urgent.
     const refused = this.control[REFUSED_FRAMES]!;
     if (refused === this.refused) return;
     this.refused = refused;
@@ -232,11 +232,12 @@ export class RingWriter {
   }
 
   /**
-   * Asks to be woken, by the writing node's doorbell, when a quarter of the ring is free; true where that is so already.
-   * A node that goes to sleep asks once more after it has said that it sleeps:
-   *
-   *   1 reader: publishes head, sees the request       3 reader: takes the request (the second), rings nobody: still awake
-   *   2 writer: finds room, uses it up, asks again     4 writer: finds no room, sleeps, and nobody knows of its request
+   * Requests a wake-up through this node's doorbell when a quarter of the ring is free. Returns `true` if it already
+   * is. A node must renew the request after marking itself asleep, to prevent this race:
+   * 1. The reader publishes the head and sees the request.
+   * 2. The writer finds capacity, uses it up, and makes a new request.
+   * 3. The reader clears the new request, but wakes no one because the writer is still awake.
+   * 4. The writer finds no capacity and sleeps, with no request pending.
    */
   wantRoom(): boolean {
     this.flush();
@@ -250,13 +251,13 @@ export class RingWriter {
     return this.freeBytes >= roomBytes(this.size) && !this.large.isFull;
   }
 
-  /** For the reader that replaces a dead one: hands it again what it may meet placeholders of. How many. */
+  /** Posts the kept out-of-band parts to the reader's next incarnation, and returns their number. */
   repostOutOfBand(sender: OutOfBandSender): number {
     this.refreshHead();
     return this.large.repost(sender);
   }
 
-  /** The end of the content, or -1 where it does not fit and nothing is announced. */
+  /** Returns the end offset of the content, or -1 without announcing anything if it does not fit. */
   private encode(start: number, limit: number, payload: unknown, extra: unknown): number {
     const encoder = this.encoder;
     let end = start;
@@ -281,13 +282,16 @@ export class RingWriter {
         (isRow ? encoder.encodeNumbers?.(extra, this.bytes, position, limit) : undefined) ??
         encoder.encodeInto(extra, this.bytes, position, limit);
     } finally {
-      // What the payload announced was announced to nobody.
+      // The frame will not be sent, so undo the payload's announcements.
       if (end < 0) this.encoder.rewind?.(this.mark);
     }
     return end;
   }
 
-  /** Posts the content and writes the placeholder's: the flags of the frame, or 0 where there is no room now. */
+  /**
+   * Posts the content and fills in the placeholder. Returns the frame's flags, or 0 if the out-of-band limit is
+   * reached.
+   */
   private sendLarge(offset: number, start: number, end: number, payload: unknown, extra: unknown): number {
     const large = this.large;
     let flags = 0;
@@ -296,7 +300,7 @@ export class RingWriter {
       if (large.isFull) return 0;
       const frame = end >= 0 ? this.takeOut(start, end) : large.encode(this.encoder, payload, extra);
       const firstId = large.nextId;
-      // Posting may detach them.
+      // Measure first, because posting may detach the buffers.
       const payloadBytes = frame.payload?.byteLength ?? 0;
       const extraBytes = frame.extra?.byteLength ?? 0;
       if (!large.post(frame, (this.tail + frames.PLACEHOLDER_BYTES) | 0)) return 0;
@@ -315,7 +319,7 @@ export class RingWriter {
     }
   }
 
-  /** What was written in place and moves buffers, which only a port can carry. */
+  /** Copies out content that was encoded in place but transfers buffers, which only a port can carry. */
   private takeOut(start: number, end: number): LargeFrame {
     const payload = Uint8Array.from(this.bytes.subarray(start, this.payloadEnd));
     const extra = end === this.payloadEnd ? undefined : Uint8Array.from(this.bytes.subarray(this.payloadEnd, end));
@@ -351,8 +355,9 @@ export class RingWriter {
   }
 
   /**
-   * Writes to each cache line that the next batch will need. They are in the reader's cache, and a core's stores wait for one
-   * another: taken one by one, between frames, each would hold up the writer; so they all come at once.
+   * Writes to each cache line that the next batch will need, to take it over from the reader's CPU core. Stores
+   * complete in order, so one cache miss per frame would stall the writer repeatedly. Done together, the misses
+   * overlap.
    */
   private claim(): void {
     const { tail, size, words } = this;
@@ -378,7 +383,7 @@ export class RingWriter {
   private refreshHead(): void {
     const head = Atomics.load(this.control, HEAD);
     if (head === this.head) return;
-    // A head beyond tail, behind the last one, or between frames is not the reader's word: keep the last good one.
+    // Ignore a corrupt head: one that moved backward, passed the tail, or is misaligned.
     const advance = (head - this.head) | 0;
     if (advance < 0 || ((this.tail - head) | 0) < 0 || (head & 7) !== 0) return;
     this.head = head;
