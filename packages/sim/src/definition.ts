@@ -150,7 +150,7 @@ function checkParts(whole: string, given: object, known: Readonly<Record<string,
  *
  * @throws TROUPE_SIM_DEFINITION
  */
-export function refuseDefinition(violation: Violation | undefined): void {
+export function rethrowDefinitionError(violation: Violation | undefined): void {
   if (violation?.property === 'TROUPE_SIM_DEFINITION' || violation?.property === 'TROUPE_CORE_OPTIONS')
     throw simError('TROUPE_SIM_DEFINITION', violation.message);
 }

@@ -15,7 +15,7 @@ export { type ActorExplorationReport, type ActorExploreOptions, exploreActors } 
 export type { LogEntry } from './actors/nodes/cluster.ts';
 export { duplicating, type HostDefect, losing, reordering } from './actors/nodes/host-defect.ts';
 export type { Delivery } from './actors/nodes/lane.ts';
-export { type Chooser, type Occasion, tameChooser } from './choices/chooser.ts';
+export { type Chooser, defaultChooser, type Occasion, tameChooser } from './choices/chooser.ts';
 export { PriorityChooser } from './choices/priority-chooser.ts';
 export { RandomChooser } from './choices/random-chooser.ts';
 export type { Choice, Schedule, Span } from './choices/schedule.ts';
@@ -41,7 +41,7 @@ export {
   type Trace,
   type Violation,
 } from './explore/report.ts';
-export type { StepWords } from './explore/state-space.ts';
+export type { StepWords, TraceStep } from './explore/state-space.ts';
 export {
   type ClockFaults,
   type DiskFaults,
@@ -51,7 +51,7 @@ export {
   NO_FAULTS,
   type ProcessFaults,
 } from './faults.ts';
-export type { RunOutcome, Violation as BrokenPromise } from './outcome.ts';
+export type { BrokenPromise, RunOutcome, Violation as RunViolation } from './outcome.ts';
 export { EXPLORE_SANDBOX_DEFAULTS, exploreInSandbox } from './run/explore-in-sandbox.ts';
 export { actorRunnable, coreRunnable, type ExploreWatch, type Runnable } from './run/runnable.ts';
 export { SANDBOX_DEFAULTS, type SandboxOptions } from './run/sandbox-options.ts';

@@ -20,6 +20,13 @@ export interface Violation {
   readonly states: readonly { readonly node: string; readonly isUp: boolean; readonly state: string }[];
 }
 
+/**
+ * The former name of `RunViolation`.
+ *
+ * @deprecated Use `RunViolation`.
+ */
+export type BrokenPromise = Violation;
+
 /** The result of one simulated run. */
 export interface RunOutcome {
   /** The failure that ended the run, or `undefined` if it passed. */
@@ -54,7 +61,7 @@ function expectedIn({ property, message }: Violation): string | undefined {
 }
 
 /** Thrown to end a run immediately when a property is violated. */
-export class Broken extends Error {
+export class PropertyViolation extends Error {
   readonly kind: Violation['kind'];
   readonly property: string;
 
@@ -70,7 +77,8 @@ const PLAIN: ReadonlySet<string> = new Set(['TROUPE_SIM_DEFINITION', 'TROUPE_SIM
 
 /** Converts the error that ended a run into a violation. */
 export function violationOf(error: unknown, where: Pick<Violation, 'at' | 'events' | 'states'>): Violation {
-  if (error instanceof Broken) return { kind: error.kind, property: error.property, message: error.message, ...where };
+  if (error instanceof PropertyViolation)
+    return { kind: error.kind, property: error.property, message: error.message, ...where };
   const property = isTroupeError(error) ? error.code : error instanceof Error ? error.name : 'thrown';
   const stack = error instanceof Error && !PLAIN.has(property) ? error.stack : undefined;
   return {
@@ -84,20 +92,20 @@ export function violationOf(error: unknown, where: Pick<Violation, 'at' | 'event
 const THREW = 'TROUPE_SIM_THREW';
 
 /** Returns the outcome of a run with no events to report, because it could not start or it killed its thread. */
-export function nothingBut(violation: Violation): RunOutcome {
+export function outcomeWithoutEvents(violation: Violation): RunOutcome {
   return { violation, events: 0, calmEvents: 0, ticks: 0, hash: '', reached: [], faults: {} };
 }
 
 /** Returns the outcome of a run whose definition threw while creating options, an observer or records. */
-export function neverBegun(error: unknown): RunOutcome {
+export function setupFailure(error: unknown): RunOutcome {
   const { property, message } = isTroupeError(error)
     ? { property: error.code, message: error.message }
-    : (threw('the setup of a run', error) as Broken);
-  return nothingBut({ kind: 'error', property, message, at: 0, events: 0, states: [] });
+    : (threw('the setup of a run', error) as PropertyViolation);
+  return outcomeWithoutEvents({ kind: 'error', property, message, at: 0, events: 0, states: [] });
 }
 
 /** Returns whether the failure was thrown by test code rather than by the code under test. */
-export function isOfTest({ property }: Pick<Violation, 'property'>): boolean {
+export function isTestCodeError({ property }: Pick<Violation, 'property'>): boolean {
   return property.startsWith(THREW);
 }
 
@@ -105,7 +113,8 @@ export function isOfTest({ property }: Pick<Violation, 'property'>): boolean {
  * Wraps an error from test code, such as a property or a client, to distinguish it from errors in the code under test.
  */
 export function threw(part: string, error: unknown): unknown {
-  if (error instanceof Broken || (isTroupeError(error) && error.code === 'TROUPE_SIM_DEFINITION')) return error;
+  if (error instanceof PropertyViolation || (isTroupeError(error) && error.code === 'TROUPE_SIM_DEFINITION'))
+    return error;
   const what = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return new Broken('error', `${THREW} ${part}`, `Error in ${part}: ${what}`);
+  return new PropertyViolation('error', `${THREW} ${part}`, `Error in ${part}: ${what}`);
 }

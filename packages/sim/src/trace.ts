@@ -2,7 +2,7 @@
  * A human-readable record of a run: each node's events and the messages between them. Ordinary runs record no trace.
  */
 import type { NodeId } from '@troupe/protocol';
-import type { WorldEvent } from './world/agenda.ts';
+import type { WorldEvent } from './world/event-queue.ts';
 
 /** A message sent during a traced event. */
 export interface TracedSend {

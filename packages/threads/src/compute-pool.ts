@@ -18,7 +18,7 @@ import {
 import { isTroupeError } from '@troupe/protocol';
 import type PQueue from 'p-queue';
 import type { Piscina } from 'piscina';
-import { totalLogger } from './log.ts';
+import { safeLogger } from './log.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
 export interface ComputePoolOptions {
@@ -63,7 +63,7 @@ export class PiscinaPool implements ComputePool {
     mustHaveOnly('compute', options, ['threads', 'queueMax']);
     this.threadsMax = positive('compute.threads', options.threads ?? cores);
     this.queueMax = positive('compute.queueMax', options.queueMax ?? QUEUE_MAX_DEFAULT);
-    this.log = totalLogger(log);
+    this.log = safeLogger(log);
   }
 
   async run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {

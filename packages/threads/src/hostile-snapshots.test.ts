@@ -252,7 +252,7 @@ describe('a worker node that takes part in snapshots', () => {
     await stage.until('the end of its part', () => {
       home.drain();
       // The fake main node rings a different doorbell.
-      stage.transport.lookAgain();
+      stage.transport.recheck();
       return said().at(-1)?.op === 'snapshot-done';
     });
     expect(said().at(-1)).toMatchObject({ op: 'snapshot-done', pieces: 1 });

@@ -29,7 +29,7 @@ export class InboundLane {
    * Whether the writer has died. Its asks are then dropped. No caller is waiting for them, and the node's next
    * incarnation reuses correlation ids, so it would mistake the replies for its own.
    */
-  isLegacy = false;
+  isWriterDead = false;
   private held = 0;
   private onNoneHeld: (() => void) | undefined = undefined;
 
@@ -95,7 +95,7 @@ export class InboundLane {
       );
     return {
       frame: (type, kind, target, sender, correlation, deadline, payload, extra, at) =>
-        (this.isLegacy && type === FrameType.Ask) ||
+        (this.isWriterDead && type === FrameType.Ask) ||
         kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra) ===
           Verdict.Taken
           ? TAKEN
@@ -114,7 +114,7 @@ export class InboundLane {
     return {
       frame: (type, kind, target, sender, correlation, deadline, payload, extra, at) => {
         if (type !== FrameType.Tell) {
-          if (this.isLegacy || isStale(made.survives, correlation)) return TAKEN;
+          if (this.isWriterDead || isStale(made.survives, correlation)) return TAKEN;
           const receive = (): Verdict =>
             kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra);
           return receive() === Verdict.Taken ? TAKEN : this.beyond(target, receive);

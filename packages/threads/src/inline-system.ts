@@ -53,7 +53,7 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
 }
 
 /** The polling interval, in milliseconds. */
-const LOOK = 2;
+const POLL_MILLISECONDS = 2;
 
 /**
  * Polls until `isQuiet` is true `times` times in a row, or `timeout` expires. `isQuiet` receives the remaining time.
@@ -68,6 +68,6 @@ export async function quiet(
     held = (await isQuiet(Math.max(0, until - performance.now()))) ? held + 1 : 0;
     if (held === times) return true;
     if (performance.now() >= until) return false;
-    await new Promise((resolve) => setTimeout(resolve, LOOK));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MILLISECONDS));
   }
 }

@@ -24,7 +24,7 @@ export function jsonLogger(least: LogLevel, write: (line: string) => void): Logg
 }
 
 /** Wraps a logger so that it never throws. A broken logger must not fail the code that is logging. */
-export function totalLogger(log: Logger): Logger {
+export function safeLogger(log: Logger): Logger {
   let isTold = false;
   return loggerOf((level) => (fields, text) => {
     try {

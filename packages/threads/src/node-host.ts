@@ -15,7 +15,7 @@ import {
   uniform,
   watchSegments,
 } from '@troupe/actors';
-import { totalLogger } from './log.ts';
+import { safeLogger } from './log.ts';
 import { nodeInspector } from './node-inspector.ts';
 import { loadModule } from './node-thread.ts';
 import { soon } from './soon.ts';
@@ -62,7 +62,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
       watch: watchSegments,
     },
     inspector: nodeInspector,
-    log: totalLogger(log),
+    log: safeLogger(log),
     transport,
     alarm: (ring) => {
       const alarm = new NodeAlarm(ring);

@@ -22,7 +22,7 @@ function life(): NodeLife {
     firstId: 1,
     ports: [],
     gone: [],
-    heirlooms: [],
+    orphanedRings: [],
   } as const;
   const log = jsonLogger('fatal', () => {});
   const nothing = (): void => {};

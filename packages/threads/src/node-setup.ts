@@ -2,7 +2,7 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import type { CausalitySetup, KernelOptions, LogLevel, Redelivery } from '@troupe/actors';
-import type { Heirloom, RingNotice } from './ring-registry.ts';
+import type { OrphanedRing, RingNotice } from './ring-registry.ts';
 
 export interface NodeSetup {
   readonly index: number;
@@ -30,7 +30,7 @@ export interface NodeSetup {
   /** The nodes that are permanently down, with the reasons. */
   readonly gone: readonly { readonly node: number; readonly reason: string }[];
   /** Rings from dead writers that an earlier incarnation of this node had not finished reading. */
-  readonly heirlooms: readonly Heirloom[];
+  readonly orphanedRings: readonly OrphanedRing[];
   /** The port for log records and ring notices to the main node. */
   readonly reports: MessagePort;
 }
@@ -53,7 +53,7 @@ export interface NodeAdmin {
   /** Resolves once the node accepts frames. */
   ready(): void;
   connect(node: number, port: MessagePort, life: number): void;
-  inherit(heirlooms: readonly Heirloom[]): void;
+  inherit(orphanedRings: readonly OrphanedRing[]): void;
   disconnect(node: number, reason: string, isFinal: boolean): void;
   /** Returns the number of frames written to other nodes if the node is idle, or else `undefined`. */
   writtenIfQuiet(): number | undefined;

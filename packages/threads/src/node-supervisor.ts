@@ -238,7 +238,7 @@ export class NodeSupervisor {
     const { index, stats, lives } = node;
     this.rings.begins(index, lives);
     // Rings whose writers have died, so that no other node will offer them to the new incarnation.
-    const heirlooms = this.rings.heirlooms(index);
+    const orphanedRings = this.rings.orphanedRings(index);
     return new NodeLife(
       node.policy,
       {
@@ -256,7 +256,7 @@ export class NodeSupervisor {
         firstId: node.record.firstId,
         ports,
         gone: kernel.nodes.gone(),
-        heirlooms,
+        orphanedRings,
       },
       kernel.host.log,
       {
@@ -337,13 +337,13 @@ export class NodeSupervisor {
    */
   private passOnRings(): void {
     for (const { index, life, isGone } of this.nodes) {
-      const heirlooms = isGone || life !== undefined ? this.rings.heirlooms(index) : [];
-      if (heirlooms.length === 0) continue;
+      const orphanedRings = isGone || life !== undefined ? this.rings.orphanedRings(index) : [];
+      if (orphanedRings.length === 0) continue;
       if (life !== undefined) {
-        life.notify('inherit', (admin) => admin.inherit(heirlooms));
+        life.notify('inherit', (admin) => admin.inherit(orphanedRings));
         continue;
       }
-      for (const { id, from, memory } of heirlooms) {
+      for (const { id, from, memory } of orphanedRings) {
         this.rings.settled(index, id);
         this.setup.transport.giveUpRing(from, index, memory);
       }

@@ -27,8 +27,8 @@ interface Load {
 const NODE_THREAD: unique symbol = Symbol.for('troupe.node-thread') as never;
 const thread = (): NodeThread | undefined => (globalThis as { [NODE_THREAD]?: NodeThread })[NODE_THREAD];
 
-/** @param isActors Attributes an unhandled rejection to an actor, and returns whether it could. */
-export function becomeNodeThread(name: string, isActors: (reason: unknown) => boolean = () => false): void {
+/** @param blameActor Attributes an unhandled rejection to an actor, and returns whether it could. */
+export function becomeNodeThread(name: string, blameActor: (reason: unknown) => boolean = () => false): void {
   const refused: TroupeError[] = [];
   (globalThis as { [NODE_THREAD]?: NodeThread })[NODE_THREAD] = {
     name,
@@ -38,7 +38,7 @@ export function becomeNodeThread(name: string, isActors: (reason: unknown) => bo
   process.on('unhandledRejection', (reason) => {
     if (refused.includes(reason as TroupeError)) return;
     // Keep the default behavior of crashing the thread, unless an actor takes the failure or the user has a listener.
-    if (process.listenerCount('unhandledRejection') === 1 && !isActors(reason)) throw reason;
+    if (process.listenerCount('unhandledRejection') === 1 && !blameActor(reason)) throw reason;
   });
   // If a user's exit listener throws, `process.exit` throws too and only the calling actor fails. The thread would keep
   // running, although Node.js no longer runs `nextTick` callbacks in it. A second call skips the listeners.

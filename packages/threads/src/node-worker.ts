@@ -33,7 +33,7 @@ const kernel = new Kernel(nodeHost(causality?.over(transport) ?? transport, log)
   recoverFrom: setup.firstId > 1 ? setup.ports.map(({ node }) => node) : [],
 });
 transport.start(kernel);
-transport.inherit(setup.heirlooms);
+transport.inherit(setup.orphanedRings);
 for (const { node, port, life } of setup.ports) connect(node, port, life);
 for (const { node, reason } of setup.gone) kernel.nodeDown(node, reason, true);
 kernel.observers.add((event) => {
@@ -43,7 +43,7 @@ kernel.observers.add((event) => {
 // The heartbeat for the watchdog. A blocked event loop runs no timers, so the counter stops.
 setInterval(() => {
   (kernel.stats[Stat.Heartbeat] as number)++;
-  transport.lookAgain();
+  transport.recheck();
 }, HEARTBEAT).unref();
 
 function connect(node: number, port: MessagePort, life: number): void {
@@ -54,7 +54,7 @@ function connect(node: number, port: MessagePort, life: number): void {
 const admin: NodeAdmin = {
   ready: () => {},
   connect,
-  inherit: (heirlooms) => transport.inherit(heirlooms),
+  inherit: (orphanedRings) => transport.inherit(orphanedRings),
   disconnect: (node, reason, isFinal) => {
     const lost = transport.disconnect(node, isFinal);
     if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);

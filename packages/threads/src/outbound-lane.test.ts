@@ -56,7 +56,7 @@ describe('a moved buffer that is sent later', () => {
     const heard = () => other.heard.filter((frame) => frame.type === type);
     await stage.until(`${count} frames`, () => {
       other.drain();
-      stage.transport.lookAgain();
+      stage.transport.recheck();
       return heard().length === count;
     });
     return heard().map(({ payload }) => (payload as { readonly bytes: ArrayBuffer }).bytes.byteLength);

@@ -62,19 +62,19 @@ describe('an unsettled ring with two dead ends', () => {
     rings.made(1, { id: 'a', node: 2, life: 1, memory });
     expect(rings.ended(1)).toBe(0);
     // Its reader is still alive and reading it.
-    expect(rings.heirlooms(2)).toEqual([]);
+    expect(rings.orphanedRings(2)).toEqual([]);
     expect(rings.ended(2)).toBe(0);
     rings.begins(2, 2);
-    expect(rings.heirlooms(2)).toEqual([{ id: 'a', from: 1, memory }]);
-    expect(rings.heirlooms(2)).toEqual([]);
+    expect(rings.orphanedRings(2)).toEqual([{ id: 'a', from: 1, memory }]);
+    expect(rings.orphanedRings(2)).toEqual([]);
     // That incarnation also dies before it has read the ring.
     expect(rings.ended(2)).toBe(0);
     rings.begins(2, 3);
-    expect(rings.heirlooms(2)).toHaveLength(1);
+    expect(rings.orphanedRings(2)).toHaveLength(1);
     rings.settled(1, 'a');
     rings.ended(2);
     rings.begins(2, 4);
-    expect(rings.heirlooms(2)).toEqual([]);
+    expect(rings.orphanedRings(2)).toEqual([]);
   });
 });
 
@@ -85,11 +85,11 @@ describe('a ring that its writer keeps for the next incarnation of its reader', 
     rings.made(1, { id: 'a', node: 2, life: 1, memory });
     rings.ended(2);
     rings.begins(2, 2);
-    expect(rings.heirlooms(2)).toEqual([]);
+    expect(rings.orphanedRings(2)).toEqual([]);
     // The writer offers it to the new incarnation and then dies, so the reader already has it.
     rings.made(1, { id: 'a', node: 2, life: 2, memory });
     rings.ended(1);
-    expect(rings.heirlooms(2)).toEqual([]);
+    expect(rings.orphanedRings(2)).toEqual([]);
   });
 
   it('is handed to a restarted reader if the writer dies before offering it', () => {
@@ -98,7 +98,7 @@ describe('a ring that its writer keeps for the next incarnation of its reader', 
     rings.ended(2);
     rings.begins(2, 2);
     rings.ended(1);
-    expect(rings.heirlooms(2)).toHaveLength(1);
+    expect(rings.orphanedRings(2)).toHaveLength(1);
   });
 });
 

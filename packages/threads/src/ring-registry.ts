@@ -24,7 +24,7 @@ export interface RingReports {
 }
 
 /** A ring from a dead writer, to be handed to the reader's next incarnation. */
-export interface Heirloom {
+export interface OrphanedRing {
   readonly id: string;
   readonly from: number;
   readonly memory: RingMemory;
@@ -79,7 +79,7 @@ export class RingRegistry {
     let lost = 0;
     for (const ring of this.rings.values()) {
       if (ring.from === node) ring.isWriterDead = true;
-      if (!this.isLeft(ring) || redelivers(ring)) continue;
+      if (!this.isOrphaned(ring) || redelivers(ring)) continue;
       this.rings.delete(ring.id);
       lost += readLedger(ring.memory).unread;
     }
@@ -87,11 +87,11 @@ export class RingRegistry {
   }
 
   /** Returns the orphaned redelivery rings for a node, and assigns them to its current incarnation. */
-  heirlooms(node: number): Heirloom[] {
+  orphanedRings(node: number): OrphanedRing[] {
     const life = this.nodes.get(node)?.life ?? 0;
-    const found: Heirloom[] = [];
+    const found: OrphanedRing[] = [];
     for (const ring of this.rings.values()) {
-      if (ring.to !== node || !this.isLeft(ring) || !redelivers(ring)) continue;
+      if (ring.to !== node || !this.isOrphaned(ring) || !redelivers(ring)) continue;
       ring.toLife = life;
       found.push({ id: ring.id, from: ring.from, memory: ring.memory });
     }
@@ -105,7 +105,7 @@ export class RingRegistry {
   }
 
   /** Whether the ring is orphaned: its writer is dead, and so is the incarnation that was reading it. */
-  private isLeft(ring: Ring): boolean {
+  private isOrphaned(ring: Ring): boolean {
     const reader = this.nodes.get(ring.to);
     return ring.isWriterDead && (reader === undefined || !reader.isAlive || reader.life !== ring.toLife);
   }

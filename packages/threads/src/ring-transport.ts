@@ -28,7 +28,7 @@ import { InboundLane } from './inbound-lane.ts';
 import { type LaneSetup, OutboundLane, type RingMade } from './outbound-lane.ts';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from './ring/index.ts';
 import { checkRingMade } from './ring-made.ts';
-import type { Heirloom, RingReports } from './ring-registry.ts';
+import type { OrphanedRing, RingReports } from './ring-registry.ts';
 import { soon } from './soon.ts';
 
 /** The connection to one incarnation of another node. */
@@ -61,8 +61,8 @@ interface RingTransportOptions {
 }
 
 /** The batch size for reading a dead node's frames. */
-const LEGACY_FRAMES = 4_096;
-const NO_WAY = -1;
+const DEAD_LANE_FRAMES = 4_096;
+const NO_LANE = -1;
 
 export class RingTransport implements Transport {
   declare private readonly options: RingTransportOptions;
@@ -70,7 +70,7 @@ export class RingTransport implements Transport {
   /** Redelivering data lanes whose reader is restarting. */
   private readonly waiting = new Map<number, OutboundLane>();
   /** Rings from dead nodes that still hold frames because mailboxes here were full. */
-  private readonly legacies = new Map<number, InboundLane[]>();
+  private readonly deadLanes = new Map<number, InboundLane[]>();
   /** The ids of the inherited rings that living writers have offered to this incarnation, at most one per writer. */
   private readonly offered = new Set<string>();
   private readonly doorbells: Doorbell[] = [];
@@ -85,10 +85,10 @@ export class RingTransport implements Transport {
   private kernel!: Kernel;
   private rings = 0;
   /** Caches the last lane used, keyed by node and lane kind. The next frame usually takes the same one. */
-  private lastWay = NO_WAY;
+  private lastLaneKey = NO_LANE;
   private lastLane: OutboundLane | undefined = undefined;
   /** Whether frames have arrived since the last one was written. */
-  private hasHeard = false;
+  private hasReceived = false;
 
   constructor(options: RingTransportOptions) {
     this.options = options;
@@ -100,7 +100,7 @@ export class RingTransport implements Transport {
         outside: (task) => this.kernel.host.scope.outside(task),
         now: () => this.kernel.host.clock.now(),
         arriving: (now) => {
-          this.hasHeard = true;
+          this.hasReceived = true;
           this.kernel.dispatcher.expectRun(now);
         },
         arrived: () => this.kernel.dispatcher.runNow(),
@@ -117,9 +117,9 @@ export class RingTransport implements Transport {
     this.pump.start();
   }
 
-  /** Called periodically. See `Pump.lookAgain`. */
-  lookAgain(): void {
-    this.pump.lookAgain();
+  /** Called periodically. See `Pump.recheck`. */
+  recheck(): void {
+    this.pump.recheck();
   }
 
   /** Publishes the frames written in the current turn. */
@@ -139,13 +139,13 @@ export class RingTransport implements Transport {
     extra: unknown,
   ): boolean {
     const way = 2 * node + laneOf(type);
-    const lane = way === this.lastWay ? this.lastLane : this.findLane(node, type);
+    const lane = way === this.lastLaneKey ? this.lastLane : this.findLane(node, type);
     if (lane === undefined) {
       this.kernel.departures.undelivered(this.options.index, node, type, kind, target, sender, correlation, payload);
       return true;
     }
     const hasRoom = lane.send(type, kind, target, sender, correlation, deadline, payload, extra);
-    if (this.hasHeard) this.hurry(type, sender);
+    if (this.hasReceived) this.flushEarly(type, sender);
     if (type === FrameType.Ask) this.pump.expectAnswer();
     return hasRoom;
   }
@@ -155,8 +155,8 @@ export class RingTransport implements Transport {
    * more asks. An actor's frames are not flushed early, because a caller could then get the reply before the handler is
    * counted as finished.
    */
-  private hurry(type: FrameType, sender: number): void {
-    this.hasHeard = false;
+  private flushEarly(type: FrameType, sender: number): void {
+    this.hasReceived = false;
     if (type === FrameType.Ask && sender === 0) this.flushes.flush();
   }
 
@@ -205,15 +205,15 @@ export class RingTransport implements Transport {
   }
 
   /** Takes over rings from dead writers that an earlier incarnation of this node had not finished reading. */
-  inherit(heirlooms: readonly Heirloom[]): void {
-    for (const { id, from, memory } of heirlooms) {
+  inherit(orphanedRings: readonly OrphanedRing[]): void {
+    for (const { id, from, memory } of orphanedRings) {
       // The writer offered this ring itself, but died before it could notify main.
       if (this.offered.has(id)) continue;
       // Out-of-band content was lost with the writer, so use a closed port.
       const { port1, port2 } = new MessageChannel();
       port1.close();
       const made: RingMade = { id, lane: DATA, memory, outOfBand: port2, survives: { asksSince: undefined } };
-      const lost = this.bequeath(from, [this.inbound(from, made)]);
+      const lost = this.adoptDeadLanes(from, [this.inbound(from, made)]);
       if (lost > 0) this.kernel.deadLetters.count('lost-with-node', lost);
     }
   }
@@ -247,7 +247,7 @@ export class RingTransport implements Transport {
 
   /** Whether no frames are waiting to be written or read. */
   get isQuiet(): boolean {
-    if (this.legacies.size > 0) return false;
+    if (this.deadLanes.size > 0) return false;
     for (const lane of this.waiting.values()) if (!lane.isQuiet) return false;
     return this.peers.every(
       (peer) =>
@@ -278,21 +278,21 @@ export class RingTransport implements Transport {
       peer.port.close();
     }
     for (const lane of this.waiting.values()) lane.release();
-    for (const inbounds of this.legacies.values()) {
+    for (const inbounds of this.deadLanes.values()) {
       for (const inbound of inbounds) {
         unread += inbound.unread;
         inbound.close();
       }
     }
     this.waiting.clear();
-    this.legacies.clear();
+    this.deadLanes.clear();
     for (let node = 0; node < this.peers.length; node++) this.setPeer(node, undefined);
     return unread;
   }
 
   private setPeer(node: number, peer: Peer | undefined): void {
     this.peers[node] = peer;
-    this.lastWay = NO_WAY;
+    this.lastLaneKey = NO_LANE;
     this.lastLane = undefined;
   }
 
@@ -317,14 +317,14 @@ export class RingTransport implements Transport {
   }
 
   private dataLane(node: number): OutboundLane | undefined {
-    return 2 * node + DATA === this.lastWay ? this.lastLane : this.findLane(node, FrameType.Tell);
+    return 2 * node + DATA === this.lastLaneKey ? this.lastLane : this.findLane(node, FrameType.Tell);
   }
 
   private findLane(node: number, type: FrameType): OutboundLane | undefined {
     const lane = this.peers[node]?.lanes[laneOf(type)];
     // Only tells wait for a restarting node. Asks fail instead.
     if (lane === undefined) return type === FrameType.Tell ? this.waiting.get(node) : undefined;
-    this.lastWay = 2 * node + laneOf(type);
+    this.lastLaneKey = 2 * node + laneOf(type);
     this.lastLane = lane;
     return lane;
   }
@@ -342,7 +342,7 @@ export class RingTransport implements Transport {
       return this.refuse(peer.node, made, 'the node already announced a ring for this lane');
     peer.made.add(made.lane);
     if (made.survives !== undefined) this.offered.add(made.id);
-    if (made.lane === DATA && this.legacies.has(peer.node)) peer.early.push(made);
+    if (made.lane === DATA && this.deadLanes.has(peer.node)) peer.early.push(made);
     else this.read(peer, made);
   }
 
@@ -381,7 +381,7 @@ export class RingTransport implements Transport {
     this.setPeer(node, undefined);
     this.doorbell(node).wake = () => {};
     for (const { reader } of peer.inbound) this.pump.remove(reader);
-    let lost = this.bequeath(node, [...peer.inbound, ...peer.early.map((made) => this.inbound(node, made))]);
+    let lost = this.adoptDeadLanes(node, [...peer.inbound, ...peer.early.map((made) => this.inbound(node, made))]);
     for (const lane of peer.lanes) {
       if (!lane.redelivers) lost += lane.close();
       else if (isFinal) this.giveUp(lane);
@@ -395,11 +395,11 @@ export class RingTransport implements Transport {
   }
 
   /** Reads all that a dead node published. @returns the number of messages it wrote but never published. */
-  private bequeath(node: number, inbounds: readonly (InboundLane | undefined)[]): number {
-    const legacy = this.legacies.get(node) ?? [];
+  private adoptDeadLanes(node: number, inbounds: readonly (InboundLane | undefined)[]): number {
+    const legacy = this.deadLanes.get(node) ?? [];
     for (const inbound of inbounds) {
       if (inbound === undefined) continue;
-      inbound.isLegacy = true;
+      inbound.isWriterDead = true;
       inbound.reader.stayBehind(undefined);
       // Read the reply lane first, even if messages are blocked. Later, its frames would be attributed to the next
       // incarnation.
@@ -407,26 +407,26 @@ export class RingTransport implements Transport {
       else legacy.push(inbound);
     }
     if (legacy.length === 0) return 0;
-    this.legacies.set(node, legacy);
-    return this.readLegacy(node, legacy);
+    this.deadLanes.set(node, legacy);
+    return this.readDeadLanes(node, legacy);
   }
 
-  private readLegacy(node: number, legacy: InboundLane[]): number {
+  private readDeadLanes(node: number, legacy: InboundLane[]): number {
     let lost = 0;
     for (let inbound = legacy[0]; inbound !== undefined; inbound = legacy[0]) {
       const { reader, sink } = inbound;
       inbound.onResume = () => {
         reader.resume();
-        this.goOn(node, legacy);
+        this.resumeDeadLanes(node, legacy);
       };
-      while (reader.isReady) reader.drain(LEGACY_FRAMES, sink);
+      while (reader.isReady) reader.drain(DEAD_LANE_FRAMES, sink);
       // A mailbox here is full. No reply waits behind it, because replies have their own lane.
       if (reader.isBlocked) return lost;
       lost += inbound.writeOff();
       this.settle(inbound);
       legacy.shift();
     }
-    this.legacies.delete(node);
+    this.deadLanes.delete(node);
     const peer = this.peers[node];
     for (const made of peer?.early.splice(0) ?? []) this.read(peer as Peer, made);
     return lost;
@@ -439,9 +439,9 @@ export class RingTransport implements Transport {
     if (lane === DATA && reports !== undefined) inbound.whenNoneHeld(() => reports.settled(id));
   }
 
-  private goOn(node: number, legacy: InboundLane[]): void {
-    if (this.legacies.get(node) !== legacy) return;
-    const lost = this.readLegacy(node, legacy);
+  private resumeDeadLanes(node: number, legacy: InboundLane[]): void {
+    if (this.deadLanes.get(node) !== legacy) return;
+    const lost = this.readDeadLanes(node, legacy);
     if (lost > 0) this.kernel.deadLetters.count('lost-with-node', lost);
   }
 

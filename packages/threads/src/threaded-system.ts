@@ -40,7 +40,7 @@ export interface ThreadedOptions extends SystemOptions, CausalityOptions, Partia
 }
 
 /** How often the main node re-checks for work while it is asleep, in milliseconds. */
-const LOOK_AGAIN = 100;
+const RECHECK_MILLISECONDS = 100;
 
 /** How long shutdown waits for frames in flight to be read, in milliseconds. */
 const READ_TIMEOUT = 1_000;
@@ -107,7 +107,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   };
   const system = new System(kernel, systemHost, options);
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
-  const keepAlive = setInterval(() => transport.lookAgain(), LOOK_AGAIN);
+  const keepAlive = setInterval(() => transport.recheck(), RECHECK_MILLISECONDS);
   try {
     await supervisor.start();
   } catch (error) {

@@ -16,9 +16,9 @@ import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
 
 /** The interval between checks, in milliseconds. */
-const LOOK = 100;
+const POLL_MILLISECONDS = 100;
 /** A longer gap between checks means that the watchdog's own thread stalled. */
-const STALL = LOOK * 5;
+const STALL = POLL_MILLISECONDS * 5;
 /** The minimum event loop utilization of a node that hangs. */
 const BUSY = 0.95;
 /** The minimum CPU share of a thread that counts as running. On a loaded machine it can be far below 1. */
@@ -31,7 +31,7 @@ const WAITS = 0.05;
  */
 const CPU_TIMEOUT = 1_000;
 /** The number of `hangTimeout` periods after which even a blocked thread is terminated. */
-const SILENCES_MAX = 2;
+const PERIODS_MAX = 2;
 
 interface Watched {
   readonly worker: Worker;
@@ -41,7 +41,7 @@ interface Watched {
   since: number;
   utilization: ReturnType<Worker['performance']['eventLoopUtilization']>;
   silences: number;
-  isJudged: boolean;
+  isSampling: boolean;
 }
 
 export class Watchdog {
@@ -49,7 +49,7 @@ export class Watchdog {
   private readonly end: (node: string, why: string) => Promise<void>;
   private readonly watched = new Map<string, Watched>();
   private timer: NodeJS.Timeout | undefined = undefined;
-  private lastLook = 0;
+  private lastCheck = 0;
 
   constructor(log: Logger, end: (node: string, why: string) => Promise<void>) {
     this.log = log;
@@ -57,8 +57,8 @@ export class Watchdog {
   }
 
   start(): void {
-    this.lastLook = performance.now();
-    this.timer = setInterval(() => this.look(), LOOK);
+    this.lastCheck = performance.now();
+    this.timer = setInterval(() => this.look(), POLL_MILLISECONDS);
     this.timer.unref();
   }
 
@@ -77,7 +77,7 @@ export class Watchdog {
       since: 0,
       utilization: worker.performance.eventLoopUtilization(),
       silences: 0,
-      isJudged: false,
+      isSampling: false,
     };
     this.watched.set(node, watched);
     this.begin(watched, -1, performance.now());
@@ -89,8 +89,8 @@ export class Watchdog {
 
   private look(): void {
     const now = performance.now();
-    const isOff = now - this.lastLook > STALL || inspector.url() !== undefined;
-    this.lastLook = now;
+    const isOff = now - this.lastCheck > STALL || inspector.url() !== undefined;
+    this.lastCheck = now;
     for (const [node, watched] of this.watched) {
       const beat = watched.stats[Stat.Heartbeat] ?? 0;
       if (isOff || beat !== watched.beat) this.begin(watched, beat, now);
@@ -109,15 +109,15 @@ export class Watchdog {
   private async judge(node: string, watched: Watched, now: number): Promise<void> {
     const { utilization } = watched.worker.performance.eventLoopUtilization(watched.utilization);
     if (utilization < BUSY) return this.begin(watched, watched.beat, now);
-    if (watched.isJudged) return;
-    watched.isJudged = true;
+    if (watched.isSampling) return;
+    watched.isSampling = true;
     const { beat, silences, since } = watched;
     const cpu = await cpuShare(watched.worker);
-    watched.isJudged = false;
+    watched.isSampling = false;
     // Stop if the node has exited, its heartbeat resumed, or this thread stalled during the measurement.
     if (this.watched.get(node) !== watched || watched.since !== since || watched.silences !== silences) return;
     if ((watched.stats[Stat.Heartbeat] ?? 0) !== beat) return;
-    if ((cpu === undefined || cpu < RUNS) && ++watched.silences < SILENCES_MAX) return;
+    if ((cpu === undefined || cpu < RUNS) && ++watched.silences < PERIODS_MAX) return;
     this.watched.delete(node);
     const silence = Math.round(performance.now() - watched.since);
     const why = `it was unresponsive for ${silence} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
@@ -134,7 +134,7 @@ async function cpuShare(worker: Worker): Promise<number | undefined> {
   const start = performance.now();
   const first = await cpuTime(worker);
   if (first === undefined) return undefined;
-  await new Promise((resolve) => setTimeout(resolve, LOOK).unref());
+  await new Promise((resolve) => setTimeout(resolve, POLL_MILLISECONDS).unref());
   const second = await cpuTime(worker);
   return second === undefined ? undefined : (second - first) / (performance.now() - start);
 }

@@ -1,7 +1,7 @@
 import { testSystem } from '@troupe/actors/testkit';
 import { ENCODER_DEFAULTS } from '@troupe/codec';
 import { expect, test } from 'vitest';
-import { tameChooser } from '../choices/chooser.ts';
+import { defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';
 import { Tracer } from '../trace.ts';
 import { runActors } from './actor-run.ts';
@@ -27,7 +27,7 @@ const walking = defineActorSimulation({
 test('actors on two nodes tell, ask and set timers under virtual time', async () => {
   const outcome = await runActors(
     { ...walking, finally: { 'it walked': ({ observed }) => observed.steps === 50 || `${observed.steps} steps` } },
-    tameChooser,
+    defaultChooser,
   );
   expect(outcome.violation).toBeUndefined();
   expect(outcome.events).toBeGreaterThan(200);
@@ -46,19 +46,21 @@ test('checks finally properties after the whole fault-free phase, even if eventu
     eventually: { 'main is up': () => true },
     finally: { 'it was told': ({ observed }) => observed.told },
   });
-  expect((await runActors(late, tameChooser)).violation).toBeUndefined();
+  expect((await runActors(late, defaultChooser)).violation).toBeUndefined();
 });
 
 test('rejects a fault limit that is not a number', async () => {
   const wrong = { ...walking, faults: { links: { delayMax: '5' as never } } };
-  await expect(runActors(wrong, tameChooser)).rejects.toThrow('Expected delayMax to be an integer');
+  await expect(runActors(wrong, defaultChooser)).rejects.toThrow('Expected delayMax to be an integer');
 });
 
 test('rejects unknown fields, which would silently disable a property or a fault', async () => {
   const misspelt = { ...walking, allways: { fails: () => false } };
-  await expect(runActors(misspelt, tameChooser)).rejects.toThrow(/the simulation to be one of name, .* got 'allways'/);
+  await expect(runActors(misspelt, defaultChooser)).rejects.toThrow(
+    /the simulation to be one of name, .* got 'allways'/,
+  );
   const lossy = { ...walking, faults: { links: { lossPerMille: 5 } as never } };
-  await expect(runActors(lossy, tameChooser)).rejects.toThrow('faults.links to be one of delayMax, got');
+  await expect(runActors(lossy, defaultChooser)).rejects.toThrow('faults.links to be one of delayMax, got');
 });
 
 test('rejects a program that chooses among zero alternatives', async () => {
@@ -82,7 +84,7 @@ test('hides a failed actor from properties until it has restarted', async () => 
     sometimes: { 'it is away': ({ actors, now }) => now > 0 && actors(Counter).length === 0 },
     finally: { 'it is back': ({ actors }) => actors(Counter).length === 1 },
   });
-  const { violation, reached } = await runActors(failing, tameChooser);
+  const { violation, reached } = await runActors(failing, defaultChooser);
   expect(violation).toBeUndefined();
   expect(reached).toEqual(['it is away']);
 });
@@ -91,13 +93,13 @@ test('rejects a property that mutates the state of an actor, in traced runs and 
   const adding: NonNullable<typeof walking.always> = {
     adds: ({ actors }) => actors(Counter).every(({ state }) => ++state.count > 0),
   };
-  const { violation } = await runActors({ ...walking, always: adding }, tameChooser, new Tracer());
+  const { violation } = await runActors({ ...walking, always: adding }, defaultChooser, new Tracer());
   expect(violation).toMatchObject({ property: 'TROUPE_SIM_DEFINITION' });
   const counting = {
     ...walking,
     always: { counts: ({ observed }: { observed: { seen: number } }) => ++observed.seen > 0 },
   };
-  expect((await runActors(counting, tameChooser, new Tracer())).violation).toMatchObject({
+  expect((await runActors(counting, defaultChooser, new Tracer())).violation).toMatchObject({
     property: 'TROUPE_SIM_DEFINITION',
   });
   const exploration = { ...walking, always: adding, exploration: { nodes: 2 } };
@@ -116,7 +118,7 @@ test('rejects a string that exceeds the frame size limit at the sender, as threa
     },
     finally: { 'it is refused': ({ observed }) => observed.code === 'TROUPE_VALUE_REFUSED' || observed.code },
   });
-  expect((await runActors(telling, tameChooser)).violation).toBeUndefined();
+  expect((await runActors(telling, defaultChooser)).violation).toBeUndefined();
 });
 
 test('the same choices give the same trace', async () => {

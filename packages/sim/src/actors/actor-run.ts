@@ -19,19 +19,19 @@ import type { Chooser } from '../choices/chooser.ts';
 import { checkActorDefinition } from '../definition.ts';
 import { simError } from '../errors.ts';
 import { FAULTS, type FaultBounds } from '../faults.ts';
-import { type GuardCode, raiseGuards } from '../guards/guards.ts';
-import { Judge } from '../judge.ts';
-import { Broken, type RunOutcome, type Violation, violationOf } from '../outcome.ts';
+import { type GuardCode, installGuards } from '../guards/guards.ts';
+import { PropertyViolation, type RunOutcome, type Violation, violationOf } from '../outcome.ts';
+import { PropertyChecker } from '../property-checker.ts';
 import { assertBounds, drawFaults } from '../swarm.ts';
 import type { Tracer } from '../trace.ts';
-import { mustBeWays } from '../world/ways.ts';
+import { checkChoiceCount } from '../world/choice-count.ts';
 import { World } from '../world/world.ts';
 import type { ActorFaults, ActorSimulation, ActorState, ActorView, ActorWorld } from './actor-simulation.ts';
+import { ExplorationQueue, type Order } from './exploration-queue.ts';
 import { EventLoop } from './loop/event-loop.ts';
 import { Cluster, type LogEntry, PROGRAM, WAKES } from './nodes/cluster.ts';
 import { NodeFaults } from './nodes/node-faults.ts';
 import { NodeSupervision } from './nodes/node-supervision.ts';
-import { OpenAgenda, type Order } from './open-agenda.ts';
 
 /** The default phase lengths, in ticks. The fault-free phase is long because programs may wait for ask timeouts. */
 const SAFETY_TICKS = 1_000;
@@ -54,7 +54,7 @@ const STATE_SHOWN = {
   maxStringLength: 200,
 } as const;
 /** The interval between checks for whether the system is idle, in ticks. */
-const LOOK_TICKS = 2;
+const POLL_TICKS = 2;
 /** How long to wait in real time for an unfinished program to reveal that it awaited real I/O. */
 const ESCAPE_MILLISECONDS = 20;
 /** The alternative to recommend for each guard error. */
@@ -117,7 +117,7 @@ class ActorRun<O> {
   private readonly cluster: Cluster;
   private readonly supervision: NodeSupervision;
   private readonly faults: NodeFaults;
-  private readonly judge: Judge<ActorView<O>>;
+  private readonly checker: PropertyChecker<ActorView<O>>;
   private readonly observed: O;
   private readonly isExplored: boolean;
   /** An error that fails the run when the current event finishes. */
@@ -135,8 +135,8 @@ class ActorRun<O> {
     this.simulation = simulation;
     this.chooser = chooser;
     this.isExplored = order !== undefined;
-    const agenda = order === undefined ? undefined : new OpenAgenda(order);
-    this.world = new World(chooser, tracer, agenda);
+    const queue = order === undefined ? undefined : new ExplorationQueue(order);
+    this.world = new World(chooser, tracer, queue);
     const { restarts, restartPeriod, backoff, hangTimeout, laneBytes, redeliver, ...options } = {
       ...SYSTEM_DEFAULTS,
       ...simulation.options,
@@ -153,7 +153,7 @@ class ActorRun<O> {
       laneBytes,
       redeliver,
       defect: simulation.defect?.(),
-      isOrdered: agenda !== undefined,
+      isOrdered: queue !== undefined,
       watch: chooser.within === undefined ? undefined : (handling) => chooser.within?.(handling),
     });
     this.cluster.onEscape = (host) =>
@@ -168,14 +168,14 @@ class ActorRun<O> {
     const rules = { restarts, restartPeriod, backoff: delays, hangTimeout };
     this.supervision = new NodeSupervision(this.cluster, rules, options as Partial<KernelOptions> & CausalityOptions);
     this.faults = new NodeFaults(this.cluster, this.supervision, drawn);
-    agenda?.open(this.cluster, this.supervision);
+    queue?.open(this.cluster, this.supervision);
     this.observed = simulation.observed?.() as O;
-    this.judge = new Judge(this.view(), simulation, tracer && (() => this.print()));
+    this.checker = new PropertyChecker(this.view(), simulation, tracer && (() => this.print()));
   }
 
   async run(): Promise<ActorRunOutcome> {
     let violation: Violation | undefined;
-    const lower = raiseGuards(this.loop, INSTEAD, (error) => this.fail(error));
+    const lower = installGuards(this.loop, INSTEAD, (error) => this.fail(error));
     const unhandled = (error: unknown): void => this.fail(unhandledRejection(error));
     process.on('unhandledRejection', unhandled);
     try {
@@ -186,7 +186,7 @@ class ActorRun<O> {
       if (!this.hasEnded && !this.isExplored) await this.awaitEscape();
       if (this.failure !== undefined) throw this.failure.error;
       if (this.phase === 'liveness') this.demandProgress();
-      this.judge.close();
+      this.checker.close();
     } catch (error) {
       violation = this.violation(error);
     } finally {
@@ -200,7 +200,7 @@ class ActorRun<O> {
       calmEvents: this.world.events - (this.eventsUnderFaults ?? this.world.events),
       ticks: this.world.now,
       hash: this.world.hash,
-      reached: this.judge.reached,
+      reached: this.checker.reached,
       faults: this.faults.counts,
       logs: this.cluster.logs,
     };
@@ -224,7 +224,7 @@ class ActorRun<O> {
         return true;
       case 'safety':
         if (world.step(safetyTicks)) return true;
-        if (eventually === undefined && !this.judge.hasFinally && this.hasEnded) return false;
+        if (eventually === undefined && !this.checker.hasFinally && this.hasEnded) return false;
         this.phase = 'liveness';
         world.now = Math.max(world.now, safetyTicks);
         this.eventsUnderFaults = world.events;
@@ -241,10 +241,10 @@ class ActorRun<O> {
   private rested(): void {
     if (this.failure !== undefined) throw this.failure.error;
     if (this.isRestoring) return;
-    this.judge.look();
+    this.checker.checkEvent();
     if (this.phase !== 'liveness' || !this.hasEnded) return;
     // With `finally` properties, the fault-free phase runs to its end.
-    this.hasProgressed = this.judge.awaitProgress() && !this.judge.hasFinally;
+    this.hasProgressed = this.checker.awaitProgress() && !this.checker.hasFinally;
   }
 
   private start(): void {
@@ -285,12 +285,12 @@ class ActorRun<O> {
   private demandProgress(): void {
     const { livenessTicks = LIVENESS_TICKS } = this.simulation;
     if (!this.hasEnded)
-      throw new Broken(
+      throw new PropertyViolation(
         'eventually',
         'the program ends',
         `it did not finish within ${livenessTicks} ticks after faults stopped`,
       );
-    this.judge.demandProgress(livenessTicks);
+    this.checker.demandProgress(livenessTicks);
   }
 
   private fail(error: unknown): void {
@@ -318,7 +318,7 @@ class ActorRun<O> {
       counters: () => supervision.counters(),
       quiet: async (timeout) => {
         const until = world.now + timeout;
-        while (!supervision.isQuiet && world.now < until) await this.sleep(LOOK_TICKS);
+        while (!supervision.isQuiet && world.now < until) await this.sleep(POLL_TICKS);
         return supervision.isQuiet;
       },
       kill: async (node, orderedBy) => supervision.kill(this.indexOf(node), orderedBy),
@@ -337,7 +337,7 @@ class ActorRun<O> {
       after: (ticks, action) => void cluster.plan(supervision.main, world.now + ticks, PROGRAM, action),
       sleep: (ticks) => this.sleep(ticks),
       choose: (label, n) => {
-        mustBeWays(n);
+        checkChoiceCount(n);
         return world.choose(label, n);
       },
       ready: () => this.chooser.ready?.(),

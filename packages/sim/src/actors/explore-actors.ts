@@ -11,15 +11,15 @@
 import { assertOption, ticks } from '@troupe/protocol';
 import type { Chooser, Occasion } from '../choices/chooser.ts';
 import { DELAY } from '../choices/priority-chooser.ts';
-import { refuseDefinition } from '../definition.ts';
+import { rethrowDefinitionError } from '../definition.ts';
 import { simError } from '../errors.ts';
 import { ChoiceTree, EXHAUSTIVE_DEFAULTS, type ExhaustiveBounds } from '../explore/choice-tree.ts';
 import { isCount } from '../is-count.ts';
-import { isOfTest, type Violation } from '../outcome.ts';
+import { isTestCodeError, type Violation } from '../outcome.ts';
 import { type TracedEvent, Tracer } from '../trace.ts';
 import { runActors } from './actor-run.ts';
 import type { ActorSimulation } from './actor-simulation.ts';
-import { EVERYWHERE, type Order, type OrderBudgets, type Step } from './open-agenda.ts';
+import { EVERYWHERE, type Order, type OrderBudgets, type Step } from './exploration-queue.ts';
 
 /** The result of `exploreActors`. */
 export interface ActorExplorationReport {
@@ -95,7 +95,7 @@ export async function exploreActors<O>(
   const { crashes = 0, drops = 0, timeouts = 0 } = simulation.exploration ?? {};
   const budgets = { crashes, drops, timeouts };
   const { maxChoices, maxRuns, everyOrder = false, onProgress, onBeat, isCut } = { ...EXHAUSTIVE_DEFAULTS, ...options };
-  const waits = await saysWhenReady(small, onBeat);
+  const waits = await callsReady(small, onBeat);
   const tree = new ChoiceTree(maxChoices);
   const begun = performance.now();
   const reached = new Set<string>();
@@ -114,8 +114,8 @@ export async function exploreActors<O>(
     for (const condition of outcome.reached) reached.add(condition);
     const { violation } = outcome;
     if (violation !== undefined && !chooser.isCutShort) {
-      refuseDefinition(violation);
-      if (isOfTest(violation)) throw simError('TROUPE_SIM_MODEL', violation.message);
+      rethrowDefinitionError(violation);
+      if (isTestCodeError(violation)) throw simError('TROUPE_SIM_MODEL', violation.message);
       failed = await replay(small, new TreeChooser(new ChoiceTree(ALL, tree.path()), waits, budgets), violation);
     }
     if (runs % PROGRESS_EVERY === 0) onProgress?.({ runs, states: tree.met });
@@ -240,18 +240,15 @@ function commute(a: Step, b: Step): boolean {
 }
 
 /** Performs one run to find out whether the program calls `world.ready()`. */
-async function saysWhenReady<O>(
-  simulation: ActorSimulation<O>,
-  onBeat: ActorExploreOptions['onBeat'],
-): Promise<boolean> {
+async function callsReady<O>(simulation: ActorSimulation<O>, onBeat: ActorExploreOptions['onBeat']): Promise<boolean> {
   const chooser = new TreeChooser(new ChoiceTree(), false, NO_FAULTS, { onBeat });
   // The tracer enables the check for properties that mutate the view.
-  refuseDefinition((await runActors(simulation, chooser, new Tracer(), chooser)).violation);
+  rethrowDefinitionError((await runActors(simulation, chooser, new Tracer(), chooser)).violation);
   return chooser.isReady;
 }
 
 async function replay<O>(simulation: ActorSimulation<O>, chooser: TreeChooser, violation: Violation) {
   const tracer = new Tracer();
-  refuseDefinition((await runActors(simulation, chooser, tracer, chooser)).violation);
+  rethrowDefinitionError((await runActors(simulation, chooser, tracer, chooser)).violation);
   return { violation, trace: tracer.events };
 }

@@ -4,7 +4,7 @@
  * 0, or pseudorandom in the fault-free phase. Matching by label keeps an edit in one part of a schedule from shifting
  * the rest.
  */
-import { type Chooser, type Occasion, tameChooser } from './chooser.ts';
+import { type Chooser, defaultChooser, type Occasion } from './chooser.ts';
 import { RandomChooser } from './random-chooser.ts';
 import { SETUP } from './recording-chooser.ts';
 import type { Choice, Span } from './schedule.ts';
@@ -15,7 +15,7 @@ export class ReplayingChooser implements Chooser {
   #taken: boolean[] = [];
   #first = 0;
   /** Makes the choices that the schedule does not contain. */
-  #others: Chooser = tameChooser;
+  #others: Chooser = defaultChooser;
 
   constructor(spans: readonly Span[]) {
     for (const span of spans) {

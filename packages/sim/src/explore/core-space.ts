@@ -7,12 +7,11 @@
  */
 import { assertOption, type CoreShape, type NodeId, nodeId, type RequestId, type Ticks } from '@troupe/protocol';
 import { isCount } from '../is-count.ts';
-import { askProperty, mustLeave } from '../judge.ts';
+import { assertUnchanged, evaluateProperty } from '../property-checker.ts';
 import type { Exploration, ExplorationClock, Simulation } from '../simulation.ts';
 import type { Properties, View } from '../view.ts';
 import { type Budgets, budgetsOf, type Fault, spend, spentAll } from './budgets.ts';
 import { CoreRenamer } from './core-renamer.ts';
-import { type CoreStep, CoreWords } from './core-words.ts';
 import { Futures } from './futures.ts';
 import { InFlight } from './in-flight.ts';
 import { Interner } from './interner.ts';
@@ -24,7 +23,8 @@ import type { ExploreOptions } from './report.ts';
 import { RowSet } from './row-set.ts';
 import { SpentMessages } from './spent-messages.ts';
 import { StateRows } from './state-rows.ts';
-import type { SpaceProperties, SpaceProperty, StateSpace, StepWords, Visit } from './state-space.ts';
+import type { SpaceProperties, SpaceProperty, StateSpace, TraceStep, Visit } from './state-space.ts';
+import { type CoreStep, StepDescriber } from './step-describer.ts';
 import { type NodeRequest, Stepper } from './stepper.ts';
 import { Symmetry } from './symmetry.ts';
 
@@ -54,7 +54,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   #hasLeftOut = false;
   #rows: StateRows;
   #views: RowSet;
-  readonly #words: CoreWords<S>;
+  readonly #words: StepDescriber<S>;
   readonly #obligations = new Interner<undefined>();
   /** The indexes of the columns after the node columns. */
   readonly #flightAt: number;
@@ -94,7 +94,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
       onStep: onBeat && ((node, step) => onBeat(() => this.#words.action(step, node))),
     });
     this.#observations = new Observations<S, O>(simulation.observer, nodes, this.#stepper.told);
-    this.#words = new CoreWords(nodes, this.#stepper, this.#inFlight);
+    this.#words = new StepDescriber(nodes, this.#stepper, this.#inFlight);
     [this.#flightAt, this.#observedAt, this.#madeAt, this.#usedAt] = [count, count + 1, count + 2, count + 3];
     this.#from = new Int32Array(count + 4);
     this.#next = new Int32Array(count + 4);
@@ -146,7 +146,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   }
 
   check(): void {
-    mustLeave(true, this.#stepper.isIntact && this.#observations.isIntact, 'a property');
+    assertUnchanged(true, this.#stepper.isIntact && this.#observations.isIntact, 'a property');
     stepAgain(this.#stepper, this.#nodes.length, this.#words);
   }
 
@@ -184,8 +184,8 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     });
   }
 
-  describe(from: number, to: number): StepWords {
-    let words: StepWords | undefined;
+  describe(from: number, to: number): TraceStep {
+    let words: TraceStep | undefined;
     this.#moves(from, (reached, _progress, step, node, outcome) => {
       if (reached === to && words === undefined)
         words = this.#words.step(step, node, outcome, this.#localOf(from, node));
@@ -230,7 +230,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     if (row[this.#usedAt] !== this.#spentAll) return false;
     for (let node = 0; node < nodes; node++) if (!this.#localOf(from, node).situation.isUp) return false;
     for (let node = 0; node < nodes; node++) {
-      if (!reduction.hearsNothingNew(node, row, nodes, row[this.#madeAt] as number)) continue;
+      if (!reduction.hasNoSenders(node, row, nodes, row[this.#madeAt] as number)) continue;
       const reached: number[] = [];
       let mayStandAlone = true;
       let isLeft = false;
@@ -385,7 +385,10 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
 
   #properties(given: Properties<S, O> = {}): ReadonlyMap<string, SpaceProperty> {
     return new Map(
-      Object.entries(given).map(([name, holds]) => [name, (state) => askProperty(name, holds, this.#viewAt(state))]),
+      Object.entries(given).map(([name, holds]) => [
+        name,
+        (state) => evaluateProperty(name, holds, this.#viewAt(state)),
+      ]),
     );
   }
 

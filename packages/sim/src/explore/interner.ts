@@ -1,4 +1,4 @@
-const LOOKED_AT_MAX = 100;
+const SAMPLE_MAX = 100;
 
 /** Assigns consecutive numbers, starting at 0, to distinct keys. */
 export class Interner<T> {
@@ -23,9 +23,9 @@ export class Interner<T> {
     return this.#items[number] as T;
   }
 
-  /** Returns whether items still match their original keys. Checks an even sample of at most `LOOKED_AT_MAX` items. */
+  /** Returns whether items still match their original keys. Checks an even sample of at most `SAMPLE_MAX` items. */
   isIntact(keyOf: (item: T) => string): boolean {
-    const stride = Math.ceil(this.size / LOOKED_AT_MAX);
+    const stride = Math.ceil(this.size / SAMPLE_MAX);
     for (let number = 0; number < this.size; number += stride)
       if (this.find(keyOf(this.at(number))) !== number) return false;
     return true;

@@ -1,8 +1,8 @@
 /** The state space of a `Model`. States are stored unchanged and looked up by key. */
 import { fingerprint } from '@troupe/protocol';
-import { askProperty } from '../judge.ts';
+import { evaluateProperty } from '../property-checker.ts';
 import type { Model, ModelProperties } from './model.ts';
-import type { SpaceProperties, SpaceProperty, StateSpace, StepWords, Visit } from './state-space.ts';
+import type { SpaceProperties, SpaceProperty, StateSpace, TraceStep, Visit } from './state-space.ts';
 
 export class ModelSpace<State, Action> implements StateSpace {
   readonly properties: SpaceProperties;
@@ -45,7 +45,7 @@ export class ModelSpace<State, Action> implements StateSpace {
     this.#model.steps(this.#state(from), (action, to) => visit(this.#meet(to), this.#obligation(action)));
   }
 
-  describe(from: number, to: number): StepWords {
+  describe(from: number, to: number): TraceStep {
     let words: string | undefined;
     this.#model.steps(this.#state(from), (action, next) => {
       if (words === undefined && this.#meet(next) === to) words = this.#showAction(action);
@@ -99,7 +99,10 @@ export class ModelSpace<State, Action> implements StateSpace {
 
   #properties(given: ModelProperties<State> = {}): ReadonlyMap<string, SpaceProperty> {
     return new Map(
-      Object.entries(given).map(([name, holds]) => [name, (state) => askProperty(name, holds, this.#state(state))]),
+      Object.entries(given).map(([name, holds]) => [
+        name,
+        (state) => evaluateProperty(name, holds, this.#state(state)),
+      ]),
     );
   }
 }

@@ -4,8 +4,8 @@
  */
 import type { CoreShape } from '@troupe/protocol';
 import { simError } from '../errors.ts';
-import type { CoreWords } from './core-words.ts';
 import type { LocalState, LocalStep, Outcome } from './local-state.ts';
+import type { StepDescriber } from './step-describer.ts';
 import type { Stepper } from './stepper.ts';
 
 /**
@@ -14,7 +14,7 @@ import type { Stepper } from './stepper.ts';
 const STEPS_AGAIN_MAX = 100;
 
 /** @throws TROUPE_SIM_NONDETERMINISTIC naming the step. */
-export function stepAgain<S extends CoreShape>(stepper: Stepper<S>, nodes: number, words: CoreWords<S>): void {
+export function stepAgain<S extends CoreShape>(stepper: Stepper<S>, nodes: number, words: StepDescriber<S>): void {
   for (let node = 0; node < nodes; node++) {
     const met = stepper.size(node);
     stepper.start(node);

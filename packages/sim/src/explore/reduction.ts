@@ -33,7 +33,7 @@ export class Reduction<S extends CoreShape> {
   }
 
   /** Returns whether no other node can send to `node` any more. */
-  hearsNothingNew(node: number, row: Int32Array, nodes: number, made: number): boolean {
+  hasNoSenders(node: number, row: Int32Array, nodes: number, made: number): boolean {
     for (let other = 0; other < nodes; other++) {
       if (other !== node && (this.#futures.reach(other, row[other] as number, made) & (1 << node)) !== 0) return false;
     }

@@ -1,5 +1,5 @@
 /** The options and results of a search. Results are plain data, suitable for JSON output. */
-import type { StepWords } from './state-space.ts';
+import type { TraceStep } from './state-space.ts';
 
 /** The limit that stopped a search, or `cut` if the caller stopped it. */
 export type Bound = 'maxStates' | 'maxDepth' | 'maxMegabytes' | 'cut';
@@ -120,7 +120,7 @@ export interface Violation {
   /** The shortest path to the violation, or a path to the start of `loop`. */
   readonly trace: Trace;
   /** For `eventually`, the steps that can repeat forever after `trace`. Empty if `trace` ends in a terminal state. */
-  readonly loop: readonly StepWords[];
+  readonly loop: readonly TraceStep[];
 }
 
 /** A path through the state space, as text. */
@@ -128,5 +128,5 @@ export interface Trace {
   /** A description of the initial state. */
   readonly start: string;
   /** The steps, in order. */
-  readonly steps: readonly StepWords[];
+  readonly steps: readonly TraceStep[];
 }

@@ -5,7 +5,7 @@
 import { performance } from 'node:perf_hooks';
 import { isTroupeError } from '@troupe/protocol';
 import { simError } from '../errors.ts';
-import { Broken } from '../outcome.ts';
+import { PropertyViolation } from '../outcome.ts';
 import { findUnmet } from './eventually.ts';
 import { IntList } from './int-list.ts';
 import { type Bound, EXPLORE_DEFAULTS, type ExplorationReport, type ExploreOptions, type Violation } from './report.ts';
@@ -41,7 +41,7 @@ export function search(name: string, space: StateSpace, options: ExploreOptions 
   } catch (cause) {
     if (isTroupeError(cause) && PLAIN.has(cause.code)) throw cause;
     // The message already names the part of the simulation that threw.
-    if (cause instanceof Broken) throw simError('TROUPE_SIM_MODEL', cause.message, { cause });
+    if (cause instanceof PropertyViolation) throw simError('TROUPE_SIM_MODEL', cause.message, { cause });
     const got = cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
     throw simError('TROUPE_SIM_MODEL', `Exploring ${name} failed because a step or property threw ${got}.`, { cause });
   }
@@ -94,7 +94,7 @@ class Search {
     this.#listUndecided('sometimes', this.#awaited.keys(), undecided);
     if (this.#violation === undefined && this.#terminals === 0)
       for (const property of this.#space.properties.finally.keys()) undecided[property] = NO_END;
-    if (this.#violation === undefined) this.#judgeEventually(undecided);
+    if (this.#violation === undefined) this.#checkEventually(undecided);
     return this.#report(undecided);
   }
 
@@ -188,7 +188,7 @@ class Search {
     }
   }
 
-  #judgeEventually(undecided: Record<string, string>): void {
+  #checkEventually(undecided: Record<string, string>): void {
     for (const [property, holds] of this.#space.properties.eventually) {
       const obstacle =
         this.#bound === undefined

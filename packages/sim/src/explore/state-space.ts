@@ -32,7 +32,7 @@ export interface StateSpace {
    */
   fairness(from: number, visit: (to: number, obligation: number) => void): void;
   /** Describes one transition between two states. */
-  describe(from: number, to: number): StepWords;
+  describe(from: number, to: number): TraceStep;
   /** Describes an initial state. */
   describeStart(state: number): string;
   /** Returns the error if a step threw on the path to this state. */
@@ -40,12 +40,19 @@ export interface StateSpace {
 }
 
 /** One step of a counterexample, as text. */
-export interface StepWords {
+export interface TraceStep {
   /** What happened, such as a message delivery. */
   readonly action: string;
   /** The effects of the step, one per line. */
   readonly effects: readonly string[];
 }
+
+/**
+ * The former name of `TraceStep`.
+ *
+ * @deprecated Use `TraceStep`.
+ */
+export type StepWords = TraceStep;
 
 /** Returns `true` if the property holds in the state, or else `false` or a description of the problem. */
 export type SpaceProperty = (state: number) => boolean | string;

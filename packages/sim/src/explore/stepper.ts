@@ -16,10 +16,10 @@ import {
 } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 import { coreCode } from '../guards/core-code.ts';
-import { Broken, threw } from '../outcome.ts';
+import { PropertyViolation, threw } from '../outcome.ts';
 import type { ExplorationClock, Simulation } from '../simulation.ts';
 import type { Occurrence } from '../view.ts';
-import { askMachine, mustStandAlone } from '../world/machine.ts';
+import { applyCommand, rejectLowerLayerRequest } from '../world/machine.ts';
 import { ChoiceTree } from './choice-tree.ts';
 import type { InFlight } from './in-flight.ts';
 import { Interner } from './interner.ts';
@@ -101,7 +101,7 @@ export class Stepper<S extends CoreShape> {
 
   /** Returns the outcomes of starting a node's first incarnation. */
   start(node: number): readonly Outcome[] {
-    return this.#inAllWays(node, undefined, (run) => run.start(false));
+    return this.#allOutcomes(node, undefined, (run) => run.start(false));
   }
 
   deliver(local: LocalState<S>, envelope: number): readonly Outcome[] {
@@ -142,28 +142,28 @@ export class Stepper<S extends CoreShape> {
     switch (step.kind) {
       case 'message': {
         const { from, message } = this.#inFlight.envelope(step.envelope);
-        return this.#inAllWays(node, local, (run) => run.message(this.#nodes[from] as NodeId, message));
+        return this.#allOutcomes(node, local, (run) => run.message(this.#nodes[from] as NodeId, message));
       }
       case 'request': {
         const { id, request } = this.requests[step.index] as NodeRequest<S>;
-        return this.#inAllWays(node, local, (run) => run.request(id, request));
+        return this.#allOutcomes(node, local, (run) => run.request(id, request));
       }
       case 'timeout':
-        return this.#inAllWays(node, local, (run) => run.timeout(step.label));
+        return this.#allOutcomes(node, local, (run) => run.timeout(step.label));
       case 'persisted':
-        return this.#inAllWays(node, local, (run) => run.persisted());
+        return this.#allOutcomes(node, local, (run) => run.persisted());
       case 'persist-failed':
-        return this.#inAllWays(node, local, (run) => run.persistFailed());
+        return this.#allOutcomes(node, local, (run) => run.persistFailed());
       case 'applied':
-        return this.#inAllWays(node, local, (run) => run.applied());
+        return this.#allOutcomes(node, local, (run) => run.applied());
       case 'crash':
-        return this.#inAllWays(node, local, (run) => run.crash());
+        return this.#allOutcomes(node, local, (run) => run.crash());
       case 'restart':
-        return this.#inAllWays(node, local, (run) => run.start(true));
+        return this.#allOutcomes(node, local, (run) => run.start(true));
     }
   }
 
-  #inAllWays(node: number, local: LocalState<S> | undefined, take: (run: StepRun<S>) => void): Outcome[] {
+  #allOutcomes(node: number, local: LocalState<S> | undefined, take: (run: StepRun<S>) => void): Outcome[] {
     const tree = new ChoiceTree();
     const outcomes: Outcome[] = [];
     const known = new Set<string>();
@@ -173,10 +173,10 @@ export class Stepper<S extends CoreShape> {
       coreCode.begin();
       try {
         take(run);
-        coreCode.mustBeThrough();
+        coreCode.assertNoBreach();
       } catch (error) {
         // An error in test code is not a violation by the core.
-        if (error instanceof Broken) throw error;
+        if (error instanceof PropertyViolation) throw error;
         if (isTroupeError(error, 'TROUPE_SIM_DEFINITION') || isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw error;
         // Without an initial state there is nothing to explore.
         if (!run.hasState) throw threw(`the options or init of ${this.#nodes[node]}`, error);
@@ -375,7 +375,7 @@ class StepRun<S extends CoreShape> {
     if (this.#machine === undefined) {
       this.#machine = this.#simulation.machine?.(this.#node);
       if (this.#machine !== undefined)
-        for (const earlier of draft.commands) askMachine(this.#machine, clonePlain(earlier));
+        for (const earlier of draft.commands) applyCommand(this.#machine, clonePlain(earlier));
     }
     if (this.#machine === undefined) {
       throw simError(
@@ -383,7 +383,7 @@ class StepRun<S extends CoreShape> {
         `Core ${this.#simulation.core.name} applied a command, but the simulation has no state machine. Add a machine field.`,
       );
     }
-    const result = askMachine(this.#machine, clonePlain(command));
+    const result = applyCommand(this.#machine, clonePlain(command));
     draft.commands.push(command);
     this.told.push({ kind: 'applied', node: this.#node, command, result });
     if (token !== undefined) draft.results.push({ token, result });
@@ -401,6 +401,6 @@ class StepRun<S extends CoreShape> {
     apply: (command, token) => this.#apply(command, token),
     reply: (id, reply) => this.told.push({ kind: 'reply', node: this.#node, id, reply }),
     indicate: (indication) => this.told.push({ kind: 'indication', node: this.#node, indication }),
-    request: () => mustStandAlone(this.#simulation.core),
+    request: () => rejectLowerLayerRequest(this.#simulation.core),
   };
 }

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
-import { tameChooser } from '../choices/chooser.ts';
+import { defaultChooser } from '../choices/chooser.ts';
 import { explore } from '../explore/explore.ts';
 import type { RunOutcome } from '../outcome.ts';
 import { coreRunnable } from '../run/runnable.ts';
@@ -66,7 +66,7 @@ describe('simulation-2: the guards for cores', () => {
     expect(violation?.why).toContain('Simulated code deferred work past its event');
     const lower = guardCores();
     try {
-      const outcome = coreRunnable(doing(act)).run(tameChooser) as RunOutcome;
+      const outcome = coreRunnable(doing(act)).run(defaultChooser) as RunOutcome;
       expect(outcome.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_ESCAPE' });
       // The first stack frame in user code is the line to fix.
       expect(outcome.violation?.message).toMatch(/^.*\n( +at .*<anonymous>\)\n)? +at .*core-code\.test\.ts/);
@@ -84,7 +84,7 @@ describe('simulation-2: the guards for cores', () => {
     expect(explore(doing(act)).violation?.why).toContain('Cannot call Math.random');
     const lower = guardCores();
     try {
-      const { violation } = coreRunnable(doing(act)).run(tameChooser) as RunOutcome;
+      const { violation } = coreRunnable(doing(act)).run(defaultChooser) as RunOutcome;
       expect(violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_RANDOM' });
     } finally {
       lower();

@@ -5,7 +5,7 @@
  */
 import { promiseHooks } from 'node:v8';
 import { simError } from '../errors.ts';
-import { type AnyFunction, type GuardCode, type Guarded, raiseGuards } from './guards.ts';
+import { type AnyFunction, type GuardCode, type Guarded, installGuards } from './guards.ts';
 
 const INSTEAD: Readonly<Record<GuardCode, string>> = {
   TROUPE_SIM_TIME: 'Use the now field of the event in a core, or world.now in a client',
@@ -34,7 +34,7 @@ class CoreCode implements Guarded {
     this.#breach ??= error;
   }
 
-  /** Records deferred work. A promise hook cannot throw to the caller, so `mustBeThrough` throws the error later. */
+  /** Records deferred work. A promise hook cannot throw to the caller, so `assertNoBreach` throws the error later. */
   disturb(entry: AnyFunction): void {
     if (!this.isRunning || this.#breach !== undefined) return;
     const error = simError(
@@ -46,7 +46,7 @@ class CoreCode implements Guarded {
   }
 
   /** Called after each event. @throws the first guard error of the event, or TROUPE_SIM_ESCAPE if it deferred work. */
-  mustBeThrough(): void {
+  assertNoBreach(): void {
     if (this.#breach !== undefined) throw this.#breach;
   }
 
@@ -61,5 +61,5 @@ export const coreCode = new CoreCode();
 
 /** Installs the guards for cores. @returns a function that removes them. */
 export function guardCores(): () => void {
-  return raiseGuards(coreCode, INSTEAD, (error) => coreCode.refused(error));
+  return installGuards(coreCode, INSTEAD, (error) => coreCode.refused(error));
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { runActors } from '../actors/actor-run.ts';
 import { defineActorSimulation } from '../actors/actor-simulation.ts';
-import { tameChooser } from '../choices/chooser.ts';
+import { defaultChooser } from '../choices/chooser.ts';
 import { SANDBOX_DEFAULTS } from '../run/sandbox-options.ts';
 import { simulate } from '../run/simulate.ts';
 import { type Act, Offender } from './guards.fixture.ts';
@@ -17,7 +17,7 @@ const doing = (what: Act) =>
         await offender.ask.act(what);
       },
     }),
-    tameChooser,
+    defaultChooser,
   );
 
 test.each<[Act, string]>([
@@ -66,7 +66,7 @@ test('an actor that resumes after real file I/O fails its run with TROUPE_SIM_ES
         while (!isThere) await world.sleep(1);
       },
     }),
-    tameChooser,
+    defaultChooser,
   );
   expect(violation?.property).toBe('TROUPE_SIM_ESCAPE');
 });
@@ -81,7 +81,7 @@ test('file I/O that completes after virtual time has run out is reported as TROU
         await offender.ask.act('file', { timeout: Number.POSITIVE_INFINITY });
       },
     }),
-    tameChooser,
+    defaultChooser,
   );
   expect(violation?.property).toBe('TROUPE_SIM_ESCAPE');
 });
@@ -101,7 +101,7 @@ test('an unhandled rejection fails its run with TROUPE_SIM_UNHANDLED', async () 
           await world.sleep(10);
         },
       }),
-      tameChooser,
+      defaultChooser,
     );
     expect(violation?.property).toBe('TROUPE_SIM_UNHANDLED');
   } finally {

@@ -99,7 +99,7 @@ let guarding: Guarding | undefined;
  * @param onBreach Called for every rejected call, because simulated code may catch the error.
  * @returns A function that restores the previous state.
  */
-export function raiseGuards(
+export function installGuards(
   guarded: Guarded,
   instead: Guarding['instead'],
   onBreach: Guarding['onBreach'] = () => {},

@@ -26,7 +26,8 @@ export interface ExploreInSandbox {
  *
  * @param sandboxed How to load the simulation, and the worker's time and memory limits.
  * @param bounds Limits and options for the search.
- * @throws TROUPE_SIM_DEFINITION if the simulation does not load, or its definition or options are invalid.
+ * @throws TROUPE_SIM_DEFINITION if the simulation does not load, its definition or options are invalid, or a property
+ * throws.
  * @throws TROUPE_SIM_NONDETERMINISTIC if repeating a step gives a different result.
  * @throws TROUPE_SIM_ENDLESS, TROUPE_SIM_MEMORY or TROUPE_SIM_ENDED if a step hangs, uses too much memory or exits the
  * thread. The message names the step.

@@ -15,7 +15,7 @@ export async function quietly<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /** Resolves once buffered output has been flushed, after which the thread can be terminated. */
-export async function logsToLeave(): Promise<void> {
+export async function flushLogs(): Promise<void> {
   for (const stream of [process.stdout, process.stderr])
     if (stream.writableLength > 0) await new Promise<void>((resolve) => stream.write('', () => resolve()));
 }

@@ -18,7 +18,7 @@ import { BYZANTINE_NODES } from '../world/core-run.ts';
 import type { Runnable } from './runnable.ts';
 
 /** Returns whether the violated property is one that is decided at the end of a run. */
-export function isOfProgress({ kind }: Violation): boolean {
+export function isProgressFailure({ kind }: Violation): boolean {
   return kind === 'finally' || kind === 'eventually';
 }
 
@@ -34,9 +34,9 @@ export class ProgressControl {
   }
 
   static async of(runnable: Runnable, spans: readonly Span[]): Promise<ProgressControl> {
-    const harmless = withoutFaults(spans);
-    if (await isKept(runnable, new ReplayingChooser(harmless))) return new ProgressControl(runnable, 'without faults');
-    const unasked = await isKept(runnable, new WithoutClients(new ReplayingChooser(harmless)));
+    const faultFree = withoutFaults(spans);
+    if (await isKept(runnable, new ReplayingChooser(faultFree))) return new ProgressControl(runnable, 'without faults');
+    const unasked = await isKept(runnable, new WithoutClients(new ReplayingChooser(faultFree)));
     return new ProgressControl(runnable, unasked ? 'unasked' : 'never');
   }
 
@@ -58,12 +58,12 @@ async function isKept(runnable: Runnable, chooser: Chooser): Promise<boolean> {
 function withoutFaults(spans: readonly Span[]): Span[] {
   return spans.map(({ skipped, ...span }) => ({
     ...span,
-    choices: span.choices.map((choice) => (isOfFaults(choice.label) ? { ...choice, value: 0 } : choice)),
+    choices: span.choices.map((choice) => (isFaultChoice(choice.label) ? { ...choice, value: 0 } : choice)),
     ...(skipped === true && span.origin !== 'node' ? { skipped } : {}),
   }));
 }
 
-function isOfFaults(label: string): boolean {
+function isFaultChoice(label: string): boolean {
   return label.startsWith(SWARM) || label.startsWith(BUGGIFY) || label === BYZANTINE_NODES;
 }
 

@@ -15,7 +15,7 @@ import { LOAD_MILLISECONDS, type SandboxOptions } from './sandbox-options.ts';
 import type { SimulationWorker, WorkerSetup } from './worker.ts';
 
 /** The interval between checks of a worker, in milliseconds. */
-const LOOK = 25;
+const POLL_MILLISECONDS = 25;
 /** Reaching V8's own heap limit can abort the whole process, so it is set to this multiple of the worker's limit. */
 const HARD_LIMIT = 4;
 /**
@@ -122,7 +122,7 @@ export class Sandbox implements AsyncDisposable {
     let lastAt = performance.now();
     let usedBefore = this.#usedBytes;
     for (;;) {
-      await setTimeout(LOOK, undefined, { signal });
+      await setTimeout(POLL_MILLISECONDS, undefined, { signal });
       const beat = this.#pulse.read();
       const silence = performance.now() - lastAt;
       if (beat.events !== last.events) {

@@ -13,7 +13,7 @@ import { RecordingChooser } from '../choices/recording-chooser.ts';
 import { ReplayingChooser } from '../choices/replaying-chooser.ts';
 import type { Choice, Span } from '../choices/schedule.ts';
 import { isSameFailure, type RunOutcome, type Violation } from '../outcome.ts';
-import { isOfProgress, ProgressControl } from './progress-control.ts';
+import { isProgressFailure, ProgressControl } from './progress-control.ts';
 import type { Runnable } from './runnable.ts';
 import { ShrinkBudget } from './shrink-budget.ts';
 
@@ -41,7 +41,7 @@ export async function shrink(
 interface Candidate {
   readonly spans: readonly Span[];
   /** How many leading spans may have their choices reset. For a progress failure, those before the fault-free phase. */
-  readonly wild: number;
+  readonly resettable: number;
   readonly outcome: RunOutcome;
   readonly violation: Violation;
 }
@@ -62,7 +62,7 @@ class Shrinker {
 
   async begin(spans: readonly Span[]): Promise<boolean> {
     this.#best = await this.#replay(spans);
-    if (this.#best !== undefined && isOfProgress(this.#failure))
+    if (this.#best !== undefined && isProgressFailure(this.#failure))
       this.#control = await ProgressControl.of(this.#runnable, this.#best.spans);
     return this.#best !== undefined;
   }
@@ -71,9 +71,9 @@ class Shrinker {
     for (let before = this.#size(); ; before = this.#size()) {
       await this.#leaveOutCascades();
       await this.#leaveOutEvents();
-      await this.#tameSpans();
+      await this.#resetSpans();
       await this.#moveForward();
-      await this.#tameChoices();
+      await this.#resetChoices();
       const after = this.#size();
       if (!isSmaller(after, before) || this.#isSpent) break;
     }
@@ -109,14 +109,15 @@ class Shrinker {
 
   #leaveOutEvents(): Promise<void> {
     const isConcerned = (span: Span): boolean => this.#mayLeaveOut(span);
-    const atOnce = this.#control === undefined ? Math.ceil(this.#kept.spans.filter(isConcerned).length / 2) : undefined;
-    return this.#change(isConcerned, (span) => ({ ...span, choices: [], skipped: true }), undefined, atOnce);
+    const chunkMax =
+      this.#control === undefined ? Math.ceil(this.#kept.spans.filter(isConcerned).length / 2) : undefined;
+    return this.#change(isConcerned, (span) => ({ ...span, choices: [], skipped: true }), undefined, chunkMax);
   }
 
-  #tameSpans(): Promise<void> {
+  #resetSpans(): Promise<void> {
     const isConcerned = ({ choices }: Span): boolean => choices.some(({ value }) => value > 0);
-    const atOnce = this.#control === undefined ? 1 : Number.POSITIVE_INFINITY;
-    return this.#change(isConcerned, (span) => ({ ...span, choices: [] }), this.#kept.wild, atOnce);
+    const chunkMax = this.#control === undefined ? 1 : Number.POSITIVE_INFINITY;
+    return this.#change(isConcerned, (span) => ({ ...span, choices: [] }), this.#kept.resettable, chunkMax);
   }
 
   /**
@@ -127,12 +128,12 @@ class Shrinker {
     isConcerned: (span: Span) => boolean,
     change: (span: Span) => Span,
     spansMax?: number,
-    atOnce = Number.POSITIVE_INFINITY,
+    chunkMax = Number.POSITIVE_INFINITY,
   ): Promise<void> {
     const concerned = () => this.#kept.spans.slice(0, spansMax).filter(isConcerned);
     const count = () => concerned().length;
     for (
-      let length = Math.min(count(), atOnce);
+      let length = Math.min(count(), chunkMax);
       length >= 1 && !this.#isSpent;
       length = length === 1 ? 0 : Math.ceil(length / 2)
     ) {
@@ -150,12 +151,12 @@ class Shrinker {
    * needed.
    */
   async #moveForward(): Promise<void> {
-    for (let index = 1; index < this.#kept.wild && !this.#isSpent; index++) {
+    for (let index = 1; index < this.#kept.resettable && !this.#isSpent; index++) {
       const length = this.#kept.spans[index]?.choices.length ?? 0;
       for (let at = 0; at < length && !this.#isSpent; at++) {
         const choice = this.#kept.spans[index]?.choices[at];
         if (choice === undefined || choice.value === 0) continue;
-        const earlier = tamePlaces(this.#kept.spans, index, choice);
+        const earlier = defaultPositions(this.#kept.spans, index, choice);
         // Try the earliest position first, then bisect toward the current one.
         for (let place = 0; place < earlier.length && !this.#isSpent; place = Math.ceil((place + earlier.length) / 2))
           if (await this.#try(moved(this.#kept.spans, [index, at], earlier[place] as Place))) break;
@@ -163,15 +164,15 @@ class Shrinker {
     }
   }
 
-  async #tameChoices(): Promise<void> {
-    for (let index = 0; index < this.#kept.wild && !this.#isSpent; index++) {
+  async #resetChoices(): Promise<void> {
+    for (let index = 0; index < this.#kept.resettable && !this.#isSpent; index++) {
       const length = this.#kept.spans[index]?.choices.length ?? 0;
-      for (let at = 0; at < length && !this.#isSpent; at++) await this.#tameChoice(index, at);
+      for (let at = 0; at < length && !this.#isSpent; at++) await this.#resetChoice(index, at);
     }
   }
 
   /** Tries 0 first, then bisects toward the current value. */
-  async #tameChoice(index: number, at: number): Promise<void> {
+  async #resetChoice(index: number, at: number): Promise<void> {
     const current = () => this.#kept.spans[index]?.choices[at]?.value ?? 0;
     if (current() === 0) return;
     for (let value = 0; value < current() && !this.#isSpent; value = Math.ceil((value + current()) / 2)) {
@@ -185,11 +186,11 @@ class Shrinker {
    * All choices with the same label are maximized together, because changing only one has little effect.
    */
   async #slowCalm(): Promise<void> {
-    const { spans, wild } = this.#kept;
-    const labels = new Set(spans.slice(wild).flatMap(({ choices }) => choices.map(({ label }) => label)));
+    const { spans, resettable } = this.#kept;
+    const labels = new Set(spans.slice(resettable).flatMap(({ choices }) => choices.map(({ label }) => label)));
     for (const label of labels) {
       if (this.#isSpent) return;
-      const { spans: kept, wild: first } = this.#kept;
+      const { spans: kept, resettable: first } = this.#kept;
       await this.#try(kept.map((span, index) => (index < first ? span : slowed(span, label))));
     }
   }
@@ -209,8 +210,8 @@ class Shrinker {
     const { violation } = outcome;
     if (violation === undefined || !isSameFailure(violation, this.#failure)) return undefined;
     const kept = recorder.spans;
-    const wild = isOfProgress(violation) ? spansBeforeCalm(kept, outcome) : kept.length;
-    return { spans: kept, wild, outcome, violation };
+    const resettable = isProgressFailure(violation) ? spansBeforeCalm(kept, outcome) : kept.length;
+    return { spans: kept, resettable, outcome, violation };
   }
 
   #size(): Size {
@@ -219,21 +220,21 @@ class Shrinker {
 }
 
 /** Compared in order: event count, size of the non-default choices, how late they come, and fault-free event count. */
-type Size = readonly [events: number, wildness: number, lateness: number, waiting: number];
+type Size = readonly [events: number, weight: number, lateness: number, waiting: number];
 
-function sizeOf({ spans, wild, outcome, violation }: Candidate): Size {
-  const ofProgress = isOfProgress(violation);
-  let wildness = 0;
+function sizeOf({ spans, resettable, outcome, violation }: Candidate): Size {
+  const ofProgress = isProgressFailure(violation);
+  let weight = 0;
   let lateness = 0;
-  for (const [place, { choices }] of spans.slice(0, wild).entries()) {
+  for (const [place, { choices }] of spans.slice(0, resettable).entries()) {
     for (const { value, n } of choices) {
       if (value === 0) continue;
-      wildness += 1 + value / n;
+      weight += 1 + value / n;
       if (ofProgress) lateness += place;
     }
   }
   const waiting = ofProgress ? outcome.calmEvents : 0;
-  return [violation.events - waiting, wildness, lateness, waiting];
+  return [violation.events - waiting, weight, lateness, waiting];
 }
 
 /** The count includes the setup span. */
@@ -252,7 +253,7 @@ function isSmaller(a: Size, b: Size): boolean {
 type Place = readonly [span: number, at: number];
 
 /** Returns the earlier positions at which the same decision had its default value. */
-function tamePlaces(spans: readonly Span[], before: number, { label, n }: Choice): Place[] {
+function defaultPositions(spans: readonly Span[], before: number, { label, n }: Choice): Place[] {
   return spans
     .slice(0, before)
     .flatMap(({ choices }, span) =>

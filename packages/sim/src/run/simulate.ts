@@ -7,9 +7,9 @@ import { assertOption } from '@troupe/protocol';
 import * as Comlink from 'comlink';
 import { SEEDS_MAX } from '../choices/random-chooser.ts';
 import type { Schedule } from '../choices/schedule.ts';
-import { refuseDefinition } from '../definition.ts';
+import { rethrowDefinitionError } from '../definition.ts';
 import { simError } from '../errors.ts';
-import { nothingBut, type RunOutcome } from '../outcome.ts';
+import { outcomeWithoutEvents, type RunOutcome } from '../outcome.ts';
 import type { TracedEvent } from '../trace.ts';
 import { fatalViolation, loadFailure } from './fatal-violation.ts';
 import { Fatal, Sandbox } from './sandbox.ts';
@@ -114,7 +114,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   };
   await Promise.all(sandboxes.map(work));
   const result = found as Found | undefined;
-  refuseDefinition(result?.violation);
+  rethrowDefinitionError(result?.violation);
   const shown = await shrinkFound(result, options, cut);
   return { name: about.name, tally, ...shown, isCut: signal?.aborted === true };
 }
@@ -147,12 +147,12 @@ export async function replayInSandbox(
     );
   try {
     const replayed = await sandbox.call((worker) => worker.replay(schedule.spans));
-    refuseDefinition(replayed.outcome.violation);
+    rethrowDefinitionError(replayed.outcome.violation);
     return replayed;
   } catch (error) {
     if (!(error instanceof Fatal)) throw error;
     const violation = fatalViolation(error, error.label, options);
-    return { outcome: nothingBut(violation), trace: [] };
+    return { outcome: outcomeWithoutEvents(violation), trace: [] };
   }
 }
 

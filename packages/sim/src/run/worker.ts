@@ -10,10 +10,10 @@ import { ReplayingChooser } from '../choices/replaying-chooser.ts';
 import type { Span } from '../choices/schedule.ts';
 import type { ExplorationReport } from '../explore/report.ts';
 import { guardCores } from '../guards/core-code.ts';
-import { neverBegun, type RunOutcome, type Violation } from '../outcome.ts';
+import { type RunOutcome, setupFailure, type Violation } from '../outcome.ts';
 import { type TracedEvent, Tracer } from '../trace.ts';
 import { firstDifference, nondeterministic } from './determinism.ts';
-import { logsToLeave, quietly } from './logs.ts';
+import { flushLogs, quietly } from './logs.ts';
 import { Pulse, PulsingChooser } from './pulse.ts';
 import type { ExploreBounds, ExploreWatch, Runnable } from './runnable.ts';
 import { type Found, runSeeds, type Tally } from './seeds.ts';
@@ -93,9 +93,9 @@ async function runnable(): Promise<Runnable> {
     run(chooser: Chooser, tracer) {
       try {
         const running = inner.run(new PulsingChooser(chooser, pulse, isCareful), tracer);
-        return running instanceof Promise ? running.catch(neverBegun) : running;
+        return running instanceof Promise ? running.catch(setupFailure) : running;
       } catch (error) {
-        return neverBegun(error);
+        return setupFailure(error);
       }
     },
   };
@@ -104,7 +104,7 @@ async function runnable(): Promise<Runnable> {
 async function replay(spans: readonly Span[]) {
   const tracer = new Tracer();
   const outcome = await (await runnable()).run(new ReplayingChooser(spans), tracer);
-  await logsToLeave();
+  await flushLogs();
   return { outcome, trace: tracer.events };
 }
 
@@ -128,7 +128,7 @@ async function shrinkSeed(
 }
 
 /** Waits one turn of the event loop, so that an unhandled rejection kills this thread before it answers. */
-function rejectionsToCount(): Promise<void> {
+function awaitUnhandledRejections(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve));
 }
 
@@ -163,8 +163,8 @@ const worker: SimulationWorker = {
         onProgress: (progress: Parameters<typeof onProgress>[0]) => void onProgress(progress),
       };
       const report = await explore(options, watch);
-      await rejectionsToCount();
-      await logsToLeave();
+      await awaitUnhandledRejections();
+      await flushLogs();
       return report;
     } catch (error) {
       return failed(error);
@@ -172,8 +172,8 @@ const worker: SimulationWorker = {
   },
   async run(from, to) {
     const result = await runSeeds(await runnable(), from, to, strategy, (seed) => pulse.seed(seed));
-    await rejectionsToCount();
-    await logsToLeave();
+    await awaitUnhandledRejections();
+    await flushLogs();
     return result;
   },
   async shrink(seed, onProgress) {

@@ -81,7 +81,7 @@ export function layOut(
   trace: readonly TracedEvent[],
   { eventsMax, unit = 'tick', shown = 'end' }: LayoutOptions,
 ): SpaceTime {
-  const telling = trace.filter(tellsSomething);
+  const telling = trace.filter(isVisible);
   const idle = idleIn(telling);
   const told = telling.filter(({ node }) => node === undefined || !idle.has(node));
   const lanes = lanesOf(told);
@@ -117,7 +117,7 @@ export function layOut(
 }
 
 /** Hides client and simulator events unless they send or output something. */
-function tellsSomething(event: TracedEvent): boolean {
+function isVisible(event: TracedEvent): boolean {
   const isAside = event.node === undefined && event.kind !== 'fault';
   return !isAside || event.sent.length > 0 || event.told.length > 0;
 }

@@ -1,7 +1,7 @@
 /** The text beside the lanes of a terminal diagram: the event, its messages and outputs, and its state changes. */
 import type { TracedSend } from '../trace.ts';
 import type { Moment } from './layout.ts';
-import { cut, harmless, widthOf } from './plain-text.ts';
+import { cut, sanitize, widthOf } from './plain-text.ts';
 import type { StateChange } from './state-changes.ts';
 
 /** The number of changed fields listed. Further changes are only counted. */
@@ -27,13 +27,13 @@ export function momentText(
   const { event, lane } = first;
   const names = moments.map(({ event: { node } }) => node ?? '').join(', ');
   const says = saysOf(first);
-  if (lane === undefined) return [style(BOLD, cut(harmless(says), width))];
+  if (lane === undefined) return [style(BOLD, cut(sanitize(says), width))];
   const room = Math.max(1, width - widthOf(names) - 1);
   const code = event.life === 'crash' ? `${BOLD};${RED}` : '';
-  const text = cut(harmless(says), room);
-  const lines = [`${style(`${BOLD};${colourOf(lane)}`, harmless(names))} ${code === '' ? text : style(code, text)}`];
+  const text = cut(sanitize(says), room);
+  const lines = [`${style(`${BOLD};${colourOf(lane)}`, sanitize(names))} ${code === '' ? text : style(code, text)}`];
   const add = (line: string, style_?: string) => {
-    const short = cut(harmless(line), width);
+    const short = cut(sanitize(line), width);
     lines.push(style_ === undefined ? short : style(style_, short));
   };
   for (const { to, text: message, fate } of grouped(event.sent))

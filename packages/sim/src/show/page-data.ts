@@ -1,6 +1,6 @@
 /** The data embedded in the HTML page for its script: events, causal links and state changes, with size limits. */
 import type { Moment, SpaceTime } from './layout.ts';
-import { cut, harmless } from './plain-text.ts';
+import { cut, sanitize } from './plain-text.ts';
 
 /** Longer texts and names are truncated. */
 const TEXT_MAX = 400;
@@ -102,5 +102,5 @@ function stateBefore(moment: Moment | undefined): (readonly [string, string])[] 
 function short(text: string): string;
 function short(text: string | undefined): string | null;
 function short(text: string | undefined): string | null {
-  return text === undefined ? null : cut(harmless(text), TEXT_MAX);
+  return text === undefined ? null : cut(sanitize(text), TEXT_MAX);
 }

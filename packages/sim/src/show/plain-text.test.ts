@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { cut, embedJson, escapeMarkup, harmless, widthOf } from './plain-text.ts';
+import { cut, embedJson, escapeMarkup, sanitize, widthOf } from './plain-text.ts';
 
 describe('text of messages', () => {
   it('is reduced to one line without control characters', () => {
-    expect(harmless('a\u001b[31mb\u0007 \r\n c\td\u202e')).toBe('a\\u001b[31mb\\u0007 ↵ c d\\u202e');
+    expect(sanitize('a\u001b[31mb\u0007 \r\n c\td\u202e')).toBe('a\\u001b[31mb\\u0007 ↵ c d\\u202e');
   });
 
   it('cannot inject markup or escape from an attribute', () => {

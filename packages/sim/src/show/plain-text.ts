@@ -5,7 +5,7 @@ import { eastAsianWidth } from 'get-east-asian-width';
 const UNSEEN = /[\p{Cc}\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu;
 
 /** Converts text to one line and escapes the characters that a terminal would interpret. */
-export function harmless(text: string): string {
+export function sanitize(text: string): string {
   return text
     .replaceAll(/\s*[\r\n]+\s*/g, ' ↵ ')
     .replaceAll('\t', ' ')
@@ -46,7 +46,7 @@ function graphemeWidth(grapheme: string): number {
 
 /** Escapes text for HTML and SVG content or quoted attributes, and replaces characters that XML forbids. */
 export function escapeMarkup(text: string): string {
-  return harmless(text)
+  return sanitize(text)
     .toWellFormed()
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')

@@ -2,7 +2,7 @@
 import { CHARACTER, DOT_RADIUS, Geometry, type Point, ROW_HEIGHT } from './geometry.ts';
 import type { Arrow, Moment, SpaceTime } from './layout.ts';
 import { DIAGRAM_STYLE } from './page-style.ts';
-import { cut, escapeMarkup, harmless, widthOf } from './plain-text.ts';
+import { cut, escapeMarkup, sanitize, widthOf } from './plain-text.ts';
 
 /** Lanes cycle through this many colors. */
 export const LANE_COLOURS_COUNT = 8;
@@ -105,7 +105,7 @@ class SvgDrawing {
     const isLeft = (arrow.fromLane ?? 0) > arrow.toLane;
     const x = round(at.x + (isLeft ? -9 : 9));
     const most = Math.max(6, Math.floor((this.#at.spacing * 0.5) / CHARACTER));
-    const text = escapeMarkup(cut(harmless(arrow.text), most));
+    const text = escapeMarkup(cut(sanitize(arrow.text), most));
     const cross = `<path class="cross" d="M${round(at.x - 5)} ${round(at.y - 5)}l10 10m0 -10l-10 10"/>`;
     return `${cross}<text class="fate${isLeft ? ' left' : ''}" x="${x}" y="${round(at.y + 4)}">${text}</text>`;
   }
@@ -152,7 +152,7 @@ class SvgDrawing {
   /** Draws a labeled line across all lanes. */
   #band(y: number, says: string): string {
     const { left, width } = this.#at;
-    const text = cut(harmless(says), Math.floor((width - left - 40) / CHARACTER));
+    const text = cut(sanitize(says), Math.floor((width - left - 40) / CHARACTER));
     const middle = (left + width) / 2;
     const half = widthOf(text) * (CHARACTER / 2) + 14;
     return [
@@ -165,7 +165,7 @@ class SvgDrawing {
 
 /** Draws a label with its first word in bold and the rest in a lighter style. */
 function label(text: string, x: number, y: number, side: 'left' | 'right', most: number): string {
-  const short = cut(harmless(text), most);
+  const short = cut(sanitize(text), most);
   const space = short.indexOf(' ');
   const [word, rest] = space < 0 ? [short, ''] : [short.slice(0, space), short.slice(space)];
   const more = rest === '' ? '' : `<tspan class="rest">${escapeMarkup(rest)}</tspan>`;

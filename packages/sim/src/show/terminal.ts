@@ -5,7 +5,7 @@
 import { Canvas, DOTTED, GONE, type Ink } from './canvas.ts';
 import { type Arrow, layOut, type Moment, type SpaceTime } from './layout.ts';
 import { BOLD, DIM, momentText, RED, type Style } from './moment-text.ts';
-import { cut, harmless, widthOf } from './plain-text.ts';
+import { cut, sanitize, widthOf } from './plain-text.ts';
 import { type Story, shownOf } from './story.ts';
 import { type Columns, candidates, columnsFor } from './tracks.ts';
 
@@ -54,13 +54,13 @@ export function drawForTerminal(story: Story, options: TerminalOptions = {}): st
   const diagram = layOut(story.events, { eventsMax, unit: story.unit, shown: shownOf(story) });
   const style = (code: string, text: string) => (isColoured && text !== '' ? `\u001b[${code}m${text}\u001b[0m` : text);
   const drawing = new Drawing(diagram, columns, style);
-  const lines = [style(BOLD, cut(harmless(story.title), columns)), '', ...drawing.lines()];
+  const lines = [style(BOLD, cut(sanitize(story.title), columns)), '', ...drawing.lines()];
   if (story.verdict !== undefined) {
     const { kind, property, message, at } = story.verdict;
-    const verdict = harmless(`✗ ${diagram.unit} ${at}: ${kind} '${property}': ${message}`);
+    const verdict = sanitize(`✗ ${diagram.unit} ${at}: ${kind} '${property}': ${message}`);
     lines.push('', ...wrap(verdict, columns).map((line) => style(`${BOLD};${RED}`, line)));
   }
-  if (story.command !== undefined) lines.push('', style(DIM, `  ${harmless(story.command)}`));
+  if (story.command !== undefined) lines.push('', style(DIM, `  ${sanitize(story.command)}`));
   return `${lines.map((line) => line.trimEnd()).join('\n')}\n`;
 }
 
@@ -146,7 +146,7 @@ class Drawing {
     for (const [lane, name] of this.#diagram.lanes.entries()) {
       const at = lanes[lane] as number;
       const room = (lanes[lane + 1] ?? at + 12) - at - 1;
-      const text = cut(harmless(name), Math.max(1, room));
+      const text = cut(sanitize(name), Math.max(1, room));
       head += ' '.repeat(Math.max(0, at - width)) + this.#style(`${BOLD};${colourOf(lane)}`, text);
       width = at + widthOf(text);
     }

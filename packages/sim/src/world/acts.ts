@@ -1,7 +1,7 @@
 /** Named events that the simulator itself causes, such as faults. */
 import type { NodeId } from '@troupe/protocol';
 import type { EventDescription } from '../trace.ts';
-import { WorldEvent } from './agenda.ts';
+import { WorldEvent } from './event-queue.ts';
 
 /** A fault, or the end of one. The shrinker may skip it. */
 export class FaultAct extends WorldEvent {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { tameChooser } from '../choices/chooser.ts';
+import { defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';
 import { Buggify } from './buggify.ts';
 import { World } from './world.ts';
@@ -32,7 +32,7 @@ describe('buggify', () => {
   });
 
   it('never returns true with default choices or in the fault-free phase', () => {
-    const tame = new Buggify(new World(tameChooser));
+    const tame = new Buggify(new World(defaultChooser));
     expect(tame.ask('x')).toBe(false);
     const wild = new Buggify(new World({ choose: (_label, n) => n - 1, begin: () => true }));
     expect(wild.ask('x')).toBe(true);

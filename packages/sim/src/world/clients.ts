@@ -8,9 +8,9 @@ import { simError } from '../errors.ts';
 import { threw } from '../outcome.ts';
 import type { ClientWorld } from '../simulation.ts';
 import type { EventDescription } from '../trace.ts';
-import { WorldEvent } from './agenda.ts';
+import { checkChoiceCount } from './choice-count.ts';
 import type { CoreNode } from './core-node.ts';
-import { mustBeWays } from './ways.ts';
+import { WorldEvent } from './event-queue.ts';
 import type { World } from './world.ts';
 
 class ClientAct extends WorldEvent {
@@ -99,7 +99,7 @@ export class Clients<S extends CoreShape> {
         return requestId;
       },
       choose: (label, n) => {
-        mustBeWays(n);
+        checkChoiceCount(n);
         return world.choose(label, n);
       },
     };

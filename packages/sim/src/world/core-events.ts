@@ -2,8 +2,8 @@
 import type { Brand, CoreShape, NodeId, RequestId } from '@troupe/protocol';
 import { simError } from '../errors.ts';
 import type { EventDescription } from '../trace.ts';
-import { WorldEvent } from './agenda.ts';
 import type { CoreNode } from './core-node.ts';
+import { WorldEvent } from './event-queue.ts';
 import type { Lane } from './links.ts';
 import { kindOf, textOf, wholeTextOf } from './message-text.ts';
 

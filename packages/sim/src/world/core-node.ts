@@ -20,10 +20,10 @@ import { DELAY } from '../choices/priority-chooser.ts';
 import type { DiskFaults } from '../faults.ts';
 import type { NodeView, Occurrence } from '../view.ts';
 import { InternalAct } from './acts.ts';
-import type { WorldEvent } from './agenda.ts';
 import type { Buggify } from './buggify.ts';
 import { Applied, DiskWrite, RequestArrival, Timeout } from './core-events.ts';
-import { askMachine, mustStandAlone } from './machine.ts';
+import type { WorldEvent } from './event-queue.ts';
+import { applyCommand, rejectLowerLayerRequest } from './machine.ts';
 import type { NodeClock } from './node-clock.ts';
 import type { World } from './world.ts';
 
@@ -94,7 +94,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     apply: (command, token) => this.#apply(command, token),
     reply: (id, reply) => this.#setup.observe({ kind: 'reply', node: this.id, id, reply }),
     indicate: (indication) => this.#setup.observe({ kind: 'indication', node: this.id, indication }),
-    request: () => mustStandAlone(this.#setup.core),
+    request: () => rejectLowerLayerRequest(this.#setup.core),
   };
 
   constructor(setup: CoreNodeSetup<S>) {
@@ -174,11 +174,11 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   calm(): void {
     this.isDiskFull = false;
     this.#disk = { ...this.#disk, failurePerMille: 0 };
-    this.quicken();
+    this.resetSpeed();
   }
 
   /** Makes the node neither slow nor busy. */
-  quicken(): void {
+  resetSpeed(): void {
     this.stepTicks = 0;
     this.freeAt = this.world.now;
     if (this.#backlog.length > 0 && !this.#isHeld) this.#wakeLater();
@@ -308,7 +308,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
       this.#machine,
       'the simulation to define a machine, because its core applies commands',
     );
-    const result = askMachine(machine, command);
+    const result = applyCommand(machine, command);
     this.#setup.observe({ kind: 'applied', node: this.id, command, result });
     if (token !== undefined) this.world.at(this.world.now, new Applied(this, token, result));
   }

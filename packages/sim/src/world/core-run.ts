@@ -6,8 +6,8 @@ import { type CoreShape, type NodeId, nodeId, RequestNumbers, type Ticks } from 
 import type { Chooser } from '../choices/chooser.ts';
 import { simError } from '../errors.ts';
 import { coreCode } from '../guards/core-code.ts';
-import { Judge } from '../judge.ts';
 import { type RunOutcome, threw, type Violation, violationOf } from '../outcome.ts';
+import { PropertyChecker } from '../property-checker.ts';
 import type { Simulation } from '../simulation.ts';
 import { type DrawnFaults, drawFaults, faultBounds } from '../swarm.ts';
 import { asynchronous, type SystemModel } from '../system-model.ts';
@@ -15,6 +15,7 @@ import type { Tracer } from '../trace.ts';
 import type { Occurrence, View } from '../view.ts';
 import { Buggify } from './buggify.ts';
 import { type Adversary, type AdversaryContext, SEEN_MAX, type Sent } from './byzantine.ts';
+import { checkChoiceCount } from './choice-count.ts';
 import { Clients } from './clients.ts';
 import { Delivery, OrderedDelivery } from './core-events.ts';
 import { CoreNode } from './core-node.ts';
@@ -22,7 +23,6 @@ import { FaultInjector } from './fault-injector.ts';
 import { Links } from './links.ts';
 import { fieldsOf, textOf, wholeTextOf } from './message-text.ts';
 import { NodeClock, outwards } from './node-clock.ts';
-import { mustBeWays } from './ways.ts';
 import { World } from './world.ts';
 
 /** The default length of each phase, in ticks. */
@@ -40,7 +40,7 @@ export class CoreRun<S extends CoreShape, O> {
   readonly #byzantine = new Map<CoreNode<S>, Sent<S>[]>();
   readonly #links: Links;
   readonly #injector: FaultInjector<S>;
-  readonly #judge: Judge<View<S, O>>;
+  readonly #checker: PropertyChecker<View<S, O>>;
   readonly #clients: Clients<S>;
   readonly #requests = new RequestNumbers();
   readonly #observed: O;
@@ -76,7 +76,7 @@ export class CoreRun<S extends CoreShape, O> {
         return world.now as Ticks;
       },
     };
-    this.#judge = new Judge<View<S, O>>(view, simulation, tracer && (() => this.#print()));
+    this.#checker = new PropertyChecker<View<S, O>>(view, simulation, tracer && (() => this.#print()));
   }
 
   run(): RunOutcome {
@@ -84,7 +84,7 @@ export class CoreRun<S extends CoreShape, O> {
     try {
       this.#start();
       this.#play();
-      this.#judge.close();
+      this.#checker.close();
     } catch (error) {
       violation = this.#violation(error);
     }
@@ -94,7 +94,7 @@ export class CoreRun<S extends CoreShape, O> {
       calmEvents: this.#world.events - (this.#eventsUnderFaults ?? this.#world.events),
       ticks: this.#world.now,
       hash: this.#world.hash,
-      reached: this.#judge.reached,
+      reached: this.#checker.reached,
       faults: { ...Object.fromEntries(this.#injector.counts), ...this.#chanceFaults() },
     };
   }
@@ -105,7 +105,7 @@ export class CoreRun<S extends CoreShape, O> {
       node.start();
       if (this.#world.tracer !== undefined) this.#traceState(this.#world.tracer);
     }
-    this.#look();
+    this.#checkEvent();
     this.#clients.start(this.#simulation.clients);
     this.#injector.start();
   }
@@ -114,13 +114,13 @@ export class CoreRun<S extends CoreShape, O> {
     const { safetyTicks = PHASE_TICKS, livenessTicks = PHASE_TICKS, eventually } = this.#simulation;
     const world = this.#world;
     const { tracer } = world;
-    const isCalmToCome = eventually !== undefined || this.#judge.hasFinally;
+    const isCalmToCome = eventually !== undefined || this.#checker.hasFinally;
     // Postponed events happen when the fault-free phase begins. In a run without that phase, they never happen.
     const latest = isCalmToCome ? safetyTicks + 1 : Number.POSITIVE_INFINITY;
     world.lateUntil = Math.min(latest, lateUntil(this.#simulation.model ?? asynchronous));
     while (world.step(safetyTicks)) {
       if (tracer !== undefined) this.#traceState(tracer);
-      this.#look();
+      this.#checkEvent();
     }
     if (!isCalmToCome) return;
     world.now = Math.max(world.now, safetyTicks);
@@ -131,17 +131,17 @@ export class CoreRun<S extends CoreShape, O> {
     world.calm();
     const end = safetyTicks + livenessTicks;
     // With `finally` properties, run the whole phase, so that operations started late have time to complete.
-    while ((!this.#judge.awaitProgress() || this.#judge.hasFinally) && world.step(end)) {
+    while ((!this.#checker.awaitProgress() || this.#checker.hasFinally) && world.step(end)) {
       if (tracer !== undefined) this.#traceState(tracer);
-      this.#look();
+      this.#checkEvent();
     }
-    this.#judge.demandProgress(livenessTicks);
+    this.#checker.demandProgress(livenessTicks);
   }
 
   /** Runs the checks that follow each event. */
-  #look(): void {
-    coreCode.mustBeThrough();
-    this.#judge.look();
+  #checkEvent(): void {
+    coreCode.assertNoBreach();
+    this.#checker.checkEvent();
   }
 
   #drawNodes(): NodeId[] {
@@ -179,7 +179,7 @@ export class CoreRun<S extends CoreShape, O> {
   #drawOption(label: string, n: number): number {
     const drawn = this.#drawnOptions.get(label);
     if (drawn === undefined) {
-      mustBeWays(n);
+      checkChoiceCount(n);
       const value = this.#world.choose(`option ${label}`, n);
       this.#drawnOptions.set(label, { n, value });
       return value;
@@ -215,7 +215,7 @@ export class CoreRun<S extends CoreShape, O> {
       nodes: this.#nodes.map(({ id }) => id),
       seen,
       choose: (label, n) => {
-        mustBeWays(n);
+        checkChoiceCount(n);
         return this.#world.choose(label, n);
       },
     };

@@ -132,7 +132,7 @@ export class FaultInjector<S extends CoreShape> {
   #stabilise(): void {
     for (const node of this.#nodes) {
       node.release();
-      node.quicken();
+      node.resetSpeed();
     }
   }
 
@@ -158,21 +158,21 @@ export class FaultInjector<S extends CoreShape> {
       this.#partition();
       return;
     }
-    const candidates = this.#nodes.filter((node) => this.#mayBefall(kind, node));
+    const candidates = this.#nodes.filter((node) => this.#canInject(kind, node));
     if (candidates.length === 0) return;
     const node = candidates[this.#world.choose('fault node', candidates.length)] as CoreNode<S>;
-    const begin = new FaultAct(kind, node.id, () => this.#afflict(kind, node));
+    const begin = new FaultAct(kind, node.id, () => this.#inject(kind, node));
     this.#world.at(this.#world.now, begin);
   }
 
-  #mayBefall(kind: FaultKind, node: CoreNode<S>): boolean {
+  #canInject(kind: FaultKind, node: CoreNode<S>): boolean {
     if (this.#isOver || !node.isUp) return false;
     if (FAILURES.has(kind)) return !this.#faulty.has(node) && this.#faulty.size < this.#faultyMax;
     return kind !== 'pause' || !node.isHeld;
   }
 
-  #afflict(kind: Exclude<FaultKind, 'partition'>, node: CoreNode<S>): void {
-    if (!this.#mayBefall(kind, node)) return;
+  #inject(kind: Exclude<FaultKind, 'partition'>, node: CoreNode<S>): void {
+    if (!this.#canInject(kind, node)) return;
     if (kind !== 'crash in a write') this.#count(kind);
     switch (kind) {
       case 'crash':
@@ -183,7 +183,7 @@ export class FaultInjector<S extends CoreShape> {
         node.onWrite = () => {
           const at = this.#world.now + this.#world.choose('crash in a write', IN_WRITE_MAX);
           const crash = () => {
-            if (!this.#mayBefall('crash', node)) return;
+            if (!this.#canInject('crash', node)) return;
             this.#count(kind);
             this.#crash(node);
           };

@@ -1,6 +1,6 @@
 import type { Ticks } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
-import { tameChooser } from '../choices/chooser.ts';
+import { defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';
 import { type LinkFaults, NO_FAULTS } from '../faults.ts';
 import { asynchronous, partiallySynchronous, type SystemModel } from '../system-model.ts';
@@ -29,7 +29,7 @@ describe('links', () => {
   });
 
   it('lose and delay nothing with default choices', () => {
-    const world = new World(tameChooser);
+    const world = new World(defaultChooser);
     const faults = { ...NO_FAULTS.links, lossPerMille: 999, duplicatePerMille: 999, delayMax: 50 as Ticks };
     const tame = new Links(world, names, asynchronous, faults, 'long-tailed');
     expect([tame.isLost(0, 1), tame.isDuplicated(0, 1), tame.arrival(0, 1)]).toEqual([false, false, 1]);

@@ -6,7 +6,7 @@ import { DELAY } from '../choices/priority-chooser.ts';
 import type { LinkFaults } from '../faults.ts';
 import type { DelaySpread } from '../swarm.ts';
 import type { SystemModel } from '../system-model.ts';
-import type { WorldEvent } from './agenda.ts';
+import type { WorldEvent } from './event-queue.ts';
 import type { World } from './world.ts';
 
 /** The maximum message delay in the fault-free phase, in ticks. */

@@ -3,7 +3,7 @@ import { simError } from '../errors.ts';
 import { threw } from '../outcome.ts';
 
 /** Applies a command. The state machine is test code. @throws TROUPE_SIM_THREW if it throws. */
-export function askMachine<C, R>(machine: (command: C) => R, command: C): R {
+export function applyCommand<C, R>(machine: (command: C) => R, command: C): R {
   try {
     return machine(command);
   } catch (error) {
@@ -12,7 +12,7 @@ export function askMachine<C, R>(machine: (command: C) => R, command: C): R {
 }
 
 /** Rejects a core's request to a lower layer that does not exist. @throws TROUPE_SIM_DEFINITION */
-export function mustStandAlone({ name }: { readonly name: string }): never {
+export function rejectLowerLayerRequest({ name }: { readonly name: string }): never {
   throw simError(
     'TROUPE_SIM_DEFINITION',
     `Core ${name} sent a request to a lower layer, but the simulation has none. Stack the core on the layer it needs.`,

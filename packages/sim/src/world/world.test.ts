@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { type Chooser, tameChooser } from '../choices/chooser.ts';
+import { type Chooser, defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';
-import { Agenda, WorldEvent } from './agenda.ts';
+import { TimeOrderedQueue, WorldEvent } from './event-queue.ts';
 import { World } from './world.ts';
 
 class Note extends WorldEvent {
@@ -35,22 +35,22 @@ describe('the event queue', () => {
   it('matches a stable sort by time under interleaved adds and takes', () => {
     for (let seed = 0; seed < 200; seed++) {
       const chooser = new RandomChooser(seed);
-      const agenda = new Agenda();
+      const queue = new TimeOrderedQueue();
       const naive: WorldEvent[] = [];
       for (let i = 0; i < 100; i++) {
         if (chooser.choose('take', 3) === 0) {
           naive.sort((a, b) => a.at - b.at);
-          expect(agenda.first).toBe(naive[0]);
-          expect(agenda.take()).toBe(naive.shift());
+          expect(queue.first).toBe(naive[0]);
+          expect(queue.take()).toBe(naive.shift());
         } else {
           const event = new Note(String(i), () => {});
-          agenda.add(chooser.choose('at', 8), event);
+          queue.add(chooser.choose('at', 8), event);
           naive.push(event);
         }
       }
       naive.sort((a, b) => a.at - b.at);
-      for (const event of naive) expect(agenda.take()).toBe(event);
-      expect(agenda.first).toBeUndefined();
+      for (const event of naive) expect(queue.take()).toBe(event);
+      expect(queue.first).toBeUndefined();
     }
   });
 });
@@ -61,7 +61,7 @@ describe('a world', () => {
 
   it('runs due events by time and then by scheduling order, except cancelled ones', () => {
     log.length = 0;
-    const world = new World(tameChooser);
+    const world = new World(defaultChooser);
     const cancelled = note('cancelled');
     world.at(5, note('b'));
     world.at(3, note('a'));
@@ -76,7 +76,7 @@ describe('a world', () => {
   });
 
   it('never schedules an event in the past', () => {
-    const world = new World(tameChooser);
+    const world = new World(defaultChooser);
     world.at(5, new Note('a', () => world.at(2, note('b'))));
     while (world.step(10));
     expect(world.now).toBe(5);
@@ -106,7 +106,7 @@ describe('a world', () => {
   });
 
   it('names the event that stalls virtual time', () => {
-    const world = new World(tameChooser);
+    const world = new World(defaultChooser);
     const again = () => world.at(world.now, new Note('n1 timeout tick', again));
     world.at(3, new Note('first', again));
     expect(() => {
@@ -128,8 +128,8 @@ describe('a world', () => {
       while (world.step(100));
       return world.hash;
     };
-    expect(hash(tameChooser, [1, 2])).toBe(hash(tameChooser, [1, 2]));
-    expect(hash(tameChooser, [1, 2])).not.toBe(hash(tameChooser, [1, 3]));
-    expect(hash(tameChooser, [1, 2])).not.toBe(hash(new RandomChooser(1), [1, 2]));
+    expect(hash(defaultChooser, [1, 2])).toBe(hash(defaultChooser, [1, 2]));
+    expect(hash(defaultChooser, [1, 2])).not.toBe(hash(defaultChooser, [1, 3]));
+    expect(hash(defaultChooser, [1, 2])).not.toBe(hash(new RandomChooser(1), [1, 2]));
   });
 });

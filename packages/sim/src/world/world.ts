@@ -5,7 +5,7 @@
 import type { Chooser } from '../choices/chooser.ts';
 import { simError } from '../errors.ts';
 import type { Tracer } from '../trace.ts';
-import { Agenda, type Plan, type WorldEvent } from './agenda.ts';
+import { type EventQueue, TimeOrderedQueue, type WorldEvent } from './event-queue.ts';
 
 /** More events than this in one tick are treated as an infinite loop that stalls virtual time. */
 const EVENTS_OF_TICK_MAX = 1_000_000;
@@ -22,13 +22,13 @@ export class World {
   #span = 0;
   /** The number of events in the current tick. */
   #eventsOfTick = 0;
-  readonly #agenda: Plan;
+  readonly #queue: EventQueue;
   readonly #chooser: Chooser;
   #hash = 0x811c9dc5 | 0;
 
-  constructor(chooser: Chooser, tracer?: Tracer, agenda: Plan = new Agenda()) {
+  constructor(chooser: Chooser, tracer?: Tracer, queue: EventQueue = new TimeOrderedQueue()) {
     this.#chooser = chooser;
-    this.#agenda = agenda;
+    this.#queue = queue;
     this.tracer = tracer;
   }
 
@@ -52,15 +52,15 @@ export class World {
   /** Schedules an event. Events with the same time happen in the order they were scheduled. */
   at(time: number, event: WorldEvent): void {
     event.cause = this.#span;
-    this.#agenda.add(time > this.now ? time : this.now, event);
+    this.#queue.add(time > this.now ? time : this.now, event);
   }
 
   /** Processes the next event if it is due at or before `until`. Returns `false` if there is none. */
   step(until: number): boolean {
     for (;;) {
-      const event = this.#agenda.first;
+      const event = this.#queue.first;
       if (event === undefined || event.at > until) return false;
-      this.#agenda.take();
+      this.#queue.take();
       if (event.isCancelled) continue;
       if (event.at > this.now) {
         this.now = event.at;

@@ -214,13 +214,13 @@ describe('a doorbell that others have overwritten', () => {
     writer.write(1, 0, 0, 0, 0, 0, 'lost', undefined);
     writer.flush();
     expect(wakes).toBe(0);
-    pump.lookAgain();
+    pump.recheck();
     run();
     expect(sink.payloads).toEqual(['lost']);
     // The re-check also repairs the doorbell.
-    pump.lookAgain();
+    pump.recheck();
     new Int32Array(bells)[0] = 7;
-    pump.lookAgain();
+    pump.recheck();
     writer.write(1, 0, 0, 0, 0, 0, 'heard', undefined);
     writer.flush();
     expect(wakes).toBe(1);

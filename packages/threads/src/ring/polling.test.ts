@@ -13,14 +13,14 @@ describe('a spin', () => {
 
   it('counts as successful if work arrives before its deadline', () => {
     const polling = spinning();
-    expect(polling.goesOn(1_000.01)).toBe(true);
+    expect(polling.shouldContinue(1_000.01)).toBe(true);
     polling.found();
     expect(polling).toMatchObject({ spinsPaid: 1, spinsLost: 0 });
   });
 
   it('counts as unsuccessful if only the final check before sleeping finds work', () => {
     const polling = spinning();
-    expect(polling.goesOn(1_001)).toBe(false);
+    expect(polling.shouldContinue(1_001)).toBe(false);
     expect(polling.isDue).toBe(false);
     polling.found();
     expect(polling).toMatchObject({ spinsPaid: 0, spinsLost: 1 });

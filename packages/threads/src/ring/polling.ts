@@ -136,7 +136,7 @@ export class Polling {
    * Called after a turn that found nothing, with the time that it began polling. @returns `false` if the node should
    * sleep.
    */
-  goesOn(polledAt: number): boolean {
+  shouldContinue(polledAt: number): boolean {
     if (this.phase === 'answer') {
       if (polledAt < this.until && this.hasCore()) return true;
       this.asksUnpolled = Math.min(2 * this.asksUnpolled + 1, ASKS_UNPOLLED_MAX);

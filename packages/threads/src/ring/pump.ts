@@ -85,7 +85,7 @@ export class Pump {
   private scheduled: 'microtask' | 'slice' | undefined = undefined;
   private sliceFrames = 0;
   private sliceStart = 0;
-  private lastLook = 0;
+  private lastCheck = 0;
   /** The current limit on frames per ring and turn. */
   declare private framesPerRing: number;
   /**
@@ -179,7 +179,7 @@ export class Pump {
    * Re-checks whether a sleeping node has work. The host calls this periodically, because every node can write to the
    * doorbell memory and a faulty one must not keep others asleep.
    */
-  lookAgain(): void {
+  recheck(): void {
     if (this.state !== 'asleep' || this.doorbell.fallAsleep(this.isIdleForSleep)) return;
     this.awaken();
     this.turn();
@@ -206,7 +206,7 @@ export class Pump {
   private kick(): void {
     if (this.state !== 'asleep') return;
     this.awaken();
-    this.outside(() => this.goOn('microtask'));
+    this.outside(() => this.scheduleTurn('microtask'));
   }
 
   private outside(task: () => void): void {
@@ -224,7 +224,7 @@ export class Pump {
   private startSlice(): void {
     this.sliceFrames = 0;
     this.sliceStart = this.scheduler.now();
-    this.lastLook = this.sliceStart;
+    this.lastCheck = this.sliceStart;
   }
 
   private readonly turnAsScheduled = (): void => {
@@ -242,17 +242,17 @@ export class Pump {
 
   private turn(): void {
     this.turns++;
-    let goesOn: 'microtask' | 'slice' | 'no' = 'slice';
+    let next: 'microtask' | 'slice' | 'no' = 'slice';
     try {
       let moved = this.drain(0) + this.serveWaiting();
       if (moved === 0 && this.spinFinds()) moved = this.drain(this.polledAt) + this.serveWaiting();
       if (this.arriving) this.handle();
-      goesOn = moved > 0 ? this.afterTraffic(moved) : this.whenIdle();
-      if (goesOn === 'microtask' && this.scheduler.isYielding?.() === true) goesOn = 'slice';
+      next = moved > 0 ? this.afterTraffic(moved) : this.whenIdle();
+      if (next === 'microtask' && this.scheduler.isYielding?.() === true) next = 'slice';
     } finally {
       // If a sink throws and the host survives the exception, the pump must keep running.
       if (this.arriving) this.handle();
-      if (this.state === 'running' && goesOn !== 'no') this.goOn(goesOn);
+      if (this.state === 'running' && next !== 'no') this.scheduleTurn(next);
     }
   }
 
@@ -261,7 +261,7 @@ export class Pump {
     this.scheduler.arrived?.();
   }
 
-  private goOn(how: 'microtask' | 'slice'): void {
+  private scheduleTurn(how: 'microtask' | 'slice'): void {
     if (this.scheduled !== undefined) return;
     this.scheduled = how;
     if (how === 'microtask') this.scheduler.microtask(this.turnAsScheduled);
@@ -316,8 +316,8 @@ export class Pump {
     if (this.sliceFrames >= this.framesPerSliceMax) return 'slice';
     if (moved < TURNS_PER_CLOCK && this.turns % TURNS_PER_CLOCK !== 0) return 'microtask';
     const now = this.scheduler.now();
-    this.adapt(now - this.lastLook, moved);
-    this.lastLook = now;
+    this.adapt(now - this.lastCheck, moved);
+    this.lastCheck = now;
     return now - this.sliceStart >= this.sliceMs ? 'slice' : 'microtask';
   }
 
@@ -352,7 +352,7 @@ export class Pump {
 
   private whenIdle(): 'microtask' | 'slice' | 'no' {
     const { polledAt } = this;
-    if (this.polling.goesOn(polledAt)) return polledAt - this.sliceStart < this.sliceMs ? 'microtask' : 'slice';
+    if (this.polling.shouldContinue(polledAt)) return polledAt - this.sliceStart < this.sliceMs ? 'microtask' : 'slice';
     if (!this.doorbell.fallAsleep(this.isIdleForSleep)) return 'microtask';
     this.state = 'asleep';
     this.sleeps++;

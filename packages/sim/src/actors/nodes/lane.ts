@@ -3,7 +3,7 @@
  * and decoded on arrival, as they are between threads.
  *
  * A frame is either in the lane's (simulated) shared memory, where it outlives its sender, or waits in the sender's
- * heap for capacity. Nodes with redelivery use `KeptLane` instead.
+ * heap for capacity. Nodes with redelivery use `RedeliveryLane` instead.
  */
 import {
   Backlog,
@@ -88,7 +88,7 @@ export class Lane {
   /**
    * Whether the writer has died. Its asks are then dropped: no caller is waiting, and correlation ids will be reused.
    */
-  private isLegacy = false;
+  private isWriterDead = false;
   private lastArrival = 0;
 
   constructor(from: SimHost, to: SimHost, kind: LaneKind) {
@@ -178,7 +178,7 @@ export class Lane {
 
   /** Delivers the frames that a dead writer had published. Returns `false` if a full mailbox blocks the lane. */
   readToEnd(): boolean {
-    this.isLegacy = true;
+    this.isWriterDead = true;
     while (this.frames.length > 0) if (!this.deliverFirst()) return false;
     return true;
   }
@@ -268,7 +268,7 @@ export class Lane {
   /** Passes a frame to the reader's kernel, which accepts it or leaves it in the lane. */
   protected receive(delivery: Delivery, _frame: Frame): Verdict {
     const { type, kind, target, sender, correlation, deadline, payload, extra } = delivery;
-    if (this.isLegacy && type === FrameType.Ask) return Verdict.Taken;
+    if (this.isWriterDead && type === FrameType.Ask) return Verdict.Taken;
     const { arrivals } = this.to.kernel;
     return arrivals.receive(this.from.index, type, kind, target, sender, correlation, deadline, payload, extra);
   }

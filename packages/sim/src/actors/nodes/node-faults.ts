@@ -80,11 +80,11 @@ export class NodeFaults {
     const length = 1 + world.choose(`${DELAY}fault lasts`, LENGTH_MAX);
     world.at(
       world.now,
-      new FaultAct(`${this.cluster.names[index]} ${kind}`, undefined, () => this.afflict(kind, index, length)),
+      new FaultAct(`${this.cluster.names[index]} ${kind}`, undefined, () => this.inject(kind, index, length)),
     );
   }
 
-  private afflict(kind: NodeFault, index: number, length: number): void {
+  private inject(kind: NodeFault, index: number, length: number): void {
     if (this.isOver || this.supervision.living(index) === undefined) return;
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
     if (kind === 'crash') {

@@ -17,7 +17,7 @@ import {
 } from '@troupe/actors';
 import { DELAY } from '../../choices/priority-chooser.ts';
 import type { Cluster } from './cluster.ts';
-import type { KeptLane } from './kept-lane.ts';
+import type { RedeliveryLane } from './redelivery-lane.ts';
 import type { SimHost } from './sim-host.ts';
 
 /** The minimum time a thread takes to start, in ticks. */
@@ -54,7 +54,7 @@ export class NodeSupervision {
   /** The incarnations that main knows to be dead. */
   private readonly ended: SimHost[] = [];
   /** Redelivery lanes whose writers have died. The supervisor hands them to the reader's next incarnation. */
-  private orphans: KeptLane[] = [];
+  private orphans: RedeliveryLane[] = [];
   private isClosed = false;
 
   constructor(cluster: Cluster, rules: NodeRules, options: Partial<KernelOptions> & CausalityOptions) {
@@ -241,7 +241,7 @@ export class NodeSupervision {
         host.kernel.nodeDown(node.index, reason, isFinal);
       });
     }
-    this.orphans.push(...life.keptLanes);
+    this.orphans.push(...life.redeliveryLanes);
     this.passOnLanes();
     this.causality?.ended(node.index, reason, kernel.host.clock.now(), true);
     node.record.over(stats);
@@ -268,7 +268,7 @@ export class NodeSupervision {
     for (const node of this.nodes) {
       const { index, life, isGone, name } = node;
       if (life !== undefined)
-        for (const lane of this.heirlooms(node, life))
+        for (const lane of this.orphanedLanes(node, life))
           this.notify(node, `what is left for ${name}`, (host) => host.inherit(lane.from.index, [lane]));
       else if (isGone)
         for (const lane of this.orphans.filter(({ to }) => to.index === index)) {
@@ -280,7 +280,7 @@ export class NodeSupervision {
   }
 
   /** Attaches the lanes of dead writers to a node's new incarnation. */
-  private heirlooms({ index }: Node, life: SimHost): readonly KeptLane[] {
+  private orphanedLanes({ index }: Node, life: SimHost): readonly RedeliveryLane[] {
     const found = this.orphans.filter(({ to }) => to.index === index && to !== life);
     for (const lane of found) {
       lane.detach();
@@ -294,7 +294,7 @@ export class NodeSupervision {
     const { cluster, main } = this;
     const others = this.nodes.filter(({ index, life }) => index !== node.index && life !== undefined);
     const host = this.newLife(node);
-    const heirlooms = this.heirlooms(node, host);
+    const orphanedLanes = this.orphanedLanes(node, host);
     main.connect(host);
     const known = [main, ...others.map(({ life }) => life as SimHost)];
     const gone = main.kernel.nodes.gone();
@@ -314,7 +314,7 @@ export class NodeSupervision {
             host,
             known.map(({ index }) => index),
           );
-          for (const lane of heirlooms) host.inherit(lane.from.index, [lane]);
+          for (const lane of orphanedLanes) host.inherit(lane.from.index, [lane]);
           for (const other of known) {
             host.connect(other);
             host.kernel.nodeUp(other.index);

@@ -28,8 +28,8 @@ import { valueInspector } from '@troupe/codec';
 import type { NodeClock } from '../../world/node-clock.ts';
 import type { World } from '../../world/world.ts';
 import { type Cluster, type PlannedEvent, TIMER } from './cluster.ts';
-import { KeptLane } from './kept-lane.ts';
 import { Lane } from './lane.ts';
+import { RedeliveryLane } from './redelivery-lane.ts';
 
 /** The initial reading of the monotonic clock. It is not 0, because 0 means "no deadline". */
 const EPOCH_MONOTONIC = 1_000_000;
@@ -97,9 +97,9 @@ export class SimHost implements Host {
   private readonly watches = new Set<() => void>();
   private readonly peers: (Peer | undefined)[] = [];
   /** Redelivery lanes whose reader is restarting. */
-  private readonly waiting = new Map<number, KeptLane>();
+  private readonly waiting = new Map<number, RedeliveryLane>();
   /** Lanes from dead nodes that still hold frames because mailboxes here were full. */
-  private readonly legacies = new Map<number, Lane[]>();
+  private readonly deadLanes = new Map<number, Lane[]>();
   /** The number of unpublished frames per lane from the last turn, in the order that the lanes are published. */
   private readonly written = new Map<Lane, number>();
   private isTurnOver = false;
@@ -219,10 +219,10 @@ export class SimHost implements Host {
     let lost = 0;
     if (peer?.host === other) {
       this.peers[other.index] = undefined;
-      lost += this.bequeath(other.index, other.lanesTo(this));
+      lost += this.adoptDeadLanes(other.index, other.lanesTo(this));
     }
     for (const lane of peer?.host === other ? peer.lanes : []) {
-      if (lane instanceof KeptLane) {
+      if (lane instanceof RedeliveryLane) {
         lane.detach();
         this.waiting.set(other.index, lane);
       } else lost += lane.close();
@@ -236,13 +236,13 @@ export class SimHost implements Host {
 
   /** Takes over lanes from a dead node. They are read before any frames from its next incarnation. */
   inherit(from: number, lanes: readonly Lane[]): void {
-    this.countLost(this.bequeath(from, lanes));
+    this.countLost(this.adoptDeadLanes(from, lanes));
   }
 
   /** This node's outgoing redelivery lanes. */
-  get keptLanes(): readonly KeptLane[] {
+  get redeliveryLanes(): readonly RedeliveryLane[] {
     const lanes = [...this.waiting.values(), ...this.peers.map((peer) => peer?.lanes[DATA])];
-    return lanes.filter((lane) => lane instanceof KeptLane);
+    return lanes.filter((lane) => lane instanceof RedeliveryLane);
   }
 
   lanesTo(other: SimHost): readonly Lane[] {
@@ -253,9 +253,9 @@ export class SimHost implements Host {
   /** Returns whether this node currently accepts frames from the lane. */
   reads(lane: Lane): boolean {
     if (!this.isAlive || this.started === undefined) return false;
-    const legacy = this.legacies.get(lane.from.index);
+    const legacy = this.deadLanes.get(lane.from.index);
     if (legacy?.includes(lane)) {
-      this.countLost(this.readLegacy(lane.from.index));
+      this.countLost(this.readDeadLanes(lane.from.index));
       return false;
     }
     if (this.peers[lane.from.index]?.host !== lane.from) return false;
@@ -264,7 +264,7 @@ export class SimHost implements Host {
 
   /** Whether no frames from this node are in flight and no frames from dead nodes are waiting here. */
   get isQuiet(): boolean {
-    if (this.legacies.size > 0 || [...this.waiting.values()].some((lane) => !lane.isQuiet)) return false;
+    if (this.deadLanes.size > 0 || [...this.waiting.values()].some((lane) => !lane.isQuiet)) return false;
     return this.peers.every((peer) => peer?.lanes.every((lane) => lane.isQuiet) ?? true);
   }
 
@@ -304,7 +304,7 @@ export class SimHost implements Host {
 
   private newDataLane(other: SimHost): Lane {
     const redelivery = other.index === 0 ? 'none' : this.cluster.options.redeliver;
-    return redelivery === 'none' ? new Lane(this, other, DATA) : new KeptLane(this, other, redelivery);
+    return redelivery === 'none' ? new Lane(this, other, DATA) : new RedeliveryLane(this, other, redelivery);
   }
 
   private dataLane(node: number): Lane | undefined {
@@ -317,14 +317,14 @@ export class SimHost implements Host {
   }
 
   /** Queues and reads a dead node's lanes. @returns the number of messages it wrote but never published. */
-  private bequeath(from: number, lanes: readonly Lane[]): number {
-    const legacy = [...(this.legacies.get(from) ?? []), ...lanes];
-    if (legacy.length > 0) this.legacies.set(from, legacy);
-    return this.readLegacy(from);
+  private adoptDeadLanes(from: number, lanes: readonly Lane[]): number {
+    const legacy = [...(this.deadLanes.get(from) ?? []), ...lanes];
+    if (legacy.length > 0) this.deadLanes.set(from, legacy);
+    return this.readDeadLanes(from);
   }
 
-  private readLegacy(from: number): number {
-    const legacy = this.legacies.get(from);
+  private readDeadLanes(from: number): number {
+    const legacy = this.deadLanes.get(from);
     let lost = 0;
     if (legacy === undefined) return lost;
     for (let lane = legacy[0]; lane !== undefined; lane = legacy[0]) {
@@ -332,7 +332,7 @@ export class SimHost implements Host {
       lost += lane.settle();
       legacy.shift();
     }
-    this.legacies.delete(from);
+    this.deadLanes.delete(from);
     for (const lane of this.peers[from]?.host.lanesTo(this) ?? []) this.cluster.resume(lane);
     return lost;
   }

@@ -4,7 +4,7 @@ import type { Occurrence } from '../view.ts';
 import { textOf } from '../world/message-text.ts';
 import type { InFlight } from './in-flight.ts';
 import type { LocalState, LocalStep, Outcome } from './local-state.ts';
-import type { StepWords } from './state-space.ts';
+import type { TraceStep } from './state-space.ts';
 import type { Stepper } from './stepper.ts';
 
 export type CoreStep =
@@ -15,7 +15,7 @@ export type CoreStep =
 
 const TEXT_MAX = 400;
 
-export class CoreWords<S extends CoreShape> {
+export class StepDescriber<S extends CoreShape> {
   readonly #nodes: readonly NodeId[];
   readonly #stepper: Stepper<S>;
   readonly #inFlight: InFlight;
@@ -31,7 +31,7 @@ export class CoreWords<S extends CoreShape> {
     return `${this.#nodes.join(', ')} have started${envelopes.length === 0 ? '' : `; in flight: ${envelopes.join('; ')}`}`;
   }
 
-  step(step: CoreStep, node: number, outcome: Outcome | undefined, before: LocalState<S>): StepWords {
+  step(step: CoreStep, node: number, outcome: Outcome | undefined, before: LocalState<S>): TraceStep {
     return {
       action: this.action(step, node, before),
       effects: outcome === undefined ? [] : this.#effects(node, outcome, before),

@@ -8,7 +8,7 @@ import { type AnnouncementLog, Decoder } from '@troupe/codec';
 import { type Delivery, type Frame, Lane } from './lane.ts';
 import type { SimHost } from './sim-host.ts';
 
-export class KeptLane extends Lane {
+export class RedeliveryLane extends Lane {
   private readonly redelivery: Redelivery;
   private readonly announcements = new Announcements();
   /** Asks with a lower correlation id failed with an earlier incarnation of the reader. */
@@ -126,13 +126,13 @@ export class KeptLane extends Lane {
  */
 class HeldFrame extends Held {
   override postmark: Held['postmark'] = undefined;
-  private readonly lane: KeptLane;
+  private readonly lane: RedeliveryLane;
   private readonly reader: SimHost;
   private readonly frame: Frame;
   private readonly redelivery: Redelivery;
   private isReleased = false;
 
-  constructor(lane: KeptLane, reader: SimHost, frame: Frame, redelivery: Redelivery, origin: number | undefined) {
+  constructor(lane: RedeliveryLane, reader: SimHost, frame: Frame, redelivery: Redelivery, origin: number | undefined) {
     super(origin);
     this.lane = lane;
     this.reader = reader;

@@ -1,12 +1,12 @@
 /** Checks a run against the properties of its simulation. */
 import { simError } from './errors.ts';
-import { Broken, threw } from './outcome.ts';
+import { PropertyViolation, threw } from './outcome.ts';
 
 /** Returns `true` if the property holds, or else `false` or a description of the problem. */
 type PropertyOf<V> = (view: V) => boolean | string;
 type PropertiesOf<V> = Readonly<Record<string, PropertyOf<V>>>;
 
-interface Judged<V> {
+interface CheckedProperties<V> {
   readonly always?: PropertiesOf<V>;
   readonly finally?: PropertiesOf<V>;
   readonly sometimes?: PropertiesOf<V>;
@@ -16,7 +16,7 @@ interface Judged<V> {
 type Named<V> = readonly (readonly [name: string, property: PropertyOf<V>])[];
 
 /** Works for both cores and actors. `V` is the view that the properties receive. */
-export class Judge<V> {
+export class PropertyChecker<V> {
   /** The `sometimes` conditions that have held so far. */
   readonly reached: string[] = [];
   readonly #view: V;
@@ -30,17 +30,17 @@ export class Judge<V> {
   #eventually: Named<V>;
 
   /** `print` fingerprints the view. Pass it to detect properties that mutate the view, at some cost in speed. */
-  constructor(view: V, judged: Judged<V>, print?: () => string) {
+  constructor(view: V, properties: CheckedProperties<V>, print?: () => string) {
     this.#view = view;
     this.#print = print;
-    this.#always = Object.entries(judged.always ?? {});
-    this.#finally = Object.entries(judged.finally ?? {});
-    this.#sometimes = Object.entries(judged.sometimes ?? {});
-    this.#eventually = Object.entries(judged.eventually ?? {});
+    this.#always = Object.entries(properties.always ?? {});
+    this.#finally = Object.entries(properties.finally ?? {});
+    this.#sometimes = Object.entries(properties.sometimes ?? {});
+    this.#eventually = Object.entries(properties.eventually ?? {});
   }
 
-  /** Checks `always` and `sometimes` after an event. @throws Broken */
-  look(): void {
+  /** Checks `always` and `sometimes` after an event. @throws PropertyViolation */
+  checkEvent(): void {
     this.#looks++;
     this.#show();
     for (const [name, property] of this.#always) this.#demand('always', name, property);
@@ -58,17 +58,21 @@ export class Judge<V> {
     return this.#eventually.length === 0;
   }
 
-  /** Fails on any `eventually` property that has not held by the deadline. @throws Broken */
+  /** Fails on any `eventually` property that has not held by the deadline. @throws PropertyViolation */
   demandProgress(ticks: number): void {
     this.#show();
     for (const [name, property] of this.#eventually) {
       const holds = this.#ask(name, property);
       const why = typeof holds === 'string' ? `: ${holds}` : '';
-      throw new Broken('eventually', name, `it did not hold within ${ticks} ticks after faults stopped${why}`);
+      throw new PropertyViolation(
+        'eventually',
+        name,
+        `it did not hold within ${ticks} ticks after faults stopped${why}`,
+      );
     }
   }
 
-  /** Checks `finally` at the end of the run. @throws Broken */
+  /** Checks `finally` at the end of the run. @throws PropertyViolation */
   close(): void {
     this.#show();
     for (const [name, property] of this.#finally) this.#demand('finally', name, property);
@@ -80,7 +84,7 @@ export class Judge<V> {
 
   #demand(kind: 'always' | 'finally', name: string, property: PropertyOf<V>): void {
     const holds = this.#ask(name, property);
-    if (holds !== true) throw new Broken(kind, name, holds === false ? 'it does not hold' : holds);
+    if (holds !== true) throw new PropertyViolation(kind, name, holds === false ? 'it does not hold' : holds);
   }
 
   /** Fingerprints the view only on checks 1, 2, 4, 8 and so on, because states are large and checks are frequent. */
@@ -90,16 +94,16 @@ export class Judge<V> {
 
   #ask(name: string, property: PropertyOf<V>): boolean | string {
     try {
-      return askProperty(name, property, this.#view);
+      return evaluateProperty(name, property, this.#view);
     } finally {
       // A mutation overrides the property's result, which may have been caused by the mutation.
-      if (this.#shown !== undefined) mustLeave(this.#shown, this.#print?.(), `property '${name}'`);
+      if (this.#shown !== undefined) assertUnchanged(this.#shown, this.#print?.(), `property '${name}'`);
     }
   }
 }
 
 /** @throws TROUPE_SIM_DEFINITION if the fingerprints differ, which means that a property mutated the view. */
-export function mustLeave(before: unknown, after: unknown, who: string): void {
+export function assertUnchanged(before: unknown, after: unknown, who: string): void {
   if (before === after) return;
   throw simError(
     'TROUPE_SIM_DEFINITION',
@@ -110,9 +114,9 @@ export function mustLeave(before: unknown, after: unknown, who: string): void {
 /**
  * Evaluates a property. Shared with the explorer, so that both reject the same mistakes.
  *
- * @throws TROUPE_SIM_DEFINITION, Broken
+ * @throws TROUPE_SIM_DEFINITION, PropertyViolation
  */
-export function askProperty<V>(name: string, property: PropertyOf<V>, view: V): boolean | string {
+export function evaluateProperty<V>(name: string, property: PropertyOf<V>, view: V): boolean | string {
   let holds: unknown;
   try {
     holds = property(view);

@@ -2,13 +2,13 @@
 import { simError } from '../errors.ts';
 
 /** The maximum number of alternatives, limited by the generator's 32 bits. */
-const WAYS_MAX = 2 ** 32;
+const CHOICES_MAX = 2 ** 32;
 
 /** @throws TROUPE_SIM_DEFINITION */
-export function mustBeWays(n: number): void {
-  if (Number.isSafeInteger(n) && n >= 1 && n <= WAYS_MAX) return;
+export function checkChoiceCount(n: number): void {
+  if (Number.isSafeInteger(n) && n >= 1 && n <= CHOICES_MAX) return;
   throw simError(
     'TROUPE_SIM_DEFINITION',
-    `Expected the n of choose() to be an integer from 1 to ${WAYS_MAX}, got ${String(n)}.`,
+    `Expected the n of choose() to be an integer from 1 to ${CHOICES_MAX}, got ${String(n)}.`,
   );
 }

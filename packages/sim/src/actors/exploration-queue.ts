@@ -4,7 +4,7 @@
  * within the `timeouts` budget. Faults are offered as steps while their budgets last.
  */
 import { FaultAct } from '../world/acts.ts';
-import type { Plan, WorldEvent } from '../world/agenda.ts';
+import type { EventQueue, WorldEvent } from '../world/event-queue.ts';
 import { type Cluster, PlannedEvent, PROGRAM, TIMER, TURN, WAKES } from './nodes/cluster.ts';
 import type { NodeSupervision } from './nodes/node-supervision.ts';
 
@@ -41,7 +41,7 @@ interface Candidate extends Step {
 /** Node events with these labels wait for their scheduled time. All others can happen immediately. */
 const TIMED: ReadonlySet<string> = new Set([TIMER, WAKES, PROGRAM]);
 
-export class OpenAgenda implements Plan {
+export class ExplorationQueue implements EventQueue {
   /** The pending events, in the order they were scheduled. */
   private readonly planned = new Set<WorldEvent>();
   private readonly keys = new Map<WorldEvent, string>();

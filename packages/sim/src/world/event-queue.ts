@@ -45,14 +45,14 @@ export abstract class WorldEvent implements Occasion {
 }
 
 /** A queue of scheduled events that decides which comes next. */
-export interface Plan {
+export interface EventQueue {
   readonly first: WorldEvent | undefined;
   add(at: number, event: WorldEvent): void;
   /** Removes and returns the first event. */
   take(): WorldEvent | undefined;
 }
 
-export class Agenda implements Plan {
+export class TimeOrderedQueue implements EventQueue {
   readonly #heap: WorldEvent[] = [];
   #order = 0;
 
