@@ -1,4 +1,4 @@
-/** The checks of `npm run verify`, by name. They read: what they write is below `dist/`, for themselves. */
+/** The checks of `npm run verify`, by name. They write only temporary files, below `dist/`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkErrorCodes, ERROR_DOCS_PATH, readErrorCodes, renderErrorDocs } from './error-codes.ts';
@@ -6,14 +6,24 @@ import type { Finding } from './finding.ts';
 import { checkHygiene, readCommitted } from './hygiene.ts';
 import { checkLayering } from './layering.ts';
 import { readArchitecture } from './layers.ts';
+import { checkLinks } from './links.ts';
 import { checkManifests } from './manifests.ts';
 import { checkSnippets } from './snippets.ts';
-import { type Manifest, ROOT, readJson, readMember, readPackages, readReferences, readSources } from './workspace.ts';
+import {
+  type Manifest,
+  ROOT,
+  readJson,
+  readMember,
+  readPackages,
+  readReferences,
+  readSources,
+  type SourceFile,
+} from './workspace.ts';
 
-/** Workspace members that are no packages: what uses them, measures them and tests the whole. */
+/** Workspace members that are not published. */
 const MEMBERS = ['benchmarks', 'examples', 'test'];
 
-/** A check is a program that fails, or a function that finds. */
+/** A check is a list of commands that must succeed, or a function that returns its findings. */
 export type Check =
   | { readonly name: string; readonly commands: readonly (readonly [program: string, ...args: string[]])[] }
   | { readonly name: string; readonly find: () => Finding[] | Promise<Finding[]> };
@@ -30,13 +40,19 @@ export const CHECKS: readonly Check[] = [
   { name: 'layering', find: findLayering },
   { name: 'manifests', find: findManifests },
   { name: 'errors', find: findErrors },
-  { name: 'snippets', find: () => checkSnippets(readCommitted().filter(({ path }) => path.endsWith('.md'))) },
+  { name: 'snippets', find: () => checkSnippets(readUtf8().filter(({ path }) => path.endsWith('.md'))) },
+  { name: 'links', find: () => checkLinks(readUtf8()) },
   { name: 'hygiene', find: () => checkHygiene(readCommitted()) },
   { name: 'tests', commands: [['vitest', 'run']] },
 ];
 
 export async function currentErrorDocs(): Promise<string> {
   return renderErrorDocs(await readErrorCodes(readPackages()));
+}
+
+/** Returns the committed files as UTF-8 text. `readCommitted` has one character per byte. */
+function readUtf8(): SourceFile[] {
+  return readCommitted().map(({ path, text }) => ({ path, text: Buffer.from(text, 'latin1').toString('utf8') }));
 }
 
 function findLayering(): Finding[] {
@@ -62,8 +78,7 @@ async function findErrors(): Promise<Finding[]> {
   const packages = readPackages();
   const sources = [...packages.flatMap((pack) => pack.sources), ...MEMBERS.flatMap((member) => readSources(member))];
   const codes = await readErrorCodes(packages);
-  const committed = readCommitted().find(({ path }) => path === ERROR_DOCS_PATH)?.text;
-  const written = committed && Buffer.from(committed, 'latin1').toString('utf8');
+  const written = readUtf8().find(({ path }) => path === ERROR_DOCS_PATH)?.text;
   const stale = { path: ERROR_DOCS_PATH, problem: 'differs from the errors.ts of the packages: npm run fix' };
   return [...checkErrorCodes(codes, sources), ...(written === renderErrorDocs(codes) ? [] : [stale])];
 }

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { checkLinks } from '../links.ts';
 import { type Package, readPackages } from '../workspace.ts';
 import { RUNTIME } from './join.ts';
 import { finish, stage } from './stage.ts';
@@ -61,16 +62,32 @@ describe('staging', () => {
     expect((await import(worker.href)).name).toBe('Part');
   });
 
-  it('leaves no links in the README that lead nowhere, as relative ones do where the manifest names no repository', async () => {
+  it('replaces relative links in a README with their paths, unless the manifest names a repository', async () => {
     const code = '`on[kind](state)`\n```ts\non[kind](state);\n```\n[here](#a) [there](https://example.org)';
     const linked = `[\`@troupe/b\`](../b) and [the\nrest](../../docs/rest.md#b) ${code}`;
     write({ ...built('index'), 'packages/a/README.md': linked });
     await stageIt();
-    expect(readFileSync(join(root, 'out/README.md'), 'utf8')).toBe(`\`@troupe/b\` and the\nrest ${code}`);
+    expect(readFileSync(join(root, 'out/README.md'), 'utf8')).toBe(
+      `\`@troupe/b\` (\`packages/b\`) and the\nrest (\`docs/rest.md\`) ${code}`,
+    );
     const manifest = JSON.parse(readFileSync(join(root, 'packages/a/package.json'), 'utf8'));
     write({ 'packages/a/package.json': JSON.stringify({ ...manifest, repository: 'github:a/b' }) });
     await stageIt();
     expect(readFileSync(join(root, 'out/README.md'), 'utf8')).toBe(linked);
+  });
+
+  it('ships the manual in the facade, with working links', async () => {
+    write({
+      'packages/troupe/package.json': JSON.stringify({ name: 'troupe', version: '0.1.0', files: ['dist'] }),
+      'packages/troupe/README.md': '[errors](../../docs/errors.md#codes)',
+      'docs/errors.md': '# Codes\n[a](../packages/a)',
+    });
+    const out = join(root, 'out');
+    const staged = await stage(readPackages(root)[1] as Package, out, root);
+    const read = (path: string) => readFileSync(join(out, path), 'utf8');
+    expect(read('README.md')).toBe('[errors](manual/docs/errors.md#codes)');
+    expect(JSON.parse(read('package.json')).files).toEqual(['dist', 'manual']);
+    expect(checkLinks(staged.map((path) => ({ path, text: read(path) })))).toEqual([]);
   });
 
   it('takes rules for linters as they are', async () => {

@@ -5,6 +5,7 @@
  */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { copyManual, listManual, relink } from '../manual.ts';
 import { readModuleFacts } from '../module-facts.ts';
 import { isTestMaterial, type Package, ROOT } from '../workspace.ts';
 import { joinModules, RUNTIME } from './join.ts';
@@ -20,10 +21,16 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
     writeFileSync(join(folder, path), text);
     written.push(path);
   };
-  write('package.json', `${JSON.stringify(publishManifest(pack.manifest), null, 2)}\n`);
-  const readme = readFileSync(join(source, 'README.md'), 'utf8');
-  // npm leads relative links to the repository that a manifest names.
-  write('README.md', 'repository' in pack.manifest ? readme : withoutRelativeLinks(readme));
+  // The facade ships the manual, so that the links in its README work without the repository.
+  const manual = new Map(pack.id === 'troupe' ? listManual(root).map((path) => [path, `manual/${path}`]) : []);
+  for (const { path, text } of copyManual(manual, root)) write(path, text);
+  const manifest = publishManifest(pack.manifest);
+  const files = manual.size === 0 ? manifest.files : [...(manifest.files ?? []), 'manual'];
+  write('package.json', `${JSON.stringify({ ...manifest, files }, null, 2)}\n`);
+  const readme = { path: `packages/${pack.id}/README.md`, text: readFileSync(join(source, 'README.md'), 'utf8') };
+  // npm resolves relative links against the repository, if the manifest names one.
+  const keepsLinks = manual.size === 0 && 'repository' in pack.manifest;
+  write('README.md', keepsLinks ? readme.text : relink(readme, 'README.md', manual));
   copyFileSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
   // Rules for users' linters ship as they are.
   const rules = join(source, 'lint');
@@ -44,14 +51,6 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
     }
   }
   return [...written, 'LICENSE'];
-}
-
-/** Their text stays; code is left as it is. */
-function withoutRelativeLinks(markdown: string): string {
-  return markdown.replace(
-    /```[\s\S]*?```|`[^`]*`|\[([^\]]*)\]\((?!#|\w+:)[^)]*\)/g,
-    (found, text: string | undefined) => text ?? found,
-  );
 }
 
 /**

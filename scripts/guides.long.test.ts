@@ -1,0 +1,41 @@
+import { expect, it } from 'vitest';
+import { programsOf, TROUPE } from './guides.fixture.ts';
+
+it.each([
+  ['README.md', 'raft.ts', ['hello']],
+  ['README.md', 'snapshot.ts', ['n1/counter']],
+  ['packages/troupe/README.md', 'main.ts', ['Hello, world, from n2!']],
+  ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
+  ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
+  ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
+  ['docs/guides/routing.md', 'main.ts', ['10']],
+  ['docs/guides/snapshots.md', 'main.ts', ['5']],
+  ['docs/guides/raft.md', 'main.ts', ['hello, world']],
+  ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
+  ['docs/guides/writing-a-protocol.md', 'mutex-check.ts', []],
+  ['docs/guides/writing-a-protocol.md', 'main.ts', ['a has entered', 'b has entered']],
+])('%s: %s prints what the page says', (page, program, lines) => {
+  expect(programsOf(page)([program])).toEqual(lines);
+});
+
+it('the test in the tutorial passes', () => {
+  expect(programsOf('docs/tutorial/testing.md')(['--test-reporter=tap', 'watchdog.test.ts'])).toContain('# pass 1');
+});
+
+it('the durable Raft store keeps its data between runs', () => {
+  const run = programsOf('docs/guides/raft.md');
+  run([TROUPE, 'raft', 'bootstrap', './data', '--cluster', 'Store', '--nodes', 'n1,n2,n3']);
+  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
+});
+
+it('the simulator finds the bug in the lock, and none in the counter', () => {
+  const run = programsOf('docs/guides/simulation.md');
+  expect(run([TROUPE, 'sim', './lock-simulation.ts', '--workers', '1'], 1).join('\n')).toContain('one holder');
+  run([TROUPE, 'sim', './counting.ts', '--workers', '1', '--seeds', '30']);
+});
+
+it('the explorer finds two owners', () => {
+  expect(programsOf('docs/guides/exploration.md')([TROUPE, 'explore', './claim.ts'], 1).join('\n')).toContain(
+    'one owner',
+  );
+});

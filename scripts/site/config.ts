@@ -1,0 +1,49 @@
+/** The VitePress configuration. The sidebar follows the headings and links of `docs/README.md`. */
+import { linksOf } from '../markdown.ts';
+
+/** Returns the path of a repository file among the site's pages. */
+export function pagePathOf(path: string): string {
+  return path.replace(/README\.md$/, 'index.md');
+}
+
+/** Returns the source of `pages/.vitepress/config.mjs`, for a site in `dist/site`. */
+export function siteConfig(contents: string, entryPoints: readonly string[]): string {
+  const manual = contents.split(/^#{2,3} /m).flatMap((section) => {
+    const items = linksOf('docs/README.md', section.replace(/^(?!- ).*$/gm, '')).map(({ text, path }) => {
+      return { text, link: `/${pagePathOf(path)}` };
+    });
+    return items.length === 0 ? [] : [{ text: section.split('\n')[0], collapsed: false, items }];
+  });
+  const api = [{ text: 'API reference', items: entryPoints.map((text) => ({ text, link: `/api/${text}` })) }];
+  const themeConfig = {
+    search: { provider: 'local' },
+    nav: [
+      { text: 'Tutorial', link: '/docs/tutorial/first-actor' },
+      { text: 'Manual', link: '/docs/' },
+      { text: 'API', link: '/api/troupe' },
+    ],
+    sidebar: { '/api/': api, '/': manual },
+    outline: [2, 3],
+  };
+  return `import { slugOf } from '../../../../scripts/markdown.ts';
+
+export default {
+  title: 'Troupe',
+  description: 'Actors for TypeScript on every core, and distributed protocols you can trust.',
+  outDir: '../html',
+  themeConfig: ${JSON.stringify(themeConfig)},
+  // Pages are plain Markdown with GitHub's anchors. Angle brackets and braces in them are text, not Vue templates.
+  markdown: {
+    html: false,
+    attrs: { disable: true },
+    anchor: { slugify: slugOf },
+    config(md) {
+      for (const rule of ['text', 'code_inline']) {
+        const render = md.renderer.rules[rule];
+        md.renderer.rules[rule] = (...args) => render(...args).replaceAll('{{', '&#123;&#123;');
+      }
+    },
+  },
+};
+`;
+}
