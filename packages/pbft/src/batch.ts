@@ -1,0 +1,75 @@
+/** Client requests and the batches in which the primary orders them. A batch is the MessagePack array `[time, frames]`. */
+import type { Verifier } from './cryptography.ts';
+import { decode } from './frames.ts';
+import { pack, unpackArray } from './message-pack.ts';
+import { isCount, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import type { PbftSettings } from './options.ts';
+
+/** A well-formed request from a known client. Parsing does not authenticate it. */
+export interface ClientRequest {
+  readonly client: string;
+  /** Names the session among those of the client. */
+  readonly session: string;
+  readonly digest: string;
+  readonly message: MessageOf<'request'>;
+  readonly tags: readonly string[];
+  readonly frame: Uint8Array;
+}
+
+export interface Batch {
+  readonly digest: string;
+  readonly time: number;
+  readonly requests: readonly ClientRequest[];
+  readonly bytes: Uint8Array;
+}
+
+/** The size limit of one request frame, and of all request frames in a batch together. */
+export function requestFrameBytesMax({ requestBytesMax, nodes }: PbftSettings): number {
+  return requestBytesMax + 1_024 + nodes.length * 136;
+}
+
+export function batchBytesMax(settings: PbftSettings): number {
+  return requestFrameBytesMax(settings) + 5 * settings.batchRequestsMax + 32;
+}
+
+export function parseRequest(bytes: unknown, settings: PbftSettings, verifier: Verifier): ClientRequest | undefined {
+  if (!(bytes instanceof Uint8Array) || bytes.length > requestFrameBytesMax(settings)) return undefined;
+  const frame = decode(bytes, settings.group);
+  if (frame?.message.kind !== 'request') return undefined;
+  const { sender: client, message, tags } = frame;
+  const inFlight = message.timestamp - message.acknowledged;
+  const isValid =
+    settings.clients.includes(client) &&
+    tags.length === (settings.authentication === 'mac' ? settings.nodes.length : 1) &&
+    message.operation.length <= settings.requestBytesMax &&
+    message.epoch < Number.MAX_SAFE_INTEGER &&
+    inFlight >= 0 &&
+    inFlight < REQUESTS_IN_FLIGHT_MAX;
+  if (!isValid) return undefined;
+  const session = `${message.epoch}/${message.instance}`;
+  return { client, session, digest: verifier.digest(frame.body), message, tags, frame: bytes };
+}
+
+export function makeBatch(time: number, requests: readonly ClientRequest[], verifier: Verifier): Batch {
+  const bytes = pack([time, requests.map(({ frame }) => frame)]);
+  return { digest: digestOf(time, requests, verifier), time, requests, bytes };
+}
+
+export function parseBatch(bytes: Uint8Array, settings: PbftSettings, verifier: Verifier): Batch | undefined {
+  const values = bytes.length <= batchBytesMax(settings) ? unpackArray(bytes) : undefined;
+  if (values?.length !== 2) return undefined;
+  const [time, frames] = values;
+  if (!isCount(time) || !Array.isArray(frames) || frames.length > settings.batchRequestsMax) return undefined;
+  const requests: ClientRequest[] = [];
+  for (const frame of frames) {
+    const request = parseRequest(frame, settings, verifier);
+    if (request === undefined || request.message.mode === 'read') return undefined;
+    requests.push(request);
+  }
+  return { digest: digestOf(time, requests, verifier), time, requests, bytes };
+}
+
+/** Hashes the requests' digests instead of their bytes, so that each operation is hashed only once. */
+function digestOf(time: number, requests: readonly ClientRequest[], verifier: Verifier): string {
+  return verifier.digest(pack([time, requests.map(({ digest, tags }) => [digest, tags])]));
+}

@@ -1,0 +1,265 @@
+/**
+ * The PBFT client. It does no I/O and reads no clock, so the same code runs on threads and in the simulator.
+ *
+ * It sends every request to all replicas and accepts a result when f+1 of them agree. A read first tries the read-only
+ * path, which needs a quorum of matching replies, and is ordered like a write if that fails.
+ *
+ * @paper Castro & Liskov §4.1, §5.1
+ */
+import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
+import type { Cryptography } from './cryptography.ts';
+import { pbftError } from './errors.ts';
+import { decode, encodeFrame, equalBytes, isAuthentic, serialize } from './frames.ts';
+import { type MessageOf, REQUESTS_IN_FLIGHT_MAX, type RequestMode } from './messages.ts';
+import { assertName, type GroupOptions, type GroupSettings, groupSettings, positiveInteger } from './options.ts';
+
+/** The options of a `PbftClient`. */
+export interface PbftClientOptions extends GroupOptions {
+  /** The client's name, which identifies its keys. */
+  readonly client: string;
+  /** A string that no other `PbftClient` with this name has used or will use, such as a random UUID. */
+  readonly instance: string;
+  /** The time before the first retransmission. It doubles up to eight times this value. @default 500 */
+  readonly retransmitTicks?: Ticks;
+  /** How long a read waits for a quorum of matching replies before it is ordered. @default 200 */
+  readonly readTicks?: Ticks;
+}
+
+/** How a call ended. */
+export type PbftOutcome =
+  | { readonly kind: 'result'; readonly result: Uint8Array }
+  /** The replicas evicted this client's session. The operation ran once or not at all, and will not run later. */
+  | { readonly kind: 'session-expired' };
+
+interface Call {
+  readonly id: number;
+  readonly mode: RequestMode;
+  readonly operation: Uint8Array;
+  done: ((outcome: PbftOutcome) => void) | undefined;
+}
+
+interface Sent {
+  readonly call: Call;
+  readonly timestamp: number;
+  readonly frame: Uint8Array;
+  readonly replies: Map<string, MessageOf<'reply'>>;
+  attempts: number;
+  deadline: number;
+}
+
+const BACKOFF_MAX = 8;
+
+/**
+ * Submits operations to a PBFT group. Operations submitted through one client execute in the order of submission.
+ *
+ * @example
+ * const client = new PbftClient(options, cryptography, (replica, frame) => transport.send(replica, frame));
+ * client.submit(now, operation, (outcome) => console.log(outcome));
+ * // Pass each reply frame to client.receive(now, frame), and call client.tick(now) at client.deadline.
+ */
+export class PbftClient {
+  /** The number of reply frames that failed decoding or authentication. */
+  rejected = 0;
+  readonly #settings: GroupSettings;
+  readonly #client: string;
+  readonly #instance: string;
+  readonly #retransmitTicks: number;
+  readonly #readTicks: number;
+  readonly #cryptography: Cryptography;
+  readonly #send: (replica: NodeId, frame: Uint8Array) => void;
+  /** Requests in flight by digest. Ordered requests are in timestamp order. */
+  readonly #ordered = new Map<string, Sent>();
+  readonly #reads = new Map<string, Sent>();
+  /** Calls that wait for the session or for room in the window, by id. */
+  #queue = new Map<number, Call>();
+  #epoch = 0;
+  #timestamp = 0;
+  #isOpen = false;
+  #calls = 0;
+
+  /**
+   * @param send Delivers a frame to a replica as a `request`. It may lose frames, and must not call the client synchronously.
+   * @throws TROUPE_PBFT_TOO_FEW_REPLICAS, TROUPE_CORE_OPTIONS
+   */
+  constructor(
+    options: PbftClientOptions,
+    cryptography: Cryptography,
+    send: (replica: NodeId, frame: Uint8Array) => void,
+  ) {
+    this.#settings = groupSettings(options);
+    assertName('client', options.client);
+    assertName('instance', options.instance);
+    this.#client = options.client;
+    this.#instance = options.instance;
+    this.#retransmitTicks = positiveInteger('retransmitTicks', options.retransmitTicks ?? 500);
+    this.#readTicks = positiveInteger('readTicks', options.readTicks ?? 200);
+    this.#cryptography = cryptography;
+    this.#send = send;
+  }
+
+  /** The time at which `tick` next has work, or undefined if nothing is in flight. */
+  get deadline(): Ticks | undefined {
+    let earliest = Number.POSITIVE_INFINITY;
+    for (const { deadline } of this.#ordered.values()) earliest = Math.min(earliest, deadline);
+    for (const { deadline } of this.#reads.values()) earliest = Math.min(earliest, deadline);
+    return Number.isFinite(earliest) ? (earliest as Ticks) : undefined;
+  }
+
+  /**
+   * Orders and executes an operation at most once. Calls beyond `REQUESTS_IN_FLIGHT_MAX` wait in a queue that the caller must bound.
+   *
+   * @returns an id for `cancel`
+   * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
+   */
+  submit(now: Ticks, operation: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    const call = this.#call('write', operation, done);
+    this.#queue.set(call.id, call);
+    this.#sendQueued(now);
+    return call.id;
+  }
+
+  /**
+   * Runs a linearizable query. It sees every operation that completed before the call, and its outcome is always a result.
+   *
+   * @returns an id for `cancel`
+   * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
+   */
+  read(now: Ticks, query: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    const call = this.#call('read', query, done);
+    this.#transmit(this.#reads, call, call.id, call.id, now + this.#readTicks);
+    return call.id;
+  }
+
+  /**
+   * Abandons a call, so that its callback never runs. An operation that was already sent is still retransmitted,
+   * because later operations execute only after it.
+   *
+   * @returns true if the call certainly has no effect
+   */
+  cancel(id: number): boolean {
+    if (this.#queue.delete(id)) return true;
+    for (const [digest, { call }] of this.#reads) if (call.id === id) return this.#reads.delete(digest);
+    for (const { call } of this.#ordered.values()) if (call.id === id) call.done = undefined;
+    return false;
+  }
+
+  /** Handles a reply frame from any replica. It may run callbacks. */
+  receive(now: Ticks, bytes: Uint8Array): void {
+    const frame = decode(bytes, this.#settings.group);
+    if (frame?.message.kind !== 'reply' || !this.#settings.nodes.includes(frame.sender as NodeId)) {
+      this.rejected++;
+      return;
+    }
+    const reply = frame.message;
+    const sent = this.#ordered.get(reply.request) ?? this.#reads.get(reply.request);
+    if (sent === undefined) return;
+    if (!isAuthentic(frame, this.#cryptography)) {
+      this.rejected++;
+      return;
+    }
+    sent.replies.set(frame.sender, reply);
+    let matching = 0;
+    for (const other of sent.replies.values()) {
+      if (other === reply || (other.nextEpoch === reply.nextEpoch && equalBytes(other.result, reply.result)))
+        matching++;
+    }
+    if (sent.call.mode === 'read') this.#onReadReply(now, sent, reply, matching);
+    else if (matching > this.#settings.faults) this.#complete(now, sent, reply);
+  }
+
+  /** Retransmits overdue requests and orders overdue reads. */
+  tick(now: Ticks): void {
+    for (const sent of this.#ordered.values()) {
+      if (sent.deadline > now) continue;
+      sent.deadline = now + this.#retransmitTicks * Math.min(2 ** ++sent.attempts, BACKOFF_MAX);
+      for (const replica of this.#settings.nodes) this.#send(replica, sent.frame);
+    }
+    for (const [digest, sent] of this.#reads) if (sent.deadline <= now) this.#orderRead(now, digest, sent.call);
+  }
+
+  #call(mode: RequestMode, operation: Uint8Array, done: Call['done']): Call {
+    assertOption(operation instanceof Uint8Array, 'the operation to be a Uint8Array', typeof operation);
+    const limit = this.#settings.requestBytesMax;
+    if (operation.length > limit) {
+      throw pbftError(
+        'TROUPE_PBFT_REQUEST_TOO_LARGE',
+        `Cannot send an operation of ${operation.length} bytes: the limit is ${limit}. Split it or raise requestBytesMax.`,
+        { bytes: operation.length, limit },
+      );
+    }
+    return { id: ++this.#calls, mode, operation, done };
+  }
+
+  #onReadReply(now: Ticks, { call, replies }: Sent, reply: MessageOf<'reply'>, matching: number): void {
+    const { quorum, nodes } = this.#settings;
+    if (matching >= quorum) {
+      this.#reads.delete(reply.request);
+      call.done?.({ kind: 'result', result: reply.result });
+    } else if (replies.size === nodes.length) {
+      this.#orderRead(now, reply.request, call);
+    }
+  }
+
+  #orderRead(now: Ticks, digest: string, call: Call): void {
+    this.#reads.delete(digest);
+    this.#queue.set(call.id, { ...call, mode: 'query' });
+    this.#sendQueued(now);
+  }
+
+  #complete(now: Ticks, { call }: Sent, reply: MessageOf<'reply'>): void {
+    if (reply.nextEpoch > 0) return this.#expire(now, reply.nextEpoch);
+    this.#ordered.delete(reply.request);
+    this.#isOpen = true;
+    this.#sendQueued(now);
+    call.done?.({ kind: 'result', result: reply.result });
+  }
+
+  /** Starts a new session. Queries are safe to repeat in it, but writes are not. */
+  #expire(now: Ticks, nextEpoch: number): void {
+    const calls = [...this.#ordered.values()].map(({ call }) => call);
+    const queries = calls.filter(({ mode }) => mode === 'query');
+    this.#queue = new Map([...queries, ...this.#queue.values()].map((call) => [call.id, call]));
+    this.#ordered.clear();
+    this.#epoch = nextEpoch;
+    this.#timestamp = 0;
+    this.#isOpen = false;
+    this.#sendQueued(now);
+    for (const call of calls) if (call.mode === 'write') call.done?.({ kind: 'session-expired' });
+  }
+
+  #sendQueued(now: Ticks): void {
+    const deadline = now + this.#retransmitTicks;
+    for (const call of this.#queue.values()) {
+      if (this.#timestamp === 0) {
+        // A session starts with an empty request, which is safe to repeat if the epoch turns out to be too old.
+        const open: Call = { id: 0, mode: 'open', operation: new Uint8Array(0), done: undefined };
+        this.#transmit(this.#ordered, open, this.#timestamp++, 0, deadline);
+      }
+      const oldest = this.#ordered.values().next().value?.timestamp ?? this.#timestamp;
+      if (!this.#isOpen || this.#timestamp - oldest >= REQUESTS_IN_FLIGHT_MAX) return;
+      this.#queue.delete(call.id);
+      this.#transmit(this.#ordered, call, this.#timestamp++, oldest, deadline);
+    }
+  }
+
+  #transmit(table: Map<string, Sent>, call: Call, timestamp: number, acknowledged: number, deadline: number): void {
+    const { group, nodes, authentication } = this.#settings;
+    const cryptography = this.#cryptography;
+    const { mode, operation } = call;
+    const body = serialize(group, this.#client, {
+      kind: 'request',
+      instance: this.#instance,
+      epoch: this.#epoch,
+      timestamp,
+      acknowledged,
+      mode,
+      operation,
+    });
+    const digest = cryptography.digest(body);
+    const tags =
+      authentication === 'mac' ? nodes.map((node) => cryptography.mac(node, digest)) : [cryptography.sign(digest)];
+    const frame = encodeFrame(body, tags);
+    table.set(digest, { call, timestamp, frame, replies: new Map(), attempts: 0, deadline });
+    for (const replica of nodes) this.#send(replica, frame);
+  }
+}

@@ -1,0 +1,208 @@
+/**
+ * What a replica keeps on disk, and the records that change it.
+ *
+ * One step of the core writes at most one record, so a crash never splits a step. Records are numbered, and `fold`
+ * skips a record that does not follow its predecessor. After a failed write the replica can therefore simply write the
+ * unacknowledged records again. A stable checkpoint discards the log and the snapshots before it.
+ */
+import type { NodeId } from '@troupe/protocol';
+import { pbftError } from './errors.ts';
+import type { PbftSettings } from './options.ts';
+import type { EquivocationProof } from './shape.ts';
+
+/** The version of `PbftRecord` and `PbftDurable`. */
+export const RECORD_VERSION = 1;
+
+export interface Vote {
+  readonly view: number;
+  readonly digest: string;
+}
+
+/** A quorum's signed CHECKPOINT frames. The initial state has sequence number 0 and no frames. */
+export interface Certificate {
+  readonly sequence: number;
+  readonly digest: string;
+  readonly frames: readonly Uint8Array[];
+}
+
+/** The replicated state at a checkpoint. `manifest` lists the digests of its chunks, and `digest` covers the manifest. */
+export interface Snapshot {
+  readonly sequence: number;
+  readonly digest: string;
+  readonly manifest: readonly string[];
+  readonly data: Uint8Array;
+}
+
+/** A batch that this replica pre-prepared. A batch from a NEW-VIEW has no PRE-PREPARE frame, and may have no bytes. */
+export interface Accepted {
+  readonly view: number;
+  readonly header: Uint8Array | null;
+  readonly batch: Uint8Array | null;
+}
+
+export interface LogEntry {
+  /** The Q set for this sequence number, by digest. */
+  readonly accepted: Map<string, Accepted>;
+  /** The P set's entry for this sequence number. */
+  prepared: Vote | null;
+}
+
+/** The fold of a replica's records. It is plain data, and a store may replace the records with it at any time. */
+export interface PbftDurable {
+  readonly version: number;
+  /** The number of the last record folded. */
+  records: number;
+  identity: string | null;
+  view: number;
+  /** False from the start of a view change until its NEW-VIEW is accepted. */
+  isActive: boolean;
+  /** This replica's VIEW-CHANGE frame during a view change, and the view's NEW-VIEW frame afterwards. */
+  announcement: Uint8Array | null;
+  /** The highest view that this replica has asked for. */
+  wantedView: number;
+  /** The highest log time of an accepted batch. The log clock resumes from it. */
+  time: number;
+  stable: Certificate;
+  readonly snapshots: Map<number, Snapshot>;
+  readonly log: Map<number, LogEntry>;
+  /** The first proof against each replica. */
+  readonly proofs: Map<NodeId, EquivocationProof>;
+}
+
+export type Change =
+  | { readonly kind: 'identity'; readonly identity: string }
+  | { readonly kind: 'wanted-view'; readonly view: number }
+  | { readonly kind: 'view'; readonly view: number; readonly isActive: boolean; readonly announcement: Uint8Array }
+  | ({
+      readonly kind: 'accepted';
+      readonly sequence: number;
+      readonly digest: string;
+      readonly time: number;
+    } & Accepted)
+  | ({ readonly kind: 'prepared'; readonly sequence: number } & Vote)
+  | { readonly kind: 'snapshot'; readonly snapshot: Snapshot }
+  | { readonly kind: 'stable'; readonly certificate: Certificate }
+  | { readonly kind: 'proof'; readonly proof: EquivocationProof };
+
+/** One atomic write. It is plain data. */
+export interface PbftRecord {
+  readonly version: number;
+  readonly number: number;
+  readonly changes: readonly Change[];
+}
+
+export const GENESIS: Certificate = { sequence: 0, digest: '', frames: [] };
+
+export function emptyDurable(): PbftDurable {
+  return {
+    version: RECORD_VERSION,
+    records: 0,
+    identity: null,
+    view: 0,
+    isActive: true,
+    announcement: null,
+    wantedView: 0,
+    time: 0,
+    stable: GENESIS,
+    snapshots: new Map(),
+    log: new Map(),
+    proofs: new Map(),
+  };
+}
+
+export function fold(previous: PbftDurable | undefined, record: PbftRecord): PbftDurable {
+  const durable = previous ?? emptyDurable();
+  checkVersion(record.version);
+  if (record.number !== durable.records + 1) return durable;
+  durable.records = record.number;
+  for (const change of record.changes) applyChange(durable, change);
+  return durable;
+}
+
+export function applyChange(durable: PbftDurable, change: Change): void {
+  switch (change.kind) {
+    case 'identity':
+      durable.identity = change.identity;
+      return;
+    case 'wanted-view':
+      durable.wantedView = change.view;
+      return;
+    case 'view':
+      durable.view = change.view;
+      durable.isActive = change.isActive;
+      durable.announcement = change.announcement;
+      durable.wantedView = Math.max(durable.wantedView, change.view);
+      return;
+    case 'accepted': {
+      const { sequence, digest, view, header } = change;
+      const entry = durable.log.get(sequence) ?? { accepted: new Map<string, Accepted>(), prepared: null };
+      entry.accepted.set(digest, { view, header, batch: change.batch ?? entry.accepted.get(digest)?.batch ?? null });
+      durable.log.set(sequence, entry);
+      durable.time = Math.max(durable.time, change.time);
+      return;
+    }
+    case 'prepared': {
+      const entry = durable.log.get(change.sequence);
+      if (entry !== undefined) entry.prepared = { view: change.view, digest: change.digest };
+      return;
+    }
+    case 'snapshot':
+      // Later snapshots exist only on a replica that diverged and is now being rolled back.
+      deleteWhere(
+        durable.snapshots,
+        (sequence) => sequence > change.snapshot.sequence || sequence < durable.stable.sequence,
+      );
+      durable.snapshots.set(change.snapshot.sequence, change.snapshot);
+      return;
+    case 'stable':
+      durable.stable = change.certificate;
+      deleteWhere(durable.log, (sequence) => sequence <= change.certificate.sequence);
+      deleteWhere(durable.snapshots, (sequence) => sequence < change.certificate.sequence);
+      return;
+    case 'proof':
+      durable.proofs.set(change.proof.replica, change.proof);
+      return;
+  }
+}
+
+export function deleteWhere(map: Map<number, unknown>, test: (sequence: number) => boolean): void {
+  for (const sequence of map.keys()) if (test(sequence)) map.delete(sequence);
+}
+
+/** The settings that stored messages and checkpoints depend on. */
+export function identityOf(settings: PbftSettings): string {
+  const { group, self, nodes, faults, authentication, checkpointInterval, logWindow, sessionsMax, chunkBytes } =
+    settings;
+  return JSON.stringify({
+    group,
+    self,
+    nodes,
+    faults,
+    authentication,
+    checkpointInterval,
+    logWindow,
+    sessionsMax,
+    chunkBytes,
+  });
+}
+
+/** @throws TROUPE_PBFT_FOREIGN_STORE */
+export function checkOwner(durable: PbftDurable, settings: PbftSettings): void {
+  checkVersion(durable.version);
+  const [stored, expected] = [durable.identity, identityOf(settings)];
+  if (stored === null || stored === expected) return;
+  throw pbftError(
+    'TROUPE_PBFT_FOREIGN_STORE',
+    `Cannot start ${expected} from a store written by ${stored}. Use the replica's own store and original settings.`,
+    { stored, expected },
+  );
+}
+
+function checkVersion(version: number): void {
+  if (version === RECORD_VERSION) return;
+  throw pbftError(
+    'TROUPE_PBFT_FOREIGN_STORE',
+    `Cannot read PBFT records of version ${version}: this release reads version ${RECORD_VERSION}. Use the release that wrote them.`,
+    { version },
+  );
+}

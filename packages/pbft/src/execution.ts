@@ -1,0 +1,93 @@
+/** Gives committed batches to the state machine in sequence order, and pauses at each checkpoint for a snapshot. */
+import { assert, type Ticks } from '@troupe/protocol';
+import type { Batch, ClientRequest } from './batch.ts';
+import { NULL_DIGEST } from './messages.ts';
+import type { Replica } from './replica.ts';
+import { answerPending } from './requests.ts';
+import { cachedReply, markExecuted } from './sessions.ts';
+import type { PbftOperation, PbftResult } from './shape.ts';
+import { needsState, type PbftState } from './state.ts';
+
+const NULL_BATCH: Pick<Batch, 'time' | 'requests'> = { time: 0, requests: [] };
+const OPENED = new Uint8Array(0);
+
+export function execute(replica: Replica): void {
+  const { state, out } = replica;
+  while (state.running === null) {
+    if (isSnapshotDue(state)) {
+      state.running = { kind: 'snapshot' };
+      out.apply({ kind: 'snapshot' }, 'execute');
+    } else if (nextCommitted(state) === undefined || needsState(state)) {
+      return;
+    } else {
+      executeBatches(replica);
+    }
+  }
+}
+
+function isSnapshotDue({ lastExecuted, settings, durable }: PbftState): boolean {
+  if (lastExecuted === 0 || lastExecuted % settings.checkpointInterval !== 0) return false;
+  return lastExecuted >= durable.stable.sequence && !durable.snapshots.has(lastExecuted);
+}
+
+function nextCommitted({ slots, lastExecuted }: PbftState): typeof NULL_BATCH | undefined {
+  const slot = slots.get(lastExecuted + 1);
+  if (slot === undefined || slot.committed === null) return undefined;
+  return slot.committed === NULL_DIGEST ? NULL_BATCH : slot.batches.get(slot.committed);
+}
+
+/** Runs all committed batches up to the next checkpoint as one command. */
+function executeBatches(replica: Replica): void {
+  const { state, settings, rules, out } = replica;
+  const operations: PbftOperation[] = [];
+  const executed: ClientRequest[] = [];
+  const ordered: string[] = [];
+  for (let batch = nextCommitted(state); batch !== undefined; batch = nextCommitted(state)) {
+    state.time = Math.max(state.time, batch.time);
+    for (const request of batch.requests) {
+      ordered.push(request.digest);
+      if (!rules.executes(state.sessions, request)) continue;
+      markExecuted(state.sessions, request, settings.sessionsMax);
+      if (replica.durable.isActive) state.failedViews = 0;
+      const { mode, operation: data } = request.message;
+      if (mode === 'open') {
+        cacheResult(state, request, OPENED);
+        continue;
+      }
+      if (mode === 'write') state.index++;
+      operations.push({ index: state.index, time: state.time as Ticks, isQuery: mode === 'query', data });
+      executed.push(request);
+    }
+    if (++state.lastExecuted % settings.checkpointInterval === 0) break;
+  }
+  state.idlePeriods = 0;
+  if (operations.length === 0) return answerPending(replica, ordered);
+  state.running = { kind: 'execute', executed, ordered };
+  out.apply({ kind: 'execute', operations }, 'execute');
+}
+
+export function onExecuted(
+  replica: Replica,
+  executed: readonly ClientRequest[],
+  ordered: readonly string[],
+  result: PbftResult,
+): void {
+  const results = resultsOf(result, executed.length);
+  for (const [i, request] of executed.entries()) cacheResult(replica.state, request, results[i] as Uint8Array);
+  answerPending(replica, ordered);
+}
+
+function cacheResult({ sessions }: PbftState, request: ClientRequest, result: Uint8Array): void {
+  const cached = cachedReply(sessions, request);
+  if (cached !== undefined) cached.result = result;
+}
+
+export function resultsOf(result: PbftResult, count: number): readonly Uint8Array[] {
+  assert(
+    result.kind === 'results' &&
+      result.results.length === count &&
+      result.results.every((bytes) => bytes instanceof Uint8Array),
+    'the machine to return one Uint8Array per operation',
+  );
+  return result.results;
+}

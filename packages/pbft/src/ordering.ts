@@ -1,0 +1,226 @@
+/**
+ * The normal case: pre-prepare, prepare and commit.
+ *
+ * @paper Castro & Liskov §4.2
+ */
+import type { NodeId } from '@troupe/protocol';
+import { type Batch, makeBatch, parseBatch, requestFrameBytesMax } from './batch.ts';
+import type { Vote } from './durable.ts';
+import { onConflict } from './equivocation.ts';
+import { encodeFrame, type Frame, serialize } from './frames.ts';
+import { isSynchronized, logTime } from './log-clock.ts';
+import { type MessageOf, NULL_DIGEST } from './messages.ts';
+import { primaryOf } from './options.ts';
+import { broadcast, broadcastFrame, hold, isPrimary, persist, type Replica, sendFrame } from './replica.ts';
+import { admit, authenticateRelayed, isEndorsed } from './requests.ts';
+import { sessionOf } from './sessions.ts';
+import { type OwnCommit, type Pending, type Slot, slotAt } from './state.ts';
+
+/** As the primary, orders pending requests while the pipeline and the log have room. */
+export function propose(replica: Replica): void {
+  const { state, settings, durable, cryptography, rules } = replica;
+  if (state.pending.size === 0 || !durable.isActive || !isPrimary(replica) || !isSynchronized(state.clock, settings))
+    return;
+  // The last interval of the window stays free, because a backup may learn of a stable checkpoint later than the primary.
+  const highest = durable.stable.sequence + settings.logWindow - settings.checkpointInterval;
+  for (;;) {
+    const sequence = Math.max(state.lastProposed, state.lastExecuted, durable.stable.sequence) + 1;
+    if (sequence > highest || sequence > state.lastExecuted + settings.pipelineMax) return;
+    const chosen = nextBatch(replica);
+    if (chosen.length === 0 || !rules.mayPropose(state, chosen)) return;
+    for (const pending of chosen) pending.isProposed = true;
+    const batch = makeBatch(
+      logTime(state.clock, replica.now),
+      chosen.map(({ request }) => request),
+      cryptography,
+    );
+    const body = serialize(settings.group, settings.self, {
+      kind: 'pre-prepare',
+      view: durable.view,
+      sequence,
+      digest: batch.digest,
+    });
+    const tags = [cryptography.sign(cryptography.digest(body))];
+    slotAt(state, sequence).batches.set(batch.digest, batch);
+    prePrepare(replica, sequence, batch.digest, encodeFrame(body, tags));
+    broadcastFrame(replica, encodeFrame(body, tags, batch.bytes));
+  }
+}
+
+/** Selects the oldest requests whose predecessors in their sessions are already executed, proposed or selected. */
+function nextBatch(replica: Replica): Pending[] {
+  const { state, settings, rules } = replica;
+  const chosen: Pending[] = [];
+  const nextTimestamps = new Map<string, number>();
+  let bytesLeft = requestFrameBytesMax(settings);
+  let candidates = [...state.pending.values()];
+  // Requests normally arrive in timestamp order, and then one pass is enough.
+  for (let before = Number.POSITIVE_INFINITY; candidates.length < before; ) {
+    before = candidates.length;
+    const early: Pending[] = [];
+    for (const pending of candidates) {
+      const { request } = pending;
+      const key = `${request.client}\n${request.session}`;
+      const next = nextTimestamps.get(key) ?? sessionOf(state.sessions, request)?.next ?? 0;
+      if (request.message.timestamp > next) early.push(pending);
+      if (request.message.timestamp !== next) continue;
+      if (!pending.isProposed) {
+        if (rules.needsEndorsement(state, request.client) && !isEndorsed(replica, request.digest)) continue;
+        bytesLeft -= request.frame.length;
+        if (bytesLeft < 0 || chosen.push(pending) === settings.batchRequestsMax) return chosen;
+      }
+      nextTimestamps.set(key, next + 1);
+    }
+    candidates = early;
+  }
+  return chosen;
+}
+
+export function onPrePrepare(
+  replica: Replica,
+  frame: Frame,
+  { view, sequence, digest }: MessageOf<'pre-prepare'>,
+): void {
+  const { state, settings, durable, ignore, rules } = replica;
+  if (view !== durable.view || !durable.isActive) return ignore('pre-prepare for another view');
+  if (frame.sender !== primaryOf(settings, view)) return ignore('pre-prepare from a backup');
+  if (!rules.isInWindow(state, sequence, 'pre-prepare')) return ignore('outside the watermarks');
+  const known = state.slots.get(sequence)?.proposal ?? null;
+  if (known?.digest === digest) return ignore('duplicate pre-prepare');
+  const batch = frame.attachment === null ? undefined : parseBatch(frame.attachment, settings, replica.cryptography);
+  if (frame.attachment !== null && batch?.digest !== digest) return ignore('invalid batch');
+  const header = encodeFrame(frame.body, frame.tags);
+  if (known !== null)
+    return known.header === null ? ignore('conflicting pre-prepare') : onConflict(replica, known.header, header);
+  if (batch === undefined) return ignore('pre-prepare without a batch');
+  const isAuthentic = admitRequests(replica, batch);
+  if (!isAuthentic && settings.authentication === 'signed') return ignore('invalid batch');
+  const slot = slotAt(state, sequence);
+  slot.batches.set(digest, batch);
+  slot.proposal = { digest, header, phase: 'received' };
+  for (const [sender, vote] of slot.prepares) showPrePrepare(replica, slot, sender, vote);
+  if ((isAuthentic && isTimely(replica, batch)) || isValidatedByOthers(replica, slot, digest))
+    prePrepare(replica, sequence, digest, header);
+  else ignore(isAuthentic ? 'batch with a wrong time' : 'batch with an unauthenticated request');
+}
+
+/** Validates received batches again, because endorsements may have arrived or the log clock may have moved. */
+export function revalidate(replica: Replica): void {
+  for (const [sequence, { proposal, batches }] of replica.state.slots) {
+    const batch = proposal?.phase === 'received' ? batches.get(proposal.digest) : undefined;
+    if (batch !== undefined && isTimely(replica, batch) && admitRequests(replica, batch)) {
+      prePrepare(replica, sequence, batch.digest, proposal?.header ?? null);
+    }
+  }
+}
+
+/** Adds a batch's authentic requests to the pending ones. Returns true if all are authentic. */
+function admitRequests(replica: Replica, { requests }: Batch): boolean {
+  let isAuthentic = true;
+  for (const request of requests) {
+    if (authenticateRelayed(replica, request)) admit(replica, request, null);
+    else isAuthentic = false;
+  }
+  return isAuthentic;
+}
+
+/** A batch may be late by the view-change timeout, so that the tolerance grows with the network's delay. */
+function isTimely({ state, settings, rules, now }: Replica, { time }: Batch): boolean {
+  const ahead = time - logTime(state.clock, now);
+  const delayMax = settings.viewChangeTicks * rules.backoff(state.failedViews);
+  return ahead <= settings.clockSkewTicks && -ahead <= settings.clockSkewTicks + delayMax;
+}
+
+/** The primary and f backups include a correct replica, which validated the batch. @paper thesis §3.2.2 */
+function isValidatedByOthers(replica: Replica, slot: Slot, digest: string): boolean {
+  return countPrepares(replica, slot, digest) >= replica.settings.faults;
+}
+
+/** Accepts the primary's assignment of a batch to a sequence number in the current view. */
+export function prePrepare(replica: Replica, sequence: number, digest: string, header: Uint8Array | null): void {
+  const { state, settings, durable } = replica;
+  const { view } = durable;
+  const slot = slotAt(state, sequence);
+  const batch = header === null ? undefined : slot.batches.get(digest);
+  slot.proposal = { digest, header, phase: 'pre-prepared' };
+  state.lastProposed = Math.max(state.lastProposed, sequence);
+  persist(replica, {
+    kind: 'accepted',
+    sequence,
+    digest,
+    view,
+    header,
+    batch: batch?.bytes ?? null,
+    time: batch?.time ?? 0,
+  });
+  if (!isPrimary(replica)) {
+    slot.prepares.set(settings.self, { view, digest });
+    broadcast(replica, { kind: 'prepare', view, sequence, digest });
+  }
+  tryPrepare(replica, sequence, slot);
+}
+
+export function onVote(replica: Replica, sender: NodeId, message: MessageOf<'prepare'> | MessageOf<'commit'>): void {
+  const { state, durable, ignore, rules } = replica;
+  const { kind, view, sequence, digest } = message;
+  if (!rules.isInWindow(state, sequence, kind)) return ignore('outside the watermarks');
+  const slot = slotAt(state, sequence);
+  const votes = kind === 'prepare' ? slot.prepares : slot.commits;
+  if ((votes.get(sender)?.view ?? -1) >= view) return ignore('duplicate vote');
+  const vote = { view, digest };
+  votes.set(sender, vote);
+  if (kind === 'commit') return tryCommit(replica, sequence, slot, vote);
+  const { proposal } = slot;
+  if (proposal === null || !durable.isActive) return;
+  showPrePrepare(replica, slot, sender, vote);
+  if (proposal.phase !== 'received') tryPrepare(replica, sequence, slot);
+  else if (isValidatedByOthers(replica, slot, proposal.digest))
+    prePrepare(replica, sequence, proposal.digest, proposal.header);
+}
+
+/** If a backup prepares another digest, the primary may have signed two. With both signatures, that backup has a proof. */
+function showPrePrepare(replica: Replica, { proposal }: Slot, sender: NodeId, vote: Vote): void {
+  if (proposal === null || proposal.header === null || isPrimary(replica)) return;
+  if (vote.view === replica.durable.view && vote.digest !== proposal.digest)
+    sendFrame(replica, sender, proposal.header);
+}
+
+function countPrepares({ settings, durable: { view }, rules }: Replica, slot: Slot, digest: string): number {
+  const primary = primaryOf(settings, view);
+  let count = 0;
+  for (const [sender, vote] of slot.prepares)
+    if (rules.countsPrepare(sender, primary) && rules.matches(vote, view, digest)) count++;
+  return count;
+}
+
+function tryPrepare(replica: Replica, sequence: number, slot: Slot): void {
+  const { state, settings, durable, rules } = replica;
+  const { proposal } = slot;
+  if (proposal?.phase !== 'pre-prepared' || countPrepares(replica, slot, proposal.digest) < rules.quorum(settings) - 1)
+    return;
+  proposal.phase = 'prepared';
+  state.lastPrepared = Math.max(state.lastPrepared, sequence);
+  const commit: OwnCommit = { view: durable.view, sequence, digest: proposal.digest };
+  persist(replica, { kind: 'prepared', ...commit });
+  broadcast(replica, { kind: 'commit', ...commit });
+  // The replica's own vote counts only once it is on disk, like the votes that it sends.
+  if (!hold(replica, settings.self, commit)) onVote(replica, settings.self, { kind: 'commit', ...commit });
+}
+
+/** A quorum's commits prove that f+1 correct replicas prepared the batch, even if this replica did not. */
+function tryCommit(replica: Replica, sequence: number, slot: Slot, { view, digest }: Vote): void {
+  if (slot.committed !== null) return;
+  let count = 0;
+  for (const vote of slot.commits.values()) if (replica.rules.matches(vote, view, digest)) count++;
+  if (count >= replica.rules.quorum(replica.settings)) markCommitted(replica, sequence, slot, digest);
+}
+
+export function markCommitted(replica: Replica, sequence: number, slot: Slot, digest: string): void {
+  slot.committed = digest;
+  fetchMissingBatch(replica, sequence, slot);
+}
+
+export function fetchMissingBatch(replica: Replica, sequence: number, { committed: digest, batches }: Slot): void {
+  if (digest !== null && digest !== NULL_DIGEST && !batches.has(digest))
+    broadcast(replica, { kind: 'fetch-batch', sequence, digest });
+}

@@ -1,0 +1,218 @@
+/**
+ * The PBFT replica as a core: a protocol state machine without I/O. This module authenticates each event and dispatches it.
+ *
+ * @paper Castro & Liskov: Practical Byzantine Fault Tolerance (OSDI 1999); Castro's thesis of the same title (MIT, 2001)
+ */
+import { type Core, type Event, type NodeId, type RequestId, unreachable } from '@troupe/protocol';
+import { batchBytesMax, parseRequest } from './batch.ts';
+import { onCheckpoint, onSnapshot, onStable, restore, voteFor } from './checkpoints.ts';
+import type { Cryptography } from './cryptography.ts';
+import { checkOwner, emptyDurable, fold, identityOf } from './durable.ts';
+import { onConflict } from './equivocation.ts';
+import { execute, onExecuted, resultsOf } from './execution.ts';
+import { decode, isAuthentic } from './frames.ts';
+import { startLogClock } from './log-clock.ts';
+import { viewChangeBytesMax } from './new-view.ts';
+import { type PbftSettings, pbftSettings } from './options.ts';
+import { onPrePrepare, onVote, propose, revalidate } from './ordering.ts';
+import { ageReads, onAnswers, onRead, runReads } from './reads.ts';
+import {
+  broadcast,
+  drop,
+  onPersisted,
+  persist,
+  type Replica,
+  retryFailedWrites,
+  UNACKNOWLEDGED_RECORDS_MAX,
+  writeRecord,
+} from './replica.ts';
+import { admit, agePending, hasValidTag, onEndorse, onForward, wasExecuted } from './requests.ts';
+import { onBatch, onExecutedReport, onFetchBatch, onStatus, startPeriod } from './retransmission.ts';
+import { RULES, type Rules } from './rules.ts';
+import type { Pbft, PbftRequest, PbftResult } from './shape.ts';
+import { createState } from './state.ts';
+import { advanceTransfer, onFetchState, onState, retryTransfer } from './state-transfer.ts';
+import { statusMessage, statusOf } from './status.ts';
+import { announceViewChange, followWantedViews, onNewView, onViewChange, runViewTimer } from './view-change.ts';
+
+/** Room for the manifest of a checkpoint, which has one digest per chunk. */
+const MANIFEST_BYTES_MAX = 4 << 20;
+
+/** Returns the cryptography of the replica `settings.self`, usually from the key material in `settings.keys`. */
+export type CryptographyOf = (settings: PbftSettings) => Cryptography;
+
+/**
+ * Creates the PBFT core.
+ *
+ * @param cryptographyOf called once per incarnation of a replica. The result is kept outside the core's state, which is plain data.
+ * @throws TROUPE_PBFT_TOO_FEW_REPLICAS, TROUPE_PBFT_FOREIGN_STORE or TROUPE_CORE_OPTIONS from the core's `init`
+ * @example
+ * const core = pbft((settings) => cryptographyFromKeys(settings.self, settings.keys));
+ * export const Replica = defineCore(import.meta, 'Replica', core, { machine, startsAlone: true });
+ */
+export function pbft(cryptographyOf: CryptographyOf): Core<Pbft> {
+  return pbftWith(cryptographyOf, RULES);
+}
+
+/** Creates the core with replaced decisions, to inject bugs. */
+export function pbftWith(cryptographyOf: CryptographyOf, rules: Rules): Core<Pbft> {
+  const cache = new WeakMap<PbftSettings, Cryptography>();
+  const cryptographyFor = (settings: PbftSettings): Cryptography => {
+    let cryptography = cache.get(settings);
+    if (cryptography === undefined) {
+      cryptography = cryptographyOf(settings);
+      cache.set(settings, cryptography);
+    }
+    return cryptography;
+  };
+  return {
+    name: 'pbft',
+    init(options, durable = emptyDurable()) {
+      const settings = pbftSettings(options);
+      checkOwner(durable, settings);
+      return createState(settings, durable, cryptographyFor(settings));
+    },
+    step(state, event, out) {
+      const { settings, durable } = state;
+      const ignore = (reason: string): void => {
+        state.dropped[reason] = (state.dropped[reason] ?? 0) + 1;
+        out.ignore(reason);
+      };
+      const cryptography = cryptographyFor(settings);
+      const replica = { state, settings, durable, now: event.now, out, cryptography, rules, ignore };
+      const suspects = state.suspects.size;
+      onEvent(replica, event);
+      if (state.suspects.size > suspects) broadcast(replica, statusMessage(replica));
+      followWantedViews(replica);
+      execute(replica);
+      advanceTransfer(replica);
+      runReads(replica);
+      propose(replica);
+      writeRecord(replica);
+    },
+    fold,
+  };
+}
+
+function onEvent(replica: Replica, event: Event<Pbft>): void {
+  switch (event.kind) {
+    case 'start':
+      return onStart(replica);
+    case 'message':
+      return onMessage(replica, event.message);
+    case 'request':
+      return onRequest(replica, event.id, event.request);
+    case 'timeout':
+      return onPeriod(replica);
+    case 'applied':
+      return onApplied(replica, event.token, event.result);
+    case 'persisted':
+      for (const commit of onPersisted(replica, event.token as number))
+        onVote(replica, replica.settings.self, { kind: 'commit', ...commit });
+      return;
+    case 'persist-failed':
+      replica.state.disk.hasFailed = true;
+      return replica.out.forget(event.token);
+    default:
+      unreachable(event);
+  }
+}
+
+function onStart(replica: Replica): void {
+  const { state, settings, durable, out } = replica;
+  if (durable.identity === null) persist(replica, { kind: 'identity', identity: identityOf(settings) });
+  const snapshots = [...durable.snapshots.values()].sort((a, b) => a.sequence - b.sequence);
+  const latest = snapshots.at(-1);
+  if (latest !== undefined) restore(replica, latest);
+  startLogClock(state.clock, replica.now, Math.max(durable.time, state.time));
+  for (const snapshot of snapshots) voteFor(replica, snapshot);
+  announceViewChange(replica);
+  broadcast(replica, statusMessage(replica));
+  out.setTimer('retransmit', settings.retransmitTicks);
+}
+
+function onPeriod(replica: Replica): void {
+  retryFailedWrites(replica);
+  startPeriod(replica);
+  retryTransfer(replica);
+  revalidate(replica);
+  ageReads(replica);
+  runViewTimer(replica, agePending(replica));
+  replica.out.setTimer('retransmit', replica.settings.retransmitTicks);
+}
+
+function onApplied(replica: Replica, token: Pbft['Token'], result: PbftResult): void {
+  const { state } = replica;
+  if (token === 'query') return onAnswers(replica, resultsOf(result, state.reading.length));
+  const { running } = state;
+  state.running = null;
+  if (running?.kind === 'execute') onExecuted(replica, running.executed, running.ordered, result);
+  else if (running?.kind === 'snapshot') onSnapshot(replica, result);
+}
+
+function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): void {
+  const { state, settings, durable, cryptography, out } = replica;
+  if (input?.kind === 'status') return out.reply(id, { kind: 'status', status: statusOf(state) });
+  if (input?.kind === 'proofs') return out.reply(id, { kind: 'proofs', proofs: [...durable.proofs.values()] });
+  const request = input?.kind === 'request' ? parseRequest(input.frame, settings, cryptography) : undefined;
+  if (request === undefined) return drop(replica, id, 'malformed');
+  // A request that executed is authentic. Skipping its check keeps a replica at one signature verification per request.
+  if (!wasExecuted(replica, request) && !hasValidTag(replica, request)) return drop(replica, id, 'unauthenticated');
+  if (request.message.mode === 'read') onRead(replica, request, id);
+  else if (admit(replica, request, id) === 'overloaded') drop(replica, id, 'overloaded');
+}
+
+/** The size of the largest valid frame: a batch, a chunk or a NEW-VIEW, with its envelope. */
+function frameBytesMax(settings: PbftSettings): number {
+  const newView = (settings.nodes.length + 1) * viewChangeBytesMax(settings);
+  return 1_024 + Math.max(batchBytesMax(settings), settings.chunkBytes + MANIFEST_BYTES_MAX, newView);
+}
+
+/** The transport's claim about the sender is not used: only the frame's authentication counts. */
+function onMessage(replica: Replica, bytes: Uint8Array): void {
+  const { state, settings, cryptography, ignore } = replica;
+  if (state.disk.unacknowledged.length >= UNACKNOWLEDGED_RECORDS_MAX) return ignore('disk is behind');
+  const frame = bytes?.length <= frameBytesMax(settings) ? decode(bytes, settings.group) : undefined;
+  if (frame === undefined || frame.message.kind === 'request' || frame.message.kind === 'reply')
+    return ignore('malformed message');
+  const { message } = frame;
+  const sender = frame.sender as NodeId;
+  const isPeer = sender !== settings.self && settings.nodes.includes(sender);
+  if (!isPeer || !isAuthentic(frame, cryptography)) return ignore('unauthenticated message');
+  switch (message.kind) {
+    case 'pre-prepare':
+      return onPrePrepare(replica, frame, message);
+    case 'prepare':
+    case 'commit':
+      return onVote(replica, sender, message);
+    case 'checkpoint':
+      return onCheckpoint(replica, sender, message, bytes);
+    case 'stable':
+      return onStable(replica, message.certificate);
+    case 'view-change':
+      return onViewChange(replica, sender, message, bytes);
+    case 'new-view':
+      return onNewView(replica, sender, message, bytes);
+    case 'status':
+      return onStatus(replica, sender, message);
+    case 'forward':
+      return onForward(replica, sender, message.request);
+    case 'endorse':
+      onEndorse(replica, sender, message.request);
+      return revalidate(replica);
+    case 'executed':
+      return onExecutedReport(replica, sender, message);
+    case 'fetch-batch':
+      return onFetchBatch(replica, sender, message);
+    case 'batch':
+      return onBatch(replica, message);
+    case 'fetch-state':
+      return onFetchState(replica, sender, message);
+    case 'state':
+      return onState(replica, sender, message);
+    case 'equivocation':
+      return onConflict(replica, message.first, message.second);
+    default:
+      unreachable(message);
+  }
+}

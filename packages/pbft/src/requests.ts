@@ -1,0 +1,197 @@
+/**
+ * Authenticates client requests and keeps them until they have a result.
+ *
+ * With MACs, a faulty client can build a request that only some replicas can authenticate (the "Big MAC" attack).
+ * Replicas therefore endorse requests to each other, under three rules:
+ *
+ * 1. A request that f+1 replicas endorse is authentic, because one of them is correct.
+ * 2. A request starts the view-change timer only once a quorum endorses it, so the primary can authenticate it too.
+ * 3. After any MAC of a client has failed, the primary orders that client's requests only once a quorum endorses them.
+ *
+ * @paper Clement et al.: Making Byzantine fault tolerant systems tolerate Byzantine faults (NSDI 2009)
+ */
+import type { NodeId, RequestId } from '@troupe/protocol';
+import { type ClientRequest, parseRequest, requestFrameBytesMax } from './batch.ts';
+import { equalTags } from './frames.ts';
+import { REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import { broadcast, drop, type Replica, reply } from './replica.ts';
+import { cachedReply, verdictOf } from './sessions.ts';
+import type { Pending } from './state.ts';
+
+/** A request that no quorum endorses, or a read, is dropped after this many retransmission periods. */
+export const REQUEST_AGE_MAX = 50;
+/** A request that a quorum has endorsed is forwarded again once in this many periods. */
+const REFORWARD_PERIODS = 4;
+const NO_RESULT = new Uint8Array(0);
+
+/** Checks the client's signature or MAC, unless this replica has already accepted the same request. */
+export function hasValidTag({ state, settings, cryptography }: Replica, request: ClientRequest): boolean {
+  const { client, digest, tags } = request;
+  const at = settings.authentication === 'mac' ? settings.nodes.indexOf(settings.self) : 0;
+  const tag = tags[at] as string;
+  const known = state.pending.get(digest)?.request.tags[at];
+  if (known !== undefined && equalTags(known, tag)) return true;
+  if (settings.authentication === 'mac') return equalTags(cryptography.mac(client, digest), tag);
+  return cryptography.verify(client, digest, tag);
+}
+
+export function wasExecuted({ state }: Replica, request: ClientRequest): boolean {
+  return cachedReply(state.sessions, request)?.digest === request.digest;
+}
+
+/** Authenticates a request that another replica passed on. If that fails, the client becomes a suspect. */
+export function authenticateRelayed(replica: Replica, request: ClientRequest): boolean {
+  if (wasExecuted(replica, request) || hasValidTag(replica, request)) return true;
+  // With signatures, the copy in a batch must be valid itself, so that all correct replicas reach the same verdict.
+  if (replica.settings.authentication === 'signed') return false;
+  suspect(replica, request.client);
+  return endorsers(replica, request.digest) > replica.settings.faults;
+}
+
+export function suspect(replica: Replica, client: string): void {
+  const { state, settings } = replica;
+  if (settings.authentication !== 'mac' || state.suspects.has(client) || !settings.clients.includes(client)) return;
+  state.suspects.add(client);
+  for (const { request } of state.pending.values()) if (request.client === client) endorse(replica, request.digest);
+}
+
+/** Counts the replicas that endorse a request. This replica endorses every pending request. */
+function endorsers({ state }: Replica, digest: string): number {
+  let count = state.pending.has(digest) ? 1 : 0;
+  for (const digests of state.endorsements.values()) if (digests.has(digest)) count++;
+  return count;
+}
+
+export function isEndorsed(replica: Replica, digest: string): boolean {
+  return endorsers(replica, digest) >= replica.rules.quorum(replica.settings);
+}
+
+function endorse(replica: Replica, digest: string): void {
+  const { endorsed } = replica.state.period;
+  if (endorsed.has(digest) || endorsed.size >= endorsementsMax(replica)) return;
+  endorsed.add(digest);
+  broadcast(replica, { kind: 'endorse', request: digest });
+}
+
+function endorsementsMax({ settings }: Replica): number {
+  return 2 * settings.pendingMax * settings.clients.length;
+}
+
+export function onEndorse(replica: Replica, sender: NodeId, digest: string): void {
+  const digests = replica.state.endorsements.get(sender) ?? new Set();
+  replica.state.endorsements.set(sender, digests);
+  digests.delete(digest);
+  digests.add(digest);
+  if (digests.size > endorsementsMax(replica)) digests.delete(digests.values().next().value as string);
+}
+
+export function onForward(replica: Replica, sender: NodeId, frame: Uint8Array): void {
+  const request = parseRequest(frame, replica.settings, replica.cryptography);
+  if (request === undefined || request.message.mode === 'read') return replica.ignore('invalid forward');
+  onEndorse(replica, sender, request.digest);
+  if (!authenticateRelayed(replica, request)) return replica.ignore('unauthenticated forward');
+  if (admit(replica, request, null) === 'overloaded') {
+    // A faulty client must not be able to fill the primary's queue and then have the backups time out.
+    const oldest = [...replica.state.pending.values()].find(
+      (other) => other.request.client === request.client && !other.isProposed,
+    );
+    if (oldest !== undefined) discard(replica, oldest, 'overloaded');
+    admit(replica, request, null);
+  }
+  endorse(replica, request.digest);
+}
+
+/** Counts a request against its client's limits. Returns false if it does not fit. */
+export function reserve({ state, settings }: Replica, { client, frame }: ClientRequest): boolean {
+  const usage = state.usage.get(client) ?? { count: 0, bytes: 0 };
+  const bytesMax = REQUESTS_IN_FLIGHT_MAX * requestFrameBytesMax(settings);
+  if (usage.count >= settings.pendingMax || usage.bytes + frame.length > bytesMax) return false;
+  usage.count++;
+  usage.bytes += frame.length;
+  state.usage.set(client, usage);
+  return true;
+}
+
+export function release({ state }: Replica, { client, frame }: ClientRequest): void {
+  const usage = state.usage.get(client);
+  if (usage === undefined) return;
+  usage.count--;
+  usage.bytes -= frame.length;
+}
+
+/** Answers an authenticated request from the reply cache, or keeps it until it has a result. */
+export function admit(replica: Replica, request: ClientRequest, waiter: RequestId | null): 'overloaded' | undefined {
+  const { state } = replica;
+  const pending = state.pending.get(request.digest);
+  if (pending !== undefined) {
+    if (waiter === null) return undefined;
+    if (pending.waiter !== null) drop(replica, pending.waiter, 'superseded');
+    pending.waiter = waiter;
+  } else if (!tryAnswer(replica, request, waiter)) {
+    if (!reserve(replica, request)) return 'overloaded';
+    state.pending.set(request.digest, { request, waiter, age: 0, isProposed: false });
+    if (state.suspects.has(request.client)) endorse(replica, request.digest);
+  }
+  return undefined;
+}
+
+/** Answers a request whose outcome is known. Returns false if it has none yet. */
+function tryAnswer(replica: Replica, request: ClientRequest, waiter: RequestId | null): boolean {
+  const { sessions } = replica.state;
+  const verdict = verdictOf(sessions, request);
+  if (verdict === 'next' || verdict === 'early') return false;
+  if (verdict === 'expired') {
+    reply(replica, waiter, request, NO_RESULT, sessions.get(request.client)?.nextEpoch);
+    return true;
+  }
+  const cached = cachedReply(sessions, request);
+  if (cached?.result === null) return false;
+  if (cached?.digest === request.digest) reply(replica, waiter, request, cached.result);
+  else if (waiter !== null) drop(replica, waiter, 'stale');
+  return true;
+}
+
+/** Answers and removes those of the given pending requests whose outcome is known. */
+export function answerPending(replica: Replica, digests: Iterable<string>): void {
+  const { pending } = replica.state;
+  for (const digest of digests) {
+    const entry = pending.get(digest);
+    if (entry === undefined || !tryAnswer(replica, entry.request, entry.waiter)) continue;
+    pending.delete(digest);
+    release(replica, entry.request);
+  }
+}
+
+function discard(replica: Replica, { request, waiter }: Pending, reason: 'stale' | 'overloaded'): void {
+  replica.state.pending.delete(request.digest);
+  release(replica, request);
+  drop(replica, waiter, reason);
+}
+
+/**
+ * Ages the pending requests by one period, and forwards each client's oldest executable request to the other replicas.
+ *
+ * @returns the digest of the oldest request that justifies a view change if it does not execute
+ */
+export function agePending(replica: Replica): string | null {
+  const { state } = replica;
+  answerPending(replica, state.pending.keys());
+  const forwarded = new Set<string>();
+  let oldest: string | null = null;
+  for (const pending of state.pending.values()) {
+    const { client, digest, frame } = pending.request;
+    const age = pending.age++;
+    const isNext = verdictOf(state.sessions, pending.request) === 'next';
+    const isDue = isNext && isEndorsed(replica, digest);
+    if (isDue) oldest ??= digest;
+    if (!isDue && age > REQUEST_AGE_MAX) {
+      discard(replica, pending, 'stale');
+    } else if (isNext && age > 0 && !forwarded.has(client)) {
+      forwarded.add(client);
+      if (isDue && age % REFORWARD_PERIODS !== 1) continue;
+      state.period.endorsed.add(digest);
+      broadcast(replica, { kind: 'forward', request: frame });
+    }
+  }
+  return oldest;
+}

@@ -1,0 +1,103 @@
+/** What a host exchanges with a replica: requests, replies, indications and state-machine commands. */
+import type { NodeId, Shape, Ticks } from '@troupe/protocol';
+import type { PbftDurable, PbftRecord } from './durable.ts';
+import type { PbftOptions } from './options.ts';
+import type { PbftState } from './state.ts';
+
+/** The types of the PBFT core. Messages between replicas are authenticated MessagePack frames. */
+export type Pbft = Shape<{
+  Options: PbftOptions;
+  State: PbftState;
+  Durable: PbftDurable;
+  Record: PbftRecord;
+  Message: Uint8Array;
+  Timer: 'retransmit';
+  Token: number | 'execute' | 'query';
+  Request: PbftRequest;
+  Reply: PbftReply;
+  Indication: PbftIndication;
+  Command: PbftCommand;
+  Result: PbftResult;
+}>;
+
+/** A request to a replica. Each gets at most one reply. */
+export type PbftRequest =
+  /** A frame from `PbftClient`. The reply is `reply` or `dropped`. */
+  { readonly kind: 'request'; readonly frame: Uint8Array } | { readonly kind: 'status' } | { readonly kind: 'proofs' };
+
+/** A replica's reply to a `PbftRequest`. */
+export type PbftReply =
+  /** A frame for `PbftClient.receive`. */
+  | { readonly kind: 'reply'; readonly frame: Uint8Array }
+  /** The replica will not answer this copy of the request. The client retransmits it if necessary. */
+  | { readonly kind: 'dropped'; readonly reason: DropReason }
+  | { readonly kind: 'status'; readonly status: PbftStatus }
+  | { readonly kind: 'proofs'; readonly proofs: readonly EquivocationProof[] };
+
+/** Why a replica dropped a request. `superseded`: a later copy arrived. `stale`: the client no longer needs a reply, or the request waited too long. */
+export type DropReason = 'malformed' | 'unauthenticated' | 'overloaded' | 'superseded' | 'stale';
+
+/** A replica's view of the group. */
+export interface PbftStatus {
+  readonly self: NodeId;
+  readonly view: number;
+  readonly primary: NodeId;
+  readonly mode: 'normal' | 'view-change' | 'state-transfer';
+  /** The sequence number of the last batch given to the state machine. */
+  readonly lastExecuted: number;
+  /** The index of the last operation given to the state machine. */
+  readonly index: number;
+  /** The sequence number of the last stable checkpoint, which is the low watermark. */
+  readonly stableCheckpoint: number;
+  readonly pendingRequests: number;
+  /** The replicas against which this replica holds an equivocation proof. */
+  readonly equivocators: readonly NodeId[];
+  /** The clients whose requests need a quorum's endorsement because a MAC of theirs failed. */
+  readonly suspectedClients: readonly string[];
+  /** The frames dropped since the replica started, by reason, such as `unauthenticated message` or `duplicate vote`. */
+  readonly dropped: Readonly<Record<string, number>>;
+}
+
+/** Two signed PRE-PREPARE frames that assign different batches to one sequence number in one view. */
+export interface EquivocationProof {
+  readonly replica: NodeId;
+  readonly view: number;
+  readonly sequence: number;
+  readonly first: Uint8Array;
+  readonly second: Uint8Array;
+}
+
+/** An event that a replica reports to its host. */
+export type PbftIndication =
+  | { readonly kind: 'view-change-started'; readonly view: number }
+  | { readonly kind: 'view-changed'; readonly view: number; readonly primary: NodeId }
+  | { readonly kind: 'equivocation-detected'; readonly proof: EquivocationProof }
+  | { readonly kind: 'checkpoint-stable'; readonly sequence: number }
+  | { readonly kind: 'state-transferred'; readonly sequence: number }
+  /** This replica's checkpoint differs from a quorum's, so its machine is not deterministic. It fetches the quorum's state. */
+  | { readonly kind: 'state-diverged'; readonly sequence: number };
+
+/** One ordered request for the state machine. */
+export interface PbftOperation {
+  /** Counts the operations that are not queries, from 1. A query has the index of the operation before it. */
+  readonly index: number;
+  /** The agreed log time. It never decreases. */
+  readonly time: Ticks;
+  /** True for a read that fell back to ordering. It must not change the state. */
+  readonly isQuery: boolean;
+  readonly data: Uint8Array;
+}
+
+/** A command for the host's state machine. The machine must be deterministic and must not throw, whatever bytes a client sends. */
+export type PbftCommand =
+  | { readonly kind: 'execute'; readonly operations: readonly PbftOperation[] }
+  | { readonly kind: 'query'; readonly queries: readonly Uint8Array[] }
+  | { readonly kind: 'snapshot' }
+  | { readonly kind: 'restore'; readonly data: Uint8Array };
+
+/** The machine's result for a `PbftCommand`. The core keeps the byte arrays, so the machine must not reuse them. */
+export type PbftResult =
+  /** One result per operation or query, in order. */
+  | { readonly kind: 'results'; readonly results: readonly Uint8Array[] }
+  | { readonly kind: 'snapshot'; readonly data: Uint8Array }
+  | { readonly kind: 'restored' };

@@ -1,0 +1,204 @@
+/** A replica's state, and how it is rebuilt from the durable part after a restart. */
+import type { NodeId, RequestId } from '@troupe/protocol';
+import { type Batch, type ClientRequest, parseBatch } from './batch.ts';
+import type { Verifier } from './cryptography.ts';
+import type { Change, PbftDurable, PbftRecord, Vote } from './durable.ts';
+import { createLogClock, type LogClock } from './log-clock.ts';
+import type { ViewChange } from './new-view.ts';
+import type { PbftSettings } from './options.ts';
+import type { SessionTable } from './sessions.ts';
+
+/** The state of one replica. Use a `status` request instead of reading it: its layout is not part of the API. */
+export interface PbftState {
+  readonly settings: PbftSettings;
+  /** Includes changes that have not reached the disk yet. Only `persist` modifies it. */
+  readonly durable: PbftDurable;
+  readonly disk: Disk;
+  readonly clock: LogClock;
+  /** Counts for the status. No decision depends on them. */
+  dropped: Record<string, number>;
+
+  /** The sequence numbers between the watermarks for which any message arrived. */
+  readonly slots: Map<number, Slot>;
+  /** The highest sequence number that the primary assigned in this view. */
+  lastProposed: number;
+  /** A read waits until this sequence number has executed. */
+  lastPrepared: number;
+
+  lastExecuted: number;
+  index: number;
+  time: number;
+  sessions: SessionTable;
+  /** The command that the machine is running, apart from read-only queries. */
+  running: Running | null;
+
+  /** Authenticated requests that have no result yet, by digest, oldest first. */
+  readonly pending: Map<string, Pending>;
+  /** The pending requests and reads of each client, counted against its limits. */
+  readonly usage: Map<string, { count: number; bytes: number }>;
+  /** The request digests that each other replica recently endorsed, oldest first. */
+  readonly endorsements: Map<NodeId, Set<string>>;
+  /** Clients with a MAC that failed at some replica. */
+  readonly suspects: Set<string>;
+  reads: Read[];
+  /** The reads that the machine is answering. */
+  reading: Read[];
+
+  /** CHECKPOINT messages between the watermarks. */
+  readonly checkpoints: Map<number, Map<NodeId, { readonly digest: string; readonly frame: Uint8Array }>>;
+  transfer: Transfer | null;
+
+  /** The highest view that each other replica asked for. */
+  readonly wantedViews: Map<NodeId, number>;
+  /** Each replica's latest VIEW-CHANGE for a view in which this replica is the primary. */
+  readonly viewChanges: Map<NodeId, ViewChange>;
+  /** The view-change timer: the request that it watches, and the retransmission periods that it has run. */
+  watched: string | null;
+  waited: number;
+  /** The view changes since a request last executed. */
+  failedViews: number;
+
+  /** The retransmission periods since the start. */
+  periods: number;
+  /** The consecutive periods that started since the replica last executed a batch or received a chunk. */
+  idlePeriods: number;
+  /** What happened in this period, to limit each kind of response to one per period. */
+  readonly period: { readonly helped: Set<NodeId>; readonly endorsed: Set<string>; isBehind: boolean };
+}
+
+export interface Disk {
+  /** The changes made in the current step. */
+  changes: Change[];
+  /** Records that the disk has not acknowledged, oldest first. */
+  readonly unacknowledged: PbftRecord[];
+  /** Messages that wait for the record with number `after`, oldest first. */
+  readonly held: { readonly after: number; readonly to: NodeId; readonly message: Uint8Array | OwnCommit }[];
+  heldBytes: number;
+  hasFailed: boolean;
+}
+
+export interface OwnCommit extends Vote {
+  readonly sequence: number;
+}
+
+export interface Slot {
+  /** The primary's assignment in the current view. `header` is its signed PRE-PREPARE without the batch. */
+  proposal: { readonly digest: string; readonly header: Uint8Array | null; phase: Phase } | null;
+  readonly batches: Map<string, Batch>;
+  /** Each replica's vote in the highest view in which it voted. */
+  readonly prepares: Map<NodeId, Vote>;
+  readonly commits: Map<NodeId, Vote>;
+  /** The digest that each replica reports having executed. */
+  readonly claims: Map<NodeId, string>;
+  committed: string | null;
+}
+
+/** `received`: the backup could not validate the batch yet. */
+export type Phase = 'received' | 'pre-prepared' | 'prepared';
+
+export interface Pending {
+  readonly request: ClientRequest;
+  waiter: RequestId | null;
+  /** In retransmission periods. */
+  age: number;
+  isProposed: boolean;
+}
+
+export interface Read {
+  readonly request: ClientRequest;
+  readonly waiter: RequestId | null;
+  /** The sequence number that must execute first. */
+  readonly barrier: number;
+  age: number;
+}
+
+export type Running =
+  /** `executed` are the requests that the machine runs. `ordered` also has the digests of duplicates and skipped requests. */
+  | { readonly kind: 'execute'; readonly executed: readonly ClientRequest[]; readonly ordered: readonly string[] }
+  | { readonly kind: 'snapshot' | 'restore' };
+
+export interface Transfer {
+  readonly sequence: number;
+  /** Empty until chunk 0 arrives. */
+  manifest: readonly string[];
+  readonly chunks: Uint8Array[];
+  source: NodeId;
+}
+
+export function createState(settings: PbftSettings, durable: PbftDurable, verifier: Verifier): PbftState {
+  const state: PbftState = {
+    settings,
+    durable,
+    disk: { changes: [], unacknowledged: [], held: [], heldBytes: 0, hasFailed: false },
+    clock: createLogClock(),
+    dropped: {},
+    slots: new Map(),
+    lastProposed: 0,
+    lastPrepared: 0,
+    lastExecuted: 0,
+    index: 0,
+    time: 0,
+    sessions: new Map(),
+    running: null,
+    pending: new Map(),
+    usage: new Map(),
+    endorsements: new Map(),
+    suspects: new Set(),
+    reads: [],
+    reading: [],
+    checkpoints: new Map(),
+    transfer: null,
+    wantedViews: new Map(),
+    viewChanges: new Map(),
+    watched: null,
+    waited: 0,
+    failedViews: 0,
+    periods: 0,
+    idlePeriods: 2,
+    period: { helped: new Set(), endorsed: new Set(), isBehind: false },
+  };
+  for (const [sequence, { accepted, prepared }] of durable.log) {
+    const slot = slotAt(state, sequence);
+    if (prepared !== null) state.lastPrepared = Math.max(state.lastPrepared, sequence);
+    for (const [digest, { view, header, batch: bytes }] of accepted) {
+      const batch = bytes === null ? undefined : parseBatch(bytes, settings, verifier);
+      if (batch !== undefined) slot.batches.set(digest, batch);
+      if (view !== durable.view) continue;
+      slot.proposal = { digest, header, phase: prepared?.view === view ? 'prepared' : 'pre-prepared' };
+      slot.prepares.set(settings.self, { view, digest });
+      if (prepared?.view === view) slot.commits.set(settings.self, prepared);
+      state.lastProposed = Math.max(state.lastProposed, sequence);
+    }
+  }
+  return state;
+}
+
+export function slotAt({ slots }: PbftState, sequence: number): Slot {
+  let slot = slots.get(sequence);
+  if (slot === undefined) {
+    slot = {
+      proposal: null,
+      batches: new Map(),
+      prepares: new Map(),
+      commits: new Map(),
+      claims: new Map(),
+      committed: null,
+    };
+    slots.set(sequence, slot);
+  }
+  return slot;
+}
+
+export function isBetweenWatermarks({ durable, settings }: PbftState, sequence: number): boolean {
+  return sequence > durable.stable.sequence && sequence <= durable.stable.sequence + settings.logWindow;
+}
+
+/** True if the replica lacks the state of its stable checkpoint. It executes nothing until a transfer completes. */
+export function needsState({ durable: { stable, snapshots } }: PbftState): boolean {
+  return stable.sequence > 0 && snapshots.get(stable.sequence)?.digest !== stable.digest;
+}
+
+/** True if a whole retransmission period passed without progress. An idle replica is stalled too. */
+export function isStalled(state: PbftState): boolean {
+  return state.idlePeriods >= 2;
+}
