@@ -1,12 +1,13 @@
 /** The SWIM core on a simulated network. A sample counts as handled if the crashed member, and no other, is declared failed. */
-import { TestNetwork } from '@troupe/protocol/testing';
+import { mutate, TestNetwork } from '@troupe/protocol/testing';
 import { EMPTY_VIEW, type Member, nextView, SWIM_DEFAULTS, type Swim, swim } from 'troupe/membership';
 import { type Core, type NodeId, nodeId, sortedIds } from 'troupe/protocol';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { CLUSTER_SIZES, MESSAGE_DELAY_MAX } from '../workloads/membership.ts';
 import type { Prepare } from './subject.ts';
 
-const STABLE_MILLISECONDS = 20 * SWIM_DEFAULTS.probeInterval;
+/** One round of table exchanges, after which the traffic repeats. */
+const STABLE_MILLISECONDS = 5 * SWIM_DEFAULTS.probeInterval;
 const DETECTION_MILLISECONDS_MAX = 60_000;
 
 export const membership: Readonly<Record<string, Prepare>> = Object.fromEntries(
@@ -29,7 +30,7 @@ function bench(size: number): Bench {
 }
 
 function sample(size: number, seed: number): Record<string, number> | undefined {
-  const network = new TestNetwork(converged(size), {
+  const network = new TestNetwork(byReference(converged(size)), {
     seed,
     nodes: size,
     options: (self) => ({ self, nodes: [self] }),
@@ -79,4 +80,24 @@ function converged(size: number): Core<Swim> {
       Object.assign(state, { view, peers: ids.filter((id) => id !== state.self), rumors: [] });
     },
   };
+}
+
+/** Sends a number in place of each message. Messages are immutable, and the test network would copy them. */
+function byReference(core: Core<Swim>): Core<Swim> {
+  const inFlight = new Map<unknown, Swim['Message']>();
+  let next = 0;
+  return mutate(core, {
+    out: (out) => ({
+      send(to, message) {
+        inFlight.set(++next, message);
+        out.send(to, next as never);
+      },
+    }),
+    event(event) {
+      if (event.kind !== 'message') return event;
+      const message = inFlight.get(event.message) as Swim['Message'];
+      inFlight.delete(event.message);
+      return { ...event, message };
+    },
+  });
 }
