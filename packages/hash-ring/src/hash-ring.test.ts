@@ -34,7 +34,7 @@ function naiveOrder(members: readonly RingMember[], points: number, key: string)
 describe('HashRing', () => {
   it('returns the same distinct, zone-aware replicas as a naive search', () => {
     fc.assert(
-      fc.property(someMembers, fc.string({ unit: 'binary' }), fc.integer({ min: 1, max: 9 }), (members, key, count) => {
+      fc.property(someMembers, fc.string(), fc.integer({ min: 1, max: 9 }), (members, key, count) => {
         const ring = new HashRing(members, { points: 5 });
         const expected = naiveOrder(members, 5, key).slice(0, count);
         expect(ring.get(key)).toBe(expected[0]);

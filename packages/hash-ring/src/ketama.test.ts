@@ -19,7 +19,8 @@ it('computes the same MD5 digests as node:crypto', () => {
   };
   for (let length = 0; length < 130; length++) check('x'.repeat(length));
   check('é€😀 and a lone \ud800 surrogate');
-  fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 80 }), check));
+  const codePoints = fc.array(fc.oneof(fc.nat(0x900), fc.nat(0x10ffff)));
+  fc.assert(fc.property(codePoints, (codes) => check(String.fromCodePoint(...codes))));
 });
 
 it.each([[[1, 1, 1, 1]], [[600, 300, 200, 350, 1000, 800, 950, 100]]])(
@@ -34,3 +35,11 @@ it.each([[[1, 1, 1, 1]], [[600, 300, 200, 350, 1000, 800, 950, 100]]])(
     expect(keys.map((key) => ring.get(key))).toEqual(keys.map((key) => peer.get(key)));
   },
 );
+
+it.each([
+  [7, 160],
+  [61, 156],
+])('gives each of %i equal servers %i points, as single precision does', (servers, points) => {
+  const ids = Array.from({ length: servers }, (_, index) => `10.0.1.${index + 1}:11211`);
+  expect(new HashRing(ids, { hash: 'ketama' }).ranges()).toHaveLength(servers * points + 1);
+});
