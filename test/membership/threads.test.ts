@@ -40,3 +40,10 @@ it('tracks joins, leaves, a restarted thread and a failure, from the program and
   await until(async () => (await observer.ask.holder('primary')) === 'b');
   expect(cluster.member('d')?.status).toBe('left');
 });
+
+it('lets the system drain while a handle is open', async () => {
+  await using system = await createSystem({ nodes: [{ name: 'n1' }], logLevel: 'fatal' });
+  const cluster = await start(system, { nodes: ['n1'], ...WAIT });
+  await system.drain(Number.POSITIVE_INFINITY);
+  expect(cluster.closed).toBe(true);
+});

@@ -1,13 +1,11 @@
 /** Requests from the application: reading the view, updating the profile, leaving, and removing a failed member. */
-import type { NodeId, RequestId, Ticks } from '@troupe/protocol';
+import type { NodeId, RequestId } from '@troupe/protocol';
 import { announce, FANOUT, record, sample, send } from './gossip.ts';
 import { isMetadata, isRole, type Profile } from './member.ts';
 import { type Out, ownRecord, type SwimReply, type SwimRequest, type SwimState } from './state.ts';
 
 /** A leaving member repeats its announcement for this many probe intervals before it gives up. */
 const LEAVE_ROUNDS = 5;
-/** Above this many waiting `view` requests, further ones are answered immediately. */
-const POLLS_MAX = 10_000;
 
 const DONE: SwimReply = { kind: 'done' };
 const INVALID: SwimReply = { kind: 'rejected', reason: 'invalid request' };
@@ -15,8 +13,7 @@ const INVALID: SwimReply = { kind: 'rejected', reason: 'invalid request' };
 export function onRequest(state: SwimState, id: RequestId | null, request: SwimRequest, out: Out): void {
   switch (request?.kind) {
     case 'view':
-      if (request.after !== state.version || state.polls.length >= POLLS_MAX) out.reply(id, viewReply(state));
-      else if (state.polls.push(id) === 1) out.setTimer('poll', state.settings.probeInterval as Ticks);
+      out.reply(id, viewReply(state, request.after));
       break;
     case 'update':
       out.reply(id, update(state, request, out));
@@ -32,14 +29,6 @@ export function onRequest(state: SwimState, id: RequestId | null, request: SwimR
   }
 }
 
-export function viewReply({ version, view }: SwimState): SwimReply {
-  return { kind: 'view', version, view };
-}
-
-export function answerPolls(state: SwimState, reply: SwimReply, out: Out): void {
-  for (const id of state.polls.splice(0)) out.reply(id, reply);
-}
-
 /** Pings some peers. Their acks show that they have recorded the departure. */
 export function continueLeaving(state: SwimState, out: Out): void {
   if (state.leaving === null) return;
@@ -52,6 +41,10 @@ export function continueLeaving(state: SwimState, out: Out): void {
 export function finishLeaving(state: SwimState, out: Out): void {
   for (const id of state.leaving?.requests ?? []) out.reply(id, DONE);
   state.leaving = null;
+}
+
+function viewReply({ version, view }: SwimState, after: number | undefined): SwimReply {
+  return after === version ? { kind: 'unchanged' } : { kind: 'view', version, view };
 }
 
 function leave(state: SwimState, id: RequestId | null, out: Out): void {

@@ -10,7 +10,7 @@ export type Swim = Shape<{
   Options: SwimOptions;
   State: SwimState;
   Message: SwimMessage;
-  Timer: 'probe' | 'ack' | 'sync' | 'poll' | `suspicion ${string}`;
+  Timer: 'probe' | 'ack' | 'sync' | `suspicion ${string}`;
   Request: SwimRequest;
   Reply: SwimReply;
   Indication: MembershipEvent;
@@ -20,7 +20,7 @@ export type Out = Effects<Swim>;
 
 /** A request to a member. */
 export type SwimRequest =
-  /** If `after` is the current version, the reply waits for a change, for at most one probe interval. */
+  /** If `after` is the current version, the reply is `unchanged`. */
   | { readonly kind: 'view'; readonly after?: number }
   | ({ readonly kind: 'update' } & Partial<Profile>)
   /** The reply waits until another member knows of the departure, or for a few probe intervals. */
@@ -75,8 +75,6 @@ export interface SwimState {
   /** While joining: the members that have recorded this member and sent their own view. */
   readonly sponsors: Set<NodeId>;
   leaving: { readonly requests: (RequestId | null)[]; rounds: number } | null;
-  /** `view` requests that wait for a change. */
-  polls: (RequestId | null)[];
 }
 
 export function initialState(options: SwimOptions): SwimState {
@@ -105,7 +103,6 @@ export function initialState(options: SwimOptions): SwimState {
     syncRounds: 0,
     sponsors: new Set(),
     leaving: null,
-    polls: [],
   };
 }
 

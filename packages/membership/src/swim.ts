@@ -12,7 +12,7 @@ import { gossip } from './gossip.ts';
 import { isLive, type Member } from './member.ts';
 import { reasonToDrop, type SwimMessage } from './messages.ts';
 import { finishProbe, onAck, onAckTimeout, onNack, onPing, onPingReq, startProbe } from './probe.ts';
-import { answerPolls, continueLeaving, finishLeaving, onRequest, viewReply } from './requests.ts';
+import { continueLeaving, finishLeaving, onRequest } from './requests.ts';
 import { survives } from './split-brain.ts';
 import { initialState, type Out, ownRecord, type Swim, type SwimState } from './state.ts';
 import { merge, onSuspicionTimeout, SUSPICION_TIMER } from './suspicion.ts';
@@ -56,8 +56,7 @@ function onStart(state: SwimState, now: number, out: Out): void {
 
 function onTimeout(state: SwimState, timer: Swim['Timer'], now: number, out: Out): void {
   const { status } = ownRecord(state);
-  if (timer === 'poll') answerPolls(state, { kind: 'unchanged' }, out);
-  else if (timer === 'probe') {
+  if (timer === 'probe') {
     if (status === 'left') continueLeaving(state, out);
     else {
       finishProbe(state, now, out);
@@ -114,7 +113,6 @@ function publishView(state: SwimState, decide: typeof survives, now: number, out
   state.peers = members.filter((member) => member.id !== state.self && isLive(member)).map(({ id }) => id);
   state.view = nextView(before, members, isServing(state, members, decide), now);
   for (const event of eventsBetween(before, state.view)) out.indicate(event);
-  answerPolls(state, viewReply(state), out);
 }
 
 /** A suspect counts as unreachable, so that the losing side usually stops before the other side fails over. */

@@ -37,7 +37,7 @@ export function requestAdmission(state: SwimState, out: Out): void {
 
 /**
  * Makes a joining member active once it has enough sponsors. With a resolver, the sponsors must form a side that would
- * survive a split. Otherwise the losing side could admit members that the winning side never hears of, and outgrow it.
+ * survive a split. Otherwise the losing side could admit members that are unknown to the winning side, and outgrow it.
  */
 export function admitIfSponsored(state: SwimState, decide: typeof survives, out: Out): void {
   const { resolver } = state.settings;

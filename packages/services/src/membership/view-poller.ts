@@ -1,6 +1,6 @@
 /**
- * Keeps a copy of one member's view by long polling. The member stores no subscription, so its restart loses none, and a
- * member that hangs is noticed by the timeout.
+ * Keeps a copy of one member's view by polling. The member stores no subscription, so its restart loses none, and a member
+ * that hangs is noticed by the timeout. A long poll would keep an ask open, which blocks `system.drain()`.
  */
 import {
   EMPTY_VIEW,
@@ -14,7 +14,8 @@ import {
 import type { ClientHost } from '@troupe/replication';
 import { findMember, type MemberRef } from './member.ts';
 
-/** A member answers a poll within one probe interval. The poller gives up on it after this many. */
+const POLLS_PER_INTERVAL = 5;
+/** The poller gives up on a member that does not answer within this many probe intervals. */
 const TIMEOUT_INTERVALS = 4;
 
 /** The members that a poller can ask. */
@@ -60,14 +61,20 @@ export class ViewPoller {
       }
       if (this.selectNextObserver()) continue;
       this.publish(this.view.members, false);
-      await new Promise<void>((resolve) => this.host.after(this.settings.probeInterval, resolve));
+      await this.pause(this.settings.probeInterval);
     }
+  }
+
+  /** Never resolves if the owner stops first. */
+  private pause(delay: number): Promise<void> {
+    return new Promise((resolve) => this.host.after(delay, resolve));
   }
 
   /** Returns when the member has left. */
   private async poll(ref: MemberRef): Promise<void> {
     const timeout = TIMEOUT_INTERVALS * this.settings.probeInterval;
-    for (let after = -1; !this.isStopped; ) {
+    const interval = this.settings.probeInterval / POLLS_PER_INTERVAL;
+    for (let after = -1; !this.isStopped; await this.pause(interval)) {
       const reply = await this.host.detached(() => ref.ask.request({ kind: 'view', after }, { timeout }));
       if (reply.kind !== 'view') continue;
       after = reply.version;
