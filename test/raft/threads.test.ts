@@ -83,7 +83,7 @@ describe('a cluster on threads', () => {
     let isRemoved = false;
     const say = (): void => {
       if (isRemoved) return;
-      handle.told({ node: nodeId('n1'), indication: { kind: 'leader-changed', leader, term } });
+      handle.deliver({ node: nodeId('n1'), indication: { kind: 'leader-changed', leader, term } });
       setImmediate(say);
     };
     say();

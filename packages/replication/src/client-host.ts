@@ -13,6 +13,7 @@ import {
   type Ref,
   type SpawnArguments,
   System,
+  type Topic,
 } from '@troupe/actors';
 
 /** Cancels a timer or removes a listener. Calling it twice is harmless. */
@@ -158,6 +159,41 @@ export class ClientHost implements Scheduler {
     return this.detached(() => this.kernel.names.find(name) as Promise<R | undefined>);
   }
 
+  /** Lists the actors registered with the receptionist under a key. */
+  find(key: string): Promise<readonly Ref<unknown>[]> {
+    return this.detached(() => this.kernel.receptionist.find(key) as unknown as Promise<readonly Ref<unknown>[]>);
+  }
+
+  /** Calls `listener` with the actors registered under a key, once now or soon, and again shortly after each change. */
+  watch(key: string, listener: (refs: readonly Ref<unknown>[]) => void): Cancel {
+    const { receptionist, current } = this.kernel;
+    return this.untilEnd(this.detached(() => receptionist.watch(key, current.outside(listener as never))));
+  }
+
+  /** Calls `listener` with each payload published on a topic, from any node. */
+  subscribe<T>(topic: Topic<T>, listener: (payload: T) => void): Cancel {
+    const { topics, current } = this.kernel;
+    return this.untilEnd(this.detached(() => topics.listen(topic, current.outside(listener))));
+  }
+
+  /**
+   * Whether this node knows another to be up. If not, an ask to an actor there fails without being sent.
+   *
+   * @throws TROUPE_NODE_UNKNOWN
+   */
+  isUp(node: string): boolean {
+    return node === this.node || this.kernel.isUp(this.kernel.nodes.place(node));
+  }
+
+  /** Calls `listener` when another node starts or restarts. Only the main node receives these events. */
+  onNodeUp(listener: (node: string) => void): Cancel {
+    return this.untilEnd(
+      this.kernel.observers.add((event) => {
+        if (event.type === 'node-up') this.runDetached(() => listener(event.node));
+      }),
+    );
+  }
+
   /**
    * Spawns an actor that the owner supervises.
    *
@@ -175,6 +211,14 @@ export class ClientHost implements Scheduler {
     if (this.ended) listener();
     else this.endListeners.add(listener);
     return () => void this.endListeners.delete(listener);
+  }
+
+  private untilEnd(cancel: Cancel): Cancel {
+    const removeListener = this.onEnd(cancel);
+    return () => {
+      removeListener();
+      cancel();
+    };
   }
 
   private end(): void {

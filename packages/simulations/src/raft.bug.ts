@@ -2,14 +2,16 @@
 import { mutate } from '@troupe/protocol/testing';
 import {
   type KeyValueCommand,
+  type KeyValueQuery,
+  type KeyValueState,
   keyValue,
   machineOf,
   type Raft,
   raft,
-  type SessionCommand,
   type StateMachine,
 } from '@troupe/raft';
 import { RULES, type Rules, raftWith } from '@troupe/raft/testing';
+import { BlockReader, isBlock, type MemberCommand } from '@troupe/replication';
 import type { InjectedBug, Simulation } from '@troupe/sim';
 import type { RaftObserved } from './raft/observer.ts';
 import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
@@ -132,19 +134,25 @@ function bug(id: string, what: string, wrong: Partial<Rules>): RaftBug {
 }
 
 const store = keyValue();
+const blocks = new BlockReader();
 
-/** Speaks as sessions do, and remembers nothing of what was done. */
+/** Accepts the commands of sessions, but remembers nothing about them. */
 const forgetful: StateMachine<
-  ReturnType<typeof store.create>,
-  SessionCommand<KeyValueCommand>,
-  never,
+  KeyValueState,
+  MemberCommand<KeyValueCommand>,
+  { query: KeyValueQuery },
   unknown,
   unknown
 > = {
   ...store,
+  query: (state, { query }) => ({ kind: 'answer', answer: store.query(state, query) }),
   apply(state, command, at) {
-    if (command.kind === 'open-session') return { kind: 'session-opened', session: at.index };
-    if (command.kind !== 'session-command') return { kind: 'session-kept' };
-    return { kind: 'done', result: store.apply(state, command.command, at) };
+    if (!isBlock(command))
+      return command.kind === 'open-session' ? { kind: 'session-opened', session: at.index } : { kind: 'session-kept' };
+    const results: unknown[] = [];
+    blocks.each(command, () => (_, each) => {
+      results.push({ kind: 'done', result: store.apply(state, each as KeyValueCommand, at) });
+    });
+    return results;
   },
 };

@@ -15,12 +15,12 @@ import {
   type RaftOptions,
   type RaftResult,
   raft,
-  withSessions,
 } from '@troupe/raft';
+import { memberMachine } from '@troupe/replication';
 import { type DrawOption, defineSimulation, type NodeView, type View } from '@troupe/sim';
 import { explained } from './client-history.ts';
 import { AUDITED_PROPERTIES, type AuditedProperty, LogAudit } from './raft/audit.ts';
-import { useMembers } from './raft/clients.ts';
+import { SESSION_TICKS, useMembers } from './raft/clients.ts';
 import { configurationInLog, isVoterOf } from './raft/configurations.ts';
 import { exploration } from './raft/exploration.ts';
 import { Milestones } from './raft/milestones.ts';
@@ -36,7 +36,6 @@ const HEARTBEAT_TICKS = 10;
 /** A clock goes from (1 − d) to (1 + d) times as fast as time: so two of them differ by this much at most. */
 const DRIFT_PER_MILLION = 150_000;
 const RATES_DIFFER_PER_MILLION = Math.ceil(((2 * DRIFT_PER_MILLION) / (1_000_000 - DRIFT_PER_MILLION)) * 1_000_000);
-const SESSION_TICKS = 500;
 /** What stands in the way of progress for the time being is no excuse. */
 const EXCUSED_FROM = SAFETY_TICKS + LIVENESS_TICKS - 10 * ELECTION_TICKS;
 
@@ -45,7 +44,7 @@ const pick = <T>(draw: DrawOption, label: string, values: readonly [T, ...T[]]):
   values[draw(label, values.length)] as T;
 
 export const machine = (): ((command: RaftCommand) => RaftResult) =>
-  machineOf(withSessions(keyValue(), { lifetimeTicks: SESSION_TICKS as Ticks }));
+  machineOf(memberMachine(keyValue(), { lifetimeTicks: SESSION_TICKS as Ticks }));
 
 export default defineSimulation<Raft, RaftObserved>({
   name: 'raft',

@@ -2,8 +2,9 @@ import promises from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { BackupFile } from '@troupe/replication';
 import { expect, it, vi } from 'vitest';
-import { BackupFile, readBackup } from './backup.ts';
+import { BACKUP_FORMAT, readBackup } from './backup.ts';
 
 it('makes durable also the name of a backup, or a loss of power takes it along', async () => {
   const directory = await promises.mkdtemp(join(tmpdir(), 'troupe-backup-'));
@@ -18,7 +19,7 @@ it('makes durable also the name of a backup, or a loss of power takes it along',
   try {
     const path = join(directory, 'backup');
     {
-      await using file = await BackupFile.create(path);
+      await using file = await BackupFile.create(BACKUP_FORMAT, path);
       await file.write({ cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) });
     }
     expect(synced).toEqual([expect.stringContaining(join(directory, 'backup-')), directory]);
@@ -35,9 +36,9 @@ it('has its name only once it is whole: what a killed process leaves is not in t
   const path = join(directory.path, 'backup');
   const content = { cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) };
   // As if it ended here.
-  const left = await BackupFile.create(path);
+  const left = await BackupFile.create(BACKUP_FORMAT, path);
   {
-    await using file = await BackupFile.create(path);
+    await using file = await BackupFile.create(BACKUP_FORMAT, path);
     await file.write(content);
   }
   expect(await readBackup(path)).toMatchObject(content);

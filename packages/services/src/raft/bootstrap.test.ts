@@ -1,19 +1,20 @@
 import { nodeId } from '@troupe/protocol';
 import type { LogIndex, Term } from '@troupe/raft';
+import { locationOf, type OpenVolume } from '@troupe/replication';
 import { MemoryDisk, type Volume } from '@troupe/storage';
 import { describe, expect, it } from 'vitest';
 import { makeJoining, makeStores } from './bootstrap.ts';
 import { inspectStore } from './recover.ts';
-import { inVolume, type OpenVolume, openPlace, placeOf } from './store/places.ts';
+import { volumes } from './store/locations.ts';
 import { memberStore, RaftStore, STORE_NAME } from './store/raft-store.ts';
 
 describe('the store of a member that joins', () => {
   const position = (index: number) => ({ index: index as LogIndex, term: 1 as Term });
-  const place = placeOf('data', 'Store', nodeId('d'));
+  const place = locationOf('data', 'Store', nodeId('d'));
   const left = async (work: (volume: Volume) => void) => {
     const disk = new MemoryDisk();
     const open: OpenVolume = ({ path, ...options }) => disk.open(path, options);
-    const volume = await openPlace(place, true, open);
+    const volume = await volumes.open(place, true, open);
     work(volume);
     await volume.sync();
     await volume.close();
@@ -28,7 +29,7 @@ describe('the store of a member that joins', () => {
     await makeStores([place], position(3), open);
     for (const each of [begun, opened, open]) {
       await makeJoining(place, position(5), each);
-      const joinedAfter = await inVolume(
+      const joinedAfter = await volumes.use(
         place,
         each,
         (volume) => new RaftStore(memberStore(volume)).load().joinedAfter,

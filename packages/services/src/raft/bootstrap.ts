@@ -3,7 +3,6 @@
  * first voters are. A start then finds them; it never makes any.
  */
 import { randomUUID } from 'node:crypto';
-import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
@@ -15,14 +14,13 @@ import {
   type RaftRecord,
   type Term,
 } from '@troupe/raft';
-import { type Volume, volumesIn } from '@troupe/storage';
+import { locationOf, lockStore, type OpenVolume, type StoreLocation } from '@troupe/replication';
+import { volumesIn } from '@troupe/storage';
 import type { Backup } from './backup.ts';
 import { raftError } from './errors.ts';
 import { mustBeMembers, mustBeName } from './member-options.ts';
-import { writeOrigin } from './store/origin.ts';
-import { inVolume, type OpenVolume, openPlace, type Place, placeOf } from './store/places.ts';
+import { volumes } from './store/locations.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
-import { useAlone } from './store/sole-use.ts';
 
 export interface BootstrapOptions {
   readonly cluster: string;
@@ -91,7 +89,7 @@ function checked(what: string, options: BootstrapOptions, more: readonly string[
   mustBeName('cluster', cluster);
   mustBeName('directory', directory);
   const voters = mustBeMembers('nodes', nodes);
-  return { voters, places: voters.map((self) => placeOf(directory, cluster, self)) };
+  return { voters, places: voters.map((self) => locationOf(directory, cluster, self)) };
 }
 
 /** How a member begins: among the first voters, or without a cluster where there are none; or it joins, after what is committed already. */
@@ -106,7 +104,7 @@ export type Beginning = readonly NodeId[] | LogPosition;
  * @param machine the version of that which has applied the entries among the records
  */
 export async function makeStores(
-  places: readonly Place[],
+  places: readonly StoreLocation[],
   begins: Beginning,
   open: OpenVolume | undefined,
   records: readonly RaftRecord[] = [],
@@ -115,42 +113,33 @@ export async function makeStores(
   // Others than the default may mean anything by a path.
   const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomUUID() : undefined;
   if (origin !== undefined) for (const { path } of places) mustBeFirst(dirname(path));
-  const made: { readonly place: Place; readonly volume: Volume }[] = [];
-  try {
-    for (const place of places) made.push({ place, volume: await openPlace(place, true, open) });
-    for (const { place, volume } of made) {
-      if (origin !== undefined) await writeOrigin(place, origin);
-      const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
-      if (machine !== undefined) store.runs({ version: machine, isAccepted: false });
-      await writeFirst(store, place, begins, records);
-      await volume.sync();
-    }
-  } catch (error) {
-    for (const { place, volume } of made) {
-      await volume.close();
-      if (open === undefined) await rm(place.path, { recursive: true }).catch(() => {});
-    }
-    throw error;
-  }
-  for (const { volume } of made) await volume.close();
+  await volumes.createAll(places, open, origin, async (volume, place) => {
+    const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
+    if (machine !== undefined) store.runs({ version: machine, isAccepted: false });
+    await writeFirst(store, place, begins, records);
+  });
 }
 
 /**
  * Makes the store of a member that joins, or takes over the one of a join that failed, or was cut short by the end of its process: what has promised
  * nothing can't be forgotten.
  *
- * @throws (rejects) TROUPE_RAFT_STORE_EXISTS; as `openPlace`
+ * @throws (rejects) TROUPE_RAFT_STORE_EXISTS; as `volumes.open`
  */
-export async function makeJoining(place: Place, after: LogPosition, open: OpenVolume | undefined): Promise<void> {
+export async function makeJoining(
+  place: StoreLocation,
+  after: LogPosition,
+  open: OpenVolume | undefined,
+): Promise<void> {
   // Of two at once the second would take over what the first is making.
-  const letGo = await useAlone(`${place.path}.new`);
+  const letGo = await lockStore(`${place.path}.new`);
   try {
     await makeStores([place], after, open);
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_EXISTS')) throw error;
     // What can't be looked at is in the way, too.
-    if (!(await inVolume(place, open, isUnused).catch(() => false))) throw error;
-    await inVolume(place, open, async (volume) => {
+    if (!(await volumes.use(place, open, isUnused).catch(() => false))) throw error;
+    await volumes.use(place, open, async (volume) => {
       if (volume.stores().includes(STORE_NAME)) volume.drop(STORE_NAME);
       await writeFirst(new RaftStore(volume.open(STORE_NAME, { create: true })), place, after, []);
       await volume.sync();
@@ -179,7 +168,7 @@ function mustBeFirst(directory: string): void {
 /** What a new store begins with. */
 export async function writeFirst(
   store: RaftStore,
-  { cluster, self }: Place,
+  { cluster, self }: StoreLocation,
   begins: Beginning,
   records: readonly RaftRecord[],
 ): Promise<void> {

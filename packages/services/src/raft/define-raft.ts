@@ -16,10 +16,9 @@ import {
   type SessionOptions,
   type StateMachine,
 } from '@troupe/raft';
+import { answerWithinLimit, memberMachine, type OpenVolume, resultSender } from '@troupe/replication';
 import { type RaftMember, raftMember } from './member.ts';
-import { answerSome, memberMachine, resultSender } from './member-machine.ts';
 import { diskStorage } from './store/disk-storage.ts';
-import type { OpenVolume } from './store/places.ts';
 import { COMMAND_BYTES_MAX } from './store/raft-store.ts';
 
 export interface RaftSettings {
@@ -87,7 +86,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
       snapshot: (run: RunningMachine) => run.copy(),
       restore: (copy: MachineCopy) => machineOf(replicated, copy),
       apply(run: RunningMachine, command, isAwaited): RaftResult {
-        if (command.kind === 'query') return answerSome(run, command.queries);
+        if (command.kind === 'query') return answerQueries(run, command.queries);
         const result = run(command);
         return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(sent) } : result;
       },
@@ -105,4 +104,10 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     sessionLifetime: all.lifetimeTicks * tickMilliseconds,
     thriftyTicksOnDisk: Math.min(Math.floor(THRIFTY_MILLISECONDS / tickMilliseconds), heartbeatTicks) as Ticks,
   };
+}
+
+function answerQueries(run: RunningMachine, queries: readonly unknown[]): RaftResult {
+  const answerOne = (query: unknown): unknown =>
+    (run({ kind: 'query', queries: [query] }) as Extract<RaftResult, { kind: 'answered' }>).answers[0];
+  return { kind: 'answered', answers: answerWithinLimit(queries, answerOne) };
 }

@@ -7,9 +7,11 @@ import { runInNewContext } from 'node:vm';
 import { loggerOf, type OwnedRef, type System } from '@troupe/actors';
 import { nodeId, TroupeError, ticks } from '@troupe/protocol';
 import { KEY_VALUE_DEFAULTS, keyValue, type LogIndex, type RaftRecord, type RaftStatus, type Term } from '@troupe/raft';
+import { locationOf, lockStore, type OpenVolume } from '@troupe/replication';
 import { MemoryDisk, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { attach } from './attach.ts';
 import { bootstrap, makeStores } from './bootstrap.ts';
 import type { MemberRef } from './client/members.ts';
 import { defineRaft } from './define-raft.ts';
@@ -18,11 +20,9 @@ import { OnMemoryDisk, Stateless, Store } from './fixtures/store.ts';
 import { KeyValueStore } from './key-value-store.ts';
 import { raftMember } from './member.ts';
 import { inspectStore, recover } from './recover.ts';
-import { attach, start } from './start.ts';
+import { start } from './start.ts';
 import { diskStorage } from './store/disk-storage.ts';
-import { type OpenVolume, placeOf } from './store/places.ts';
 import { COMMAND_BYTES_MAX, RaftStore } from './store/raft-store.ts';
-import { useAlone } from './store/sole-use.ts';
 
 const three = { a: 'main', b: 'main', c: 'main' };
 const nodes = Object.keys(three);
@@ -369,7 +369,7 @@ describe('a recovery', () => {
     const self = nodeId('w');
     const blank = { kind: 'command', term: 1 as Term, time: 0, bytes: 0, data: null } as const;
     const append = { kind: 'append', index: 1 as LogIndex, previousTerm: 0 as Term, entries: [blank] };
-    await makeStores([placeOf('old', 'c', self)], [], openVolume, [append as unknown as RaftRecord]);
+    await makeStores([locationOf('old', 'c', self)], [], openVolume, [append as unknown as RaftRecord]);
     const options = { directory: 'old', cluster: 'c', survivor: 'w', newCluster: 'd', newDirectory: 'new', openVolume };
     await expect(recover({ ...options, acceptLoss: true })).rejects.toMatchObject({ code: 'TROUPE_RAFT_ROLE' });
   });
@@ -379,8 +379,8 @@ describe('the disk of a member that somebody else has', () => {
   it('is said to be in use, and is loaded once it is free', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
     await bootstrap({ cluster: 'c', nodes: ['a'], directory });
-    const place = placeOf(directory, 'c', nodeId('a'));
-    const letGo = await useAlone(place.path);
+    const place = locationOf(directory, 'c', nodeId('a'));
+    const letGo = await lockStore(place.path);
     const storage = diskStorage(place, undefined);
     const refusal = await Promise.resolve(storage.load()).catch((error: unknown) => error);
     expect(refusal).toMatchObject({ code: 'TROUPE_STORAGE_LOCKED' });
@@ -407,7 +407,7 @@ it('a store that is gone is not made anew by a second bootstrap, wherever stores
 
 describe('the disk of a member that ends', () => {
   it('is closed also where it was just being opened anew', async () => {
-    const place = placeOf('dir', 'c', nodeId('a'));
+    const place = locationOf('dir', 'c', nodeId('a'));
     const sound = new MemoryDisk();
     const opened: { isClosed: boolean }[] = [];
     let hold: Promise<void> | undefined;

@@ -2,7 +2,7 @@
  * A handle to a running cluster. Requests go to whoever leads, and go again until they are answered or their time is over;
  * commands are applied once, whatever happens on the way. It ends what it has started.
  */
-import { optionInvalid, type RefOf, type Subscription, type System } from '@troupe/actors';
+import { optionInvalid, type Subscription } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import {
   type Configuration,
@@ -15,16 +15,24 @@ import {
   type ReadConsistency,
   type Term,
 } from '@troupe/raft';
-import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
-import { BackupFile } from './backup.ts';
-import { Asker } from './client/asker.ts';
-import { copyFrom } from './client/copier.ts';
-import { type FollowOptions, follow } from './client/follower.ts';
-import { listensNoMore, type RaftEvent, type RaftListener } from './client/listener.ts';
+import {
+  answerOf,
+  BackupFile,
+  type Cancel,
+  checkRequestOptions,
+  type FollowOptions,
+  type RequestOptions,
+  type Scheduler,
+  TIMEOUT_DEFAULT,
+} from '@troupe/replication';
+import { BACKUP_FORMAT } from './backup.ts';
+import { AdminRequests } from './client/admin-requests.ts';
+import { copyFrom } from './client/backup-source.ts';
+import { follow } from './client/follow-query.ts';
+import { handlesByListener, type RaftEvent } from './client/listener.ts';
 import { Members } from './client/members.ts';
-import { Proposer } from './client/proposer.ts';
-import { answerOf, Reader } from './client/reader.ts';
-import { raftError } from './errors.ts';
+import type { RaftProposer, RaftReader } from './client/raft-group.ts';
+import { clientErrors } from './client/rejections.ts';
 import { type ChangeOptions, type JoinOptions, Membership } from './membership.ts';
 import { type Cluster, Roster } from './roster.ts';
 
@@ -42,24 +50,34 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   readonly cluster: string;
   private readonly parts: Cluster;
   private readonly closing = new AbortController();
-  private readonly members = new Members(this.closing.signal);
+  private readonly members: Members;
   /** @internal */
   readonly roster: Roster;
   private readonly membership: Membership;
-  private readonly proposer: Proposer;
-  private readonly asker = new Asker(this.members);
-  private readonly readers = new Map<ReadConsistency, Reader>();
+  private readonly proposer: RaftProposer;
+  private readonly admin: AdminRequests;
+  private readonly readers = new Map<ReadConsistency, RaftReader>();
   private readonly watchers = new Set<(event: RaftEvent) => void>();
+  private readonly closeListeners = new Set<() => void>();
+  private readonly stopWatchingHost: Cancel | undefined;
   private ending: Promise<void> | undefined;
 
   /** @internal */
   constructor(parts: Cluster) {
     this.parts = parts;
     this.cluster = parts.name;
-    this.proposer = new Proposer(this.members, parts);
+    this.members = new Members(parts.host, this.closing.signal);
+    this.admin = new AdminRequests(this.members);
+    this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);
-    this.membership = new Membership(this.roster, this.members, this.asker);
-    handlesOf(parts.system).add(this);
+    this.membership = new Membership(this.roster, this.members, this.admin);
+    handlesByListener.set(parts.listener, (event) => this.deliver(event));
+    this.stopWatchingHost = parts.host.onEnd(() => void this.close().catch(() => {}));
+  }
+
+  /** @internal The clock and timers of the system that the handle runs in. */
+  get scheduler(): Scheduler {
+    return this.parts.host;
   }
 
   /** How long a tick of log time lasts. */
@@ -109,10 +127,10 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     const question = { kind: 'ask', query, mayWait: node === undefined } as const;
     if (node !== undefined) {
       const request: RaftRequest = { kind: 'read', queries: [question], consistency };
-      const reply = await this.asker.one(nodeId(node), request, options);
-      return answerOf((reply as Extract<RaftReply, { kind: 'read' }>).answers[0] as never) as Answer;
+      const reply = await this.admin.one(nodeId(node), request, options);
+      return answerOf((reply as Extract<RaftReply, { kind: 'read' }>).answers[0] as never, clientErrors) as Answer;
     }
-    return answerOf(await this.reader(consistency).read(question, options)) as Answer;
+    return answerOf(await this.reader(consistency).read(question, options), clientErrors) as Answer;
   }
 
   /**
@@ -126,8 +144,9 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     const followed = {
       members: this.members,
       watch: (tell: (event: RaftEvent) => void) => this.watch(tell),
+      onClose: (listener: () => void) => this.onClose(listener),
     };
-    return follow(followed, query, (answer) => answerOf(answer) as Answer, options);
+    return follow(followed, query, (answer) => answerOf(answer, clientErrors) as Answer, options);
   }
 
   /** What each member says of itself; of one that can't be asked, the error. One that has left, and ended, is none any more. */
@@ -138,7 +157,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
       if (outcome.kind !== 'replied') return [id, asError(outcome.error)];
       const { reply } = outcome;
       if (reply.kind !== 'status') return [id, new Error(`Expected a status, got '${reply.kind}'.`)];
-      this.members.heard(reply.status.leader, reply.status.term);
+      this.members.reportLeader(reply.status.leader, reply.status.term);
       return [id, reply.status];
     });
     const statuses = new Map(await Promise.all(all));
@@ -186,11 +205,11 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     checkRequestOptions('handle.transferLeadership', options);
     const request: RaftRequest = { kind: 'transfer-leadership', to: to === null ? null : nodeId(to) };
     // Handed to the same one twice, it is handed over once.
-    const { leader, term } = (await this.asker.leader(request, { ...options, repeats: to !== null })) as Extract<
+    const { leader, term } = (await this.admin.leader(request, { ...options, repeats: to !== null })) as Extract<
       RaftReply,
       { kind: 'leadership-transferred' }
     >;
-    this.members.heard(leader, term);
+    this.members.reportLeader(leader, term);
     return leader;
   }
 
@@ -203,16 +222,16 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   async takeSnapshot(node: string, options: RequestOptions = {}): Promise<LogIndex> {
     checkRequestOptions('handle.takeSnapshot', options);
     const { timeout = TIMEOUT_DEFAULT } = options;
-    const deadline = performance.now() + timeout;
+    const deadline = this.members.now() + timeout;
     // One that has just come back has applied nothing of its log yet; when it can answer a read, it has.
     const hasApplied: RaftRequest = { kind: 'read', queries: [], consistency: 'read-index' };
-    const read = await this.asker.one(nodeId(node), hasApplied, options, timeout / 2).catch((error: unknown) => {
+    const read = await this.admin.one(nodeId(node), hasApplied, options, timeout / 2).catch((error: unknown) => {
       // A witness answers no read, and has no machine to be behind.
       if (!isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && !isTroupeError(error, 'TROUPE_RAFT_ROLE')) throw error;
     });
     const take = async (): Promise<LogIndex> => {
-      const left = Math.max(0, deadline - performance.now());
-      const reply = await this.asker.one(nodeId(node), { kind: 'take-snapshot' }, { ...options, timeout: left });
+      const left = Math.max(0, deadline - this.members.now());
+      const reply = await this.admin.one(nodeId(node), { kind: 'take-snapshot' }, { ...options, timeout: left });
       return (reply as Extract<RaftReply, { kind: 'snapshot-taken' }>).lastIncludedIndex;
     };
     const taken = await take();
@@ -256,7 +275,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   async backup(file: string, options: RequestOptions = {}): Promise<LogIndex> {
     checkRequestOptions('handle.backup', options);
     this.members.mustBeOpen();
-    await using written = await BackupFile.create(file);
+    await using written = await BackupFile.create(BACKUP_FORMAT, file);
     const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), await this.status(), options);
     const { name: cluster, machineVersion: machine } = this.parts;
     await written.write({ cluster, machine, index, time, data: new Uint8Array(data) });
@@ -273,11 +292,18 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     await this.close();
   }
 
-  /** @internal @returns what watchers threw */
-  told(event: RaftEvent): readonly unknown[] {
+  /** @internal Calls `listener` when the handle begins to close, or immediately if it has. */
+  onClose(listener: () => void): Disposable {
+    if (this.members.isOpen) this.closeListeners.add(listener);
+    else listener();
+    return { [Symbol.dispose]: () => void this.closeListeners.delete(listener) };
+  }
+
+  /** @internal Passes a member's event to the watchers, and returns the errors that they threw. */
+  deliver(event: RaftEvent): readonly unknown[] {
     const { indication } = event;
-    if (indication.kind === 'leader-changed') this.members.heard(indication.leader, indication.term as Term);
-    if (indication.kind === 'configuration-changed') this.roster.meet(membersOf(indication.configuration));
+    if (indication.kind === 'leader-changed') this.members.reportLeader(indication.leader, indication.term as Term);
+    if (indication.kind === 'configuration-changed') this.roster.discover(membersOf(indication.configuration));
     const thrown: unknown[] = [];
     for (const tell of this.watchers) {
       try {
@@ -290,7 +316,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /** @internal What a member says first; or why it was not started. */
-  async started(id: NodeId): Promise<{ readonly status: RaftStatus } | { readonly error: unknown }> {
+  async firstStatus(id: NodeId): Promise<{ readonly status: RaftStatus } | { readonly error: unknown }> {
     const outcome = await this.members.ask(id, { kind: 'status' }, TIMEOUT_DEFAULT);
     if (outcome.kind !== 'replied') return outcome;
     const { reply } = outcome;
@@ -298,51 +324,42 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /** @internal Logs where those that were started are not the members: 1. n3 leaves, and n4 joins; 2. a start names those of before. */
-  compare(statuses: readonly RaftStatus[]): void {
+  warnIfMisnamed(statuses: readonly RaftStatus[]): void {
     const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
     const members = membersOf(newest.configuration);
     const missing = members.filter((id) => this.members.find(id) === undefined);
     const idle = this.members.ids.filter((id) => !members.includes(id));
     if (missing.length + idle.length === 0) return;
-    (this.parts.listener as unknown as RefOf<typeof RaftListener>).tell.misnamed({ missing, idle });
+    this.parts.listener.tell.misnamed({ missing, idle });
   }
 
-  private reader(consistency: ReadConsistency): Reader {
+  private reader(consistency: ReadConsistency): RaftReader {
     const known = this.readers.get(consistency);
     if (known !== undefined) return known;
     this.members.mustBeOpen();
-    const reader = new Reader(this.members, consistency);
+    const reader = this.members.reader(consistency);
     this.readers.set(consistency, reader);
     return reader;
   }
 
   private async end(): Promise<void> {
-    openHandles.get(this.parts.system)?.delete(this);
-    this.closing.abort(closed());
-    await this.proposer.close(closed());
-    for (const reader of this.readers.values()) reader.close(closed());
-    listensNoMore(this.parts.listenerId);
+    const { host, listener } = this.parts;
+    const error = clientErrors.closed();
+    this.stopWatchingHost?.();
+    this.closing.abort(error);
+    for (const notify of this.closeListeners) notify();
+    for (const reader of this.readers.values()) reader.close(error);
+    await new Promise<void>((resolve) => {
+      // Once the owner has ended no timer fires, so the attempt to close the session could never time out.
+      const removeListener = host.onEnd(resolve);
+      this.proposer.close(error, () => {
+        removeListener();
+        resolve();
+      });
+    });
+    handlesByListener.delete(listener);
     await this.roster.end();
   }
-}
-
-/** By system. */
-const openHandles = new WeakMap<System, Set<AsyncDisposable>>();
-
-/**
- * Those that end with the system: nobody is left then who could answer. Its promise keeps whoever waits for it, also for a handle
- * that was closed since: so one waits for all, however many come and go.
- */
-function handlesOf(system: System): Set<AsyncDisposable> {
-  const known = openHandles.get(system);
-  if (known !== undefined) return known;
-  const handles = new Set<AsyncDisposable>();
-  openHandles.set(system, handles);
-  void system.whenEnded.then(() => {
-    openHandles.delete(system);
-    return Promise.allSettled(Array.from(handles, (handle) => handle[Symbol.asyncDispose]()));
-  });
-  return handles;
 }
 
 /** Another handle has had them removed: the leader's configuration lacks them, and their actors are no more. */
@@ -352,13 +369,6 @@ function goneFrom(statuses: ReadonlyMap<NodeId, RaftStatus | Error>, leader: Nod
   const members = membersOf(its.configuration);
   return [...statuses].flatMap(([id, status]) =>
     isTroupeError(status, 'TROUPE_DEAD_REF') && !members.includes(id) ? [id] : [],
-  );
-}
-
-function closed(): Error {
-  return raftError(
-    'TROUPE_RAFT_CLOSED',
-    'Expected a handle that is open, got one that has been closed. Start another.',
   );
 }
 

@@ -1,20 +1,15 @@
 /** Raft: the core and its machines, and clusters of it on the nodes of a system. `import * as raft from 'troupe/raft'`. */
 
 export * from '@troupe/raft';
-export type { RequestOptions } from '@troupe/replication';
+export type { KeyRange, OpenVolume, PutOptions, RequestOptions, WatchOptions } from '@troupe/replication';
+export { type AttachOptions, attach } from './attach.ts';
 export { type Backup, readBackup, restore } from './backup.ts';
 export { type BootstrapOptions, bootstrap, type MemberBootstrapOptions } from './bootstrap.ts';
 export type { RaftEvent } from './client/listener.ts';
 export { defineRaft, type RaftDefinition, type RaftSettings } from './define-raft.ts';
 export { RAFT_HOST_ERRORS, type RaftErrorCode } from './errors.ts';
 export type { RaftHandle, ReadOptions } from './handle.ts';
-export {
-  type KeyRange,
-  type KeyValueHandle,
-  KeyValueStore,
-  type PutOptions,
-  type WatchOptions,
-} from './key-value-store.ts';
+export { type KeyValueHandle, KeyValueStore } from './key-value-store.ts';
 export type { ChangeOptions, JoinOptions } from './membership.ts';
 export {
   type InspectOptions,
@@ -24,6 +19,5 @@ export {
   recover,
   type StoreSummary,
 } from './recover.ts';
-export { attach, type NodesOption, type StartOptions, type StorageOption, start } from './start.ts';
+export { type NodesOption, type StartOptions, type StorageOption, start } from './start.ts';
 export { type GroupStorageOptions, groupStorage } from './store/group-storage.ts';
-export type { OpenVolume } from './store/places.ts';

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { System } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { type KeyValueCommand, plainSize, type RaftStatus } from '@troupe/raft';
+import { locationOf } from '@troupe/replication';
 import { MemoryDisk, VOLUME_BOUNDS } from '@troupe/storage';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -16,7 +17,6 @@ import { type KeyValueHandle, KeyValueStore } from './key-value-store.ts';
 import { inspectStore, recover } from './recover.ts';
 import { start } from './start.ts';
 import { diskStorage } from './store/disk-storage.ts';
-import { placeOf } from './store/places.ts';
 
 const three = { a: 'main', b: 'main', c: 'main' };
 const put = (key: string, value: unknown): KeyValueCommand => ({ kind: 'put', key, value });
@@ -55,7 +55,7 @@ describe('a start', () => {
     await using _first = await inMemory();
     await expect(inMemory()).rejects.toMatchObject({
       code: 'TROUPE_NAME_TAKEN',
-      message: expect.stringContaining("give this one another name by the option 'cluster'"),
+      message: expect.stringContaining("choose another name with the option 'cluster'"),
     });
     await using second = await startLed(system, { machine: Store, nodes: three, storage: 'memory', cluster: 'Second' });
     expect(await second.propose(put('k', 1))).toEqual({ kind: 'put', revision: 1 });
@@ -541,7 +541,7 @@ describe('a cluster on disk', () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     await expect(onDisk(directory, 'Other')).rejects.toMatchObject({
       code: 'TROUPE_RAFT_FOREIGN_STORE',
-      message: expect.stringContaining("by the option 'cluster'"),
+      message: expect.stringContaining("in the option 'cluster'"),
       data: { expected: 'Other/a', got: 'Store/a' },
     });
     const file = join(directory, 'b', 'data.mdb');
@@ -609,7 +609,7 @@ describe('a cluster on disk', () => {
     await handle.remove('c');
     await expect(handle.join('c', { node: 'main' })).rejects.toMatchObject({
       code: 'TROUPE_RAFT_STORE_EXISTS',
-      message: expect.stringContaining('move away what it had before'),
+      message: expect.stringContaining('move its old store away first'),
     });
   });
 
@@ -636,7 +636,7 @@ describe('a cluster on disk', () => {
       await handle.join('b', { node: 'main' });
       expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value: 'acknowledged' } });
     }
-    const storage = diskStorage(placeOf(directory, 'Store', nodeId('b')), undefined);
+    const storage = diskStorage(locationOf(directory, 'Store', nodeId('b')), undefined);
     expect((await storage.load())?.joinedAfter?.index).toBeGreaterThan(2);
     await storage.close?.();
   });

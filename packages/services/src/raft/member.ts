@@ -1,7 +1,7 @@
 /** The core of a member as an actor runs it: Raft's own, with where it keeps its store among its options. */
 import type { Core, Shape } from '@troupe/protocol';
 import { type Raft, type RaftOptions, raft } from '@troupe/raft';
-import type { Place } from './store/places.ts';
+import type { StoreLocation } from '@troupe/replication';
 
 /** The machine that runs on a store, as `StateMachine.version` and its definition name it. */
 export interface MachineMark {
@@ -13,7 +13,7 @@ export interface MachineMark {
 export interface RaftMemberOptions extends RaftOptions {
   readonly machine: MachineMark;
   /** Null: in memory, which ends with the member's thread. */
-  readonly place: Place | null;
+  readonly place: StoreLocation | null;
 }
 
 export type RaftMember = Shape<Omit<Raft, 'Options'> & { Options: RaftMemberOptions }>;

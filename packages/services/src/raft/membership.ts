@@ -3,15 +3,15 @@ import { optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import type { Configuration, MembershipChange, NodeChange, RaftReply, RaftRequest } from '@troupe/raft';
 import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
-import { type Asker, pause } from './client/asker.ts';
+import type { AdminRequests } from './client/admin-requests.ts';
+import type { Members } from './client/members.ts';
 import {
   committedBefore,
   confirmedWithout,
   mustBeFitToVote,
   mustLeaveQuorum,
   votesGivenBy,
-} from './client/fit-to-vote.ts';
-import type { Members } from './client/members.ts';
+} from './client/membership-checks.ts';
 import { raftError } from './errors.ts';
 import type { Roster } from './roster.ts';
 
@@ -35,19 +35,25 @@ export interface JoinOptions extends RequestOptions {
 export class Membership {
   private readonly roster: Roster;
   private readonly members: Members;
-  private readonly asker: Asker;
+  private readonly admin: AdminRequests;
   /** Those that run, and are yet to be added. */
   private readonly joining = new Set<NodeId>();
 
-  constructor(roster: Roster, members: Members, asker: Asker) {
+  constructor(roster: Roster, members: Members, admin: AdminRequests) {
     this.roster = roster;
     this.members = members;
-    this.asker = asker;
+    this.admin = admin;
   }
 
   async join(member: string, options: JoinOptions): Promise<Configuration> {
     const { node = member, as = 'voter', ...its } = options;
     if (!JOIN_AS.includes(as)) throw optionInvalid('as', `one of ${JOIN_AS.join(', ')}`, as);
+    if (!this.roster.canStart)
+      throw optionInvalid(
+        'storage',
+        'given to raft.attach, together with nodes, before handle.join is called',
+        undefined,
+      );
     this.members.mustBeOpen();
     const id = nodeId(member);
     if ((await this.roster.running(id)) !== undefined)
@@ -105,13 +111,13 @@ export class Membership {
     waits: boolean,
   ): Promise<Configuration> {
     const { timeout = TIMEOUT_DEFAULT } = options;
-    const deadline = performance.now() + timeout;
-    const left = (): RequestOptions => ({ ...options, timeout: Math.max(0, deadline - performance.now()) });
+    const deadline = this.members.now() + timeout;
+    const left = (): RequestOptions => ({ ...options, timeout: Math.max(0, deadline - this.members.now()) });
     this.members.mustBeOpen();
-    for (let busy: unknown; ; await pause()) {
+    for (let busy: unknown; ; await this.members.pause()) {
       try {
         const request: RaftRequest = force ? { kind: 'change-membership', change } : await this.checked(change, left);
-        const reply = await this.asker.leader(request, left());
+        const reply = await this.admin.leader(request, left());
         return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
       } catch (error) {
         if (waits && isTroupeError(error, 'TROUPE_RAFT_CHANGE_IN_PROGRESS')) busy = error;

@@ -66,10 +66,10 @@ describe('a handle', () => {
     let deep: unknown = 0;
     for (let level = 0; level < 1_000; level++) deep = [deep];
     const wrong: [unknown, string][] = [
-      [{ due: [1, new Date()] }, 'got an instance of class Date at command.value.due[1]'],
-      [new Map([['then', () => 1]]), 'got a function at command.value[then]'],
-      [ring, 'got a cycle at command.value.next'],
-      [deep, 'got too many levels at command.value[0]'],
+      [{ due: [1, new Date()] }, 'contains an instance of class Date at command.value.due[1]'],
+      [new Map([['then', () => 1]]), 'contains a function at command.value[then]'],
+      [ring, 'contains a cycle at command.value.next'],
+      [deep, 'contains too many levels at command.value[0]'],
     ];
     for (const [value, message] of wrong) await expect(handle.propose(put(value))).rejects.toThrow(message);
   });

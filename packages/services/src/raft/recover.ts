@@ -22,12 +22,13 @@ import {
   type RaftRecord,
   type Term,
 } from '@troupe/raft';
+import { locationOf, type OpenVolume, type StoreLocation } from '@troupe/replication';
 import type { Volume } from '@troupe/storage';
 import { makeStores, writeFirst } from './bootstrap.ts';
 import { raftError } from './errors.ts';
 import { mustBeAnother, mustBeName } from './member-options.ts';
 import { GroupStores } from './store/group-storage.ts';
-import { inVolume, type OpenVolume, type Place, placeOf } from './store/places.ts';
+import { volumes } from './store/locations.ts';
 import { memberStore, RaftStore } from './store/raft-store.ts';
 
 export interface RecoverOptions {
@@ -92,7 +93,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
     mustBeName(name, options[name]);
   mustBeAnother('newCluster', newCluster, cluster);
   const self = nodeId(survivor);
-  const { durable, machine, floor } = await inVolume(placeOf(directory, cluster, self), openVolume, (volume) => {
+  const { durable, machine, floor } = await volumes.use(locationOf(directory, cluster, self), openVolume, (volume) => {
     const store = storeIn(volume, group);
     return { durable: store.load(), machine: store.machine, floor: new GroupStores(volume).floor };
   });
@@ -116,7 +117,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   const previousTerm = snapshot?.lastIncludedTerm ?? (0 as Term);
   // It counts from the moment that it is in the log: whoever is in it alone elects itself.
   const alone: Entry = { kind: 'configuration', term, time, bytes: 0, data: configurationOf([self]) };
-  const place = placeOf(newDirectory, newCluster, self);
+  const place = locationOf(newDirectory, newCluster, self);
   const records: readonly RaftRecord[] = [
     { kind: 'hard-state', term, vote: null },
     ...(snapshot === null ? [] : [{ kind: 'log-snapshot', snapshot } as const]),
@@ -129,7 +130,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
 
 /** To the volume that an earlier recovery has made for others, or to a new one. */
 async function addGroup(
-  place: Place,
+  place: StoreLocation,
   group: string,
   open: OpenVolume | undefined,
   records: readonly RaftRecord[],
@@ -150,12 +151,12 @@ async function addGroup(
     await volume.sync();
   };
   try {
-    await inVolume(place, open, add);
+    await volumes.use(place, open, add);
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING')) throw error;
     // Of another group another survivor may be the first voter.
     await makeStores([place], [], open);
-    await inVolume(place, open, add);
+    await volumes.use(place, open, add);
   }
 }
 
@@ -171,8 +172,8 @@ export async function inspectStore(
   self: string,
   { group, openVolume }: InspectOptions = {},
 ): Promise<StoreSummary> {
-  const place = placeOf(directory, cluster, nodeId(self));
-  return await inVolume(place, openVolume, (volume) => summaryOf(storeIn(volume, group).load()));
+  const place = locationOf(directory, cluster, nodeId(self));
+  return await volumes.use(place, openVolume, (volume) => summaryOf(storeIn(volume, group).load()));
 }
 
 /** Of each group in a member's volume, by name; empty where it holds none. @throws (rejects) as `inspectStore` */
@@ -182,7 +183,7 @@ export async function inspectGroups(
   self: string,
   { openVolume }: Pick<InspectOptions, 'openVolume'> = {},
 ): Promise<ReadonlyMap<string, StoreSummary>> {
-  return await inVolume(placeOf(directory, cluster, nodeId(self)), openVolume, (volume) => {
+  return await volumes.use(locationOf(directory, cluster, nodeId(self)), openVolume, (volume) => {
     const groups = new GroupStores(volume);
     return new Map(groups.keys.map((key) => [key, summaryOf(groups.of(key).load())]));
   });

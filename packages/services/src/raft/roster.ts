@@ -1,69 +1,82 @@
-/** The actors of a handle's members: those that it has started, and ends, and those that it has found running. */
-import { memberName, type OwnedRef, type Subscription, type System } from '@troupe/actors';
+/** The member actors of a handle: those that it started and will stop, and those that it found running. */
+import { memberName, type OwnedRef, type RefOf } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { LogPosition } from '@troupe/raft';
-import { pause } from './client/asker.ts';
+import type { Cancel, ClientHost, ProposerOptions } from '@troupe/replication';
+import type { RaftListener } from './client/listener.ts';
 import type { MemberRef, Members } from './client/members.ts';
 
-/** What a handle needs to start members, and to end all. */
-export interface Cluster {
-  readonly system: System;
-  readonly name: string;
-  readonly machineVersion: string;
-  /** Of one that joins; none where members are in memory. */
+/** Creates and starts members. Only a handle that knows the cluster's storage has one. */
+export interface Launcher {
+  /** Creates the empty store of a joining member. Does nothing for a cluster in memory. */
   readonly makeStore: (id: NodeId, joinedAfter: LogPosition) => Promise<void>;
   readonly startMember: (id: NodeId, systemNode: string, joinedAfter?: LogPosition) => Promise<OwnedRef<never>>;
-  readonly listener: OwnedRef<never>;
-  readonly listenerId: number;
-  readonly commandBytesMax: number;
-  readonly sessionLifetime: number;
-  readonly tickMilliseconds: number;
-  /** By how much a spare may be behind. */
+  /** How far a follower outside the thrifty quorum may lag. */
   readonly thriftyMilliseconds: number;
 }
 
-export class Roster {
-  private readonly parts: Cluster;
-  private readonly members: Members;
-  /** Those that end with it. */
-  private readonly owned = new Map<NodeId, OwnedRef<never>>();
-  private readonly nodesUp: Subscription;
+/** Everything that a handle is created with. */
+export interface Cluster extends ProposerOptions {
+  readonly host: ClientHost;
+  readonly name: string;
+  readonly machineVersion: string;
+  readonly tickMilliseconds: number;
+  readonly listener: RefOf<typeof RaftListener> & AsyncDisposable;
+  readonly launcher: Launcher | undefined;
+}
 
-  constructor(parts: Cluster, members: Members) {
-    this.parts = parts;
+/** The receptionist key under which the members of a cluster are registered. */
+export const membersKey = (cluster: string): string => `troupe/raft/${cluster}`;
+
+export class Roster {
+  private readonly cluster: Cluster;
+  private readonly members: Members;
+  /** The members that stop when the handle closes. */
+  private readonly owned = new Map<NodeId, OwnedRef<never>>();
+  private readonly subscriptions: readonly Cancel[];
+
+  constructor(cluster: Cluster, members: Members) {
+    this.cluster = cluster;
     this.members = members;
-    // What a member was spawned with has another listener, if it was not by this handle.
-    this.nodesUp = parts.system.onEvent(({ type, node }) => {
-      if (type !== 'node-up') return;
-      for (const id of members.ids)
-        if (members.ref(id).node === node && this.owned.get(id) !== members.find(id)) this.listenTo(id);
-    });
-    members.onLeader((leader) => this.meet([leader]));
+    // A member whose node restarts remembers only the listener that it was spawned with. Only the main node gets node-up
+    // events. Other nodes learn of the restart when the member registers again.
+    const resubscribe = (): void => {
+      for (const id of members.ids) if (this.owned.get(id) !== members.find(id)) this.subscribeTo(id);
+    };
+    const { host, name } = cluster;
+    this.subscriptions = [host.onNodeUp(resubscribe), host.watch(membersKey(name), resubscribe)];
+    members.onLeader((leader) => this.discover([leader]));
   }
 
-  /** With an empty store of its own. */
+  /** Whether this handle can start members. */
+  get canStart(): boolean {
+    return this.cluster.launcher !== undefined;
+  }
+
+  /** Starts a new member with an empty store. */
   async startJoining(id: NodeId, systemNode: string, joinedAfter: LogPosition): Promise<void> {
-    await this.parts.makeStore(id, joinedAfter);
+    await (this.cluster.launcher as Launcher).makeStore(id, joinedAfter);
     await this.start(id, systemNode, joinedAfter);
   }
 
   async start(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
-    const ref = await this.parts.startMember(id, systemNode, joinedAfter);
+    const ref = await (this.cluster.launcher as Launcher).startMember(id, systemNode, joinedAfter);
     this.owned.set(id, ref);
     this.members.add(id, ref as unknown as MemberRef);
   }
 
-  /** One that runs already, and goes on when this handle is closed. */
+  /** Adds a member that is already running. It keeps running when this handle closes. */
   adopt(id: NodeId, ref: MemberRef): void {
     this.members.add(id, ref);
-    this.listenTo(id);
+    this.subscribeTo(id);
   }
 
   /**
-   * They may have joined by another handle, also in the place of one of that name that has ended. Who leads is not enough to go by:
-   * 1. another handle replaces all members, one by one; 2. the last that this one knows is removed, and hears of no leader any more.
+   * Adopts members that another handle has started, possibly under the name of a stopped one. It is called for every new
+   * configuration as well as every new leader: if another handle replaces all members one by one, the last member that this
+   * handle knows never reports a new leader.
    */
-  meet(ids: readonly NodeId[]): void {
+  discover(ids: readonly NodeId[]): void {
     for (const id of ids)
       this.running(id).then(
         (ref) => {
@@ -73,36 +86,40 @@ export class Roster {
       );
   }
 
-  /** Another handle may have started it, or ended it. */
+  /** Looks a member up by name. Another handle may have started or stopped it. */
   running(id: NodeId): Promise<MemberRef | undefined> {
-    return this.parts.system.whereis<MemberRef>(memberName(this.parts.name, id));
+    return this.cluster.host.whereis<MemberRef>(memberName(this.cluster.name, id));
   }
 
-  private listenTo(id: NodeId): void {
-    this.members.ref(id).tell.subscribe(this.parts.listener as never);
+  private subscribeTo(id: NodeId): void {
+    const { host, listener } = this.cluster;
+    host.detached(() => this.members.ref(id).tell.subscribe(listener as never));
   }
 
   async stop(id: NodeId): Promise<void> {
-    // One that was lost may never have run here.
+    // A lost member may never have run in this system.
     const ref = (this.members.find(id) ?? (await this.running(id))) as OwnedRef<unknown> | undefined;
     this.owned.delete(id);
     await ref?.[Symbol.asyncDispose]();
-    // Not before. 1. It is forgotten; 2. a follower says that it leads, as it did; 3. it is found, which has not ended yet, and is kept.
+    // Forget it only now. Earlier, a follower could still name it as leader, and `discover` would adopt it again.
     this.members.delete(id);
   }
 
-  /** Another handle has ended it. */
+  /** Forgets a member that another handle has stopped. */
   forget(id: NodeId): void {
     this.owned.delete(id);
     this.members.delete(id);
   }
 
-  /** Ends those that it has started, and who listens to them. */
+  /** Stops the listener and the members that this handle started. */
   async end(): Promise<void> {
-    this.nodesUp();
-    const { thriftyMilliseconds, listener } = this.parts;
-    // Spares get what has gathered, and have as long again to write it: after an end in order any one store should do for `recover`.
-    if (this.owned.size > 0 && thriftyMilliseconds > 0) await pause(2 * thriftyMilliseconds);
+    for (const cancel of this.subscriptions) cancel();
+    const { host, launcher, listener } = this.cluster;
+    // They are the owner's children, and have stopped with it.
+    if (host.isEnded) return;
+    // Let lagging followers receive and write the last entries, so that any one store is enough for `recover`.
+    const lag = launcher?.thriftyMilliseconds ?? 0;
+    if (this.owned.size > 0 && lag > 0) await host.sleep(2 * lag).catch(() => {});
     await Promise.all([...this.owned.values(), listener].map((ref) => ref[Symbol.asyncDispose]()));
   }
 }

@@ -6,17 +6,12 @@
 
 import type { Call, History } from '@troupe/check';
 import { fingerprint, type NodeId, type RequestId } from '@troupe/protocol';
-import type {
-  KeyValueAnswer,
-  KeyValueCommand,
-  KeyValueQuery,
-  KeyValueResult,
-  Raft,
-  RaftRequest,
-  SessionCommand,
-  SessionResult,
-} from '@troupe/raft';
+import type { KeyValueAnswer, KeyValueCommand, KeyValueResult, Raft, RaftRequest, SessionResult } from '@troupe/raft';
+import { BlockReader, isBlock } from '@troupe/replication';
 import type { Observer, Occurrence } from '@troupe/sim';
+
+/** A command with a unique name, which identifies it across retries and sessions. The machine ignores the name. */
+export type NamedCommand = KeyValueCommand & { readonly name: string };
 
 /** One call of a client, whatever number of requests it took. */
 export interface ClientCall {
@@ -28,10 +23,14 @@ export interface ClientCall {
   open: number;
   /** One of them was answered with that nobody knows. */
   isUnknown: boolean;
+  /** The session and sequence number under which it was applied. */
+  slot: string | undefined;
 }
 
 interface WaitingRequest {
   readonly calls: readonly number[];
+  /** The session and sequence number of each command. */
+  readonly slots: readonly string[];
   readonly consistency: string;
   readonly at: number;
 }
@@ -43,7 +42,7 @@ export interface RaftObserved {
   /** The last index that each node's incarnation has applied since it began, or was restored. */
   readonly appliedUpTo: Map<NodeId, number>;
   readonly calls: ClientCall[];
-  /** By session and sequence. */
+  /** The call of each command, by its name. */
   readonly commands: Map<string, number>;
   readonly waiting: Map<RequestId, WaitingRequest>;
   /** Of the history: calls begun and ended. */
@@ -103,25 +102,25 @@ export const observer: Observer<Raft, RaftObserved> = {
 function onRequest(observed: RaftObserved, id: RequestId, request: RaftRequest, at: number): void {
   if (request.kind === 'propose') {
     const calls: number[] = [];
-    for (const { data } of request.commands) {
-      const call = callOf(data as SessionCommand<KeyValueCommand> | string);
-      if (call === undefined) continue;
-      let number = observed.commands.get(call.name);
+    const slots: string[] = [];
+    for (const { slot, command } of request.commands.flatMap(({ data }) => commandsIn(data))) {
+      let number = observed.commands.get(command.name);
       if (number === undefined) {
-        number = begin(observed, call.input);
-        observed.commands.set(call.name, number);
+        number = begin(observed, callOf(command));
+        observed.commands.set(command.name, number);
       }
       (observed.calls[number] as ClientCall).open++;
       calls.push(number);
+      slots.push(slot);
     }
-    if (calls.length > 0) observed.waiting.set(id, { calls, consistency: 'command', at });
+    if (calls.length > 0) observed.waiting.set(id, { calls, slots, consistency: 'command', at });
   }
   if (request.kind === 'read' && request.consistency !== 'stale') {
     const calls = request.queries.map((query) =>
-      begin(observed, { f: 'get', key: (query as KeyValueQuery & { key: string }).key }),
+      begin(observed, { f: 'get', key: (query as { query: { key: string } }).query.key }),
     );
     for (const number of calls) (observed.calls[number] as ClientCall).open++;
-    observed.waiting.set(id, { calls, consistency: request.consistency, at });
+    observed.waiting.set(id, { calls, slots: [], consistency: request.consistency, at });
   }
 }
 
@@ -147,14 +146,19 @@ function onReply(
       break;
     case 'committed':
       for (const [at, call] of calls.entries()) {
-        const result = reply.results[at] as SessionResult<KeyValueResult>;
-        if (result.kind === 'done') end(observed, call, outputOf(result.result));
-        else if (result.kind === 'session-refused') observed.reached.add(`session: ${result.reason}`);
+        const result = reply.results.flat()[at] as SessionResult<KeyValueResult>;
+        if (result.kind === 'done') {
+          const slot = request.slots[at];
+          call.slot ??= slot;
+          if (call.slot !== slot)
+            observed.broken.set('exactly once', `one command was applied as ${call.slot} and as ${slot}`);
+          end(observed, call, outputOf(result.result));
+        } else if (result.kind === 'session-refused') observed.reached.add(`session: ${result.reason}`);
       }
       break;
     case 'read':
       for (const [at, call] of calls.entries()) {
-        const answer = reply.answers[at] as KeyValueAnswer;
+        const { answer } = reply.answers[at] as { answer: KeyValueAnswer };
         end(observed, call, answer.kind === 'entry' ? (answer.entry?.value ?? null) : undefined);
       }
       if (request.consistency !== 'lease') break;
@@ -172,6 +176,7 @@ function begin(observed: RaftObserved, input: Call): number {
     output: undefined,
     open: 0,
     isUnknown: false,
+    slot: undefined,
   });
   return observed.calls.length - 1;
 }
@@ -217,9 +222,11 @@ function agree({ applied, broken }: RaftObserved, node: NodeId, index: number, d
   else if (first !== data && fingerprint(first) !== fingerprint(data))
     broken.set(
       'state machine safety',
-      `${node} applied ${JSON.stringify(data)} at index ${index}, where another had applied ${JSON.stringify(first)}`,
+      `${node} applied ${describe(data)} at index ${index}, where another had applied ${describe(first)}`,
     );
 }
+
+const describe = (data: unknown): string => JSON.stringify(isBlock(data) ? commandsIn(data) : data);
 
 function onIndication(
   observed: RaftObserved,
@@ -249,24 +256,31 @@ function onIndication(
   }
 }
 
-/** As the checker's key-value model has them. Undefined for what changes no key. */
-function callOf(
-  data: SessionCommand<KeyValueCommand> | string,
-): { readonly name: string; readonly input: Call } | undefined {
-  if (typeof data === 'string' || data.kind !== 'session-command') return undefined;
-  const { session, sequence, command } = data;
-  const name = `${session}:${sequence}`;
+const blocks = new BlockReader();
+
+/** Decodes a proposed entry. Only blocks hold clients' commands. `slot` is the session and the sequence number. */
+function commandsIn(data: unknown): { readonly slot: string; readonly command: NamedCommand }[] {
+  const commands: { readonly slot: string; readonly command: NamedCommand }[] = [];
+  if (isBlock(data))
+    blocks.each(data, (session, answeredBelow) => (offset, command) => {
+      commands.push({ slot: `${session}:${answeredBelow + offset}`, command: command as NamedCommand });
+    });
+  return commands;
+}
+
+/** Translates a command for the checker's key-value model. */
+function callOf(command: KeyValueCommand): Call {
   switch (command.kind) {
     case 'put':
-      return { name, input: { f: 'put', key: command.key, value: command.value } };
+      return { f: 'put', key: command.key, value: command.value };
     case 'delete':
-      return { name, input: { f: 'delete', key: command.key } };
+      return { f: 'delete', key: command.key };
     case 'compare-and-set': {
       const from = 'value' in command.expected ? command.expected.value : null;
-      return { name, input: { f: 'cas', key: command.key, value: [from, command.value] } };
+      return { f: 'cas', key: command.key, value: [from, command.value] };
     }
     default:
-      return undefined;
+      throw new Error(`The workload has no '${command.kind}' command.`);
   }
 }
 

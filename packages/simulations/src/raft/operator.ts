@@ -1,5 +1,6 @@
 /** Changes members, hands leadership over, has log snapshots taken and spreads rumours, as long as there are faults. */
 import type { NodeId } from '@troupe/protocol';
+import type { RaftReply, RaftRequest } from '@troupe/raft';
 import {
   type Configuration,
   isJoint,
@@ -8,19 +9,42 @@ import {
   type NodeChange,
   type Raft,
 } from '@troupe/raft';
-import { Asker } from './asker.ts';
+import { Dispatcher } from '@troupe/replication';
+import type { ClientWorld } from '@troupe/sim';
+import { Connection } from './connection.ts';
+import type { Usage } from './usage.ts';
 
-export class Operator extends Asker {
+const REQUEST_TICKS = 100;
+
+export class Operator {
+  private readonly world: ClientWorld<Raft>;
+  private readonly usage: Usage;
+  readonly #connection: Connection;
+  readonly #requests: Dispatcher<RaftRequest, RaftReply, RaftReply>;
+
+  constructor(world: ClientWorld<Raft>, usage: Usage) {
+    this.world = world;
+    this.usage = usage;
+    this.#connection = new Connection(world);
+    // The operator makes one request at a time, so every batch has one item.
+    this.#requests = new Dispatcher(this.#connection, {
+      isReady: () => true,
+      requestOf: (items) => ({ request: items[0]?.data as RaftRequest, items }),
+      answersIn: (reply) => [reply],
+      done: (item, reply) => {
+        item.succeed(reply);
+        return true;
+      },
+      hasEffects: true,
+    });
+  }
+
   start(): void {
     this.#later();
   }
 
   #later(): void {
     this.world.after(1 + this.world.choose('operator waits', this.usage.pace.operatorPauseMax), () => this.#next());
-  }
-
-  protected override givenUp(): void {
-    this.#later();
   }
 
   #next(): void {
@@ -37,7 +61,7 @@ export class Operator extends Asker {
         return this.#ask({ kind: 'transfer-leadership', to: to === 0 ? null : (nodes[to - 1] as NodeId) });
       }
       case 6:
-        this.goElsewhere();
+        this.#connection.goElsewhere();
         return this.#ask({ kind: 'take-snapshot' });
       case 7:
         this.#spreadRumour();
@@ -48,17 +72,14 @@ export class Operator extends Asker {
   }
 
   #changeMembers(): void {
-    this.ask(
-      { kind: 'status' },
-      (reply) => {
-        if (reply.kind !== 'status') return false;
-        // One who has never heard of a cluster can't say who is in it.
-        if (membersOf(reply.status.configuration).length === 0) return false;
-        this.#ask({ kind: 'change-membership', change: this.#change(reply.status.configuration) });
-        return true;
-      },
-      3,
-    );
+    this.#ask({ kind: 'status' }, (reply) => {
+      // A node that has not joined yet knows no configuration.
+      if (reply.kind !== 'status' || membersOf(reply.status.configuration).length === 0) {
+        this.#connection.goElsewhere();
+        return this.#later();
+      }
+      this.#ask({ kind: 'change-membership', change: this.#change(reply.status.configuration) });
+    });
   }
 
   /** Some members hear that another has ended: true or not, it does no harm. */
@@ -70,15 +91,10 @@ export class Operator extends Asker {
       if (world.choose('hears of it', 4) !== 1) world.request(node, { kind: 'member-ended', member }, () => {});
   }
 
-  /** Once done, or refused for good, there is something else to do. */
-  #ask(request: Raft['Request']): void {
-    this.ask(
-      request,
-      () => {
-        this.#later();
-        return true;
-      },
-      3,
+  /** Sends a request through the shipped dispatcher. After a failure or a timeout the operator moves on. */
+  #ask(request: RaftRequest, onReply: (reply: RaftReply) => void = () => this.#later()): void {
+    this.#requests.submit(request, 0, { timeout: REQUEST_TICKS }, onReply as (reply: unknown) => void, () =>
+      this.#later(),
     );
   }
 

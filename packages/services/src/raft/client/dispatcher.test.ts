@@ -2,9 +2,8 @@ import { getEventListeners } from 'node:events';
 import { nodeId, TroupeError } from '@troupe/protocol';
 import type { RaftReply, RaftRequest, Term } from '@troupe/raft';
 import { describe, expect, it, vi } from 'vitest';
-import { type MemberRef, Members } from './members.ts';
-import { Proposer } from './proposer.ts';
-import { Reader } from './reader.ts';
+import { close, newMembers } from './members.fixture.ts';
+import type { MemberRef } from './members.ts';
 
 const [a, b] = [nodeId('a'), nodeId('b')];
 const refused = (reason: 'not-leader' | 'no-lease'): RaftReply => ({
@@ -21,7 +20,7 @@ describe('what goes to the leader', () => {
   it('is not refused by one that was given up, since another leads', async () => {
     const late = Promise.withResolvers<RaftReply>();
     const leads = Promise.withResolvers<RaftReply>();
-    const members = new Members();
+    const members = newMembers();
     members.add(
       a,
       member(() => late.promise),
@@ -30,11 +29,11 @@ describe('what goes to the leader', () => {
       b,
       member(() => leads.promise),
     );
-    members.heard(a, 1 as Term);
-    const reader = new Reader(members, 'lease');
+    members.reportLeader(a, 1 as Term);
+    const reader = members.reader('lease');
     const read = reader.read({ kind: 'ask', query: 'x' }, {});
     await null;
-    members.heard(b, 2 as Term);
+    members.reportLeader(b, 2 as Term);
     late.resolve(refused('no-lease'));
     await new Promise((resolve) => setTimeout(resolve, 5));
     leads.resolve({ kind: 'read', index: 1 as never, answers: [{ kind: 'answer', answer: 'y' }] });
@@ -43,14 +42,14 @@ describe('what goes to the leader', () => {
   });
 
   it('has one listener on a signal that many calls share, until the last has ended', async () => {
-    const members = new Members();
+    const members = newMembers();
     const replies = [answer({ kind: 'answer' }), answer({ kind: 'answer' })];
     members.add(
       a,
       member(async () => replies.pop() ?? hangs()),
     );
-    members.heard(a, 1 as Term);
-    const reader = new Reader(members, 'read-index');
+    members.reportLeader(a, 1 as Term);
+    const reader = members.reader('read-index');
     const shared = new AbortController();
     const { signal } = shared;
     const read = () => reader.read({ kind: 'ask', query: 'x' }, { signal });
@@ -69,7 +68,7 @@ describe('what goes to the leader', () => {
   });
 
   it('goes again one by one where the answers together are too large to be sent, and the leader stays', async () => {
-    const members = new Members();
+    const members = newMembers();
     const sizes: number[] = [];
     const request = async (asked: RaftRequest): Promise<RaftReply> => {
       if (asked.kind !== 'read') throw new Error('unreachable');
@@ -80,8 +79,8 @@ describe('what goes to the leader', () => {
       return { kind: 'read', index: 1 as never, answers: queries };
     };
     members.add(a, { ask: { request } } as unknown as MemberRef);
-    members.heard(a, 1 as Term);
-    const reader = new Reader(members, 'read-index');
+    members.reportLeader(a, 1 as Term);
+    const reader = members.reader('read-index');
     const reads = ['x', 'huge', 'y'].map((query) => reader.read({ kind: 'ask', query }, {}));
     expect(await Promise.allSettled(reads)).toMatchObject([
       { value: { query: 'x' } },
@@ -94,7 +93,7 @@ describe('what goes to the leader', () => {
   });
 
   it('is no more than members can work on, however much is asked for at once: the rest waits, and says so', async () => {
-    const members = new Members();
+    const members = newMembers();
     let sent = 0;
     let isOpen = false;
     const request = async (asked: RaftRequest): Promise<RaftReply> => {
@@ -107,41 +106,41 @@ describe('what goes to the leader', () => {
       return hangs();
     };
     members.add(a, { ask: { request } } as unknown as MemberRef);
-    members.heard(a, 1 as Term);
-    const proposer = new Proposer(members, { commandBytesMax: 1 << 23, sessionLifetime: 60_000 });
+    members.reportLeader(a, 1 as Term);
+    const proposer = members.proposer({ commandBytesMax: 1 << 23, sessionLifetime: 60_000 });
     const value = 'x'.repeat(1_000_000);
     const ends = await Promise.allSettled(Array.from({ length: 100 }, () => proposer.propose(value, { timeout: 500 })));
     expect(sent).toBeGreaterThan(1 << 23);
     expect(sent).toBeLessThan(1 << 25);
     expect(ends[0]).toMatchObject({ reason: { code: 'TROUPE_RAFT_OUTCOME_UNKNOWN' } });
     expect(ends.at(-1)).toMatchObject({ reason: { code: 'TROUPE_RAFT_OVERLOADED' } });
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('is given as long for one answer as its caller waits', async () => {
-    const members = new Members();
+    const members = newMembers();
     const given: number[] = [];
     const request = async (_asked: RaftRequest, { timeout }: { timeout: number }): Promise<RaftReply> => {
       given.push(timeout);
       return { kind: 'read', index: 1 as never, answers: ['copied'] };
     };
     members.add(a, { ask: { request } } as unknown as MemberRef);
-    const reader = new Reader(members, 'read-index');
+    const reader = members.reader('read-index');
     expect(await reader.read({ kind: 'copy' }, { timeout: 3_600_000 })).toBe('copied');
     expect(given[0]).toBeGreaterThan(3_500_000);
     reader.close(new Error('over'));
   });
 
   it('has its time from the end of the turn in which it was asked for, however long that is', async () => {
-    const members = new Members();
+    const members = newMembers();
     const given: number[] = [];
     const request = async (_asked: RaftRequest, { timeout }: { timeout: number }): Promise<RaftReply> => {
       given.push(timeout);
       return answer('x');
     };
     members.add(a, { ask: { request } } as unknown as MemberRef);
-    const reader = new Reader(members, 'read-index');
     using now = vi.spyOn(performance, 'now').mockReturnValue(1_000);
+    const reader = members.reader('read-index');
     const read = reader.read({ kind: 'ask', query: 'x' }, { timeout: 4_096 });
     now.mockReturnValue(60_000);
     expect(await read).toBe('x');
@@ -150,7 +149,7 @@ describe('what goes to the leader', () => {
   });
 
   it('stays with a leader that refuses for a while, and says that it leads', async () => {
-    const members = new Members();
+    const members = newMembers();
     let asked = 0;
     const busy: RaftReply = { kind: 'refused', reason: 'transferring', leader: a, detail: 'it' };
     members.add(
@@ -158,27 +157,27 @@ describe('what goes to the leader', () => {
       member(async () => (asked++ < 3 ? busy : answer('x'))),
     );
     members.add(b, member(hangs));
-    members.heard(a, 1 as Term);
-    const reader = new Reader(members, 'read-index');
+    members.reportLeader(a, 1 as Term);
+    const reader = members.reader('read-index');
     expect(await reader.read({ kind: 'ask', query: 'x' }, { timeout: 60_000 })).toBe('x');
     expect(members.leader).toBe(a);
     reader.close(new Error('over'));
   });
 
   it('goes on from a member that hangs while nobody is known to lead, however long its caller would wait', async () => {
-    const members = new Members();
+    const members = newMembers();
     members.add(a, member(hangs));
     members.add(
       b,
       member(async () => answer('y')),
     );
-    const reader = new Reader(members, 'read-index');
+    const reader = members.reader('read-index');
     expect(await reader.read({ kind: 'ask', query: 'x' }, { timeout: 3_600_000 })).toBe('y');
     reader.close(new Error('over'));
   });
 
   it('goes on from a leader that hangs where it is a stale read, and that one is still known to lead', async () => {
-    const members = new Members();
+    const members = newMembers();
     const leader = vi.fn(hangs);
     members.add(a, member(leader));
     members.add(
@@ -189,8 +188,8 @@ describe('what goes to the leader', () => {
       b,
       member(async () => answer('y')),
     );
-    members.heard(a, 1 as Term);
-    const reader = new Reader(members, 'stale');
+    members.reportLeader(a, 1 as Term);
+    const reader = members.reader('stale');
     for (const query of ['first', 'next'])
       expect(await reader.read({ kind: 'ask', query }, { timeout: 3_600_000 })).toBe('y');
     expect(leader).toHaveBeenCalledOnce();
@@ -199,10 +198,10 @@ describe('what goes to the leader', () => {
   });
 
   it('leaves a leader that is silent once nobody waits for its answer any more', async () => {
-    const members = new Members();
+    const members = newMembers();
     members.add(a, member(hangs));
-    members.heard(a, 1 as Term);
-    const reader = new Reader(members, 'read-index');
+    members.reportLeader(a, 1 as Term);
+    const reader = members.reader('read-index');
     await expect(reader.read({ kind: 'ask', query: 'x' }, { timeout: 1 })).rejects.toMatchObject({
       code: 'TROUPE_RAFT_NO_LEADER',
     });
@@ -211,29 +210,29 @@ describe('what goes to the leader', () => {
   });
 
   it('takes no room any more once nobody waits for it, though nobody leads', async () => {
-    const members = new Members();
+    const members = newMembers();
     members.add(
       a,
       member(async () => refused('not-leader')),
     );
-    const proposer = new Proposer(members, { commandBytesMax: 1_000, sessionLifetime: 60_000 });
+    const proposer = members.proposer({ commandBytesMax: 1_000, sessionLifetime: 60_000 });
     await expect(proposer.propose(1, { timeout: 0 })).rejects.toMatchObject({ code: 'TROUPE_RAFT_NO_LEADER' });
     expect((proposer as unknown as { commands: { isIdle: boolean } }).commands.isIdle).toBe(true);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('leaves no timer where it is closed before it has a session', async () => {
-    const members = new Members();
+    const members = newMembers();
     members.add(
       a,
       member(() => Promise.resolve(refused('not-leader'))),
     );
-    const proposer = new Proposer(members, { commandBytesMax: 1_000, sessionLifetime: 60_000 });
+    const proposer = members.proposer({ commandBytesMax: 1_000, sessionLifetime: 60_000 });
     const proposed = proposer.propose(1).catch((error: Error) => error.message);
     await new Promise((resolve) => setTimeout(resolve, 5));
-    await proposer.close(new Error('over'));
+    await close(proposer);
     expect(await proposed).toBe('over');
     await new Promise((resolve) => setTimeout(resolve, 5));
-    expect((proposer as unknown as { keeper: unknown }).keeper).toBeUndefined();
+    expect((proposer as unknown as { cancelKeepAlive: unknown }).cancelKeepAlive).toBeUndefined();
   });
 });

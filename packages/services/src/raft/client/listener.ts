@@ -1,50 +1,46 @@
-/** Told by the members what they indicate, in the thread of the handle: who leads, and how the configuration changes. */
+/**
+ * The actor that receives the members' indications for a handle, on the handle's node. System snapshots name this definition by
+ * its module URL, so the file must stay at this path.
+ */
 import { defineActor } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { RaftIndication } from '@troupe/raft';
 
+/** An event reported by a member, such as a new leader or configuration. */
 export interface RaftEvent {
-  /** Which member says so. */
+  /** The member that reports it. */
   readonly node: NodeId;
   readonly indication: RaftIndication;
 }
 
-/** Where a start named others than the members: those that it left out, and those that have no part in the cluster. */
+/** The difference between the members that `start` was given and the cluster's configuration. */
 export interface Misnamed {
+  /** In the configuration, but not started. */
   readonly missing: readonly NodeId[];
+  /** Started, but not in the configuration. */
   readonly idle: readonly NodeId[];
 }
 
-/** Gives what went wrong. */
-type Tell = (event: RaftEvent) => readonly unknown[];
+/** Delivers an event to a handle, and returns the errors that its watchers threw. */
+type Deliver = (event: RaftEvent) => readonly unknown[];
 
-const handles = new Map<number, Tell>();
-/** Others than in another process: a listener that goes on from a snapshot has lost its handle, and must not find another. */
-let next = Math.floor(Math.random() * 2 ** 50);
-
-/** @returns what the listener is spawned with, in this thread */
-export function listening(tell: Tell): number {
-  handles.set(++next, tell);
-  return next;
-}
-
-export function listensNoMore(handle: number): void {
-  handles.delete(handle);
-}
+/** Keyed by the listener's ref. A listener restored from a snapshot has a new ref, finds no handle, and stops. */
+export const handlesByListener = new WeakMap<object, Deliver>();
 
 export const RaftListener = defineActor(import.meta, 'RaftListener', {
+  // Older snapshots hold a handle id here. It is no longer read.
   init: (handle: number) => ({ handle }),
   on: {
-    indication({ handle }, event: RaftEvent, ctx): void {
-      const tell = handles.get(handle);
-      if (tell === undefined) return void ctx.stop();
-      // Who watches is no part of the cluster: it goes on whatever they do.
-      for (const error of tell(event)) ctx.log.error({ err: error }, 'a watcher of Raft threw');
+    indication(_state, event: RaftEvent, ctx): void {
+      const deliver = handlesByListener.get(ctx.self);
+      if (deliver === undefined) return void ctx.stop();
+      // A watcher that throws must not affect the cluster or the other watchers.
+      for (const error of deliver(event)) ctx.log.error({ err: error }, 'a watcher of Raft threw');
     },
     misnamed(_state, { missing, idle }: Misnamed, ctx): void {
       ctx.log.warn(
         { missing, idle },
-        'Raft was started with others than the members of its cluster: the missing have a part in it, and do not run',
+        "the members that Raft was started with differ from the cluster's configuration: missing members are not running",
       );
     },
   },

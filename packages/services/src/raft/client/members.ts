@@ -1,51 +1,32 @@
-/** The members that a handle knows, who of them leads as far as it has heard, and what became of asking one. */
+/** The member actors that a handle knows, and the asks that it sends them. */
 import type { CoreProtocol, Ref } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
-import type { RaftReply, RaftRequest, Term } from '@troupe/raft';
+import type { RaftRequest } from '@troupe/raft';
+import type { ClientHost, Scheduler } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import type { RaftMember } from '../member.ts';
-import { cancelled, type Refused } from './refusals.ts';
+import { type Outcome, RaftGroup } from './raft-group.ts';
 
 export type MemberRef = Ref<CoreProtocol<RaftMember>>;
+export type MembersHost = Scheduler & Pick<ClientHost, 'detached' | 'sleep'>;
 
-export type Outcome =
-  | { readonly kind: 'replied'; readonly reply: RaftReply }
-  /** Nothing was done. */
-  | { readonly kind: 'unreached'; readonly error: unknown }
-  /** It may have been done, or may yet be. */
-  | { readonly kind: 'unknown'; readonly error: unknown };
+/** An ask that fails with one of these codes never reached a handler. */
+const UNDELIVERED = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF']);
+const POLL_MILLISECONDS = 10;
 
-/** What was asked, or the answer, can't be sent: nor could it be to another member. */
-const UNSENDABLE = new Set(['TROUPE_VALUE_REFUSED', 'TROUPE_FRAME_TOO_LARGE']);
-
-export function isUnsendable(error: unknown): error is TroupeError {
-  return isTroupeError(error) && UNSENDABLE.has(error.code);
-}
-
-/** Of an ask that fails so, no handler has seen the message. */
-const UNSEEN = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF']);
-
-/** A member that is there answers what it need not ask others for much sooner. @units milliseconds */
-export const SILENCE_MILLISECONDS = 250;
-
-export class Members {
+export class Members extends RaftGroup {
+  private readonly host: MembersHost;
   private readonly refs = new Map<NodeId, MemberRef>();
-  private readonly listeners = new Set<(leader: NodeId) => void>();
-  private leaderKnown: NodeId | null = null;
-  private term = 0;
-  private turn = 0;
-  /** Those that are being asked who leads. */
-  private readonly asked = new Set<NodeId>();
-  /** As far as members have said so: the like of a refusal. */
-  whyNobodyLeads: Pick<Refused, 'reason' | 'detail'> | undefined;
-  /** Aborted once the handle is closed, with the error that says so. */
+  /** Aborts when the handle closes, with TROUPE_RAFT_CLOSED as its reason. */
   private readonly closing: AbortSignal;
 
-  constructor(closing: AbortSignal = new AbortController().signal) {
+  constructor(host: MembersHost, closing: AbortSignal = new AbortController().signal) {
+    super(host);
+    this.host = host;
     this.closing = closing;
   }
 
-  /** For whoever asks again and again: with the handle, its members may have ended. @throws where that is closed */
+  /** Retry loops call this, because the members may have stopped with the handle. @throws TROUPE_RAFT_CLOSED */
   mustBeOpen(): void {
     this.closing.throwIfAborted();
   }
@@ -54,12 +35,12 @@ export class Members {
     return !this.closing.aborted;
   }
 
-  get leader(): NodeId | null {
-    return this.leaderKnown;
-  }
-
   get ids(): readonly NodeId[] {
     return [...this.refs.keys()];
+  }
+
+  has(id: NodeId): boolean {
+    return this.refs.has(id);
   }
 
   add(id: NodeId, ref: MemberRef): void {
@@ -68,7 +49,7 @@ export class Members {
 
   delete(id: NodeId): void {
     this.refs.delete(id);
-    if (this.leaderKnown === id) this.leaderKnown = null;
+    if (this.leader === id) this.setLeader(null);
   }
 
   find(id: NodeId): MemberRef | undefined {
@@ -82,71 +63,34 @@ export class Members {
     throw this.unknown(id);
   }
 
-  /** Whom to ask for what a leader does: the leader, or one after the other. */
-  target(): NodeId {
-    if (this.leaderKnown !== null && this.refs.has(this.leaderKnown)) return this.leaderKnown;
-    const { ids } = this;
-    return ids[this.turn++ % ids.length] as NodeId;
+  /** Returns the host's time in milliseconds. */
+  now(): number {
+    return this.host.now();
   }
 
-  /** A member says who leads in a term. What is older than what was heard is no news. */
-  heard(leader: NodeId | null, term: Term): void {
-    if (term < this.term || (term === this.term && leader === null)) return;
-    this.term = term;
-    this.become(leader);
+  /** Waits between two attempts. @throws (rejects) TROUPE_RAFT_CLOSED if the handle's owner ends first */
+  async pause(milliseconds = POLL_MILLISECONDS): Promise<void> {
+    await this.host.sleep(milliseconds).catch(() => {
+      throw this.errors.closed();
+    });
   }
 
-  /** Has the members say who leads: `leader` is known a moment later, whoever of them hangs. */
-  look(): void {
-    for (const id of this.ids) {
-      if (this.asked.has(id)) continue;
-      this.asked.add(id);
-      void this.ask(id, { kind: 'status' }, SILENCE_MILLISECONDS).then((outcome) => {
-        this.asked.delete(id);
-        if (outcome.kind !== 'replied' || outcome.reply.kind !== 'status') return;
-        const { leader, term, diskFailure, configuration } = outcome.reply.status;
-        this.heard(leader, term);
-        if (leader !== null) return;
-        const { voters } = configuration;
-        const away = voters.filter((voter) => !this.refs.has(voter));
-        if (diskFailure !== null) this.whyNobodyLeads = { reason: 'disk-failed', detail: `${id}: ${diskFailure}` };
-        else if (2 * away.length >= voters.length && voters.length > 0)
-          this.whyNobodyLeads = {
-            reason: 'not-leader',
-            detail: `a majority of the voters, ${voters.join(', ')}, to run, got too few: this handle knows nothing of ${away.join(', ')}`,
-          };
-      });
-    }
-  }
-
-  /**
-   * A member that was asked did not do it, and said who leads, itself perhaps; or, with null, it could not be asked. What was
-   * heard of another leader in the meantime is newer.
-   */
-  missed(asked: NodeId, leader: NodeId | null): void {
-    if (this.leaderKnown === null || this.leaderKnown === asked) this.become(leader);
-  }
-
-  /** @returns what ends that */
-  onLeader(listener: (leader: NodeId) => void): () => void {
-    this.listeners.add(listener);
-    return () => this.listeners.delete(listener);
-  }
-
+  /** Asks one member. Never rejects. */
   async ask(id: NodeId, request: RaftRequest, timeout: number, signal?: AbortSignal): Promise<Outcome> {
     const ref = this.refs.get(id);
     if (ref === undefined) return { kind: 'unreached', error: this.unknown(id) };
     try {
       const options = signal === undefined ? { timeout } : { timeout, signal };
-      return { kind: 'replied', reply: await ref.ask.request(request, options) };
+      // A request may serve many callers, so it must not inherit the deadline of the message that an actor is handling.
+      return { kind: 'replied', reply: await this.host.detached(() => ref.ask.request(request, options)) };
     } catch (error) {
-      if (signal?.aborted === true) return { kind: 'unknown', error: cancelled(signal) };
-      const isUnseen = isTroupeError(error) && UNSEEN.has(error.code);
-      return { kind: isUnseen ? 'unreached' : 'unknown', error: reasonOf(error) };
+      if (signal?.aborted === true) return { kind: 'unknown', error: this.errors.cancelled(signal) };
+      const isUndelivered = isTroupeError(error) && UNDELIVERED.has(error.code);
+      return { kind: isUndelivered ? 'unreached' : 'unknown', error: unwrapRejection(error) };
     }
   }
 
-  /** It ends with the handle, too: its members may live on, and take their time. */
+  /** Like `ask`, but also ends when the handle closes. The members may outlive the handle. */
   async askWhileOpen(id: NodeId, request: RaftRequest, timeout: number, signal?: AbortSignal): Promise<Outcome> {
     const { closing } = this;
     const ending = signal === undefined ? closing : AbortSignal.any([closing, signal]);
@@ -154,22 +98,18 @@ export class Members {
     return closing.aborted && outcome.kind !== 'replied' ? { ...outcome, error: closing.reason } : outcome;
   }
 
-  private unknown(id: NodeId): TroupeError {
-    const ids = this.ids.join(', ');
-    const message = `Expected a member that this handle runs (${ids}), got '${id}'. Others are started by handle.join, which also adds them.`;
-    return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
+  protected transmit(to: NodeId, request: RaftRequest, timeout: number, done: (outcome: Outcome) => void): void {
+    void this.ask(to, request, timeout).then(done);
   }
 
-  private become(leader: NodeId | null): void {
-    const isNews = leader !== null && leader !== this.leaderKnown;
-    this.leaderKnown = leader;
-    if (leader !== null) this.whyNobodyLeads = undefined;
-    if (isNews) for (const listener of this.listeners) listener(leader);
+  private unknown(id: NodeId): TroupeError {
+    const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
+    return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
   }
 }
 
-/** A member that is not started refuses with the code of why. */
-export function reasonOf(error: unknown): unknown {
+/** A member that failed to start rejects each ask with TROUPE_REFUSED. Returns the error that stopped it from starting. */
+export function unwrapRejection(error: unknown): unknown {
   if (!isTroupeError(error, 'TROUPE_REFUSED') || typeof error.data['code'] !== 'string') return error;
   const { code, ...data } = error.data;
   return new TroupeError(code as `TROUPE_${string}`, error.message, { data, cause: error });

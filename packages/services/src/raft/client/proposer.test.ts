@@ -8,10 +8,10 @@ import {
   type StateMachine,
   type Term,
 } from '@troupe/raft';
+import { type MemberCommand, memberMachine } from '@troupe/replication';
 import { describe, expect, it, vi } from 'vitest';
-import { type MemberCommand, memberMachine } from '../member-machine.ts';
-import { type MemberRef, Members } from './members.ts';
-import { Proposer } from './proposer.ts';
+import { close, newMembers } from './members.fixture.ts';
+import type { MemberRef } from './members.ts';
 
 const list: StateMachine<unknown[], unknown, undefined, number, readonly unknown[]> = {
   create: () => [],
@@ -56,9 +56,9 @@ function cluster(fault: () => Fault = () => 'none', sessionLifetime = 60_000) {
     if (its === 'outcome unknown') return { kind: 'outcome-unknown', leader: null };
     return { kind: 'committed', index: world.index as LogIndex, results };
   };
-  const members = new Members();
+  const members = newMembers();
   members.add(nodeId('a'), { ask: { request } } as unknown as MemberRef);
-  const proposer = new Proposer(members, { commandBytesMax: 10_000, sessionLifetime });
+  const proposer = members.proposer({ commandBytesMax: 10_000, sessionLifetime });
   return { world, proposer, sessions: state.inner.sessions };
 }
 
@@ -85,7 +85,7 @@ describe('the proposals of a handle', () => {
     results.forEach((place, i) => {
       expect(world.applied[place - 1]).toBe(commandOf(i));
     });
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('of one turn go as one request', async () => {
@@ -98,7 +98,7 @@ describe('the proposals of a handle', () => {
     requests = 0;
     await Promise.all([1, 2, 3].map((i) => proposer.propose(i)));
     expect(requests).toBe(1);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('that no block can carry are refused with the path, and those of the same turn go on', async () => {
@@ -117,7 +117,7 @@ describe('the proposals of a handle', () => {
     });
     expect(await good).toBe(2);
     expect(world.applied).toEqual(['before', 'good']);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('whose parts are shared so often that a copy would have no end are refused as too large', async () => {
@@ -125,7 +125,7 @@ describe('the proposals of a handle', () => {
     let command: unknown = 1;
     for (let level = 0; level < 100; level++) command = [command, command];
     await expect(proposer.propose(command)).rejects.toMatchObject({ code: 'TROUPE_RAFT_COMMAND_TOO_LARGE' });
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('of one turn that are more than one block may hold go in several, and each gets its own result', async () => {
@@ -135,7 +135,7 @@ describe('the proposals of a handle', () => {
     expect(results).toEqual(large.map((_, i) => i + 1));
     expect(world.applied).toEqual(large);
     expect(world.blocks).toBeGreaterThan(5);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('get each its own result, also where a leader that was given up answers late', async () => {
@@ -151,21 +151,21 @@ describe('the proposals of a handle', () => {
       if (index > 1) await new Promise<void>((resolve) => held.push(resolve));
       return { kind: 'committed', index: index as LogIndex, results };
     };
-    const members = new Members();
+    const members = newMembers();
     for (const id of ['a', 'b']) members.add(nodeId(id), { ask: { request } } as unknown as MemberRef);
-    members.heard(nodeId('a'), 1 as Term);
-    const proposer = new Proposer(members, { commandBytesMax: 10_000, sessionLifetime: 60_000 });
+    members.reportLeader(nodeId('a'), 1 as Term);
+    const proposer = members.proposer({ commandBytesMax: 10_000, sessionLifetime: 60_000 });
     const first = proposer.propose('first');
     while (held.length < 1) await new Promise(setImmediate);
     const second = proposer.propose('second');
     while (held.length < 2) await new Promise(setImmediate);
     // Both go to b, in one request, in which they stand elsewhere.
-    members.heard(nodeId('b'), 2 as Term);
+    members.reportLeader(nodeId('b'), 2 as Term);
     while (held.length < 3) await new Promise(setImmediate);
     for (const answer of held) answer();
     expect(await Promise.all([first, second])).toEqual([1, 2]);
     expect(state.inner.inner).toEqual(['first', 'second']);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('leave no answers behind in a session whose handle goes silent', async () => {
@@ -174,7 +174,7 @@ describe('the proposals of a handle', () => {
     const kept = () => [...sessions.values()].flatMap(({ replies }) => [...replies.all()]);
     expect(kept()).toHaveLength(1);
     await vi.waitFor(() => expect(kept()).toEqual([]), 5_000);
-    await proposer.close(new Error('closed'));
+    await close(proposer);
   });
 
   it('get a new session where theirs has expired', async () => {
@@ -183,7 +183,7 @@ describe('the proposals of a handle', () => {
     world.time = 5_000;
     await proposer.propose('after');
     expect(world.applied).toEqual(['before', 'after']);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 
   it('say what kept them from being taken until their time was over', async () => {
@@ -199,19 +199,19 @@ describe('the proposals of a handle', () => {
       await expect(proposer.propose('later', { timeout: 60 })).rejects.toMatchObject({ code });
       expect(world.applied).toEqual(['before']);
       its = 'none';
-      await proposer.close(new Error('over'));
+      await close(proposer);
     }
   });
 
   it('keep a session that lives for a year no more often than a timer must', async () => {
-    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
       const { world, proposer } = cluster(undefined, 365 * 86_400_000);
       await proposer.propose('one');
       const { index } = world;
       await vi.advanceTimersByTimeAsync(100);
       expect(world.index).toBe(index);
-      await proposer.close(new Error('over'));
+      await close(proposer);
     } finally {
       vi.useRealTimers();
     }
@@ -233,6 +233,6 @@ describe('the proposals of a handle', () => {
       data: { reason: 'session-expired' },
     });
     expect(world.applied).toEqual(['before', 'perhaps']);
-    await proposer.close(new Error('over'));
+    await close(proposer);
   });
 });

@@ -1,15 +1,15 @@
 import { nodeId, TroupeError, ticks } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
 import type { LogIndex, RaftRecord, Term } from '@troupe/raft';
+import { locationOf, type OpenVolume } from '@troupe/replication';
 import { MemoryDisk, type SyncFault } from '@troupe/storage';
 import { describe, expect, it } from 'vitest';
 import { bootstrap } from '../bootstrap.ts';
 import { diskStorage } from './disk-storage.ts';
-import { type OpenVolume, placeOf } from './places.ts';
 
 const ENTRIES = 20;
 const TERM = 1 as Term;
-const place = placeOf('disks', 'c', nodeId('a'));
+const place = locationOf('disks', 'c', nodeId('a'));
 
 const entry = (index: number): RaftRecord => ({
   kind: 'append',

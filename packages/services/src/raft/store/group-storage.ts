@@ -6,9 +6,9 @@
 import type { CoreStorage } from '@troupe/actors';
 import { assertDefined, type Keyed, type NodeId, RETIRED } from '@troupe/protocol';
 import { type Coalesced, plainFromBytes, plainToBytes, type Raft } from '@troupe/raft';
+import { locationOf, type OpenVolume, type VolumeRecords, volumeStorage } from '@troupe/replication';
 import type { LogStore, Volume } from '@troupe/storage';
-import { type VolumeRecords, volumeStorage } from './disk-storage.ts';
-import { type OpenVolume, placeOf } from './places.ts';
+import { volumes } from './locations.ts';
 import { isIdentified, memberStore, RaftStore, withRoom } from './raft-store.ts';
 
 type Groups = Keyed<Raft>;
@@ -32,7 +32,12 @@ export function groupStorage<S extends Groups | Coalesced = Coalesced>({
   self,
   openVolume,
 }: GroupStorageOptions): CoreStorage<S> {
-  return volumeStorage<S>(placeOf(directory, cluster, self), openVolume, (volume) => new GroupStores(volume));
+  return volumeStorage<S>(
+    volumes,
+    locationOf(directory, cluster, self),
+    openVolume,
+    (volume) => new GroupStores(volume),
+  );
 }
 
 const NAME = /^group\/(\d+)$/;

@@ -2,14 +2,14 @@ import * as util from 'node:util';
 import { Encoder, valueInspector } from '@troupe/codec';
 import { type NodeId, nodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import { keyValue, type LogIndex, type RaftReply, type RaftStatus } from '@troupe/raft';
+import { memberMachine } from '@troupe/replication';
 import { expect, it } from 'vitest';
-import { memberMachine } from '../member-machine.ts';
-import { copyFrom } from './copier.ts';
-import { type MemberRef, Members } from './members.ts';
-import { Reader } from './reader.ts';
+import { copyFrom } from './backup-source.ts';
+import { newMembers } from './members.fixture.ts';
+import type { MemberRef } from './members.ts';
 
 it('is made by the follower that is furthest, and by none that is still restoring a log snapshot, or whose disk fails', async () => {
-  const members = new Members();
+  const members = newMembers();
   const asked: string[] = [];
   const statuses = new Map<NodeId, RaftStatus>();
   const answer = { kind: 'copy', index: 1 as LogIndex, time: 0 as Ticks, data: new ArrayBuffer(1) };
@@ -36,12 +36,12 @@ it('is made by the follower that is furthest, and by none that is still restorin
     };
     members.add(self, { ask: { request } } as unknown as MemberRef);
   }
-  expect(await copyFrom(members, new Reader(members, 'read-index'), statuses, {})).toEqual(answer);
+  expect(await copyFrom(members, members.reader('read-index'), statuses, {})).toEqual(answer);
   expect(asked).toEqual(['d']);
 });
 
 it('is not begun by the leader once a follower has taken all the time', async () => {
-  const members = new Members();
+  const members = newMembers();
   const asked: string[] = [];
   const statuses = new Map<NodeId, RaftStatus>();
   const late = new TroupeError('TROUPE_ASK_TIMEOUT', 'late');
@@ -54,7 +54,7 @@ it('is not begun by the leader once a follower has taken all the time', async ()
     };
     members.add(self, { ask: { request } } as unknown as MemberRef);
   }
-  await expect(copyFrom(members, new Reader(members, 'read-index'), statuses, { timeout: 1 })).rejects.toBe(late);
+  await expect(copyFrom(members, members.reader('read-index'), statuses, { timeout: 1 })).rejects.toBe(late);
   expect(asked).toEqual(['follower']);
 });
 

@@ -8,8 +8,6 @@ import type { Ticks } from '@troupe/protocol';
 import {
   type LogIndex,
   plainSize,
-  type RaftResult,
-  type RunningMachine,
   type SessionCommand,
   type SessionOptions,
   type SessionResult,
@@ -17,8 +15,8 @@ import {
   type StateMachine,
   snapshotsAround,
   withSessions,
-} from '@troupe/raft';
-import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from '@troupe/replication';
+} from '@troupe/state-machine';
+import { type Block, BlockReader, isBlock } from './block.ts';
 
 export type MemberQuery<Query> =
   /** `mayWait`: whoever asks it asks again where it is put off. */
@@ -48,8 +46,6 @@ const FORMAT = 'member 1';
  */
 export type MemberCommand<Command> = Block | SessionCommand<Command>;
 export type MemberResult<Result> = readonly SessionResult<Result>[] | SessionResult<Result>;
-/** On its way to whoever waits for it. A `Float64Array` is of commands that are all done, and gave numbers. */
-export type SentResult = Block | Float64Array | MemberResult<unknown>;
 
 export type MemberMachine<State, Command, Query, Result, Answer> = StateMachine<
   MemberState<State, Result>,
@@ -106,19 +102,18 @@ export function memberMachine<State, Command, Query, Result, Answer>(
 const ANSWERS_BYTES_MAX = 1 << 20;
 
 /**
- * 1. Hundreds ask for a megabyte each; 2. the leader copies and sends all of that at once, and falls silent; 3. the next one is asked the
- * same. An answer that is no plain data is not measured.
+ * Answers queries until their answers total 1 MiB, then defers those with `mayWait`. Otherwise hundreds of large reads would block
+ * the leader until it lost the leadership, and then block the next leader. An answer that is not plain data counts as 0 bytes.
  */
-export function answerSome(run: RunningMachine, queries: readonly unknown[]): RaftResult {
+export function answerWithinLimit(queries: readonly unknown[], answerOne: (query: unknown) => unknown): unknown[] {
   let bytes = 0;
-  const answers = queries.map((query) => {
+  return queries.map((query) => {
     if (bytes >= ANSWERS_BYTES_MAX && (query as { mayWait?: unknown } | null)?.mayWait === true)
       return { kind: 'put-off' };
-    const [answer] = (run({ kind: 'query', queries: [query] }) as Extract<RaftResult, { kind: 'answered' }>).answers;
+    const answer = answerOne(query);
     bytes += sizeOf(answer);
     return answer;
   });
-  return { kind: 'answered', answers };
 }
 
 function sizeOf(answer: unknown): number {
@@ -128,65 +123,4 @@ function sizeOf(answer: unknown): number {
     // A getter that throws: whoever sends it says so.
     return 0;
   }
-}
-
-const DONE = 1;
-const OTHER = 0;
-/** Fewer go as they are: memory of its own, on each side, costs more than they do. */
-const BLOCK_RESULTS_MIN = 4;
-const RESULTS_BYTES_MAX = 1 << 26;
-
-/** Has the results of a block go as a block: whoever passes it on need not look at each. */
-export function resultSender(): (result: unknown) => SentResult {
-  const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
-  return (result) => {
-    if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN) return result as SentResult;
-    const numbers = numbersOf(result);
-    if (numbers !== undefined) return numbers;
-    blocks.begin(0, 0);
-    try {
-      for (const each of result as readonly SessionResult<unknown>[])
-        if (!(each.kind === 'done' ? blocks.add(DONE, each.result) : blocks.add(OTHER, each))) return result;
-    } catch {
-      // One that is no data: whoever sends it says so, and to whom.
-      return result;
-    }
-    return blocks.taken();
-  };
-}
-
-function numbersOf(results: readonly SessionResult<unknown>[]): Float64Array | undefined {
-  if (!isNumber(results[0] as SessionResult<unknown>)) return undefined;
-  const numbers = new Float64Array(results.length);
-  for (let at = 0; at < results.length; at++) {
-    const each = results[at] as SessionResult<unknown>;
-    if (!isNumber(each)) return undefined;
-    numbers[at] = each.result;
-  }
-  return numbers;
-}
-
-type DoneNumber = Extract<SessionResult<number>, { kind: 'done' }>;
-const isNumber = (each: SessionResult<unknown>): each is DoneNumber =>
-  each.kind === 'done' && typeof each.result === 'number';
-
-/** A number is of a command that is done, and gave it. */
-export type ReceivedResult = SessionResult<unknown> | number;
-
-/** What blocks of commands gave, as one list. */
-export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => ArrayLike<ReceivedResult> {
-  const blocks = new BlockReader();
-  return (sent) => {
-    if (sent.length === 1 && sent[0] instanceof Float64Array) return sent[0];
-    const results: ReceivedResult[] = [];
-    const take: TakeValue = (kind, value) => {
-      results.push(kind === DONE ? { kind: 'done', result: value } : (value as SessionResult<unknown>));
-    };
-    for (const each of sent) {
-      if (isBlock(each)) blocks.each(each, () => take);
-      else if (each instanceof Float64Array || Array.isArray(each)) for (const result of each) results.push(result);
-      else if (each !== undefined) results.push(each as SessionResult<unknown>);
-    }
-    return results;
-  };
 }

@@ -1,7 +1,7 @@
-import type { SessionResult } from '@troupe/raft';
+import type { SessionResult } from '@troupe/state-machine';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { resultReceiver, resultSender } from './member-machine.ts';
+import { resultReceiver, resultSender } from './result-blocks.ts';
 
 const done = (result: unknown): SessionResult<unknown> => ({ kind: 'done', result });
 const number = fc.oneof(fc.double(), fc.maxSafeInteger()).map(done);

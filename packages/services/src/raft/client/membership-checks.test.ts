@@ -2,13 +2,14 @@ import { type NodeId, nodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest, RaftStatus, Term } from '@troupe/raft';
 import { configurationOf } from '@troupe/raft';
 import { expect, it } from 'vitest';
-import { committedBefore } from './fit-to-vote.ts';
-import { type MemberRef, Members } from './members.ts';
+import { newMembers } from './members.fixture.ts';
+import type { MemberRef } from './members.ts';
+import { committedBefore } from './membership-checks.ts';
 
 const [a, b, c] = [nodeId('a'), nodeId('b'), nodeId('c')];
 
 it('what is committed is not taken from a leader that was deposed while it hung', async () => {
-  const members = new Members();
+  const members = newMembers();
   const statusOf = (self: string, term: number, index: number): RaftReply => {
     const place = { term, commitTerm: term, commitIndex: index, lastLogIndex: index };
     const status = { self, role: 'leader', leader: self, configuration: configurationOf([a, b]), ...place };
@@ -18,7 +19,7 @@ it('what is committed is not taken from a leader that was deposed while it hung'
     // It hears of the other by the heartbeats that it sends for a read.
     a: async ({ kind }: RaftRequest) => {
       if (kind === 'status') return statusOf('a', 1, 5);
-      members.heard(b, 2 as Term);
+      members.reportLeader(b, 2 as Term);
       return { kind: 'refused', reason: 'not-leader', leader: b, detail: '' };
     },
     b: async ({ kind }: RaftRequest) =>
@@ -26,12 +27,12 @@ it('what is committed is not taken from a leader that was deposed while it hung'
   };
   for (const [id, request] of Object.entries(replies))
     members.add(nodeId(id), { ask: { request } } as unknown as MemberRef);
-  members.heard(a, 1 as Term);
+  members.reportLeader(a, 1 as Term);
   expect(await committedBefore(members, c, {})).toEqual({ index: 9, term: 2 });
 });
 
 it('a removal counts once it is committed, also one that came between two questions', async () => {
-  const members = new Members();
+  const members = newMembers();
   const looks: readonly (readonly [voters: readonly NodeId[], lastLogIndex: number, commitIndex: number])[] = [
     [[a, b, c], 5, 5],
     [[a, b], 6, 5],
@@ -49,6 +50,6 @@ it('a removal counts once it is committed, also one that came between two questi
     };
   };
   members.add(a, { ask: { request } } as unknown as MemberRef);
-  members.heard(a, 1 as Term);
+  members.reportLeader(a, 1 as Term);
   expect(await committedBefore(members, c, {})).toEqual({ index: 6, term: 1 });
 });

@@ -5,22 +5,23 @@
  */
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
-import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
-import type { MemberAnswer } from '../member-machine.ts';
-import { isUnsendable, type Members } from './members.ts';
-import { answerOf, type Reader } from './reader.ts';
+import type { MemberAnswer } from '@troupe/replication';
+import { answerOf, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
+import type { Members } from './members.ts';
+import { isUnsendable, type RaftReader } from './raft-group.ts';
+import { clientErrors } from './rejections.ts';
 
 type Copy = Extract<MemberAnswer<unknown>, { kind: 'copy' }>;
 
 /** @throws (rejects) as a read does; TROUPE_ASK_TIMEOUT where the follower takes all the time */
 export async function copyFrom(
   members: Members,
-  leader: Reader,
+  leader: RaftReader,
   statuses: ReadonlyMap<NodeId, RaftStatus | Error>,
   { timeout = TIMEOUT_DEFAULT, ...options }: RequestOptions,
 ): Promise<Copy> {
   const { signal } = options;
-  const deadline = performance.now() + timeout;
+  const deadline = members.now() + timeout;
   const follower = furthestFollower(statuses);
   if (follower !== undefined) {
     const request = { kind: 'read', queries: [{ kind: 'copy' }], consistency: 'read-index' } as const;
@@ -33,7 +34,7 @@ export async function copyFrom(
       if (isLate || isUnsendable(outcome.error) || signal?.aborted === true) throw outcome.error;
     }
   }
-  const left = Math.max(0, deadline - performance.now());
+  const left = Math.max(0, deadline - members.now());
   return copyIn(await leader.read({ kind: 'copy' }, { ...options, timeout: left }));
 }
 
@@ -50,6 +51,6 @@ function furthestFollower(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): No
 
 function copyIn(answer: MemberAnswer<unknown>): Copy {
   if (answer.kind === 'copy') return answer;
-  answerOf(answer);
+  answerOf(answer, clientErrors);
   throw new TypeError(`Expected a copy, got '${answer.kind}'.`);
 }

@@ -1,15 +1,16 @@
 import { type NodeId, nodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest, RaftStatus, Term } from '@troupe/raft';
 import { describe, expect, it } from 'vitest';
-import { Asker } from './asker.ts';
-import { type MemberRef, Members } from './members.ts';
+import { AdminRequests } from './admin-requests.ts';
+import { newMembers } from './members.fixture.ts';
+import type { MemberRef, Members } from './members.ts';
 
 const [a, b, c] = [nodeId('a'), nodeId('b'), nodeId('c')];
 const transfer: RaftRequest = { kind: 'transfer-leadership', to: b };
 const never = new Promise<never>(() => {});
 
 function membersOf(replies: Readonly<Record<string, (request: RaftRequest) => RaftReply | Promise<never>>>): Members {
-  const members = new Members();
+  const members = newMembers();
   for (const [id, reply] of Object.entries(replies)) {
     const request = async (asked: RaftRequest) => reply(asked);
     members.add(nodeId(id), { ask: { request } } as unknown as MemberRef);
@@ -26,9 +27,9 @@ describe('what a leader alone does', () => {
         return { kind: 'outcome-unknown', leader: a };
       },
     });
-    members.heard(a, 1 as Term);
-    const asker = new Asker(members);
-    await expect(asker.leader(transfer, { repeats: true })).rejects.toMatchObject({
+    members.reportLeader(a, 1 as Term);
+    const admin = new AdminRequests(members);
+    await expect(admin.leader(transfer, { repeats: true })).rejects.toMatchObject({
       code: 'TROUPE_RAFT_TRANSFER_FAILED',
       data: { leader: a, node: b },
     });
@@ -43,8 +44,8 @@ describe('what a leader alone does', () => {
       return { kind: 'leadership-transferred', leader: to, term: term as Term };
     };
     const members = membersOf({ a: hands(a, c, 2), c: hands(c, b, 3) });
-    members.heard(a, 1 as Term);
-    const reply = await new Asker(members).leader(transfer, { repeats: true, timeout: 60_000 });
+    members.reportLeader(a, 1 as Term);
+    const reply = await new AdminRequests(members).leader(transfer, { repeats: true, timeout: 60_000 });
     expect(reply).toMatchObject({ leader: b });
     expect(handed).toEqual(['a', 'c']);
   });
@@ -59,7 +60,7 @@ describe('what a leader alone does', () => {
       return done;
     };
     const members = membersOf({ a: replies('a'), b: replies('b'), c: replies('c') });
-    expect(await new Asker(members).leader(transfer, { timeout: 60_000 })).toEqual(done);
+    expect(await new AdminRequests(members).leader(transfer, { timeout: 60_000 })).toEqual(done);
     expect(changes).toEqual(['c']);
   });
 
@@ -68,7 +69,7 @@ describe('what a leader alone does', () => {
       const asked: RaftRequest[] = [];
       const members: Members = membersOf({
         a: () => {
-          members.heard(b, 2 as Term);
+          members.reportLeader(b, 2 as Term);
           return never;
         },
         b: (request) => {
@@ -76,13 +77,13 @@ describe('what a leader alone does', () => {
           return { kind: 'leadership-transferred', leader: b, term: 2 as Term };
         },
       });
-      members.heard(a, 1 as Term);
-      return { asker: new Asker(members), asked };
+      members.reportLeader(a, 1 as Term);
+      return { admin: new AdminRequests(members), asked };
     }
 
     it.each([b, null])('is asked of that one, if it is a transfer to %s', async (to) => {
-      const { asker, asked } = hung();
-      const reply = await asker.leader(
+      const { admin, asked } = hung();
+      const reply = await admin.leader(
         { kind: 'transfer-leadership', to },
         { repeats: to !== null, timeout: 3_600_000 },
       );
@@ -91,9 +92,9 @@ describe('what a leader alone does', () => {
     });
 
     it('is not waited for, nor asked again, if it is a change of membership', async () => {
-      const { asker, asked } = hung();
+      const { admin, asked } = hung();
       const change: RaftRequest = { kind: 'change-membership', change: { kind: 'leave-joint' } };
-      await expect(asker.leader(change, { timeout: 3_600_000 })).rejects.toMatchObject({
+      await expect(admin.leader(change, { timeout: 3_600_000 })).rejects.toMatchObject({
         code: 'TROUPE_RAFT_OUTCOME_UNKNOWN',
       });
       expect(asked).toEqual([]);
@@ -106,9 +107,9 @@ it('a read of one member goes again while nobody leads, for as long as its calle
   const refused: RaftReply = { kind: 'refused', reason: 'not-leader', leader: null, detail: 'a leader' };
   const answer = { kind: 'read', index: 1, answers: ['x'] } as unknown as RaftReply;
   const members = membersOf({ a: () => (asked++ < 3 ? refused : answer) });
-  const asker = new Asker(members);
+  const admin = new AdminRequests(members);
   const read: RaftRequest = { kind: 'read', queries: ['x'], consistency: 'read-index' };
-  expect(await asker.one(a, read, { timeout: 60_000 })).toBe(answer);
+  expect(await admin.one(a, read, { timeout: 60_000 })).toBe(answer);
   asked = -1_000_000;
-  await expect(asker.one(a, read, { timeout: 30 })).rejects.toMatchObject({ code: 'TROUPE_RAFT_NO_LEADER' });
+  await expect(admin.one(a, read, { timeout: 30 })).rejects.toMatchObject({ code: 'TROUPE_RAFT_NO_LEADER' });
 });

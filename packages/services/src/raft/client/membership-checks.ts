@@ -16,11 +16,10 @@ import {
   type RaftStatus,
   type Term,
 } from '@troupe/raft';
-import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
+import { type RequestOptions, TIMEOUT_DEFAULT, UNRESPONSIVE_MILLISECONDS } from '@troupe/replication';
 import { raftError } from '../errors.ts';
-import { pause } from './asker.ts';
-import { type Members, SILENCE_MILLISECONDS } from './members.ts';
-import { cancelled, notInTime } from './refusals.ts';
+import type { Members } from './members.ts';
+import { clientErrors } from './rejections.ts';
 
 /** What is no change at all is for the leader to refuse. */
 function nodeChangesIn(change: MembershipChange): readonly NodeChange[] {
@@ -116,7 +115,7 @@ export async function confirmedWithout(members: Members, node: NodeId, options: 
     const { self, term, configuration, lastLogIndex, commitIndex } = status;
     const isIn = membersOf(configuration).includes(node);
     if (before?.term !== term || before.isIn !== isIn) {
-      const outcome = await members.ask(self, READ_INDEX, SILENCE_MILLISECONDS);
+      const outcome = await members.ask(self, READ_INDEX, UNRESPONSIVE_MILLISECONDS);
       // Up to the end of its log: a removal that it shows may yet come to nothing.
       if (outcome.kind === 'replied' && outcome.reply.kind === 'read')
         before = { term, isIn, goal: Math.max(outcome.reply.index, lastLogIndex) };
@@ -127,7 +126,7 @@ export async function confirmedWithout(members: Members, node: NodeId, options: 
     last = status;
     return true;
   });
-  if (last === undefined) throw notInTime(members.whyNobodyLeads);
+  if (last === undefined) throw clientErrors.timedOut(members.whyNoLeader);
   return last;
 }
 
@@ -157,32 +156,32 @@ async function shown(
   { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
   isWell: (leader: RaftStatus) => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  const deadline = performance.now() + timeout;
+  const deadline = members.now() + timeout;
   let isLed = false;
-  while (performance.now() < deadline) {
+  while (members.now() < deadline) {
     members.mustBeOpen();
-    if (signal?.aborted === true) throw cancelled(signal);
+    if (signal?.aborted === true) throw clientErrors.cancelled(signal);
     const status = await leaderStatus(members);
     if (status !== undefined) {
       isLed = true;
       if (await isWell(status)) return true;
     }
-    await pause();
+    await members.pause();
   }
-  if (!isLed) throw notInTime(members.whyNobodyLeads);
+  if (!isLed) throw clientErrors.timedOut(members.whyNoLeader);
   return false;
 }
 
 async function leaderStatus(members: Members): Promise<RaftStatus | undefined> {
   const { leader } = members;
   if (leader === null) {
-    members.look();
+    members.findLeader();
     return undefined;
   }
-  const outcome = await members.ask(leader, { kind: 'status' }, SILENCE_MILLISECONDS);
+  const outcome = await members.ask(leader, { kind: 'status' }, UNRESPONSIVE_MILLISECONDS);
   const status = outcome.kind === 'replied' && outcome.reply.kind === 'status' ? outcome.reply.status : undefined;
   if (status?.role === 'leader') return status;
-  members.missed(leader, status?.leader ?? null);
+  members.reportFailure(leader, status?.leader ?? null);
   return undefined;
 }
 

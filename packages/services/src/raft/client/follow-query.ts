@@ -6,28 +6,24 @@
 import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { ReadConsistency } from '@troupe/raft';
-import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
+import type { FollowOptions, MemberAnswer, Scheduler } from '@troupe/replication';
+import { checkRequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { raftError } from '../errors.ts';
-import type { MemberAnswer } from '../member-machine.ts';
 import type { RaftEvent } from './listener.ts';
-import { isUnsendable, type Members, type Outcome } from './members.ts';
+import type { Members } from './members.ts';
+import { isUnsendable, type Outcome } from './raft-group.ts';
 
 /** A member that says nothing for so long is asked; one that does not answer in as much, at first, is given up for another. @units milliseconds */
 const SILENCE_MILLISECONDS = 1_000;
-const PAUSE_MILLISECONDS = 10;
 
 export interface Followed {
   readonly members: Members;
   readonly watch: (tell: (event: RaftEvent) => void) => Subscription;
-}
-
-export interface FollowOptions<Answer> extends RequestOptions {
-  /** There may be more already: it is asked again at once. */
-  readonly hasMore?: (answer: Answer) => boolean;
+  readonly onClose: (listener: () => void) => Disposable;
 }
 
 export async function* follow<Query, Answer>(
-  { members, watch }: Followed,
+  { members, watch, onClose }: Followed,
   query: () => Query,
   answerOf: (answer: MemberAnswer<unknown>) => Answer,
   options: FollowOptions<Answer>,
@@ -38,6 +34,8 @@ export async function* follow<Query, Answer>(
   const isOver = (): boolean => signal?.aborted === true;
   // Whoever has ended it need not ask for more: then nothing else would end the subscription.
   using subscription = watch((event) => (isOver() ? subscription() : news.take(event)));
+  // After the handle's owner has ended no timer fires, so closing must wake the wait.
+  using _closing = onClose(() => news.wakeUp());
   let place = 0;
   let patience = SILENCE_MILLISECONDS;
   let silentSince: number | undefined;
@@ -47,28 +45,28 @@ export async function* follow<Query, Answer>(
     const { ids } = members;
     const node = ids[place % ids.length];
     news.from(node);
-    const askedAt = performance.now();
+    const askedAt = members.now();
     const outcome = await askOf(members, node, query(), consistency, patience, signal);
     if (isOver()) return;
     // It may be the query that is slow, at every member: the next has twice as long as this has taken.
-    const needed = Math.max(SILENCE_MILLISECONDS, 2 * (performance.now() - askedAt));
+    const needed = Math.max(SILENCE_MILLISECONDS, 2 * (members.now() - askedAt));
     consistency = 'stale';
     if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
       silentSince = undefined;
       patience = needed;
       const answer = answerOf(outcome.reply.answers[0] as MemberAnswer<unknown>);
       yield answer;
-      if (hasMore?.(answer) !== true && !(await news.next(signal))) consistency = 'read-index';
+      if (hasMore?.(answer) !== true && !(await news.next(members.scheduler, signal))) consistency = 'read-index';
       continue;
     }
     if (outcome.kind !== 'replied' && isUnsendable(outcome.error)) throw outcome.error;
-    silentSince ??= performance.now();
-    const left = silentSince + timeout - performance.now();
+    silentSince ??= members.now();
+    const left = silentSince + timeout - members.now();
     if (left <= 0) throw nobody(outcome);
     // No less than before: who fails at once says nothing of the query.
     patience = Math.min(Math.max(patience, needed), Math.max(SILENCE_MILLISECONDS, left));
     place++;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MILLISECONDS));
+    await members.pause();
   }
 }
 
@@ -101,21 +99,25 @@ class News {
 
   take({ node, indication: { kind } }: RaftEvent): void {
     if (!NEWS.has(kind) || (kind !== 'leader-changed' && node !== this.node)) return;
+    this.wakeUp();
+  }
+
+  wakeUp(): void {
     this.isThere = true;
     this.wake?.();
   }
 
   /** At the latest when it is time to see to the member: then there is none. */
-  async next(signal: AbortSignal | undefined): Promise<boolean> {
+  async next(scheduler: Scheduler, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.isThere || signal?.aborted === true) return this.isThere;
     await new Promise<void>((resolve) => {
       const end = (): void => {
-        clearTimeout(timer);
+        cancelTimer();
         signal?.removeEventListener('abort', end);
         this.wake = undefined;
         resolve();
       };
-      const timer = setTimeout(end, SILENCE_MILLISECONDS);
+      const cancelTimer = scheduler.after(SILENCE_MILLISECONDS, end);
       signal?.addEventListener('abort', end, { once: true });
       this.wake = end;
     });

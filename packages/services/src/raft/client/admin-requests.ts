@@ -1,10 +1,11 @@
 /** Requests that are no commands and no reads: of one member, or of whoever leads. */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
-import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
+import { type Cancel, type RequestOptions, TIMEOUT_DEFAULT, UNRESPONSIVE_MILLISECONDS } from '@troupe/replication';
 import { raftError } from '../errors.ts';
-import { type Members, type Outcome, reasonOf, SILENCE_MILLISECONDS } from './members.ts';
-import { cancelled, finalRefusalError, notInTime, type Refused, refusalError } from './refusals.ts';
+import { type Members, unwrapRejection } from './members.ts';
+import type { Outcome } from './raft-group.ts';
+import { clientErrors, finalRejectionError, type Rejection, rejectionError } from './rejections.ts';
 
 const PAUSE_MILLISECONDS = 10;
 /** A thread that is busy for a moment misses an election timeout, and is no reason to give up; commands wait for each attempt. */
@@ -23,7 +24,7 @@ interface Replaced {
   readonly by: NodeId;
 }
 
-export class Asker {
+export class AdminRequests {
   private readonly members: Members;
 
   constructor(members: Members) {
@@ -42,19 +43,20 @@ export class Asker {
     { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
     patience = timeout,
   ): Promise<RaftReply> {
-    const begin = performance.now();
+    const begin = this.members.now();
     const deadline = begin + timeout;
-    for (let left = timeout; ; left = deadline - performance.now()) {
+    for (let left = timeout; ; left = deadline - this.members.now()) {
       this.members.mustBeOpen();
       this.members.ref(id);
-      if (signal?.aborted === true) throw cancelled(signal);
+      if (signal?.aborted === true) throw clientErrors.cancelled(signal);
       const outcome = await this.members.askWhileOpen(id, request, Math.max(0, left), signal);
       if (outcome.kind !== 'replied') throw outcome.error;
       const { reply } = outcome;
       if (reply.kind !== 'refused') return reply;
       const mayGoAgain = request.kind === 'read' && reply.reason === 'not-leader';
-      if (!mayGoAgain || performance.now() + PAUSE_MILLISECONDS >= begin + patience) throw finalRefusalError(reply, id);
-      await pause();
+      if (!mayGoAgain || this.members.now() + PAUSE_MILLISECONDS >= begin + patience)
+        throw finalRejectionError(reply, id);
+      await this.members.pause(PAUSE_MILLISECONDS);
     }
   }
 
@@ -62,17 +64,18 @@ export class Asker {
   async leader(request: RaftRequest, options: LeaderRequestOptions): Promise<RaftReply> {
     const { timeout = TIMEOUT_DEFAULT, signal, repeats = false } = options;
     const { members } = this;
-    const deadline = performance.now() + timeout;
+    const deadline = this.members.now() + timeout;
     let last: unknown;
     let isUnsure = false;
     let transfers = 0;
-    for (let left = timeout; left > 0; left = deadline - performance.now()) {
+    for (let left = timeout; left > 0; left = deadline - this.members.now()) {
       members.mustBeOpen();
-      if (signal?.aborted === true) throw isUnsure ? unsure(request, cancelled(signal)) : cancelled(signal);
+      if (signal?.aborted === true)
+        throw isUnsure ? unsure(request, clientErrors.cancelled(signal)) : clientErrors.cancelled(signal);
       const to = members.leader;
       if (to === null) {
-        members.look();
-        await pause();
+        members.findLeader();
+        await this.members.pause(PAUSE_MILLISECONDS);
         continue;
       }
       const outcome = await this.unlessReplaced(to, () => members.askWhileOpen(to, request, left, signal));
@@ -82,7 +85,7 @@ export class Asker {
         if (request.kind === 'transfer-leadership' && request.to === null)
           return await this.leader(
             { ...request, to: outcome.by },
-            { ...options, timeout: Math.max(1, deadline - performance.now()), repeats: true },
+            { ...options, timeout: Math.max(1, deadline - this.members.now()), repeats: true },
           );
         last = outcome;
         isUnsure = true;
@@ -98,39 +101,41 @@ export class Asker {
           const error = refusalOf(reply, to);
           if (error !== undefined) throw error;
         } else if (leader !== to) isUnsure = true;
-        else if (++transfers < TRANSFERS_MAX) await pause(BETWEEN_TRANSFERS_MILLISECONDS);
+        else if (++transfers < TRANSFERS_MAX) await members.pause(BETWEEN_TRANSFERS_MILLISECONDS);
         else throw notTakenOver(request, to);
       }
       if (isUnsure && !repeats) throw unsure(request, last);
-      members.missed(to, leader);
-      await pause();
+      members.reportFailure(to, leader);
+      await this.members.pause(PAUSE_MILLISECONDS);
     }
-    throw isUnsure ? unsure(request, last) : notInTime(members.whyNobodyLeads ?? last);
+    throw isUnsure ? unsure(request, last) : clientErrors.timedOut(members.whyNoLeader ?? last);
   }
 
   /** A former leader may hang. It is given a moment: where it has handed over, its successor is heard of before its answer. */
   private async unlessReplaced(asked: NodeId, ask: () => Promise<Outcome>): Promise<Outcome | Replaced> {
     const replaced = Promise.withResolvers<Replaced>();
-    let timer: NodeJS.Timeout | undefined;
+    let cancelTimer: Cancel | undefined;
     const end = this.members.onLeader((by) => {
-      clearTimeout(timer);
-      if (by !== asked) timer = setTimeout(() => replaced.resolve({ kind: 'replaced', by }), SILENCE_MILLISECONDS);
+      cancelTimer?.();
+      if (by !== asked)
+        cancelTimer = this.members.scheduler.after(UNRESPONSIVE_MILLISECONDS, () =>
+          replaced.resolve({ kind: 'replaced', by }),
+        );
     });
     try {
       return await Promise.race([ask(), replaced.promise]);
     } finally {
       end();
-      clearTimeout(timer);
+      cancelTimer?.();
     }
   }
 }
 
-export const pause = (milliseconds = PAUSE_MILLISECONDS): Promise<void> =>
-  new Promise((resolve) => setTimeout(resolve, milliseconds));
-
 /** Undefined: it may be otherwise soon. What another's role does not do is the leader's own word, and stays so. */
-function refusalOf(refused: Refused, leader: NodeId): Error | undefined {
-  return refused.reason === 'not-for-this-role' ? finalRefusalError(refused, leader) : refusalError(refused, leader);
+function refusalOf(refused: Rejection, leader: NodeId): Error | undefined {
+  return refused.reason === 'not-for-this-role'
+    ? finalRejectionError(refused, leader)
+    : rejectionError(refused, leader);
 }
 
 /** The office went to somebody else than it was to: others may have stood meanwhile. */
@@ -155,6 +160,6 @@ function unsure(request: RaftRequest, last: unknown): Error {
     'TROUPE_RAFT_OUTCOME_UNKNOWN',
     `Expected an answer to the ${request.kind}, got none: ${said} It may have been done: look at handle.status().`,
     {},
-    reasonOf(last),
+    unwrapRejection(last),
   );
 }

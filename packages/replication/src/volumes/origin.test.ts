@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { nodeId } from '@troupe/protocol';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { StoreLocation } from './location.ts';
 import { writeOrigin } from './origin.ts';
-import type { Place } from './places.ts';
 
 describe('the origin of a store', () => {
-  let place: Place;
+  let place: StoreLocation;
   beforeEach(() => {
     place = { path: fs.mkdtempSync(join(tmpdir(), 'troupe-origin-')), cluster: 'c', self: nodeId('a') };
   });

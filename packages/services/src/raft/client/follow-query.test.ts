@@ -1,14 +1,23 @@
 import { nodeId } from '@troupe/protocol';
 import type { LogIndex } from '@troupe/raft';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { follow } from './follower.ts';
+import { follow } from './follow-query.ts';
 import type { RaftEvent } from './listener.ts';
+import { globalTimers } from './members.fixture.ts';
 import type { Members } from './members.ts';
+
+const timers = { scheduler: globalTimers, now: globalTimers.now, pause: () => globalTimers.sleep(10) };
+const onClose = (): Disposable => ({ [Symbol.dispose]() {} });
 
 it('hears no more of a member after its signal, also where nobody asks for more', async () => {
   const a = nodeId('a');
   const reply = { kind: 'read', answers: [{ kind: 'answer', answer: 1 }] };
-  const members = { ids: [a], mustBeOpen() {}, ask: async () => ({ kind: 'replied', reply }) } as unknown as Members;
+  const members = {
+    ...timers,
+    ids: [a],
+    mustBeOpen() {},
+    ask: async () => ({ kind: 'replied', reply }),
+  } as unknown as Members;
   const end = vi.fn();
   let tell: ((event: RaftEvent) => void) | undefined;
   const watch = (listener: typeof tell) => {
@@ -17,7 +26,7 @@ it('hears no more of a member after its signal, also where nobody asks for more'
   };
   const ending = new AbortController();
   const answers = follow(
-    { members, watch },
+    { members, watch, onClose },
     () => null,
     (answer) => answer,
     { signal: ending.signal },
@@ -42,10 +51,10 @@ it.each([
     if (timeout < takes) return { kind: 'unknown', error: new Error('too late') };
     return { kind: 'replied', reply: { kind: 'read', answers: [1] } };
   });
-  const members = { ids, mustBeOpen() {}, ask } as unknown as Members;
+  const members = { ...timers, ids, mustBeOpen() {}, ask } as unknown as Members;
   const watch = () => Object.assign(() => {}, { [Symbol.dispose]() {} });
   const answers = follow(
-    { members, watch },
+    { members, watch, onClose },
     () => null,
     (answer) => answer,
     {},

@@ -14,13 +14,13 @@ const PATIENCE = 1_000;
 const PAUSE = 10;
 
 /** @returns what lets go of it @throws (rejects) TROUPE_STORAGE_LOCKED while another member in this process has it */
-export async function useAlone(path: string): Promise<() => void> {
+export async function lockStore(path: string): Promise<() => void> {
   // Before Node 24.5 there are none. What was opened first then ends by the second opening, and loses nothing.
   const { locks } = threads as Partial<typeof threads>;
   const { promise: isOver, resolve: letGo } = Promise.withResolvers<void>();
   if (locks === undefined) return letGo;
   // By whatever way it is reached. Where there is none, the opening says so.
-  const name = `troupe/raft ${await realpath(path).catch(() => path)}`;
+  const name = `troupe/store ${await realpath(path).catch(() => path)}`;
   const take = (): Promise<boolean> =>
     new Promise((resolve, reject) => {
       const hold = (lock: unknown): Promise<void> | undefined => {

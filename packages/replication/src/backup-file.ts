@@ -1,0 +1,140 @@
+/** A backup file holds the whole state of a machine at one log index, preceded by a SHA-256 checksum. */
+import { createHash, randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { type FileHandle, open, readFile, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+
+const CHECKSUM_BYTES = 32;
+
+/** A protocol's backup format and error codes. */
+export interface BackupFormat<Name extends string = string> {
+  /** The name and version stored in each file. */
+  readonly name: Name;
+  readonly missing: ErrorCode;
+  readonly malformed: ErrorCode;
+  /** The file could not be written. */
+  readonly failed: ErrorCode;
+}
+
+/** The contents of a backup file. */
+export interface Backup<Name extends string = string> {
+  readonly format: Name;
+  /** The cluster that it was taken from. */
+  readonly cluster: string;
+  /** The version of the machine. Early backups have none. */
+  readonly machine?: string;
+  /** The log index of the last command that it includes. */
+  readonly index: number;
+  /** The log time of that command. */
+  readonly time: number;
+  readonly data: Uint8Array;
+}
+
+/**
+ * A backup file being written. It has a temporary name until it is complete, so a killed process does not block the next backup.
+ * Disposing of an incomplete file removes it.
+ */
+export class BackupFile implements AsyncDisposable {
+  private readonly format: BackupFormat;
+  private readonly file: string;
+  private readonly handle: FileHandle;
+  private currentPath: string;
+  private isDurable = false;
+
+  private constructor(format: BackupFormat, file: string, path: string, handle: FileHandle) {
+    this.format = format;
+    this.file = file;
+    this.currentPath = path;
+    this.handle = handle;
+  }
+
+  /**
+   * Creates the temporary file.
+   *
+   * @throws (rejects) the format's `failed` code, also if `file` exists
+   */
+  static async create(format: BackupFormat, file: string): Promise<BackupFile> {
+    try {
+      mustNotExist(file);
+      // A random name is unique among concurrent backups, and is not too long even if `file` nearly is.
+      const path = join(dirname(file), `backup-${randomUUID()}.part`);
+      return new BackupFile(format, file, path, await open(path, 'wx'));
+    } catch (error) {
+      throw writeFailed(format, file, error);
+    }
+  }
+
+  /**
+   * Writes the backup, gives the file its name, and makes both durable.
+   *
+   * @throws (rejects) the format's `failed` code
+   */
+  async write(content: Omit<Backup, 'format'>): Promise<void> {
+    const backup: Backup = { format: this.format.name, ...content };
+    try {
+      const bytes = plainToBytes(backup);
+      await this.handle.writeFile(Buffer.concat([checksum(bytes), bytes]));
+      await this.handle.sync();
+      mustNotExist(this.file);
+      await rename(this.currentPath, this.file);
+      this.currentPath = this.file;
+      await using directory = await open(dirname(this.file));
+      await directory.sync();
+      this.isDurable = true;
+    } catch (error) {
+      throw writeFailed(this.format, this.file, error);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.handle.close();
+    if (!this.isDurable) await rm(this.currentPath, { force: true });
+  }
+}
+
+/**
+ * Reads a backup file and verifies its checksum and format.
+ *
+ * @throws (rejects) the format's `missing` and `malformed` codes
+ */
+export async function readBackupFile<Name extends string>(
+  format: BackupFormat<Name>,
+  file: string,
+): Promise<Backup<Name>> {
+  const data = { file };
+  const bytes = await readFile(file).catch((cause: Error) => {
+    const message = `Cannot read the backup ${file}: ${cause.message}. Nothing was written.`;
+    throw new TroupeError(format.missing, message, { data, cause });
+  });
+  const malformed = (why: string): Error =>
+    new TroupeError(
+      format.malformed,
+      `Cannot use the backup ${file}: ${why}. Nothing was written. Use another backup.`,
+      { data },
+    );
+  const content = bytes.subarray(CHECKSUM_BYTES);
+  if (!checksum(content).equals(bytes.subarray(0, CHECKSUM_BYTES)))
+    throw malformed('its checksum does not match its content');
+  const backup = plainFromBytes(content) as Backup<Name>;
+  if (backup.format !== format.name) throw malformed(`its format is '${String(backup.format)}', not '${format.name}'`);
+  return backup;
+}
+
+/** `rename` would silently replace an existing file. */
+function mustNotExist(file: string): void {
+  if (existsSync(file)) throw Object.assign(new Error('the file already exists'), { code: 'EEXIST' });
+}
+
+function checksum(content: Uint8Array): Buffer {
+  return createHash('sha256').update(content).digest();
+}
+
+function writeFailed(format: BackupFormat, file: string, cause: unknown): Error {
+  const { message, code } = cause as NodeJS.ErrnoException;
+  return new TroupeError(format.failed, `Cannot write the backup ${file}: ${message}. No partial file was kept.`, {
+    data: { file, reason: code },
+    cause,
+  });
+}

@@ -1,0 +1,347 @@
+/**
+ * Batches calls, sends them to the leader and retries them until they are answered or time out. Calls made in the same turn of
+ * the event loop share a request, and several requests may be in flight.
+ *
+ * A batch is resent if it is rejected, if its outcome is unknown, or as soon as another leader is known, because the former one
+ * may hang. Every request must therefore be safe to repeat.
+ *
+ * The dispatcher uses callbacks and a `Scheduler` only, so a synchronous simulation runs the same code as production.
+ */
+import type { NodeId } from '@troupe/protocol';
+import type { Cancel, Scheduler } from '../client-host.ts';
+import { reasonIn } from './client-errors.ts';
+import { PendingCall } from './pending-call.ts';
+import { type Attempt, type ReplicaGroup, UNRESPONSIVE_MILLISECONDS } from './replica-group.ts';
+import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+
+/** Calls in flight. This is below the number of replies that a session keeps. */
+const OUTSTANDING_MAX = 8_192;
+/**
+ * Bytes in flight. Without this limit, a burst of large commands is rejected and resent again and again, and the replicas spend
+ * all their time receiving it.
+ */
+const OUTSTANDING_BYTES_MAX = 1 << 24;
+/** Calls that may wait to be sent. One more is rejected. */
+export const WAITING_MAX = 65_536;
+/** Waking a thread costs about as much as 100 commands. Above this size, splitting lets replicas work while the rest is sent. */
+const BATCH_MAX = 256;
+const BATCH_BYTES_MAX = 1 << 20;
+const RETRY_MILLISECONDS = 10;
+const SWEEP_MILLISECONDS = 20;
+const UNRESPONSIVE = { reason: 'silence', detail: 'a member that is not the known leader did not answer' };
+const QUEUED = { reason: 'too-many-outstanding', detail: 'it was queued at this handle behind earlier requests' };
+
+/** What a `Dispatcher` needs to know about the calls that it carries. */
+export interface Work<Request, Reply, Answer> {
+  /** Whether anything may be sent yet. Call `Dispatcher.schedule` when this becomes true. */
+  isReady(): boolean;
+  /** Builds a request. It may fail some calls, and returns those that the request contains, in order. */
+  requestOf(items: readonly PendingCall[]): { readonly request: Request; readonly items: readonly PendingCall[] };
+  /** Splits a reply into one answer per call. */
+  answersIn(reply: Reply): ArrayLike<Answer>;
+  /** Settles a call, or returns false to have it resent. `answer` is undefined if the reply was incomplete. */
+  done(item: PendingCall, answer: Answer | undefined): boolean;
+  /** Whether the caller must be told when an unanswered call may have taken effect. */
+  readonly hasEffects: boolean;
+  /**
+   * Whether any replica can answer. An unresponsive replica is then skipped, even if it leads.
+   *
+   * @default false
+   */
+  readonly isForAnyMember?: boolean;
+}
+
+interface Batch {
+  readonly to: NodeId;
+  readonly items: readonly PendingCall[];
+  bytes: number;
+  readonly sentAt: number;
+  /** It no longer counts as in flight. A late answer is still used. */
+  isGivenUp: boolean;
+}
+
+/** Sends calls to a replica group in batches, with retries and timeouts. */
+export class Dispatcher<Request, Reply, Answer> {
+  private readonly group: ReplicaGroup<Request, Reply>;
+  private readonly scheduler: Scheduler;
+  private readonly work: Work<Request, Reply, Answer>;
+  private readonly epoch: number;
+  private waiting: PendingCall[] = [];
+  private readonly inFlight = new Set<Batch>();
+  /** Replicas whose answer is overdue, for work that any replica can do. They are skipped while others remain. */
+  private readonly unresponsive = new Set<NodeId>();
+  private outstanding = 0;
+  private outstandingBytes = 0;
+  private nextTarget = 0;
+  private isScheduled = false;
+  private cancelRetry: Cancel | undefined;
+  private cancelSweep: Cancel | undefined;
+  private closedWith: unknown;
+
+  constructor(group: ReplicaGroup<Request, Reply>, work: Work<Request, Reply, Answer>) {
+    this.group = group;
+    this.scheduler = group.scheduler;
+    this.work = work;
+    this.epoch = this.scheduler.now();
+    group.onLeader((leader) => this.switchTo(leader));
+  }
+
+  /** Whether no call is waiting or in flight. */
+  get isIdle(): boolean {
+    return this.waiting.length === 0 && this.inFlight.size === 0;
+  }
+
+  /**
+   * Queues a call. Exactly one of `resolve` and `reject` is called. `reject` is called synchronously if the signal is already
+   * aborted, the dispatcher is closed or the queue is full.
+   *
+   * @param options already validated
+   */
+  submit(
+    data: unknown,
+    bytes: number,
+    options: RequestOptions | undefined,
+    resolve: (result: unknown) => void,
+    reject: (error: unknown) => void,
+  ): void {
+    const signal = options?.signal;
+    if (signal?.aborted === true) return reject(this.group.errors.cancelled(signal));
+    if (this.closedWith !== undefined) return reject(this.closedWith);
+    if (this.waiting.length >= WAITING_MAX) return reject(this.overloaded());
+    const item = new PendingCall(data, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
+    this.waiting.push(item);
+    this.schedule();
+    this.cancelSweep ??= this.scheduler.after(SWEEP_MILLISECONDS, this.sweep);
+    if (signal !== undefined) this.cancelOn(item, signal);
+  }
+
+  /** A method of its own, so that `submit` allocates no closure context. */
+  private cancelOn(item: PendingCall, signal: AbortSignal): void {
+    item.endWith(signal, () => this.abandon(item, this.group.errors.cancelled(signal)));
+  }
+
+  /** Sends the waiting calls at the end of this turn. */
+  schedule(): void {
+    if (this.isScheduled || this.closedWith !== undefined) return;
+    this.isScheduled = true;
+    this.scheduler.soon(this.flush);
+  }
+
+  /** Fails every pending and future call with `error`. */
+  close(error: unknown): void {
+    this.closedWith = error;
+    this.cancelRetry?.();
+    this.cancelSweep?.();
+    for (const item of this.all()) this.abandon(item, error);
+  }
+
+  private get hasCapacity(): boolean {
+    return this.outstanding < OUTSTANDING_MAX && this.outstandingBytes < OUTSTANDING_BYTES_MAX;
+  }
+
+  /** Small positive integers: V8 would allocate a fraction or an epoch time in each call, and 0 means "no deadline yet". */
+  private now(): number {
+    return Math.ceil(this.scheduler.now() - this.epoch) + 1;
+  }
+
+  private readonly flush = (): void => {
+    this.isScheduled = false;
+    this.setDeadlines();
+    while (this.cancelRetry === undefined && this.hasCapacity && this.work.isReady()) {
+      const items = this.takeBatch();
+      if (items.length === 0) return;
+      this.send(items);
+    }
+  };
+
+  /** Starts the timeouts of this turn's calls, which are at the end of the queue, with one reading of the clock. */
+  private setDeadlines(): void {
+    const { waiting } = this;
+    const now = this.now();
+    for (let at = waiting.length - 1; at >= 0; at--) {
+      const item = waiting[at] as PendingCall;
+      if (item.deadline !== 0) return;
+      item.deadline = now + item.timeout;
+    }
+  }
+
+  /** Removes the next batch from the queue. Usually that is the whole queue, and the array is reused. */
+  private takeBatch(): PendingCall[] {
+    const { waiting } = this;
+    let bytes = 0;
+    let count = 0;
+    let end = 0;
+    for (let isAlone = false; end < waiting.length; end++) {
+      const item = waiting[end] as PendingCall;
+      if (item.isSettled) continue;
+      bytes += item.bytes;
+      if (count > 0 && (count === BATCH_MAX || bytes > BATCH_BYTES_MAX || isAlone || item.isAlone)) break;
+      ({ isAlone } = item);
+      count++;
+    }
+    this.waiting = waiting.slice(end);
+    return count === waiting.length ? waiting : unsettled(waiting.slice(0, end));
+  }
+
+  private send(taken: readonly PendingCall[]): void {
+    const { request, items } = this.work.requestOf(taken);
+    if (items.length === 0) return;
+    const now = this.now();
+    const batch: Batch = { to: this.target(), items, bytes: 0, sentAt: now, isGivenUp: false };
+    // Wait as long as any caller does. A large answer takes time, and a leader change ends the wait early.
+    let left = 1;
+    for (const item of items) {
+      item.batch = batch;
+      batch.bytes += item.bytes;
+      left = Math.max(left, item.deadline - now);
+    }
+    this.inFlight.add(batch);
+    this.outstanding += items.length;
+    this.outstandingBytes += batch.bytes;
+    // Asks with the same timeout share a timer, so round up to a power of two.
+    const timeout = 2 ** Math.ceil(Math.log2(left));
+    this.group.send(batch.to, request, timeout, (attempt) => this.onAttempt(batch, attempt));
+  }
+
+  private target(): NodeId {
+    const first = this.group.target();
+    if (!this.unresponsive.has(first)) return first;
+    const others = this.group.ids.filter((id) => !this.unresponsive.has(id));
+    return others.length === 0 ? first : (others[this.nextTarget++ % others.length] as NodeId);
+  }
+
+  private onAttempt(batch: Batch, attempt: Attempt<Reply>): void {
+    this.unresponsive.delete(batch.to);
+    if (attempt.kind === 'answered') this.onAnswered(batch, attempt.reply);
+    else if (batch.isGivenUp) return;
+    else if (attempt.kind === 'unsendable') this.onUnsendable(batch, attempt.error);
+    else if (attempt.error !== undefined) this.fail(batch, attempt.error);
+    else this.retry(batch, attempt.cause, attempt.mayBeDone, attempt.leader);
+  }
+
+  private onAnswered(batch: Batch, reply: Reply): void {
+    const wasGivenUp = batch.isGivenUp;
+    this.giveUp(batch);
+    const answers = this.work.answersIn(reply);
+    const { items } = batch;
+    const isComplete = answers.length === items.length;
+    // A late answer counts too. Its calls may be in another batch by now, so answers are matched by position in this one.
+    const again: PendingCall[] = [];
+    for (let at = 0; at < items.length; at++) {
+      const item = items[at] as PendingCall;
+      if (!item.isSettled && !this.work.done(item, isComplete ? answers[at] : undefined)) again.push(item);
+    }
+    // The calls of a batch that was given up have been queued again already.
+    if (again.length > 0 && !wasGivenUp) this.requeue(again, false);
+    this.schedule();
+  }
+
+  private fail(batch: Batch, error: Error): void {
+    this.giveUp(batch);
+    for (const item of batch.items) if (!item.isSettled) item.fail(error);
+    this.schedule();
+  }
+
+  /** Either the batch is too large or one call is at fault. Sending the calls one by one shows which. */
+  private onUnsendable(batch: Batch, error: Error): void {
+    const [first] = batch.items;
+    if (batch.items.length === 1) this.abandon(first as PendingCall, error);
+    this.giveUp(batch);
+    for (const item of batch.items) item.isAlone = true;
+    this.requeue(batch.items, true);
+    this.schedule();
+  }
+
+  private retry(batch: Batch, cause: unknown, mayBeDone: boolean, leader: NodeId | null): void {
+    if (batch.isGivenUp) return;
+    this.giveUp(batch);
+    this.group.reportFailure(batch.to, leader);
+    // A failing disk explains why there is no leader, so keep it as the cause.
+    for (const item of batch.items) if (reasonIn(item.last) !== 'disk-failed') item.last = cause;
+    this.requeue(batch.items, mayBeDone);
+    // Resend immediately to a different known leader. Otherwise give the election time.
+    const next = this.group.leader;
+    if (next !== null && next !== batch.to && !this.unresponsive.has(next)) return this.schedule();
+    if (next === null) this.group.findLeader();
+    this.cancelRetry ??= this.scheduler.after(RETRY_MILLISECONDS, () => {
+      this.cancelRetry = undefined;
+      this.schedule();
+    });
+  }
+
+  /** On a leader change, resends unanswered batches to the new leader. The session deduplicates commands already applied. */
+  private switchTo(leader: NodeId): void {
+    for (const batch of [...this.inFlight]) {
+      if (batch.to === leader) continue;
+      this.giveUp(batch);
+      this.requeue(batch.items, true);
+    }
+    this.cancelRetry?.();
+    this.cancelRetry = undefined;
+    this.schedule();
+  }
+
+  private giveUp(batch: Batch): void {
+    if (batch.isGivenUp) return;
+    batch.isGivenUp = true;
+    this.inFlight.delete(batch);
+    this.outstanding -= batch.items.length;
+    this.outstandingBytes -= batch.bytes;
+  }
+
+  private requeue(items: readonly PendingCall[], mayBeDone: boolean): void {
+    const left = unsettled(items);
+    if (mayBeDone) for (const item of left) item.isUnsure = true;
+    this.waiting = [...left, ...this.waiting];
+  }
+
+  private *all(): Generator<PendingCall> {
+    yield* this.waiting;
+    for (const { items } of this.inFlight) yield* items;
+  }
+
+  /** Times out overdue calls and gives up on unresponsive replicas. It repeats until the dispatcher is idle. */
+  private readonly sweep = (): void => {
+    const now = this.now();
+    for (const item of this.all()) if (item.deadline !== 0 && item.deadline < now) this.abandon(item, undefined);
+    // While nothing can be sent, this is the only place that drops settled calls.
+    this.waiting = unsettled(this.waiting);
+    for (const batch of [...this.inFlight]) {
+      if (now - batch.sentAt < UNRESPONSIVE_MILLISECONDS) continue;
+      if (this.work.isForAnyMember === true && unsettled(batch.items).length > 0) this.tryAnother(batch);
+      else if (!this.isWorthWaitingFor(batch)) this.retry(batch, UNRESPONSIVE, true, null);
+    }
+    const isOver = this.isIdle || this.closedWith !== undefined;
+    this.cancelSweep = isOver ? undefined : this.scheduler.after(SWEEP_MILLISECONDS, this.sweep);
+  };
+
+  /** Sends the batch to another replica too, and the first answer wins. The known leader is kept, since it may only be slow. */
+  private tryAnother(batch: Batch): void {
+    this.unresponsive.add(batch.to);
+    if (this.group.ids.every((id) => this.unresponsive.has(id))) return;
+    this.giveUp(batch);
+    this.requeue(batch.items, true);
+    this.schedule();
+  }
+
+  /** The leader may take as long as any caller waits. Any other healthy replica would have rejected the request by now. */
+  private isWorthWaitingFor({ to, items }: Batch): boolean {
+    return to === this.group.leader && items.some(({ isSettled }) => !isSettled);
+  }
+
+  /** Fails a call that has no answer. Without `error`, the call has timed out. */
+  private abandon(item: PendingCall, error: unknown): void {
+    if (item.isSettled) return;
+    const { errors, whyNoLeader } = this.group;
+    if (this.work.hasEffects && item.mayBeDone) item.fail(errors.outcomeUnknown(error, item.last));
+    else item.fail(error ?? errors.timedOut(whyNoLeader ?? item.last ?? (this.hasCapacity ? undefined : QUEUED)));
+  }
+
+  private overloaded(): Error {
+    const message = `Cannot queue the request: ${WAITING_MAX} are already waiting at this handle. Await some before sending more.`;
+    return this.group.errors.create('overloaded', message);
+  }
+}
+
+/** Returns the calls that have neither succeeded nor failed. */
+export const unsettled = (items: readonly PendingCall[]): PendingCall[] => items.filter(({ isSettled }) => !isSettled);

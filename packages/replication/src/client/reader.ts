@@ -1,0 +1,75 @@
+/** Sends queries. Queries made in the same turn share a request, which is retried until it is answered. */
+import { plainCopy } from '@troupe/state-machine';
+import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
+import type { ClientErrors } from './client-errors.ts';
+import { Dispatcher } from './dispatcher.ts';
+import type { ReplicaGroup } from './replica-group.ts';
+import type { RequestOptions } from './request-options.ts';
+
+/** The size assumed for a query. The machine limits the size of each answer, and the replica limits their total. */
+const QUERY_BYTES = 256;
+const DEFERRED = { reason: 'too-many-outstanding', detail: 'it waited behind reads with large answers' };
+
+/** How a protocol carries queries at one consistency level. Its replicas must run `memberMachine`. */
+export interface ReadProtocol<Request, Reply> {
+  /** Whether a replica other than the leader may answer. */
+  readonly isForAnyMember: boolean;
+  requestOf(queries: readonly unknown[]): Request;
+  /** Returns the answer to each query, in order. */
+  answersIn(reply: Reply): readonly MemberAnswer<unknown>[];
+}
+
+/** Batches and retries the queries of one consistency level. */
+export class Reader<Request, Reply> {
+  private readonly reads: Dispatcher<Request, Reply, MemberAnswer<unknown>>;
+
+  constructor(group: ReplicaGroup<Request, Reply>, protocol: ReadProtocol<Request, Reply>) {
+    this.reads = new Dispatcher(group, {
+      isReady: () => true,
+      requestOf: (items) => ({ request: protocol.requestOf(items.map(({ data }) => data)), items }),
+      answersIn: (reply) => protocol.answersIn(reply),
+      done: (item, answer) => {
+        if (answer === undefined) return false;
+        if (answer.kind === 'put-off') {
+          item.last = DEFERRED;
+          return false;
+        }
+        item.succeed(answer);
+        return true;
+      },
+      hasEffects: false,
+      isForAnyMember: protocol.isForAnyMember,
+    });
+  }
+
+  /** Sends a query and resolves with the replica's answer. `options` must already be validated. */
+  read(query: MemberQuery<unknown>, options: RequestOptions): Promise<MemberAnswer<unknown>> {
+    return new Promise((resolve, reject) => this.submit(query, options, resolve, reject));
+  }
+
+  /** Like `read`, with callbacks. */
+  submit(
+    query: MemberQuery<unknown>,
+    options: RequestOptions,
+    resolve: (answer: MemberAnswer<unknown>) => void,
+    reject: (error: unknown) => void,
+  ): void {
+    // The query is sent later, so copy it now. A query that is not plain data is rejected when it is sent.
+    const copy = plainCopy(query)?.copy ?? query;
+    this.reads.submit(copy, QUERY_BYTES, options, resolve as (answer: unknown) => void, reject);
+  }
+
+  /** Fails every pending and future query with `error`. */
+  close(error: unknown): void {
+    this.reads.close(error);
+  }
+}
+
+/** Returns the user machine's answer, or throws the protocol's `queryFailed` error if its `query` threw. */
+export function answerOf(answer: MemberAnswer<unknown>, errors: ClientErrors): unknown {
+  if (answer.kind === 'answer') return answer.answer;
+  throw errors.create(
+    'queryFailed',
+    `The machine's query threw: ${answer.kind === 'failed' ? answer.message : answer.kind}`,
+  );
+}

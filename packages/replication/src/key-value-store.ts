@@ -1,0 +1,262 @@
+/** A replicated key-value store as its users see it: a handle whose machine is `keyValue()`, by methods. */
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { isTroupeError, type Ticks } from '@troupe/protocol';
+import type {
+  Expectation,
+  KeyValueAnswer,
+  KeyValueChange,
+  KeyValueCommand,
+  KeyValueEntry,
+  KeyValueQuery,
+  KeyValueResult,
+} from '@troupe/state-machine';
+import type { ClientErrors } from './client/client-errors.ts';
+import { checkRequestOptions, type RequestOptions } from './client/request-options.ts';
+import type { Cancel, Scheduler } from './client-host.ts';
+
+/** The options of a handle's `follow`. */
+export interface FollowOptions<Answer> extends RequestOptions {
+  /** Returns true if more may be available already. The query is then repeated without waiting for a change. */
+  readonly hasMore?: (answer: Answer) => boolean;
+}
+
+/** What `KeyValueStore` needs from a handle to replicas that run the `keyValue()` machine. */
+export interface KeyValueReplicas<ReadOptions> {
+  readonly scheduler: Scheduler;
+  /** The length of one tick of log time. */
+  readonly tickMilliseconds: number;
+  propose(command: KeyValueCommand, options?: RequestOptions): Promise<KeyValueResult>;
+  /** Must be linearizable by default. */
+  read(query: KeyValueQuery, options?: ReadOptions | RequestOptions): Promise<KeyValueAnswer>;
+  /** Yields the answer to the query now, and again whenever it may have changed. */
+  follow(query: () => KeyValueQuery, options?: FollowOptions<KeyValueAnswer>): AsyncIterable<KeyValueAnswer>;
+}
+
+/** Keys that begin with `prefix`, from `from` on, up to but without `to`: of those that are given, all hold. */
+export interface KeyRange {
+  readonly prefix?: string;
+  readonly from?: string;
+  readonly to?: string;
+}
+
+export interface PutOptions extends RequestOptions {
+  /** The key goes when this lease ends. Without one it stays, also where it had one: give that again, as its entry says it. */
+  readonly lease?: number | null;
+}
+
+export interface WatchOptions extends KeyRange {
+  /**
+   * The revision to go on from. Default: that of the store, for which it is asked when the loop begins; so a change that is made
+   * meanwhile may be left out. Who must miss none gives that of a `range`, of its first part where it has several, or of a change.
+   */
+  readonly after?: number;
+  readonly signal?: AbortSignal;
+}
+
+const RANGE = ['prefix', 'from', 'to'];
+
+/** Between two looks whether leases must end. @units milliseconds */
+const LEASES_MILLISECONDS = 1_000;
+
+/**
+ * A key-value API over any handle with `propose`, `read` and `follow`. Each protocol exports a subclass with its own error codes.
+ * Every method also throws the errors of the handle's `propose` or `read`.
+ */
+export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOptions> implements Disposable {
+  readonly handle: Handle;
+  private readonly errors: ClientErrors;
+  private readonly pollOptions: ReadOptions;
+  private cancelPoll: Cancel | undefined;
+
+  /**
+   * @param pollOptions the cheapest read options. They are used once a second to check whether any lease exists.
+   * @throws TROUPE_OPTION_INVALID
+   */
+  constructor(handle: Handle, errors: ClientErrors, pollOptions: ReadOptions) {
+    if (typeof (handle as Partial<Handle> | undefined)?.propose !== 'function')
+      throw optionInvalid('the handle of a KeyValueStore', 'what start resolves with (await it)', handle);
+    this.handle = handle;
+    this.errors = errors;
+    this.pollOptions = pollOptions;
+    this.schedulePoll();
+  }
+
+  /** @returns its revision @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  async put(key: string, value: unknown, options: PutOptions = {}): Promise<number> {
+    checkRequestOptions('KeyValueStore.put', options, ['lease']);
+    const { lease, ...its } = options;
+    return (await this.write({ kind: 'put', key, value, lease: lease ?? undefined }, 'put', its)).revision;
+  }
+
+  /** By default linearizable. @throws (rejects) as `read` */
+  async get(key: string, options?: ReadOptions): Promise<KeyValueEntry | null> {
+    return (await this.query({ kind: 'get', key }, 'entry', options)).entry;
+  }
+
+  /** @returns null where there was no such key @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  async delete(key: string, options?: RequestOptions): Promise<number | null> {
+    return (await this.write({ kind: 'delete', key }, 'deleted', options)).revision;
+  }
+
+  /** @returns the revision of the change, or null, and what was found @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  async compareAndSet(
+    key: string,
+    expected: Expectation,
+    value: unknown,
+    options: PutOptions = {},
+  ): Promise<{ readonly revision: number | null; readonly found: KeyValueEntry | null }> {
+    checkRequestOptions('KeyValueStore.compareAndSet', options, ['lease']);
+    const { lease, ...its } = options;
+    return await this.write(
+      { kind: 'compare-and-set', key, expected, value, lease: lease ?? undefined },
+      'compared',
+      its,
+    );
+  }
+
+  /** @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  async compareAndDelete(
+    key: string,
+    expected: Expectation,
+    options?: RequestOptions,
+  ): Promise<{ readonly revision: number | null; readonly found: KeyValueEntry | null }> {
+    return await this.write({ kind: 'compare-and-delete', key, expected }, 'compared', options);
+  }
+
+  /** One part of a range; where it does not end, `next` is where to go on from. @throws (rejects) TROUPE_RAFT_REFUSED; as `read` */
+  async range(
+    range: KeyRange & { readonly limit?: number } = {},
+    options?: ReadOptions,
+  ): Promise<{ readonly entries: readonly KeyValueEntry[]; readonly next: string | null; readonly revision: number }> {
+    mustHaveOnly('KeyValueStore.range', range, [...RANGE, 'limit']);
+    const { from = '', to } = bounds(range);
+    return await this.query({ kind: 'range', from, to, limit: range.limit }, 'range', options);
+  }
+
+  /**
+   * Every change, in order, as it is committed, from a revision on: some member tells when there is more. It goes on whoever
+   * leads, and whoever ends. It ends with its signal, or where the loop over it does.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_COMPACTED; as `read`
+   */
+  async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
+    mustHaveOnly('KeyValueStore.watch', options, [...RANGE, 'after', 'signal']);
+    const { after, signal } = options;
+    const { from, to } = bounds(options);
+    const ending = signal === undefined ? {} : { signal };
+    let seen = after ?? 0;
+    if (after !== 0) {
+      try {
+        const { revision } = await this.query({ kind: 'get', key: '' }, 'entry', ending);
+        seen = after ?? revision;
+        if (seen > revision) throw this.futureRevision(seen, revision);
+      } catch (error) {
+        if (signal?.aborted === true) return;
+        throw error;
+      }
+    }
+    const answers = this.handle.follow(() => ({ kind: 'changes', after: seen, from, to }), {
+      hasMore: (answer) => answer.kind === 'changes' && answer.changes.length > 0,
+      ...ending,
+    });
+    for await (const answer of answers) {
+      if (answer.kind === 'compacted')
+        throw this.errors.create(
+          'compacted',
+          `Cannot watch from revision ${seen}: only the changes since ${answer.oldest} are kept. Read the range again, and watch from the revision of its first page.`,
+          { after: seen, oldest: answer.oldest },
+        );
+      if (answer.kind !== 'changes') throw this.rejected(answer);
+      seen = answer.after;
+      for (const change of answer.changes) {
+        if (signal?.aborted === true) return;
+        yield change;
+      }
+    }
+  }
+
+  /** @returns its id @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  async grantLease(milliseconds: number, options?: RequestOptions): Promise<number> {
+    const ticks = Math.ceil(milliseconds / this.handle.tickMilliseconds) as Ticks;
+    return (await this.write({ kind: 'grant-lease', ticks }, 'lease-granted', options)).lease;
+  }
+
+  /** @throws (rejects) TROUPE_RAFT_REFUSED where it has ended; as `propose` */
+  async renewLease(lease: number, options?: RequestOptions): Promise<void> {
+    await this.write({ kind: 'renew-lease', lease }, 'lease-renewed', options);
+  }
+
+  /** Ends it, and with it its keys. @throws (rejects) as `propose` */
+  async revokeLease(lease: number, options?: RequestOptions): Promise<void> {
+    await this.write({ kind: 'revoke-lease', lease }, 'lease-revoked', options);
+  }
+
+  /** The handle stays open. */
+  [Symbol.dispose](): void {
+    this.cancelPoll?.();
+  }
+
+  /** Log time advances only with commits, so leases in an idle store would never expire without `pass-time`. */
+  private schedulePoll(): void {
+    this.cancelPoll = this.handle.scheduler.after(LEASES_MILLISECONDS, () => {
+      this.schedulePoll();
+      this.passTime().catch((error) => {
+        // A closed handle never reopens, so stop polling even if the store is never disposed of.
+        if (isTroupeError(error, this.errors.codes.closed)) this[Symbol.dispose]();
+      });
+    });
+  }
+
+  private async passTime(): Promise<void> {
+    const { count } = await this.query({ kind: 'leases' }, 'leases', this.pollOptions);
+    if (count > 0) await this.handle.propose({ kind: 'pass-time' });
+  }
+
+  private async write<K extends KeyValueResult['kind']>(
+    command: KeyValueCommand,
+    kind: K,
+    options?: RequestOptions,
+  ): Promise<Extract<KeyValueResult, { kind: K }>> {
+    const result = await this.handle.propose(command, options);
+    if (result.kind !== kind) throw this.rejected(result);
+    return result as Extract<KeyValueResult, { kind: K }>;
+  }
+
+  private async query<K extends KeyValueAnswer['kind']>(
+    query: KeyValueQuery,
+    kind: K,
+    options?: ReadOptions | RequestOptions,
+  ): Promise<Extract<KeyValueAnswer, { kind: K }>> {
+    const answer = await this.handle.read(query, options);
+    if (answer.kind !== kind) throw this.rejected(answer);
+    return answer as Extract<KeyValueAnswer, { kind: K }>;
+  }
+
+  private rejected(got: { readonly kind: string; readonly reason?: string; readonly detail?: string }): Error {
+    const message = got.detail ?? `The key-value machine answered with an unexpected '${got.kind}'.`;
+    return this.errors.create('refused', message, { reason: got.reason ?? got.kind });
+  }
+
+  /** After a restore from an older backup, revisions are reused. A watcher that waited for a later one would miss changes. */
+  private futureRevision(after: number, revision: number): Error {
+    return this.errors.create(
+      'compacted',
+      `Cannot watch from revision ${after}: the store is only at ${revision}. It is a different store, or was restored from an older backup. Read the range again, and watch from the revision of its first page.`,
+      { after, revision },
+    );
+  }
+}
+
+function bounds({ prefix = '', from = '', to }: KeyRange): { from: string; to: string | undefined } {
+  const end = endOf(prefix);
+  return { from: from > prefix ? from : prefix, to: to === undefined || (end !== undefined && end < to) ? end : to };
+}
+
+/** The first key that is above all that begin with the prefix. */
+function endOf(prefix: string): string | undefined {
+  for (let length = prefix.length; length > 0; length--) {
+    const last = prefix.charCodeAt(length - 1);
+    if (last < 0xffff) return prefix.slice(0, length - 1) + String.fromCharCode(last + 1);
+  }
+  return undefined;
+}

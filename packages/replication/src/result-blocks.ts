@@ -1,0 +1,68 @@
+/** Encodes the results of a block of commands compactly for the reply, and decodes them at the client. */
+import type { SessionResult } from '@troupe/state-machine';
+import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
+import type { MemberResult } from './member-machine.ts';
+
+/** The results of one log entry in a reply. A `Float64Array` means that every command was applied and returned a number. */
+export type SentResult = Block | Float64Array | MemberResult<unknown>;
+
+const DONE = 1;
+const OTHER = 0;
+/** Fewer go as they are: memory of its own, on each side, costs more than they do. */
+const BLOCK_RESULTS_MIN = 4;
+const RESULTS_BYTES_MAX = 1 << 26;
+
+/** Has the results of a block go as a block: whoever passes it on need not look at each. */
+export function resultSender(): (result: unknown) => SentResult {
+  const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
+  return (result) => {
+    if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN) return result as SentResult;
+    const numbers = numbersOf(result);
+    if (numbers !== undefined) return numbers;
+    blocks.begin(0, 0);
+    try {
+      for (const each of result as readonly SessionResult<unknown>[])
+        if (!(each.kind === 'done' ? blocks.add(DONE, each.result) : blocks.add(OTHER, each))) return result;
+    } catch {
+      // One that is no data: whoever sends it says so, and to whom.
+      return result;
+    }
+    return blocks.taken();
+  };
+}
+
+function numbersOf(results: readonly SessionResult<unknown>[]): Float64Array | undefined {
+  if (!isNumber(results[0] as SessionResult<unknown>)) return undefined;
+  const numbers = new Float64Array(results.length);
+  for (let at = 0; at < results.length; at++) {
+    const each = results[at] as SessionResult<unknown>;
+    if (!isNumber(each)) return undefined;
+    numbers[at] = each.result;
+  }
+  return numbers;
+}
+
+type DoneNumber = Extract<SessionResult<number>, { kind: 'done' }>;
+const isNumber = (each: SessionResult<unknown>): each is DoneNumber =>
+  each.kind === 'done' && typeof each.result === 'number';
+
+/** A number is of a command that is done, and gave it. */
+export type ReceivedResult = SessionResult<unknown> | number;
+
+/** What blocks of commands gave, as one list. */
+export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => ArrayLike<ReceivedResult> {
+  const blocks = new BlockReader();
+  return (sent) => {
+    if (sent.length === 1 && sent[0] instanceof Float64Array) return sent[0];
+    const results: ReceivedResult[] = [];
+    const take: TakeValue = (kind, value) => {
+      results.push(kind === DONE ? { kind: 'done', result: value } : (value as SessionResult<unknown>));
+    };
+    for (const each of sent) {
+      if (isBlock(each)) blocks.each(each, () => take);
+      else if (each instanceof Float64Array || Array.isArray(each)) for (const result of each) results.push(result);
+      else if (each !== undefined) results.push(each as SessionResult<unknown>);
+    }
+    return results;
+  };
+}

@@ -1,0 +1,119 @@
+/**
+ * Raft's part of the shared client: its request and reply formats, and leader discovery. A subclass supplies the transport, which
+ * is actor refs in production and the simulated network in `npx troupe sim raft`.
+ */
+import { isTroupeError, type NodeId, type TroupeError } from '@troupe/protocol';
+import type { RaftReply, RaftRequest, RaftStatus, ReadConsistency } from '@troupe/raft';
+import {
+  type Attempt,
+  type MemberAnswer,
+  Proposer,
+  type ProposerOptions,
+  Reader,
+  ReplicaGroup,
+  type Scheduler,
+  type SentResult,
+  UNRESPONSIVE_MILLISECONDS,
+} from '@troupe/replication';
+import { clientErrors, rejectionError } from './rejections.ts';
+
+/** What the transport knows about one request. */
+export type Outcome =
+  | { readonly kind: 'replied'; readonly reply: RaftReply }
+  /** The member never saw the request. */
+  | { readonly kind: 'unreached'; readonly error: unknown }
+  /** The request may have taken effect, or may still. */
+  | { readonly kind: 'unknown'; readonly error: unknown };
+
+export type RaftProposer = Proposer<RaftRequest, RaftReply>;
+export type RaftReader = Reader<RaftRequest, RaftReply>;
+
+/** Whether the request or its reply could not be encoded, in which case another member would not help. */
+export function isUnsendable(error: unknown): error is TroupeError {
+  return isTroupeError(error, 'TROUPE_VALUE_REFUSED') || isTroupeError(error, 'TROUPE_FRAME_TOO_LARGE');
+}
+
+/** A Raft cluster as one client sees it. */
+export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
+  /** Members with an unanswered status request from `findLeader`. */
+  private readonly probed = new Set<NodeId>();
+
+  constructor(scheduler: Scheduler) {
+    super(scheduler, clientErrors);
+  }
+
+  /** Delivers a request. Calls `done` once, never synchronously, and at the latest after `timeout` milliseconds. */
+  protected abstract transmit(
+    to: NodeId,
+    request: RaftRequest,
+    timeout: number,
+    done: (outcome: Outcome) => void,
+  ): void;
+
+  send(to: NodeId, request: RaftRequest, timeout: number, done: (attempt: Attempt<RaftReply>) => void): void {
+    this.transmit(to, request, timeout, (outcome) => done(attemptOf(outcome, to)));
+  }
+
+  /** Asks all members concurrently, so that one that hangs does not delay the answer. */
+  findLeader(): void {
+    for (const id of this.ids) {
+      if (this.probed.has(id)) continue;
+      this.probed.add(id);
+      this.transmit(id, { kind: 'status' }, UNRESPONSIVE_MILLISECONDS, (outcome) => {
+        this.probed.delete(id);
+        if (outcome.kind === 'replied' && outcome.reply.kind === 'status') this.onStatus(id, outcome.reply.status);
+      });
+    }
+  }
+
+  /** Creates a proposer with its own session. */
+  proposer(options: ProposerOptions): RaftProposer {
+    const requestOf = (commands: Extract<RaftRequest, { kind: 'propose' }>['commands']): RaftRequest => ({
+      kind: 'propose',
+      commands,
+    });
+    return new Proposer(this, { definedBy: 'defineRaft', requestOf, resultsIn }, options);
+  }
+
+  /** Creates a reader for one consistency level. */
+  reader(consistency: ReadConsistency): RaftReader {
+    const requestOf = (queries: readonly unknown[]): RaftRequest => ({ kind: 'read', queries, consistency });
+    return new Reader(this, { isForAnyMember: consistency === 'stale', requestOf, answersIn });
+  }
+
+  private onStatus(id: NodeId, { leader, term, diskFailure, configuration }: RaftStatus): void {
+    this.reportLeader(leader, term);
+    if (leader !== null) return;
+    const { voters } = configuration;
+    const unknown = voters.filter((voter) => !this.has(voter));
+    if (diskFailure !== null) this.whyNoLeader = { reason: 'disk-failed', detail: `${id}: ${diskFailure}` };
+    else if (2 * unknown.length >= voters.length && voters.length > 0)
+      this.whyNoLeader = {
+        reason: 'not-leader',
+        detail: `a majority of the voters ${voters.join(', ')} must run, but this handle knows nothing of ${unknown.join(', ')}`,
+      };
+  }
+}
+
+function attemptOf(outcome: Outcome, from: NodeId): Attempt<RaftReply> {
+  if (outcome.kind !== 'replied') {
+    const { error } = outcome;
+    if (isUnsendable(error)) return { kind: 'unsendable', error };
+    return { kind: 'failed', cause: error, mayBeDone: outcome.kind === 'unknown', leader: null };
+  }
+  const { reply } = outcome;
+  if (reply.kind === 'refused')
+    return { kind: 'failed', cause: reply, mayBeDone: false, leader: reply.leader, error: rejectionError(reply, from) };
+  if (reply.kind === 'outcome-unknown') return { kind: 'failed', cause: reply, mayBeDone: true, leader: reply.leader };
+  return { kind: 'answered', reply };
+}
+
+function resultsIn(reply: RaftReply): readonly SentResult[] {
+  if (reply.kind === 'committed') return reply.results as readonly SentResult[];
+  throw new TypeError(`A member answered a proposal with '${reply.kind}'.`);
+}
+
+function answersIn(reply: RaftReply): readonly MemberAnswer<unknown>[] {
+  if (reply.kind === 'read') return reply.answers as readonly MemberAnswer<unknown>[];
+  throw new TypeError(`A member answered a read with '${reply.kind}'.`);
+}
