@@ -22,7 +22,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe',
     ...installed,
-    note: 'tell and ask with all defaults: checks, bounded mailboxes, supervision; local messages are a kind and a number',
+    note: 'Troupe with its default options, including value checks, bounded mailboxes and supervision',
     suites: {
       local: local.inc,
       spawn: { ...spawn, ...start },

@@ -68,10 +68,12 @@ function simulationSteps(): Step[] {
     .map((name) => `examples/${name}/simulation.ts`)
     .filter((file) => existsSync(join(ROOT, file)));
   const packaged = listedSteps('simulations', ['npx', 'troupe', 'sim', '--list', '--json'], (listed) => {
-    const { protocols } = JSON.parse(listed) as { readonly protocols: readonly { readonly name: string }[] };
-    return protocols.flatMap(({ name }) => [
+    const { protocols } = JSON.parse(listed) as {
+      readonly protocols: readonly { name: string; explorable: boolean }[];
+    };
+    return protocols.flatMap(({ name, explorable }) => [
       troupeStep('sim', name, '--seeds', '1000', '--seconds', '20'),
-      troupeStep('explore', name),
+      ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });
   return [...packaged, ...files.sort().map((file) => troupeStep('sim', file, '--seeds', '200'))];

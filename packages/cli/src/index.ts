@@ -13,6 +13,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   explore: async () => (await import('./explore.ts')).explore,
   check: async () => (await import('./check.ts')).check,
   raft: async () => (await import('./raft.ts')).raft,
+  pbft: async () => (await import('./pbft.ts')).pbft,
 };
 
 async function help(): Promise<string> {

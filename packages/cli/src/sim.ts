@@ -181,8 +181,12 @@ function writeFiles(words: Words, { name, found, shrunk }: SimulateReport): void
 async function list(json: boolean): Promise<number> {
   const protocols = await Promise.all(
     SIMULATION_NAMES.map(async (name) => {
-      const { bugs } = await loadSimulation(name);
-      return { name, bugs: bugs.map(({ id, what }) => ({ id, what })) };
+      const { simulation, bugs } = await loadSimulation(name);
+      return {
+        name,
+        explorable: simulation.exploration !== undefined,
+        bugs: bugs.map(({ id, what }) => ({ id, what })),
+      };
     }),
   );
   if (json) process.stdout.write(`${JSON.stringify({ protocols })}\n`);

@@ -1,0 +1,74 @@
+/** A key set on disk: `public.json`, and one `NAME.private.json` per replica and client. */
+import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { serviceError } from './errors.ts';
+import { checkKeySet, type KeySet, type NamedKeys } from './keys.ts';
+
+const VERSION = 1;
+const PUBLIC_FILE = 'public.json';
+const PRIVATE_SUFFIX = '.private.json';
+
+/**
+ * Writes a key set into a directory. Private keys are readable by their owner only. It writes all files or none, and
+ * never replaces a file.
+ *
+ * @returns the paths of the files
+ * @throws (rejects) TROUPE_PBFT_KEYS_NOT_WRITTEN, TROUPE_PBFT_KEYS_INVALID, TROUPE_PBFT_KEYS_FOREIGN
+ */
+export async function writeKeys(directory: string, keys: KeySet): Promise<string[]> {
+  checkKeySet(keys);
+  const { replicas, clients, privateKeys } = keys;
+  const written: string[] = [];
+  const write = async (name: string, mode: number, content: object): Promise<void> => {
+    const path = join(directory, name);
+    await using file = await open(path, 'wx', mode);
+    written.push(path);
+    await file.writeFile(`${JSON.stringify({ version: VERSION, ...content }, null, 2)}\n`);
+    await file.sync();
+  };
+  try {
+    await mkdir(directory, { recursive: true });
+    await write(PUBLIC_FILE, 0o644, { replicas, clients });
+    for (const own of privateKeys) await write(own.name + PRIVATE_SUFFIX, 0o600, own);
+    return written;
+  } catch (error) {
+    await Promise.all(written.map((path) => rm(path, { force: true })));
+    const message = `Cannot write keys to ${directory}: ${(error as Error).message}. Choose a new or empty directory.`;
+    throw serviceError('TROUPE_PBFT_KEYS_NOT_WRITTEN', message, { directory }, error);
+  }
+}
+
+/**
+ * Reads the public keys and every private key file in a directory.
+ *
+ * @throws (rejects) TROUPE_PBFT_KEYS_MISSING, TROUPE_PBFT_KEYS_INVALID, TROUPE_PBFT_KEYS_FOREIGN
+ */
+export async function readKeys(directory: string): Promise<KeySet> {
+  const { replicas, clients } = await readKeyFile<KeySet>(join(directory, PUBLIC_FILE));
+  // Hidden files are skipped: archives made on macOS add one beside each file.
+  const files = (await readdir(directory)).filter((file) => file.endsWith(PRIVATE_SUFFIX) && !file.startsWith('.'));
+  const privateKeys: NamedKeys[] = [];
+  for (const file of files.sort()) {
+    const { name, signing, agreement } = await readKeyFile<NamedKeys>(join(directory, file));
+    privateKeys.push({ name, signing, agreement });
+  }
+  const keys = { replicas, clients, privateKeys };
+  checkKeySet(keys);
+  return keys;
+}
+
+async function readKeyFile<T>(path: string): Promise<T> {
+  const text = await readFile(path, 'utf8').catch((error: Error) => {
+    const message = `Cannot read the key file ${path}: ${error.message}. Create keys with: npx troupe pbft keygen`;
+    throw serviceError('TROUPE_PBFT_KEYS_MISSING', message, { path }, error);
+  });
+  try {
+    // trim() also removes a byte order mark.
+    const content = JSON.parse(text.trim()) as T & { readonly version?: unknown };
+    if (content.version === VERSION) return content;
+  } catch {
+    // The parser's message is not passed on, because it may quote a private key.
+  }
+  const message = `${path} is not a PBFT key file of version ${VERSION}. Restore the original file.`;
+  throw serviceError('TROUPE_PBFT_KEYS_INVALID', message, { path });
+}

@@ -1,0 +1,96 @@
+/**
+ * The bytes of operations and results. A handle packs the commands or queries of one turn into one operation, so they
+ * share one signature and one round of agreement. The first byte names the encoding and serves as the format version.
+ *
+ * Replicas compare results byte for byte, so results use the canonical encoding of `plainToBytes`.
+ */
+import { type Block, BlockReader } from '@troupe/replication';
+import { plainFromBytes, plainSize, plainToBytes } from '@troupe/state-machine';
+
+const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4 } as const;
+
+/** The most commands or queries in one operation. Replicas ignore an operation that has more. */
+export const CALLS_PER_OPERATION_MAX = 1_024;
+/** The size limit of all results of one operation. */
+const RESULTS_BYTES_MAX = 16 << 20;
+
+/** Stands in for the result of a call that the machine could not answer. */
+export class Failure {
+  readonly message: string;
+  /** The result fits in a reply by itself, so a query can be repeated in a smaller operation. */
+  readonly isCrowdedOut: boolean;
+
+  constructor(message: string, isCrowdedOut = false) {
+    this.message = message;
+    this.isCrowdedOut = isCrowdedOut;
+  }
+}
+
+export function encodeOperation(block: Block): Uint8Array {
+  if (typeof block !== 'string') return tagged(Encoding.BinaryBlock, new Uint8Array(block));
+  return Buffer.from(String.fromCharCode(Encoding.TextBlock) + block, 'latin1');
+}
+
+const blocks = new BlockReader();
+
+/** Returns the commands or queries of an operation. A malformed operation, which only a faulty client sends, has none. */
+export function decodeOperation(data: Uint8Array): unknown[] {
+  const { buffer, byteOffset, length } = data;
+  if (data[0] !== Encoding.TextBlock && data[0] !== Encoding.BinaryBlock) return [];
+  const block =
+    data[0] === Encoding.TextBlock
+      ? Buffer.from(buffer, byteOffset, length).toString('latin1', 1)
+      : new Uint8Array(data.subarray(1)).buffer;
+  const values: unknown[] = [];
+  const isWhole = blocks.each(block, () => (_number, value) => void values.push(value));
+  return isWhole && values.length <= CALLS_PER_OPERATION_MAX ? values : [];
+}
+
+/** Calls `run` for each value and encodes the results. An exception becomes a `Failure`. */
+export function encodeResults(values: readonly unknown[], run: (value: unknown) => unknown): Uint8Array {
+  const results: unknown[] = [];
+  let bytes = 0;
+  let isNumeric = true;
+  for (const value of values) {
+    let result: unknown;
+    try {
+      result = run(value);
+      if (typeof result === 'number' && !Number.isNaN(result)) {
+        results.push(result);
+        continue;
+      }
+      const size = plainSize(result, RESULTS_BYTES_MAX);
+      if (size === null) result = new Failure('the result is not plain data');
+      else if (bytes + size > RESULTS_BYTES_MAX)
+        result = new Failure(`the results of one request exceed ${RESULTS_BYTES_MAX} bytes`, size <= RESULTS_BYTES_MAX);
+      else {
+        bytes += size;
+        // Encoded now, because the next command may mutate an object that the machine has returned.
+        result = plainToBytes(result);
+      }
+    } catch (error) {
+      result = new Failure(String(error instanceof Error ? error.message : error).slice(0, 1_000));
+    }
+    isNumeric = false;
+    results.push(result instanceof Failure ? [result.message, result.isCrowdedOut] : result);
+  }
+  if (!isNumeric) return tagged(Encoding.Plain, plainToBytes(results));
+  return tagged(Encoding.Numbers, new Uint8Array(new Float64Array(results as number[]).buffer));
+}
+
+/** Returns one value or `Failure` per call. The bytes are trusted, because a correct replica has vouched for them. */
+export function decodeResults(data: Uint8Array): ArrayLike<unknown> {
+  const body = new Uint8Array(data.subarray(1));
+  if (data[0] === Encoding.Numbers) return new Float64Array(body.buffer);
+  return (plainFromBytes(body) as (number | Uint8Array | [string, boolean])[]).map((result) => {
+    if (typeof result === 'number') return result;
+    return Array.isArray(result) ? new Failure(...result) : plainFromBytes(result);
+  });
+}
+
+function tagged(encoding: number, body: Uint8Array): Uint8Array {
+  const bytes = Buffer.allocUnsafe(body.length + 1);
+  bytes[0] = encoding;
+  bytes.set(body, 1);
+  return bytes;
+}

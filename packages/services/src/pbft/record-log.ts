@@ -1,0 +1,90 @@
+/**
+ * A replica's records in one log of `@troupe/storage`, as MessagePack. The log holds a base (the fold of all earlier
+ * records) followed by groups of records. When the groups outgrow the base, a new base replaces everything.
+ *
+ * A base or group is split into entries of bounded size, which are written in one atomic batch. Each entry starts with
+ * two bytes: the format version, and 1 if another entry continues it.
+ */
+import type { Pbft, PbftDurable, PbftRecord } from '@troupe/pbft';
+import { type Core, TroupeError } from '@troupe/protocol';
+import type { LogStore } from '@troupe/storage';
+import { Packr } from 'msgpackr';
+
+const VERSION = 1;
+const ENTRY_BYTES_MAX = 4 << 20;
+/** The groups may take this much more space than the base before the log is compacted. */
+const SLACK_BYTES = 4 << 20;
+
+type Item = { readonly base: PbftDurable } | { readonly records: readonly PbftRecord[] };
+
+const packr = new Packr({ moreTypes: true, copyBuffers: true });
+
+export class RecordLog {
+  private readonly core: Core<Pbft>;
+  private readonly store: LogStore;
+  private readonly slackBytes: number;
+  private baseBytes = 0;
+  private groupBytes = 0;
+
+  constructor(core: Core<Pbft>, store: LogStore, slackBytes: number = SLACK_BYTES) {
+    this.core = core;
+    this.store = store;
+    this.slackBytes = slackBytes;
+  }
+
+  /** Reads and folds the whole log. @throws TROUPE_PBFT_FOREIGN_STORE for an unknown format version */
+  load(): PbftDurable | undefined {
+    const { store } = this;
+    let durable: PbftDurable | undefined;
+    let parts: Uint8Array[] = [];
+    this.groupBytes = 0;
+    for (let index = store.firstIndex; index <= store.lastIndex; ) {
+      for (const entry of store.entries(index, store.lastIndex + 1, ENTRY_BYTES_MAX)) {
+        index++;
+        if (entry[0] !== VERSION) throw unknownVersion(entry[0]);
+        parts.push(entry.subarray(2));
+        if (entry[1] === 1) continue;
+        const bytes = Buffer.concat(parts);
+        parts = [];
+        const item = packr.unpack(bytes) as Item;
+        if ('base' in item) this.baseBytes = bytes.length;
+        else this.groupBytes += bytes.length;
+        durable = 'base' in item ? item.base : this.fold(durable, item.records);
+      }
+    }
+    return durable;
+  }
+
+  /** Writes the records atomically. They are durable after the volume's next sync. */
+  append(records: readonly PbftRecord[]): void {
+    const from = this.store.lastIndex + 1;
+    if (this.groupBytes <= this.baseBytes + this.slackBytes) {
+      const bytes = packr.pack({ records });
+      this.store.write({ append: { from, entries: entriesOf(bytes) } });
+      this.groupBytes += bytes.length;
+      return;
+    }
+    const bytes = packr.pack({ base: this.fold(this.load(), records) });
+    this.store.write({ compact: from, append: { from, entries: entriesOf(bytes) } });
+    this.baseBytes = bytes.length;
+    this.groupBytes = 0;
+  }
+
+  private fold(durable: PbftDurable | undefined, records: readonly PbftRecord[]): PbftDurable | undefined {
+    return records.reduce((folded, record) => this.core.fold?.(folded, record), durable);
+  }
+}
+
+function entriesOf(bytes: Uint8Array): Uint8Array[] {
+  const entries: Uint8Array[] = [];
+  for (let at = 0; at < bytes.length; at += ENTRY_BYTES_MAX) {
+    const end = at + ENTRY_BYTES_MAX;
+    entries.push(Buffer.concat([Uint8Array.of(VERSION, end < bytes.length ? 1 : 0), bytes.subarray(at, end)]));
+  }
+  return entries;
+}
+
+function unknownVersion(version: number | undefined): Error {
+  const message = `The store has format version ${version}, and this release reads version ${VERSION}. Upgrade Troupe.`;
+  return new TroupeError('TROUPE_PBFT_FOREIGN_STORE', message, { data: { version } });
+}
