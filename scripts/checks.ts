@@ -1,6 +1,7 @@
 /** The checks of `npm run verify`, by name. They write only temporary files, below `dist/`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { checkExamples } from './docstring-examples.ts';
 import { checkErrorCodes, ERROR_DOCS_PATH, readErrorCodes, renderErrorDocs } from './error-codes.ts';
 import type { Finding } from './finding.ts';
 import { checkHygiene, readCommitted } from './hygiene.ts';
@@ -41,6 +42,7 @@ export const CHECKS: readonly Check[] = [
   { name: 'manifests', find: findManifests },
   { name: 'errors', find: findErrors },
   { name: 'snippets', find: () => checkSnippets(readUtf8().filter(({ path }) => path.endsWith('.md'))) },
+  { name: 'examples', find: () => checkExamples(readPackages()) },
   { name: 'links', find: () => checkLinks(readUtf8()) },
   { name: 'hygiene', find: () => checkHygiene(readCommitted()) },
   { name: 'tests', commands: [['vitest', 'run']] },

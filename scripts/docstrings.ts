@@ -34,7 +34,7 @@ export function entriesOf({ id, manifest }: Package): [specifier: string, path: 
 }
 
 /** Follows imports and re-exports to the declaration behind each exported name. */
-class ExportReader {
+export class ExportReader {
   readonly #sources: ReadonlyMap<string, string>;
   readonly #entries: ReadonlyMap<string, string>;
   readonly #exports = new Map<string, Map<string, Declaration>>();

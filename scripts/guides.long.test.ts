@@ -11,6 +11,7 @@ it.each([
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],
+  ['docs/guides/raft.md', 'actors.ts', ['1']],
   ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
   ['docs/guides/writing-a-protocol.md', 'mutex-check.ts', []],
   ['docs/guides/writing-a-protocol.md', 'main.ts', ['a has entered', 'b has entered']],

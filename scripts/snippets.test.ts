@@ -16,7 +16,7 @@ describe('snippets', () => {
     expect(only?.name).toBe('counter.ts');
   });
 
-  it('go on where a block says so', () => {
+  it('continue in a block with that marker', () => {
     const [only, ...rest] = readSnippets(
       document(`${FENCE}ts`, 'const a = 1;', FENCE, '', `${FENCE}ts continues`, 'a;', FENCE),
     );
@@ -30,12 +30,12 @@ describe('snippets', () => {
     );
   });
 
-  it('are not taken for right where the compiler was killed', () => {
+  it('fail the check if the compiler was killed', () => {
     expect(readDiagnostics('', new Map())).toEqual([]);
     expect(readDiagnostics('Command failed: tsc -p dist/snippets', new Map())).toHaveLength(1);
   });
 
-  it('must compile; an error has the place of the document', async () => {
+  it('report compiler errors at their line in the document', async () => {
     const good = document(
       `${FENCE}ts`,
       '// counter.ts',

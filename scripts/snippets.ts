@@ -1,7 +1,7 @@
 /**
- * Every `ts` block of every README is a module that must compile. A first line `// name.ts` names the module, so that
- * another block of the same document imports it; `ts continues` goes on with the block before it. Blocks are written
- * below `dist/`, each line at its line of the document, so that an error's place is the document's.
+ * Compiles every `ts` block in the Markdown as a module. A first line `// name.ts` names the module, so that other blocks
+ * of the document can import it, and `ts continues` extends the previous block. Blocks are written below `dist/` at their
+ * original line numbers, so that errors point into the document.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import type { Finding } from './finding.ts';
 import { ROOT, type SourceFile } from './workspace.ts';
 
 const FOLDER = 'dist/snippets';
-/** From a folder like that one to the options that all sources are checked with. */
+/** The workspace's compiler options, relative to a folder in `dist/`. */
 const BASE = '../../tsconfig.check.json';
 
 export interface Snippet {
@@ -50,8 +50,11 @@ export function readSnippets({ path: document, text }: SourceFile): Snippet[] {
   });
 }
 
-export async function checkSnippets(documents: readonly SourceFile[], folder: string = FOLDER): Promise<Finding[]> {
-  const snippets = documents.flatMap(readSnippets);
+export function checkSnippets(documents: readonly SourceFile[], folder: string = FOLDER): Promise<Finding[]> {
+  return compileSnippets(documents.flatMap(readSnippets), folder);
+}
+
+export async function compileSnippets(snippets: readonly Snippet[], folder: string): Promise<Finding[]> {
   const places = new Map<string, string>();
   const findings: Finding[] = [];
   rmSync(join(ROOT, folder), { recursive: true, force: true });
@@ -86,12 +89,12 @@ async function compile(folder: string): Promise<string> {
 }
 
 /**
- * Errors of the packages themselves are left to the check of their types.
+ * Returns the compiler's errors in snippets. Errors in the packages are left to the `types` check.
  *
- * @param output of a compiler that failed; empty where it did not
+ * @param output the compiler's output, or an empty string if it succeeded
  */
 export function readDiagnostics(output: string, places: ReadonlyMap<string, string>): Finding[] {
-  // It was killed, or is missing: then nothing has been looked at.
+  // The compiler was killed or is missing, so nothing was checked.
   if (output !== '' && !/error TS\d+/.test(output)) return [{ path: 'snippets', problem: `not compiled: ${output}` }];
   return output.split('\n').flatMap((text) => {
     const [, file, line, problem = ''] = /^(.+?)\((\d+),\d+\): error (.*)$/.exec(text) ?? [];

@@ -1,5 +1,5 @@
 /** The VitePress configuration. The sidebar follows the headings and links of `docs/README.md`. */
-import { linksOf } from '../markdown.ts';
+import { linksOf, slugOf } from '../markdown.ts';
 
 /** Returns the path of a repository file among the site's pages. */
 export function pagePathOf(path: string): string {
@@ -25,18 +25,18 @@ export function siteConfig(contents: string, entryPoints: readonly string[]): st
     sidebar: { '/api/': api, '/': manual },
     outline: [2, 3],
   };
-  return `import { slugOf } from '../../../../scripts/markdown.ts';
-
-export default {
+  return `export default {
   title: 'Troupe',
   description: 'Actors for TypeScript on every core, and distributed protocols you can trust.',
   outDir: '../html',
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  vite: { build: { chunkSizeWarningLimit: 10_000 } },
   themeConfig: ${JSON.stringify(themeConfig)},
   // Pages are plain Markdown with GitHub's anchors. Angle brackets and braces in them are text, not Vue templates.
   markdown: {
     html: false,
     attrs: { disable: true },
-    anchor: { slugify: slugOf },
+    anchor: { slugify: ${slugOf} },
     config(md) {
       for (const rule of ['text', 'code_inline']) {
         const render = md.renderer.rules[rule];
