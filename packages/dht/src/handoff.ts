@@ -32,6 +32,7 @@ export function handOff(step: Step): void {
     const { keys, entries } = takeChunk(entriesOf(store, partition), settings.chunkBytes);
     state.handoff = { id, keys, entries, waiting: holders, sentAt: now };
     for (const to of holders) send(step, to, { kind: 'handoff', id, keys, entries });
+    if (step.rules.mayDeleteHint(holders)) deleteHints(state, state.handoff);
     return;
   }
 }
@@ -47,6 +48,11 @@ export function onHandedOff(step: Step, from: NodeId, { id }: BodyOf<'handed-off
   if (handoff?.id !== id) return;
   handoff.waiting = handoff.waiting.filter((member) => member !== from);
   if (!rules.mayDeleteHint(handoff.waiting)) return;
+  deleteHints(state, handoff);
+  handOff(step);
+}
+
+function deleteHints(state: DhtState, handoff: Entries): void {
   for (const [i, key] of handoff.keys.entries()) {
     // A hint that has changed since it was sent needs another handoff.
     const stored = getEntry(state.store, key);
@@ -55,7 +61,6 @@ export function onHandedOff(step: Step, from: NodeId, { id }: BodyOf<'handed-off
     state.counters.hintsDelivered++;
   }
   state.handoff = null;
-  handOff(step);
 }
 
 /** Takes entries until they reach `bytesMax`. */

@@ -4,7 +4,7 @@ import { restartBatches } from './coordinator.ts';
 import { countHints } from './handoff.ts';
 import { metaChanged, removeKey, send, sendWhenDurable } from './journal.ts';
 import { entriesOf } from './merkle-store.ts';
-import { placementOf } from './placement.ts';
+import { placementOf, type Replicas } from './placement.ts';
 import { activeMembers, findMember, isLeaving, type Ring, type RingCommand } from './ring.ts';
 import type { Step, Transfer, View } from './state.ts';
 import { abortJobs, progressOf, sourcesOf, startJob } from './sync.ts';
@@ -44,14 +44,18 @@ export function adoptRing(step: Step, ring: Ring): void {
 
 /**
  * A new owner pulls from every old owner, because a write with W = 1 may be on any one of them. An owner that stays also
- * pulls, because it may have missed a write that only a leaving owner has.
+ * pulls, because it may have missed a write that only a leaving owner has. After a data loss all partitions are
+ * compared, because the lost member may have held hints for any of them.
  */
 export function enterEpoch(step: Step): void {
   const { state, out, now } = step;
-  const sources = state.view.me === null ? [] : sourcesOf(state, ({ next }) => next?.includes(state.self) === true);
+  const { me, ring } = state.view;
+  const wants = ({ owners, next }: Replicas): boolean =>
+    (next ?? (ring.lost.length > 0 ? owners : [])).includes(state.self);
+  const sources = me === null ? [] : sourcesOf(state, wants);
   state.transfer = newTransfer(sources.reduce((sum, { partitions }) => sum + partitions.length, 0));
   state.due.proposal = now;
-  out.indicate({ kind: 'ring', ring: state.view.ring, transfer: progressOf(state) });
+  out.indicate({ kind: 'ring', ring, transfer: progressOf(state) });
   if (sources.length > 0) startJob(step, 'transfer', sources, null);
   advanceTransition(step);
 }

@@ -1,5 +1,4 @@
-/** For simulations: the core with replaceable decisions, and read access to a member's entries. */
+/** For simulations that inject bugs: the core with replaceable decisions. */
 export { dhtWith } from '../dht.ts';
-export { mergeEntries, STAMPS_PER_TICK, valuesOf } from '../entry.ts';
-export { getEntry } from '../merkle-store.ts';
+export { STAMPS_PER_TICK } from '../entry.ts';
 export { RULES, type Rules } from '../rules.ts';

@@ -1,0 +1,39 @@
+/**
+ * Known defects of Dynamo-style stores, which the simulation must find. Numbers 5, 6 and 14 concern pure functions and
+ * have direct tests in `@troupe/hash-ring` and `@troupe/dht`.
+ */
+import type { Column } from '@troupe/dht';
+import { dhtWith, RULES, type Rules, STAMPS_PER_TICK } from '@troupe/dht/testing';
+import type { InjectedBug } from '@troupe/sim';
+import { type Node, nodeOf } from './dht/node.ts';
+import type { DhtObserved } from './dht/observer.ts';
+
+export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
+  bug('dht-1', 'tombstones are purged although one member has not acknowledged them', {
+    isPurgePhaseComplete: (waiting) => waiting.length <= 1,
+  }),
+  bug('dht-2', 'a late hint overwrites newer data', { applyHint: (_, hint) => hint }),
+  bug('dht-3', 'a member leaves the ring with undelivered hints', { mayEndTransition: () => true }),
+  bug('dht-4', 'operations bypass a new owner while it bootstraps', { nextOwners: () => null }),
+  bug('dht-7', 'hints count toward a strict quorum', { countsFallbacks: () => true }),
+  bug('dht-8', 'the last writer is decided by the physical clock', { stamp: (_, now) => now * STAMPS_PER_TICK }),
+  bug('dht-9', 'a put does not replace the versions that its writer has read', { replacedBy: () => [] }),
+  bug('dht-10', 'a write that timed out is reported as having had no effect', { mayHaveEffect: () => false }),
+  bug('dht-11', 'a hint is deleted as soon as it is sent', { mayDeleteHint: () => true }),
+  bug('dht-12', 'members exchange data although they disagree on the ring', { acceptsEpoch: () => true }),
+  bug('dht-13', 'the version counter of a key restarts under the same actor after a purge', {
+    newActor: (self) => self,
+  }),
+  bug('dht-15', 'a read prunes superseded entries from the version vector', {
+    mergeAnswer: (merged, answer) => {
+      if (typeof answer[0] === 'number') return RULES.mergeAnswer(merged, answer);
+      const live = (answer as readonly Column[]).filter(([, , values]) => values.length > 0);
+      return RULES.mergeAnswer(merged, live.length > 0 ? live : answer);
+    },
+  }),
+  bug('dht-16', 'a member that has lost its data serves before it is refilled', { hasLostData: () => false }),
+];
+
+function bug(id: string, what: string, rules: Partial<Rules>): InjectedBug<Node, DhtObserved> {
+  return { id, what, inject: (simulation) => ({ ...simulation, core: nodeOf(dhtWith({ ...RULES, ...rules })) }) };
+}
