@@ -15,13 +15,17 @@ function replyWith(result: Result, { operations }: BatchRequest): BatchOutcome {
 }
 
 /** A client whose members all answer as `answer` decides, under virtual time. */
-function scripted(answer: (request: BatchRequest, now: number) => BatchOutcome, options?: DhtClientOptions) {
+function scripted(
+  answer: (request: BatchRequest, now: number) => BatchOutcome,
+  options?: DhtClientOptions,
+  first = ring,
+) {
   const events: { at: number; action: () => void }[] = [];
   const sent: { member: string; request: BatchRequest }[] = [];
   let now = 0;
   const after = (ticks: number, action: () => void): void => void events.push({ at: now + ticks, action });
   const client = new DhtClient(
-    ring,
+    first,
     {
       now: () => now,
       after,
@@ -68,6 +72,23 @@ it('retries a read on every member, but never repeats a write that may have take
   expect(run([PUT, GET])).toMatchObject([{ code: 'TROUPE_DHT_OUTCOME_UNKNOWN' }, { code: 'TROUPE_DHT_UNAVAILABLE' }]);
   expect(sent.map(({ request }) => request.operations)).toEqual([[PUT, GET], [GET], [GET]]);
   expect(new Set(sent.map(({ member }) => member)).size).toBe(3);
+});
+
+it('reports the rejection of a reachable member rather than the silence of the others', () => {
+  const { run } = scripted((request, now) => (now === 1 ? replyWith(PARTITIONED, request) : 'not-sent'));
+  expect(run([PUT])).toEqual([PARTITIONED]);
+});
+
+it('deletes the siblings that it has read if the caller gives no context', () => {
+  const context = [['a/1', 2]] as const;
+  const answer = (request: BatchRequest): BatchOutcome =>
+    replyWith(
+      request.operations[0]?.kind === 'get' ? { kind: 'read', values: ['v'], context } : { kind: 'written' },
+      request,
+    );
+  const { sent, run } = scripted(answer, {}, createRing({ store: 's', conflicts: 'siblings' }, ['a']));
+  expect(run([{ kind: 'delete', key: 'k' }])).toEqual([{ kind: 'written' }]);
+  expect(sent.map(({ request }) => request.operations)).toEqual([[GET], [{ kind: 'delete', key: 'k', context }]]);
 });
 
 it('waits for a partition to heal until the deadline or until the caller gives up', () => {

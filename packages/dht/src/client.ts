@@ -51,6 +51,8 @@ interface Call {
   readonly startedAt: number;
   /** The members that have failed this call in the current round. */
   tried: readonly NodeId[];
+  /** The first rejection by a member. It explains a failure better than a later member's silence. */
+  rejection: Failure | undefined;
 }
 
 const BATCH_LENGTH_MAX = 256;
@@ -135,7 +137,7 @@ export class DhtClient {
       this.submit({ ...operation, kind: 'get' }, deleteWhatWasRead, isAbandoned);
     } else {
       this.#scheduleFlush();
-      this.#queue.push({ operation, done, isAbandoned, startedAt: this.#queuedAt, tried: NONE });
+      this.#queue.push({ operation, done, isAbandoned, startedAt: this.#queuedAt, tried: NONE, rejection: undefined });
     }
   }
 
@@ -191,21 +193,27 @@ export class DhtClient {
       }
       if (reply.token > this.#token) this.#token = reply.token;
       if (reply.ring !== null) this.adopt(reply.ring);
-      for (let i = 0; i < calls.length; i++) this.#settle(calls[i] as Call, member, reply.results[i] as Result);
+      for (let i = 0; i < calls.length; i++) {
+        const call = calls[i] as Call;
+        const result = reply.results[i] as Result;
+        if (result.kind === 'failed') call.rejection ??= result;
+        this.#settle(call, member, result);
+      }
     });
   }
 
   #settle(call: Call, member: NodeId, result: Result): void {
     if (result.kind !== 'failed' || !isTransient(result)) return call.done(result);
+    const giveUp = (): void => call.done(call.rejection ?? result);
     const retry = (): void => {
-      if (call.isAbandoned?.()) return call.done(result);
+      if (call.isAbandoned?.()) return giveUp();
       this.#scheduleFlush();
       this.#queue.push(call);
     };
     call.tried = [...call.tried, member];
     if (call.tried.length < Math.min(ATTEMPTS_MAX, this.#members.length)) return retry();
     const { partitionStrategy, waitTicks = 30_000 } = this.#options;
-    if (partitionStrategy !== 'wait' || this.#host.now() - call.startedAt >= waitTicks) return call.done(result);
+    if (partitionStrategy !== 'wait' || this.#host.now() - call.startedAt >= waitTicks) return giveUp();
     call.tried = NONE;
     this.#host.after(this.#retryTicks, retry);
   }

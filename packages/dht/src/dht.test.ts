@@ -222,6 +222,20 @@ describe('ring changes', () => {
     expectOnOwnersOnly(cluster, 100);
   });
 
+  it('does not let a member leave before it has delivered its hints (dht-3)', () => {
+    const cluster = new Cluster();
+    const { owners, fallbacks } = cluster.replicasOf('a');
+    const fallback = fallbacks[0] as NodeId;
+    cluster.ask(fallback, { kind: 'suspect', members: owners });
+    expect(cluster.one(fallback, put('a', '1', { w: 1, n: 1 }))).toEqual({ kind: 'written' });
+    cluster.command({ kind: 'leave', id: fallback });
+    cluster.run(300);
+    expect(cluster.status(fallback)).toMatchObject({ role: 'leaving', hints: 1 });
+    cluster.isolate();
+    cluster.settle();
+    expect(owners.map((id) => cluster.stored(id, 'a'))).toEqual([['1'], ['1'], ['1']]);
+  });
+
   it('discards the records of a removed member that is added again', () => {
     const cluster = filled(new Cluster({ members: 3, settings: { purgeTicks: 20 } }), 1);
     cluster.network.crash('n3' as NodeId);

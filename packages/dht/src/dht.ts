@@ -128,11 +128,11 @@ function dispatch(step: Step, event: Event<Dht>): void {
 }
 
 function onStart(step: Step, restarted: boolean): void {
-  const { state, out, now, rules } = step;
+  const { state, out, now } = step;
   const { self, boot, settings } = state;
   state.writer = (hashKey(`${self}@${now}`) + out.choose('writer', WRITERS)) % WRITERS;
   state.nextId = state.writer * IDS_PER_WRITER;
-  if (rules.hasLostData(restarted || boot.restarted, boot.hasRecords)) {
+  if ((restarted || boot.restarted) && !boot.hasRecords) {
     state.incarnation = state.writer + 1;
     state.view = viewOf(state.view.ring, self, state.incarnation);
   }

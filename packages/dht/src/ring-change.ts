@@ -50,8 +50,8 @@ export function adoptRing(step: Step, ring: Ring): void {
 export function enterEpoch(step: Step): void {
   const { state, out, now } = step;
   const { me, ring } = state.view;
-  const wants = ({ owners, next }: Replicas): boolean =>
-    (next ?? (ring.lost.length > 0 ? owners : [])).includes(state.self);
+  const wants = (replicas: Replicas): boolean =>
+    step.rules.pullers(replicas, ring.lost.length > 0).includes(state.self);
   const sources = me === null ? [] : sourcesOf(state, wants);
   state.transfer = newTransfer(sources.reduce((sum, { partitions }) => sum + partitions.length, 0));
   state.due.proposal = now;
@@ -62,7 +62,7 @@ export function enterEpoch(step: Step): void {
 
 /** Proposes `rejoin` if this member has lost its data, or `ready` once its part of the transition is complete. */
 export function advanceTransition(step: Step): void {
-  const { state, rules } = step;
+  const { state } = step;
   const { self, view, transfer, incarnation } = state;
   if (view.me === null) {
     const listed = findMember(activeMembers(view.ring), self);
@@ -73,7 +73,7 @@ export function advanceTransition(step: Step): void {
   // A leaving member admits no operations, and finishes the ones that it has.
   if (isLeaving(view.ring, self) && state.batches.size > 0) return;
   if (transfer.isReady) propose(step, { kind: 'ready', id: self, epoch: view.ring.epoch });
-  else if (rules.mayEndTransition(countHints(state))) sendWhenDurable(step, self, { kind: 'transferred' });
+  else if (countHints(state) === 0) sendWhenDurable(step, self, { kind: 'transferred' });
 }
 
 export function onTransferred(step: Step): void {
@@ -91,12 +91,13 @@ function propose({ state, out, now }: Step, command: RingCommand): void {
  * An old owner drops a partition once the transition has ended, because every new owner has pulled it. A member that was
  * out of the ring drops everything, because purges have not waited for it and its entries could undo deletes.
  */
-function dropPartitions({ state }: Step, before: View): void {
+function dropPartitions({ state, rules }: Step, before: View): void {
   const { view, store, self } = state;
   const wasOutside = view.me?.since !== before.me?.since;
   const hasSettled = view.ring.transitions > before.ring.transitions;
   for (const [partition, { owners }] of before.placement.entries()) {
-    if (!wasOutside && !(hasSettled && owners.includes(self) && !view.holds[partition])) continue;
+    const isHandedOver = !view.holds[partition] && rules.dropsPartition(owners.includes(self), hasSettled);
+    if (!wasOutside && !isHandedOver) continue;
     for (const [key] of entriesOf(store, partition)) removeKey(state, key);
   }
 }

@@ -11,8 +11,8 @@ export interface Rules {
   isPurgePhaseComplete(waiting: readonly NodeId[]): boolean;
   /** The entry that an owner stores when it receives a hint. */
   applyHint(ours: Entry | null, hint: Entry): Entry;
-  /** Whether a transition may end while this member holds this many hints. */
-  mayEndTransition(hints: number): boolean;
+  /** Whether a ring change drops the entries of a partition that this member does not hold in the new ring. */
+  dropsPartition(wasOwner: boolean, hasSettled: boolean): boolean;
   /** The new owners that an operation must reach during a transition. */
   nextOwners(replicas: Replicas): readonly NodeId[] | null;
   /** Whether acknowledgements from fallbacks count toward a write's quorum. */
@@ -31,15 +31,15 @@ export interface Rules {
   newActor(prefix: string, id: number): string;
   /** Adds a replica's answer to the result of a read. */
   mergeAnswer(merged: Entry | null, answer: Entry): Entry;
-  /** Whether a member must be refilled before it serves. */
-  hasLostData(restarted: boolean, hasRecords: boolean): boolean;
+  /** The members that must pull a partition before a transition ends. */
+  pullers(replicas: Replicas, hasLostData: boolean): readonly NodeId[];
 }
 
 /** The correct decisions. */
 export const RULES: Rules = {
   isPurgePhaseComplete: (waiting) => waiting.length === 0,
   applyHint: mergeEntries,
-  mayEndTransition: (hints) => hints === 0,
+  dropsPartition: (wasOwner, hasSettled) => wasOwner && hasSettled,
   nextOwners: ({ next }) => next,
   countsFallbacks: ({ isSloppy }) => isSloppy,
   stamp: (clock, now) => Math.max(clock + 1, now * STAMPS_PER_TICK),
@@ -49,5 +49,5 @@ export const RULES: Rules = {
   acceptsEpoch: (theirs, ours) => theirs === ours,
   newActor: (prefix, id) => `${prefix}/${id.toString(36)}`,
   mergeAnswer: mergeEntries,
-  hasLostData: (restarted, hasRecords) => restarted && !hasRecords,
+  pullers: ({ owners, next }, hasLostData) => next ?? (hasLostData ? owners : []),
 };

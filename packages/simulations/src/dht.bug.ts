@@ -13,14 +13,16 @@ export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
     isPurgePhaseComplete: (waiting) => waiting.length <= 1,
   }),
   bug('dht-2', 'a late hint overwrites newer data', { applyHint: (_, hint) => hint }),
-  bug('dht-3', 'a member leaves the ring with undelivered hints', { mayEndTransition: () => true }),
+  bug('dht-3', 'hints are dropped when the ring changes', { dropsPartition: () => true }),
   bug('dht-4', 'operations bypass a new owner while it bootstraps', { nextOwners: () => null }),
   bug('dht-7', 'hints count toward a strict quorum', { countsFallbacks: () => true }),
   bug('dht-8', 'the last writer is decided by the physical clock', { stamp: (_, now) => now * STAMPS_PER_TICK }),
   bug('dht-9', 'a put does not replace the versions that its writer has read', { replacedBy: () => [] }),
   bug('dht-10', 'a write that timed out is reported as having had no effect', { mayHaveEffect: () => false }),
   bug('dht-11', 'a hint is deleted as soon as it is sent', { mayDeleteHint: () => true }),
-  bug('dht-12', 'members exchange data although they disagree on the ring', { acceptsEpoch: () => true }),
+  bug('dht-12', 'replicas serve a coordinator whose ring is out of date', {
+    acceptsEpoch: (theirs, ours) => theirs <= ours,
+  }),
   bug('dht-13', 'the version counter of a key restarts under the same actor after a purge', {
     newActor: (self) => self,
   }),
@@ -31,7 +33,9 @@ export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
       return RULES.mergeAnswer(merged, live.length > 0 ? live : answer);
     },
   }),
-  bug('dht-16', 'a member that has lost its data serves before it is refilled', { hasLostData: () => false }),
+  bug('dht-16', 'a member that has lost its data serves again without being refilled', {
+    pullers: ({ next }, hasLostData) => (hasLostData ? [] : (next ?? [])),
+  }),
 ];
 
 function bug(id: string, what: string, rules: Partial<Rules>): InjectedBug<Node, DhtObserved> {
