@@ -1,8 +1,9 @@
 /**
- * An actor's own timers: by name, cancelled with the incarnation that set them; what fires is a message to the actor like any other.
+ * An actor's timers. Each has a name and is cancelled when the incarnation that set it ends. A timer that fires sends
+ * the actor an ordinary message.
  *
- * But one that waits when its timer is cancelled is not handled, as in OTP's gen_statem: an actor that was busy when its time-out
- * fired, and then set it anew, does not hear of the old one.
+ * As in OTP's gen_statem, cancelling a timer also discards its message if that is still in the mailbox. So an actor
+ * that was busy when a timeout fired, and then reset the timer, does not receive the stale timeout.
  */
 
 import type { Postmark } from './causal/postmark.ts';
@@ -13,27 +14,28 @@ import { optionInvalid } from './option.ts';
 import { kindIndex } from './send.ts';
 import type { Timer } from './timers.ts';
 
+/** Options of `ctx.after` and `ctx.every`. */
 export interface TimerOptions {
-  /** Setting another timer of this name cancels the first. */
+  /** The timer's name, for `ctx.cancelTimer`. Setting another timer with the same name cancels this one. */
   readonly name?: string;
 }
 
 interface TimerOrder {
   readonly name: string;
   readonly delay: Milliseconds;
-  /** Undefined: it fires once. */
+  /** Undefined for a one-shot timer. */
   readonly period: Milliseconds | undefined;
   readonly kind: string;
   readonly payload: unknown;
 }
 
-/** One that is set: what is to be known of it besides when it fires. One that fires once stays until that is handled. */
+/** An active timer. A one-shot timer stays active until its message is handled. */
 export interface ActorTimer {
   timer: Timer;
   readonly period: Milliseconds | undefined;
   readonly kind: number;
   readonly payload: unknown;
-  /** What it told last waits in the mailbox. */
+  /** Whether the timer's latest message is still in the mailbox. */
   isWaiting: boolean;
 }
 
@@ -44,13 +46,13 @@ export function setTimer(cell: Cell, { name, delay, period, kind, payload }: Tim
   if (typeof delay !== 'number' || !(delay >= 0)) throw optionInvalid('the delay of a timer', '0 ms or more', delay);
   const index = kindIndex(cell.ref, 'tell', kind);
   const value = cell.kernel.copy(payload, 'payload');
-  // Each beat has a copy of this one: so what it shares must be data as well.
+  // A periodic timer copies the payload each time it fires, so check now that any `share`d parts can be copied too.
   if (period !== undefined) cell.kernel.copy(value, 'payload');
   cancelTimer(cell, name);
   armTimer(cell, name, cell.kernel.timers.now() + delay, period, index, value);
 }
 
-/** The payload is the timer's own. */
+/** Starts a timer without validating it. The caller must already have copied the payload. */
 export function armTimer(
   cell: Cell,
   name: string,
@@ -64,28 +66,30 @@ export function armTimer(
   const fire = (): void => {
     cell.record();
     kernel.causality?.recorder?.timer(cell, kind);
-    if (period !== undefined) own.timer = kernel.timers.set(nextBeat(own.timer.at, period, kernel.timers.now()), fire);
+    if (period !== undefined) own.timer = kernel.timers.set(nextDue(own.timer.at, period, kernel.timers.now()), fire);
     const value = period === undefined ? payload : kernel.copy(payload, 'payload');
     const rule = cell.isFull ? cell.mailbox.rules[kind] : undefined;
-    // Nobody waits for a beat, so nothing else would bound them; what was set once is bounded by who set it.
+    // A periodic timer cannot be paused by backpressure, so drop its message. A one-shot timer adds only one message.
     if (period !== undefined && rule === 'block')
       return kernel.deadLetters.add(cell.ref, kind, value, 'overflow', cell);
-    const beat = new Beat(cell, kind, name, own);
-    // It may take the place of what another has told, and then stands for that too: it can't be taken back.
-    if (rule === 'coalesce') beat.end();
-    kernel.current.as(cell, () => kernel.tellUnattended(cell, kind | HELD, value, beat));
+    const message = new TimerMessage(cell, kind, name, own);
+    // A coalesced message may replace another sender's message, so cancelling the timer must not discard it.
+    if (rule === 'coalesce') message.end();
+    kernel.current.as(cell, () => kernel.tellUnattended(cell, kind | HELD, value, message));
   };
   const own: ActorTimer = { timer: kernel.timers.set(at, fire), period, kind, payload, isWaiting: false };
   timers.set(name, own);
 }
 
-/** What a timer has told its actor. */
-export class Beat extends Held {
+/** The message that a timer sends when it fires. */
+export class TimerMessage extends Held {
   override postmark: Postmark | undefined;
   private readonly cell: Cell;
   private readonly name: string;
   private readonly timer: ActorTimer;
-  /** No handler has begun, and one may. One that was put aside is the actor's own matter. */
+  /**
+   * True until the handler starts or the message is dropped. Cancelling the timer does not discard a stashed message.
+   */
   isWaiting = true;
 
   constructor(cell: Cell, kind: number, name: string, timer: ActorTimer) {
@@ -117,7 +121,7 @@ export class Beat extends Held {
   }
 }
 
-/** @returns whether there was such a timer, or what it told still waited */
+/** @returns whether the timer was active, which includes a fired timer whose message is still in the mailbox */
 export function cancelTimer(cell: Cell, name: string): boolean {
   const timers = cell.more?.timers;
   const timer = timers?.get(name);
@@ -134,6 +138,6 @@ export function cancelTimers(cell: Cell): void {
   timers.clear();
 }
 
-/** The first beat of the period after now, counted from `at`: periods that were missed are skipped. */
-const nextBeat = (at: Milliseconds, period: Milliseconds, now: Milliseconds): Milliseconds =>
+/** The first time after `now` that is a multiple of `period` from `at`. Missed periods are skipped. */
+const nextDue = (at: Milliseconds, period: Milliseconds, now: Milliseconds): Milliseconds =>
   at + (Math.floor((now - at) / period) + 1) * period;

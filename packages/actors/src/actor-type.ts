@@ -1,7 +1,6 @@
 /**
- * The run-time side of a definition: handler tables by kind index, and the registry by which nodes find definitions.
- *
- * A kind's index is its place among the handlers in the module's source, the same on every node.
+ * The runtime form of a definition: handler tables indexed by message kind, and the registry in which nodes look up
+ * definitions. A kind's index is its position among the handlers in `on`, so it is the same on every node.
  */
 
 import type { Context } from './context.ts';
@@ -18,9 +17,9 @@ import { type SupervisionPolicy, supervisionPolicy } from './supervision/policy.
 export type HandlerFunction = (state: unknown, payload: unknown, ctx: unknown) => unknown;
 type Spec = ActorSpec<readonly unknown[], unknown, Record<string, (...args: never[]) => unknown>>;
 
-/** Internal kinds, after the user's in every table: signals that run as messages do, ahead of the mailbox. */
+/** Internal message kinds, which follow the user's kinds in every handler table. They run like ordinary messages. */
 export const Signal = { Restarted: 0, Started: 1, Down: 2, Exit: 3, Step: 4, Resume: 5, CoreStep: 6 } as const;
-/** How people hear of them where one fails, is slow, or keeps its actor. */
+/** The names of the internal kinds in logs, events and error messages. */
 const SIGNAL_NAMES = ['hooks.restarted', 'hooks.started', 'signals.down', 'signals.exit', 'stream', 'resume', 'core'];
 
 const HOOKS: readonly (keyof Hooks<unknown>)[] = ['started', 'stopped', 'restarted'];
@@ -48,13 +47,13 @@ export class ActorType {
   readonly interface: Interface;
   readonly handlers: readonly HandlerFunction[];
   readonly behaviours: ReadonlyMap<string, readonly HandlerFunction[]>;
-  /** Which kinds are streams. */
+  /** For each kind, whether its handler is an async generator. */
   readonly streams: readonly boolean[];
   readonly mailbox: MailboxPolicy;
   readonly supervision: SupervisionPolicy;
   /** The index of the first internal kind. */
   readonly signals: number;
-  /** What runs its core, where it does. */
+  /** Set if the definition was made by `defineCore`. */
   core: CoreRunner | undefined = undefined;
 
   private constructor(url: string, name: string, spec: Spec) {
@@ -88,7 +87,7 @@ export class ActorType {
     this.supervision = supervisionPolicy(spec.supervision);
   }
 
-  /** Whether that is the kind of a hook that runs before the first message. */
+  /** Whether the kind is the `started` or `restarted` hook. */
   isStart(kind: number): boolean {
     return kind === this.signals + Signal.Restarted || kind === this.signals + Signal.Started;
   }
@@ -100,7 +99,7 @@ export class ActorType {
     if (definitions.has(type.key)) {
       throw actorError(
         'TROUPE_DEFINITION_DUPLICATE',
-        `Expected one definition named '${name}' in ${url}, got a second. Give each definition of a module a name of its own, and define actors at the top level of a module, not in a function.`,
+        `The actor '${name}' is defined twice in ${url}. Give each definition in a module a unique name, and call defineActor at the top level of the module, not inside a function.`,
         { url, name },
       );
     }
@@ -112,20 +111,20 @@ export class ActorType {
     return definitions.get(key);
   }
 
-  /** The mailbox of an actor that is spawned with these options. @throws TROUPE_OPTION_INVALID */
+  /** Merges the mailbox options given to `spawn` with those of the definition. @throws TROUPE_OPTION_INVALID */
   mailboxWith(options: MailboxOptions | undefined): MailboxPolicy {
     return options === undefined ? this.mailbox : mailboxPolicy(this.interface.kinds, options, this.spec.mailbox);
   }
 
-  /** The name of what handles a kind, the internal ones included. */
+  /** The name of the handler for a user or internal kind. */
   handlerName(kind: number): string {
     return (this.interface.kinds[kind] ?? SIGNAL_NAMES[kind - this.signals]) as string;
   }
 }
 
 /**
- * An async handler runs in its host's async scope, so that its sends after an await are known to be its own.
- * The others pay nothing for that.
+ * Wraps an async handler so that it runs in the host's async scope, which attributes sends after an `await` to the
+ * actor. Synchronous handlers are not wrapped and pay nothing.
  */
 function carried(handler: HandlerFunction): HandlerFunction {
   if (!(handler instanceof asyncFunction)) return handler;
@@ -148,7 +147,9 @@ function signalHandlers({ hooks, signals, resume }: Spec): (HandlerFunction | un
   return table;
 }
 
-/** A signal is counted apart from users' messages until it has ended: here, or where it awaits something by `Cell.ended`. */
+/**
+ * Runs a signal handler and decrements the `Signals` gauge. If the handler is async, `Cell.ended` decrements it later.
+ */
 function counted(ctx: Context, body: () => unknown): unknown {
   const { stats } = ctx.cell.kernel;
   let isAwaited = false;
@@ -176,14 +177,14 @@ function behaviourTable(
     if (index < 0)
       throw invalid(
         key,
-        `behaviours.${behaviour} to have only kinds that stand in on (${kinds.join(', ')})`,
+        `behaviours.${behaviour} to contain only kinds that are in on (${kinds.join(', ')})`,
         `'${kind}'`,
       );
     if (handler instanceof asyncGeneratorFunction !== isStream[index]) {
       throw invalid(
         key,
-        `behaviours.${behaviour}.${kind} to be a stream exactly where on.${kind} is`,
-        'another sort of function',
+        `behaviours.${behaviour}.${kind} to be an async generator if and only if on.${kind} is`,
+        'a different kind of function',
       );
     }
     table[index] = carried(handler);
@@ -199,7 +200,8 @@ function checkSpec(url: string, name: string, spec: Spec): void {
   const where = `${url}#${name}`;
   if (!isTable(spec)) throw invalid(where, 'an object with init and on as the third argument', described(spec));
   for (const part of Object.keys(spec))
-    if (!PARTS.includes(part as keyof Spec)) throw invalid(where, `a definition of ${PARTS.join(', ')}`, `'${part}'`);
+    if (!PARTS.includes(part as keyof Spec))
+      throw invalid(where, `only the properties ${PARTS.join(', ')}`, `'${part}'`);
   if (typeof spec.init !== 'function') throw invalid(where, 'init to be a function', described(spec.init));
   if (!isTable(spec.on)) throw invalid(where, 'on to be an object of handlers', described(spec.on));
   const kinds = Object.keys(spec.on);
@@ -215,7 +217,7 @@ function checkSpec(url: string, name: string, spec: Spec): void {
   checkFunctions(where, 'hooks', spec.hooks, HOOKS);
   checkFunctions(where, 'signals', spec.signals, SIGNALS_HEARD);
   if (spec.init instanceof asyncFunction)
-    throw invalid(where, 'init to be synchronous, with what must be awaited in hooks.started', 'an async function');
+    throw invalid(where, 'init to be synchronous (do asynchronous work in hooks.started)', 'an async function');
   if (spec.behaviours === undefined) return;
   if (!isTable(spec.behaviours))
     throw invalid(where, 'behaviours to be an object of named sets of handlers', described(spec.behaviours));
@@ -225,13 +227,12 @@ function checkSpec(url: string, name: string, spec: Spec): void {
   }
 }
 
-/** A misspelt one would never be called. @throws TROUPE_DEFINITION_INVALID */
+/** Also rejects unknown names, because a misspelled hook would never be called. @throws TROUPE_DEFINITION_INVALID */
 function checkFunctions(where: string, part: string, table: unknown, known: readonly string[]): void {
   if (table === undefined) return;
   if (!isTable(table)) throw invalid(where, `${part} to be an object of functions`, described(table));
   for (const [name, given] of Object.entries(table)) {
-    if (!known.includes(name))
-      throw invalid(where, `${part} to have no other names than ${known.join(', ')}`, `'${name}'`);
+    if (!known.includes(name)) throw invalid(where, `${part} to contain only ${known.join(', ')}`, `'${name}'`);
     if (given !== undefined && typeof given !== 'function')
       throw invalid(where, `${part}.${name} to be a function`, described(given));
   }
@@ -240,7 +241,7 @@ function checkFunctions(where: string, part: string, table: unknown, known: read
 const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** @param where the module and the name of the definition, as far as they are known */
+/** @param where the module URL and the name of the definition, if known */
 function invalid(where: string | undefined, expected: string, got: string): Error {
   const of = where === undefined ? 'a definition' : `the definition ${where}`;
   return actorError('TROUPE_DEFINITION_INVALID', `Expected ${expected}, got ${got}, in ${of}.`, { where });

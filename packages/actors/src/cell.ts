@@ -1,11 +1,13 @@
 /**
- * One actor on its node: state, mailbox, place in the tree. Kept small, since a million of them should fit:
- * the first waiting message has a slot of its own, and what few actors use stands in `CellMore`.
+ * An actor on its own node: its state, mailbox and position in the supervision tree.
+ *
+ * A cell is kept small so that a million fit in memory. The first queued message is stored inline, and rarely used
+ * fields are in `CellExtras`.
  */
 
 import type { ActorType, HandlerFunction } from './actor-type.ts';
 import type { Question } from './ask/question.ts';
-import { CellMore } from './cell-more.ts';
+import { CellExtras } from './cell-extras.ts';
 import type { Context } from './context.ts';
 import type { Milliseconds } from './host.ts';
 import type { Kernel } from './kernel.ts';
@@ -18,12 +20,15 @@ import { Stat } from './stats.ts';
 import type { Child, Failure, Parent } from './supervision/family.ts';
 import type { ChildPolicy } from './supervision/policy.ts';
 
-/** Who sent a message: an actor here, one elsewhere (packed address), the ask that it is, what holds it, or nobody that is an actor. */
+/**
+ * The source of a message: a local actor, an ask, a `Held` wrapper, a remote actor (as a packed address), or undefined
+ * if the sender is not an actor.
+ */
 export type Origin = Cell | Question | Held | number | undefined;
 
-/** In a message's kind: it is an ask, and its origin a Question. */
+/** A flag in a message's kind: the message is an ask, and its origin is a `Question`. */
 export const ASK = 0x1_0000;
-/** In a message's kind: its host keeps its memory, and its origin is a Held. Never an ask. */
+/** A flag in a message's kind: the message's origin is a `Held`. Never combined with `ASK`. */
 export const HELD = 0x2_0000;
 export const KIND_MASK = 0xffff;
 const EMPTY = -1;
@@ -34,38 +39,40 @@ export const Flag = {
   Suspended: 2,
   /** Paused by backpressure. */
   Blocked: 4,
-  /** Signals wait, ahead of the mailbox. */
+  /** Signals are queued ahead of the mailbox. */
   Urgent: 8,
-  /** Its incarnation is ending. */
+  /** The incarnation is ending. */
   Stopping: 16,
-  /** Its incarnation is ending or has ended; its supervisor has not restarted it yet. */
+  /** The incarnation is ending or has ended, and the supervisor has not restarted the actor yet. */
   Failed: 32,
-  /** Stopped for good. */
+  /** Stopped permanently. */
   Stopped: 64,
-  /** The running handler asked to put its message aside. */
+  /** The running handler called `ctx.stash()`. */
   Stash: 128,
-  /** The running handler said that the actor stops itself. */
+  /** The running handler called `ctx.stop()` to stop its own actor. */
   Leaving: 256,
-  /** The running handler's message is answered later. */
+  /** The running handler will reply later. */
   Deferred: 512,
-  /** Its state is being copied for a snapshot, which takes more than a moment: it runs nothing until that is done. */
+  /** A snapshot is copying the state incrementally. The actor does not run until the copy is complete. */
   Copying: 1024,
 } as const;
 
 /**
- * A flag for each global snapshot that is being taken. Where it differs from the node's own (`Kernel.marks`), that snapshot has not
- * recorded the actor yet: it is recorded before its next segment runs, and what comes to it until then is noted as later. So all are
- * marked at one instant, however many there are, as a collector's colours change their meaning; and what has no snapshot to wait for
- * pays next to nothing, since these bits stand among those that are looked at anyway, above all others.
+ * Each global snapshot in progress has one mark bit in the flags, above the `Flag` bits. If an actor's bit differs from
+ * the node's (`Kernel.marks`), that snapshot has not recorded the actor yet. The actor is then recorded before it next
+ * runs, and messages that arrive in the meantime are noted as later than the snapshot.
+ *
+ * Flipping the node's bit marks all actors in constant time, as a garbage collector does when it swaps its colours. The
+ * bits cost almost nothing when no snapshot is in progress, because the flags are tested anyway.
  */
 export const MARKS_SHIFT = 32 - Math.clz32(Math.max(...Object.values(Flag)));
 export const MARKS_MAX = 8;
 export const MARKS = ((1 << MARKS_MAX) - 1) << MARKS_SHIFT;
-/** For each of these another, above them: something has come to the actor since the instant of that snapshot. */
+/** One more bit for each mark: a message has arrived since that snapshot started. */
 export const LATER = MARKS << MARKS_MAX;
 
 const UNRUNNABLE = Flag.Suspended | Flag.Blocked | Flag.Stopping | Flag.Failed | Flag.Stopped | Flag.Copying;
-/** Flags of one that runs, and has asked for nothing. */
+/** The flags that need no action after a handler returns. */
 export const UNEVENTFUL = Flag.Scheduled | Flag.Urgent | MARKS;
 
 export class Cell implements Child {
@@ -75,7 +82,7 @@ export class Cell implements Child {
   state: unknown = undefined;
   ctx: Context | undefined = undefined;
   flags = 0;
-  /** Messages waiting. */
+  /** The number of queued messages. */
   depth = 0;
   private kind0 = EMPTY;
   private payload0: unknown = undefined;
@@ -87,11 +94,11 @@ export class Cell implements Child {
   previous: Child | undefined = undefined;
   next: Child | undefined = undefined;
   declare readonly policy: ChildPolicy;
-  /** The argument of `init`, kept for restarts, and no longer: a ref to a stopped actor may be. */
+  /** The argument of `init`, kept for restarts. Cleared when the actor stops, because a ref may keep the cell alive. */
   declare argument: unknown;
-  /** Unique on its node, in all its lives; its id, once others know it. */
+  /** Unique across all incarnations of the node. It becomes the actor's id when its ref is exported. */
   declare readonly serial: number;
-  more: CellMore | undefined = undefined;
+  more: CellExtras | undefined = undefined;
 
   constructor(
     kernel: Kernel,
@@ -114,8 +121,8 @@ export class Cell implements Child {
     this.ref = new ActorRef(kernel, type.interface, this, kernel.index, 0, name);
   }
 
-  get extra(): CellMore {
-    return (this.more ??= new CellMore());
+  get extra(): CellExtras {
+    return (this.more ??= new CellExtras());
   }
 
   get attempts(): number {
@@ -136,7 +143,10 @@ export class Cell implements Child {
     return this.more?.isDiscarded === true;
   }
 
-  /** Messages that take room. Steps of streams do not: one follows the other for as long as they are read. */
+  /**
+   * The number of queued messages that count against the capacity. Stream steps do not, since an open stream keeps
+   * queueing them.
+   */
   get load(): number {
     return this.depth - (this.more?.steps ?? 0);
   }
@@ -145,27 +155,30 @@ export class Cell implements Child {
     return this.load >= this.mailbox.capacity;
   }
 
-  /** Of the snapshots that have yet to record it. */
+  /** The mark bits of the snapshots that have not recorded this actor yet. */
   get marks(): number {
     return (this.flags ^ this.kernel.marks) & MARKS;
   }
 
-  /** Where a snapshot has yet to record it, it does in the actor's own turn. */
+  /** Marks do not affect this: the dispatcher records a marked actor just before running it. */
   get isRunnable(): boolean {
     return (this.flags & UNRUNNABLE) === 0;
   }
 
-  /** Its incarnation has ended, and its state with it; its supervisor has not restarted it yet. */
+  /** The incarnation has ended and its state is gone, but the supervisor has not restarted the actor yet. */
   get isBetweenLives(): boolean {
     return (this.flags & Flag.Failed) !== 0 && this.state === undefined;
   }
 
-  /** A handler of its runs, or awaits. */
+  /** A handler is running or suspended. */
   get isBusy(): boolean {
     return (this.flags & Flag.Suspended) !== 0 || this.kernel.onStack === this;
   }
 
-  /** Puts a message in the mailbox; what finds it full or closed goes another way. */
+  /**
+   * Queues a message. If the actor is stopped, marked for a snapshot or has a full mailbox, `Admission` handles the
+   * message.
+   */
   deliver(kind: number, payload: unknown, origin: Origin): void {
     const { kernel } = this;
     if ((this.flags & (Flag.Stopped | MARKS)) !== kernel.marks || this.depth >= this.mailbox.capacity) {
@@ -175,13 +188,13 @@ export class Cell implements Child {
     this.add(kind, payload, origin);
   }
 
-  /** Puts a message in the mailbox whatever its depth. */
+  /** Queues a message even if the mailbox is full. */
   enqueue(kind: number, payload: unknown, origin: Origin): void {
     this.record();
     this.add(kind, payload, origin);
   }
 
-  /** Puts a message in a mailbox that has room, also where a snapshot has yet to record the actor. */
+  /** Queues a message without checking the capacity or recording the actor for a snapshot. */
   add(kind: number, payload: unknown, origin: Origin): void {
     const kernel = this.kernel;
     (kernel.stats[Stat.Enqueued] as number)++;
@@ -198,7 +211,7 @@ export class Cell implements Child {
     }
   }
 
-  /** Puts a signal ahead of the mailbox; never refused. */
+  /** Queues a signal ahead of the mailbox, ignoring the capacity. */
   signal(signal: number, payload: unknown): void {
     if ((this.flags & Flag.Stopped) !== 0) return;
     this.record();
@@ -210,26 +223,26 @@ export class Cell implements Child {
     this.wake();
   }
 
-  /** Puts a signal into the mailbox, behind what waits there; never refused. */
+  /** Queues a signal at the end of the mailbox, ignoring the capacity. */
   signalBehind(signal: number, payload: unknown): void {
     (this.kernel.stats[Stat.Signals] as number)++;
     this.enqueue(this.type.signals + signal, payload, undefined);
   }
 
-  /** A message that has begun counts as ended. */
+  /** Counts a started message as finished. */
   ended(kind: number): void {
     const { stats } = this.kernel;
     (stats[Stat.Ended] as number)++;
     if ((kind & KIND_MASK) >= this.type.signals) (stats[Stat.Signals] as number)--;
   }
 
-  /** Counts a message that leaves the mailbox without a handler. */
+  /** Counts a message that leaves the mailbox without being handled. */
   passOver(kind: number): void {
     (this.kernel.stats[Stat.Begun] as number)++;
     this.ended(kind);
   }
 
-  /** Takes the next message into `taken`; false when there is none. */
+  /** Moves the next message into `taken`. Returns false if there is none. */
   take(taken: Taken): boolean {
     if ((this.flags & Flag.Urgent) !== 0 && this.takeUrgent(taken)) return true;
     if (this.kind0 !== EMPTY) {
@@ -259,18 +272,18 @@ export class Cell implements Child {
     return true;
   }
 
-  /** Something of it is about to change: the snapshots that are being taken have it as it is now. */
+  /** Lets snapshots in progress record the actor. Call it before changing anything that a snapshot contains. */
   record(): void {
     if (this.marks !== 0) this.kernel.snapshots.record(this);
   }
 
-  /** The same where it ends, or begins again: of its state, too, nothing is left to copy. */
+  /** Like `record`, but also finishes an incremental copy of the state. Call it before the actor stops or restarts. */
   recordWhole(): void {
     this.record();
     if ((this.flags & Flag.Copying) !== 0) this.kernel.snapshots.hurry(this);
   }
 
-  /** Runs again if it may and has something to do. */
+  /** Schedules the actor if it is runnable and has messages or signals. */
   wake(): void {
     if (
       this.isRunnable &&
@@ -282,7 +295,7 @@ export class Cell implements Child {
     }
   }
 
-  /** Moves the slot's message into the queue, so that the whole mailbox can be worked on as one queue. */
+  /** Moves the inline message into the queue and returns the queue, which then holds the entire mailbox. */
   whole(): MessageQueue {
     const queue = (this.queue ??= new MessageQueue());
     if (this.kind0 !== EMPTY) {
@@ -308,7 +321,7 @@ export class Cell implements Child {
     }
   }
 
-  /** What waits ahead of the mailbox, and the first `most` messages in it, oldest first. */
+  /** Yields the queued signals and then the first `most` messages, oldest first. */
   *waiting(most: number): Iterable<Taken> {
     if (this.more?.urgent !== undefined) yield* this.more.urgent.all();
     let left = most;

@@ -1,4 +1,4 @@
-/** A doubly linked list through its members themselves: no memory but theirs. */
+/** An intrusive doubly linked list: the members hold the links, so the list allocates no nodes. */
 
 export interface Link<T> {
   previous: T | undefined;
@@ -8,7 +8,7 @@ export interface Link<T> {
 export class Chain<T extends Link<T>> {
   first: T | undefined = undefined;
   last: T | undefined = undefined;
-  /** Where those are that go back along it. */
+  /** The cursors of the `back()` iterations in progress. */
   private walks: Set<{ at: T | undefined }> | undefined = undefined;
 
   add(member: T): void {
@@ -34,14 +34,17 @@ export class Chain<T extends Link<T>> {
     return member.previous !== undefined || this.first === member;
   }
 
-  /** In the order of their coming. */
+  /** Returns the members in insertion order. */
   toArray(): T[] {
     const members: T[] = [];
     for (let member = this.first; member !== undefined; member = member.next) members.push(member);
     return members;
   }
 
-  /** The last first. However slowly it is read, it gives each that stays, and none that has come since. */
+  /**
+   * Iterates from last to first. The list may change meanwhile: removed members are skipped, and new ones are not
+   * visited.
+   */
   *back(): Generator<T, void, undefined> {
     const walk = { at: this.last };
     this.walks ??= new Set();

@@ -1,7 +1,4 @@
-/**
- * What a handler may do besides changing its state: one for each incarnation of an actor, and the only way in which
- * actor code reads time or draws numbers.
- */
+/** The `ctx` argument of handlers, hooks and signal handlers. */
 
 import { cancelTimer, setTimer, type TimerOptions } from './actor-timers.ts';
 import type { Cell } from './cell.ts';
@@ -24,15 +21,26 @@ import { kindIndex, revoked } from './send.ts';
 import type { SystemSnapshot } from './snapshot/system-snapshot.ts';
 import { type SnapshotOptions, takeSnapshot } from './snapshot/take-snapshot.ts';
 
-/** A draw of ctx.random(). */
+/** The number of distinct values that `ctx.random()` returns. */
 const RANDOM_STEPS = 2 ** 30;
-/** Of one draw: hosts draw words of 32 bits. */
+/** The largest `n` for `ctx.choose()`. Hosts generate 32 random bits at a time. */
 const CHOICES_MAX = 2 ** 32;
 
+/**
+ * Gives a handler access to the runtime: timers, children, links, monitors, discovery, time and randomness. It is the
+ * last argument of every handler, hook and signal handler.
+ *
+ * Read the time and random numbers from the context rather than from `Date` or `Math`, so that tests and simulations
+ * can control them.
+ *
+ * Each incarnation of an actor (the span from a start to the next failure or stop) has its own context. After the
+ * incarnation ends, methods that act on behalf of the actor throw `TROUPE_REVOKED`.
+ */
 export class Context extends Incarnation {
   private timerSerial = 0;
   private watches: Watches | undefined = undefined;
 
+  /** This actor's own ref. Its message kinds and payloads are not type-checked. */
   get self(): SelfRef {
     return this.cell.ref as never;
   }
@@ -42,51 +50,64 @@ export class Context extends Incarnation {
   }
 
   /**
-   * Who sent the message being handled, or opened the stream, if it was an actor. To identify, link or monitor; to talk back,
-   * send refs in messages.
+   * The actor that sent the current message or opened the stream, or undefined if the sender is not an actor. Use it to
+   * identify, link to or monitor the sender. It is untyped, so to send messages back, put a ref in the payload.
    */
   get sender(): Ref<unknown> | undefined {
     const sender = this.question?.opener ?? this.cell.kernel.current.senderOf(this.origin, this.question);
     return sender as unknown as Ref<unknown> | undefined;
   }
 
-  /** When the ask being answered falls due, on the clock of `now()`; undefined where it never does. */
+  /**
+   * The time at which the current ask times out, on the clock of `now()`. Undefined for a tell, or an ask without a
+   * timeout.
+   */
   get deadline(): Milliseconds | undefined {
     return this.question?.deadline || undefined;
   }
 
-  /** The name of this node. */
+  /** The name of the node that this actor runs on. */
   get node(): string {
     return this.cell.kernel.name;
   }
 
+  /** The name given to `spawn`, if any. */
   get name(): string | undefined {
     return this.cell.ref.name;
   }
 
+  /** The system's logger, with an `actor` field added to every record. */
   get log(): Logger {
     return this.cell.kernel.observers.logOf(this.cell);
   }
 
-  /** Monotonic milliseconds. */
+  /** Returns the current time in milliseconds, from a monotonic clock. The time is virtual in tests and simulations. */
   now(): Milliseconds {
     return this.cell.kernel.host.clock.now();
   }
 
-  /** In [0, 1), in steps of 2^-30. */
+  /** Returns a random number in [0, 1), in steps of 2^-30. It comes from the seed in tests and simulations. */
   random(): number {
     return this.cell.kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS;
   }
 
   /**
-   * Whether to do, here, what is allowed but rare: give up early, keep a batch small. Now and then true in the simulator,
-   * never elsewhere. `label` is constant text.
+   * Returns true occasionally in the simulator, and always false elsewhere. Use it to exercise legal but rare code
+   * paths, such as giving up early or using a tiny batch.
+   *
+   * @param label A constant string that identifies the call site.
    */
   buggify(label: string): boolean {
     return this.cell.kernel.host.buggify?.(label) ?? false;
   }
 
-  /** An integer in [0, n). Choice 0 is the tame one. @throws TROUPE_OPTION_INVALID */
+  /**
+   * Returns a random integer in [0, n). Make 0 the ordinary, fault-free choice, because the simulator uses it as the
+   * default.
+   *
+   * @param label A constant string that identifies the choice in a simulation.
+   * @throws TROUPE_OPTION_INVALID if `n` is not an integer from 1 to 2^32.
+   */
   choose(label: string, n: number): number {
     if (!Number.isInteger(n) || n < 1 || n > CHOICES_MAX)
       throw optionInvalid('the number of choices', `an integer from 1 to ${CHOICES_MAX}`, n);
@@ -94,10 +115,13 @@ export class Context extends Incarnation {
   }
 
   /**
-   * At least a turn of the event loop, also where the delay is negative. The `stopped` hook may sleep for the time that it has.
+   * Resolves after `delay` milliseconds. It waits at least one turn of the event loop, even if the delay is negative.
    *
-   * @throws (rejects) when `signal` aborts, and at once where it has: so also in a `finally` of what was cancelled. Clean up first
-   * there; TROUPE_OPTION_INVALID
+   * Rejects when `ctx.signal` aborts, or immediately if it has already aborted. In the `finally` block of a cancelled
+   * handler, therefore, clean up before sleeping. The `stopped` hook is an exception: it can sleep within the actor's
+   * `shutdown` time.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID if `delay` is not a number.
    */
   sleep(delay: Milliseconds): Promise<void> {
     if (typeof delay !== 'number' || Number.isNaN(delay))
@@ -125,10 +149,11 @@ export class Context extends Incarnation {
   }
 
   /**
-   * Runs a task in the compute pool, which all nodes share: the node's loop goes on meanwhile. Ends with `signal`.
+   * Runs a CPU-intensive task in the compute pool, so that it does not block this node's event loop. All nodes share
+   * the pool. The task is cancelled when `ctx.signal` aborts.
    *
-   * @throws (rejects) TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_LOST, TROUPE_VALUE_REFUSED,
-   * TROUPE_MODULE_LOAD; what the task throws
+   * @throws (rejects) The task's own error, or TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_LOST,
+   * TROUPE_VALUE_REFUSED or TROUPE_MODULE_LOAD.
    */
   compute<I, O>(task: Task<I, O>, ...[input]: TaskInput<I>): Promise<O> {
     if (this.revoked) return this.refuse(revoked());
@@ -136,8 +161,9 @@ export class Context extends Incarnation {
   }
 
   /**
-   * Starts a child of this actor.
+   * Starts a child actor that this actor supervises, and resolves with its ref.
    *
+   * @param args The argument of `init`, followed by the spawn options.
    * @throws (rejects) TROUPE_INIT_FAILED, TROUPE_NAME_TAKEN, TROUPE_NODE_UNKNOWN, TROUPE_NODE_DOWN, TROUPE_MODULE_LOAD,
    * TROUPE_DEFINITION_MISSING
    */
@@ -151,13 +177,14 @@ export class Context extends Incarnation {
     >;
   }
 
-  /**
-   * Stops this actor after the message being handled, or another. Resolves when it has stopped (for itself: at once), or when
-   * this one is told to stop: a child may stop its parent.
-   *
-   * @throws (rejects) TROUPE_OPTION_INVALID for what is no ref: only a call without arguments means the actor itself
-   */
+  /** Stops this actor after the current handler finishes. Resolves immediately. */
   stop(): Promise<void>;
+  /**
+   * Stops another actor permanently and resolves when it has stopped. It resolves early if this actor is told to stop
+   * in the meantime, so a child can stop its parent without a deadlock.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID if the argument is not a ref. `stop(undefined)` does not stop this actor.
+   */
   stop(ref: AnyRef): Promise<void>;
   async stop(...refs: [ref?: AnyRef]): Promise<void> {
     try {
@@ -165,7 +192,7 @@ export class Context extends Incarnation {
       const { kernel } = cell;
       const ref = refs.length === 0 ? cell.ref : mustBeRef(refs[0], kernel);
       if (ref === cell.ref) kernel.lifecycle.stopItself(cell, NORMAL);
-      // One of this node says itself that it stops.
+      // No `waitFor` for a local actor: its own flags show a snapshot that it is stopping.
       else if (ref.cell !== undefined) await kernel.stop(ref, this);
       else await this.waitFor(kernel.stop(ref, this));
     } catch (error) {
@@ -173,102 +200,138 @@ export class Context extends Incarnation {
     }
   }
 
-  /** In start order. */
+  /** Returns the refs of this actor's children, in start order. */
   children(): Ref<unknown>[] {
     return (this.cell.more?.children?.toArray() ?? []).map((child) => child.ref as unknown as Ref<unknown>);
   }
 
   /**
-   * Ends together: the failure of one fails the other, and an order to stop stops both; not so where one stops itself. One that has
-   * an `exit` signal handler is told instead, also where the other failed and is started again, of which no monitor hears. Then link anew.
+   * Links this actor to another, in both directions. If either fails, the other fails. If either is told to stop, the
+   * other stops. An actor that stops itself does not affect the other.
+   *
+   * An actor with a `signals.exit` handler is notified instead of failing or stopping. Unlike a monitor, a link also
+   * reports a failure that is followed by a restart. The link ends with either incarnation, so link again after a
+   * restart.
    */
   link(ref: AnyRef): void {
     const cell = this.live;
     cell.kernel.links.link(cell, mustBeRef(ref, cell.kernel));
   }
 
-  /** An `exit` that has come already, while a handler was under way, is still heard. */
+  /** Removes a link. An `exit` signal that is already queued is still delivered. */
   unlink(ref: AnyRef): void {
     const cell = this.live;
     cell.kernel.links.unlink(cell, mustBeRef(ref, cell.kernel));
   }
 
-  /** This actor's `down` signal handler is called once, when the other has stopped; at once where it has already. */
+  /**
+   * Monitors another actor. This actor's `signals.down` handler is called once, when the other actor stops permanently
+   * or its node goes down. If the other actor has already stopped, the signal is sent immediately.
+   */
   monitor(ref: AnyRef): void {
     const cell = this.live;
     cell.kernel.monitors.monitor(cell, mustBeRef(ref, cell.kernel));
   }
 
-  /** A `down` that has come already, while a handler was under way, is still heard. */
+  /** Removes a monitor. A `down` signal that is already queued is still delivered. */
   demonitor(ref: AnyRef): void {
     const cell = this.live;
     cell.kernel.monitors.demonitor(cell, mustBeRef(ref, cell.kernel));
   }
 
-  /** Tells this actor `kind` after a delay. @returns the timer's name */
+  /**
+   * Sends this actor a `kind` message after `delay` milliseconds. The timer is cancelled if the actor fails or stops.
+   *
+   * @returns The timer's name, for `cancelTimer`.
+   */
   after(delay: Milliseconds, kind: string, payload?: unknown, options?: TimerOptions): string {
     return this.setTimer(delay, undefined, kind, payload, options);
   }
 
   /**
-   * Tells this actor `kind` every `period`, without drift; periods that were missed are skipped, and a beat that finds the
-   * mailbox full is a dead letter. @returns the timer's name
+   * Sends this actor a `kind` message every `period` milliseconds, without drift, until the actor fails or stops.
+   * Missed periods are skipped. If the mailbox is full and the kind's rule is `block`, the message becomes a dead
+   * letter.
+   *
+   * @returns The timer's name, for `cancelTimer`.
    */
   every(period: Milliseconds, kind: string, payload?: unknown, options?: TimerOptions): string {
     return this.setTimer(period, period, kind, payload, options);
   }
 
-  /** @returns whether there was such a timer */
+  /**
+   * Cancels a timer, and discards its message if that is still in the mailbox.
+   *
+   * @returns Whether the timer existed.
+   */
   cancelTimer(name: string): boolean {
     return cancelTimer(this.live, name);
   }
 
   /**
-   * Puts the message being handled aside; it counts as not handled, and an ask stays open. Not in an `async *` handler, whose
-   * stream is open before it begins: one that returns an async iterable can put that off.
+   * Sets the current message aside until `unstashAll()` is called. A stashed ask stays pending.
+   *
+   * An `async *` handler cannot stash, because its stream is already open when its body runs. To postpone a stream, use
+   * a handler that returns an async iterable.
+   *
+   * @throws TROUPE_STASH_FULL if 10,000 messages are already stashed.
+   * @throws TROUPE_NOT_IN_HANDLER if called outside a message handler.
    */
   stash(): void {
     stash(this.live);
   }
 
-  /** Puts the stashed messages back in front of the mailbox, oldest first. */
+  /** Moves all stashed messages to the front of the mailbox, oldest first. */
   unstashAll(): void {
     unstashAll(this.live);
   }
 
-  /** From the next message on, the handlers of this behaviour stand in for those of the same name in `on`. */
+  /**
+   * Switches to one of the definition's `behaviours`. From the next message on, its handlers override those of the same
+   * name in `on`.
+   *
+   * @throws TROUPE_BEHAVIOUR_UNKNOWN if the definition has no such behaviour.
+   */
   become(behaviour: string): void {
     become(this.live, behaviour);
   }
 
-  /** Back to the behaviour before the last `become`. */
+  /** Returns to the behaviour that was active before the last `become`. Up to 64 levels are remembered. */
   unbecome(): void {
     unbecome(this.live);
   }
 
-  /** The behaviour that is in force; undefined for `on` itself. */
+  /** The name of the active behaviour, or undefined if the handlers in `on` are active. */
   get behaviour(): string | undefined {
     return this.cell.more?.behaviour?.at(-1);
   }
 
-  /** An actor of this system by the name that it was spawned with. Give its type: `whereis<RefOf<typeof Counter>>('counter')`. */
+  /**
+   * Looks up an actor by the name given to `spawn`, on any node. Resolves with undefined if there is none. Pass the ref
+   * type as a type argument: `ctx.whereis<RefOf<typeof Counter>>('counter')`.
+   */
   whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
     return this.waitFor(this.cell.kernel.names.find(name) as Promise<R | undefined>);
   }
 
-  /** Others find this actor by its definition (the default), or by a key, until it stops: on a worker, after a moment. */
+  /**
+   * Registers this actor with the receptionist until it stops, so that `find`, `watch` and routers can discover it. On
+   * a worker node, the registration takes a moment to become visible.
+   *
+   * @param what A definition or a string key. Defaults to this actor's definition.
+   */
   offer(what: { readonly key: string } | string = this.cell.type): void {
     this.live.kernel.receptionist.offer(this.cell, offerKey(what));
   }
 
-  /** The actors that offer a definition, or a key. */
+  /** Resolves with the actors that are registered for a definition or a key. See `offer`. */
   find<P>(what: Definition<never, never, P> | string): Promise<readonly Ref<P>[]> {
     return this.waitFor(this.cell.kernel.receptionist.find(offerKey(what)) as unknown as Promise<readonly Ref<P>[]>);
   }
 
   /**
-   * This actor is told `kind` with the list of those that offer it, now and soon after a change: until this incarnation ends,
-   * the signal aborts, or `unwatch` is called.
+   * Sends this actor a `kind` message listing the actors registered for `what`, once now and again shortly after each
+   * change. The watch lasts until `unwatch` is called, `options.signal` aborts, or the actor fails or stops.
    */
   watch(what: Definition<never, never, unknown> | string, kind: string, options?: SubscriptionOptions): void {
     const { kernel } = this.live;
@@ -279,17 +342,22 @@ export class Context extends Incarnation {
     const whole = this.until(() => watches.begin({ key, kind: index }, begin, () => whole()), options);
   }
 
-  /** Ends all watches of this incarnation for a definition, or a key. */
+  /** Cancels all of this actor's watches of a definition or a key. */
   unwatch(what: Definition<never, never, unknown> | string): void {
     this.watches?.end(offerKey(what));
   }
 
-  /** @internal What it watches, for snapshots. */
+  /** @internal The active watches, for snapshots. */
   get watching(): readonly Watching[] {
     return this.watches?.all ?? [];
   }
 
-  /** One address for several actors: the refs given, or those that offer a definition or a key, until this incarnation ends. */
+  /**
+   * Creates a router, which distributes messages over several actors. It is closed when this actor fails or stops.
+   *
+   * @param routees A list of refs, or a definition or key whose registered actors the router tracks.
+   * @param routing How the router chooses an actor for each message.
+   */
   router<P>(routees: readonly Ref<P>[] | Definition<never, never, P> | string, routing: Routing): Router<P> {
     const router = openRouter(this.live.kernel, routees, routing);
     const { close } = router;
@@ -301,26 +369,31 @@ export class Context extends Incarnation {
   }
 
   /**
-   * A snapshot of the whole system, begun on this actor's node. In it this actor is one that is suspended, also where no handler
-   * awaits it.
+   * Takes a snapshot of the whole system, starting on this node. The snapshot lists this actor as suspended, even if no
+   * handler awaits the result.
    *
-   * @throws (rejects) TROUPE_SNAPSHOT_ABORTED, also with `signal`; TROUPE_OPTION_INVALID
+   * @throws (rejects) TROUPE_SNAPSHOT_ABORTED if the snapshot cannot be completed or `ctx.signal` aborts.
+   * @throws (rejects) TROUPE_OPTION_INVALID
    */
   snapshot(options: Omit<SnapshotOptions, 'whenIdle'> = {}): Promise<SystemSnapshot> {
     if (this.revoked) return this.refuse(revoked());
     return this.waitFor(takeSnapshot(this.cell.kernel, options, this.signal));
   }
 
-  /** Tells all subscribers of the topic, on all nodes. One on another node whose mailbox is full misses it: a dead letter. */
+  /**
+   * Sends a payload to all subscribers of a topic, on all nodes. If a subscriber on another node has a full mailbox,
+   * its copy becomes a dead letter.
+   */
   publish<T>(topic: Topic<T>, payload: T): void {
     this.live.kernel.topics.publish(topic, payload);
   }
 
-  /** This actor is told `kind` with what is published on the topic, until it stops. */
+  /** Sends this actor a `kind` message for each payload published on the topic, until it unsubscribes or stops. */
   subscribe<T>(topic: Topic<T>, kind: string): void {
     this.cell.kernel.topics.subscribe(topic, this.live, kindIndex(this.cell.ref, 'tell', kind));
   }
 
+  /** Cancels this actor's subscription to a topic. */
   unsubscribe<T>(topic: Topic<T>): void {
     this.cell.kernel.topics.unsubscribe(topic, this.live);
   }
@@ -333,7 +406,7 @@ export class Context extends Incarnation {
     options: TimerOptions | undefined,
   ): string {
     if (options !== undefined) {
-      mustBeObject('what follows the payload of a timer', options);
+      mustBeObject('the options argument of a timer', options);
       mustHaveOnly('a timer', options, ['name']);
       if (options.name !== undefined && typeof options.name !== 'string')
         throw optionInvalid('the name of a timer', 'a string', options.name);
@@ -344,7 +417,7 @@ export class Context extends Incarnation {
     return name;
   }
 
-  /** One that no timer has: of those of a restored actor, this incarnation has set none. */
+  /** Returns an unused timer name. A restored actor may have timers that this incarnation did not name. */
   private newTimerName({ more }: Cell): string {
     for (;;) {
       const name = `timer-${this.timerSerial++}`;

@@ -1,6 +1,6 @@
 /**
- * Whose code is running: known by a plain variable while a handler runs synchronously (`Kernel.running`), and by the
- * host's async scope after an await. Work of an incarnation that has ended is nobody's, and is dropped.
+ * Tracks which actor's code is running. While a handler runs synchronously, `Kernel.running` identifies the actor.
+ * After an `await`, the host's async scope does. Messages sent by an incarnation that has ended are dropped.
  */
 
 import type { Question } from './ask/question.ts';
@@ -13,9 +13,9 @@ import { Stat } from './stats.ts';
 
 export class CurrentActor {
   private readonly kernel: Kernel;
-  /** By the errors of what incarnations have begun. */
+  /** Maps an error to the incarnation that started the failed operation. */
   private readonly culprits = new WeakMap<object, Incarnation>();
-  /** By errors that have failed what several had begun, as one that a module makes once: all of these. */
+  /** Maps an error that failed operations of several incarnations, such as a module-level constant, to all of them. */
   private readonly accomplices = new WeakMap<object, WeakSet<Incarnation>>();
 
   constructor(kernel: Kernel) {
@@ -27,37 +27,43 @@ export class CurrentActor {
     return this.kernel.running ?? this.acrossAwait()?.cell;
   }
 
-  /** The call whose code is running after an await. */
+  /** The handler call that the current async scope belongs to. */
   run(): Run | undefined {
     const run = this.kernel.host.scope.get();
     return run instanceof Run && run.of.cell.kernel === this.kernel ? run : undefined;
   }
 
-  /** Its incarnation. */
+  /** The incarnation that the current async scope belongs to. */
   carried(): Context | undefined {
     return this.run()?.of as Context | undefined;
   }
 
-  /** The incarnation whose code is running, also what its handlers left running. */
+  /** The incarnation whose code is running, including work that its handlers did not await. */
   context(): Context | undefined {
     const { lifecycle, running } = this.kernel;
     return running === undefined ? this.carried() : lifecycle.contextOf(running);
   }
 
-  /** The incarnation that sends after an await. What its handlers left running is nobody's, until it has ended. */
+  /**
+   * The incarnation that counts as the sender after an `await`. Unawaited work has no sender while its incarnation is
+   * alive. Afterwards the incarnation is returned, so that the caller can drop the message.
+   */
   acrossAwait(): Context | undefined {
     if (this.kernel.asyncHandlers === 0) return undefined;
     const run = this.run();
     return run?.of.revoked || run?.isAwaited ? (run.of as Context) : undefined;
   }
 
-  /** The incarnation whose code this is, though none of its handlers awaits that. It asks in nobody's name, and waits all the same. */
+  /**
+   * The live incarnation, if the running code is work that it did not await. Such work asks without a sender, but the
+   * incarnation still counts as waiting for the reply.
+   */
   leftRunning(): Context | undefined {
     const run = this.run();
     return run === undefined || run.of.revoked || run.isAwaited ? undefined : (run.of as Context);
   }
 
-  /** An actor has begun what fails with this. */
+  /** Records that `error` is the failure of an operation that `by` started. */
   blame(by: Incarnation, error: unknown): void {
     if (typeof error !== 'object' || error === null) return;
     const before = this.culprits.get(error);
@@ -68,29 +74,37 @@ export class CurrentActor {
     else all.add(by);
   }
 
-  /** Fails what an actor has begun, in its own scope: by that it is known where nobody awaits it. */
+  /** Rejects a promise inside the actor's async scope, so that an unhandled rejection is attributed to the actor. */
   reject(by: Incarnation, error: unknown, reject: (error: unknown) => void): void {
     this.blame(by, error);
     this.kernel.host.scope.run(new Run(by), () => reject(error));
   }
 
-  /** What an actor has called for is refused. A call in a synchronous handler is in no async scope that would tell whose it was. */
+  /**
+   * Returns a rejected promise that is attributed to the calling actor. A synchronous handler has no async scope that
+   * would do this.
+   */
   refuse(error: unknown, by: Incarnation | undefined = this.context()): Promise<never> {
     return new Promise((_, reject) => (by === undefined ? reject(error) : this.reject(by, error, reject)));
   }
 
   /**
-   * Nobody awaits what has failed: the actor that began it fails for that, and not its node. @returns false where that was none
+   * Handles an unhandled rejection by failing the actor that started the work, rather than the whole node.
+   *
+   * @returns false if no actor is responsible
    */
   unawaited(error: unknown): boolean {
     const scope = this.run()?.of;
     const isOneOfMany = scope !== undefined && this.accomplices.get(error as object)?.has(scope) === true;
-    // The scope may be that of whoever had the actor started, or what it asks answered.
+    // Prefer the recorded actor: the scope may belong to the code that spawned it or that replied to its ask.
     const by = isOneOfMany ? scope : (this.culprits.get(error as object) ?? scope);
     if (by === undefined) return false;
     const { cell } = by;
     if (by.revoked || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0)
-      this.kernel.host.log.warn({ actor: `${cell}`, err: error }, 'what an ended incarnation had left running failed');
+      this.kernel.host.log.warn(
+        { actor: `unawaited work failed after its incarnation ended`, err: error },
+        'what an ended incarnation had left running failed',
+      );
     else this.kernel.lifecycle.failed(cell, error, 'what it did not await');
     return true;
   }
@@ -102,22 +116,22 @@ export class CurrentActor {
     if (by.hasSentLate) return;
     by.hasSentLate = true;
     const text =
-      'what an ended incarnation had left running sends on, and is dropped: end it in hooks.stopped; who listens to what several actors share does so by AsyncResource.bind';
+      'dropped a message sent by unawaited work of an ended incarnation; stop the work in hooks.stopped, and wrap listeners on clients that actors share in AsyncResource.bind';
     host.log.warn({ actor: by.cell.toString(), to: ref.toString() }, text);
   }
 
-  /** A listener of the program, which speaks for itself: not for the actor in whose turn it hears something. */
+  /** Wraps a listener of the application so that it does not run on behalf of the actor that happens to trigger it. */
   outside<T>(listener: (told: T) => void): (told: T) => void {
     const { host } = this.kernel;
     return (told) => this.as(undefined, () => host.scope.outside(() => listener(told)));
   }
 
-  /** Runs something in an actor's name, or in nobody's. */
+  /** Runs `body` on behalf of an actor, or of no actor if `cell` is undefined. */
   as<R, A>(cell: Cell | undefined, body: (argument: A) => R, argument?: A): R {
     const { kernel } = this;
     const { running, isStandingIn } = kernel;
     kernel.running = cell;
-    // Hooks and timers answer nobody, even while another actor's question is being answered.
+    // Hooks and timers must not inherit the ask that is currently being handled.
     kernel.isStandingIn = true;
     try {
       return body(argument as A);
@@ -127,7 +141,7 @@ export class CurrentActor {
     }
   }
 
-  /** Who sent a message. */
+  /** Returns the sender of a message, if it is an actor. */
   senderOf(origin: Origin, question: Question | undefined): ActorRef | undefined {
     const { refs } = this.kernel;
     if (question !== undefined) {

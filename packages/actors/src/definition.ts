@@ -1,8 +1,8 @@
 /**
- * Definitions of actors: data plus handlers, spawned by module.
+ * Actor definitions and the types inferred from them.
  *
- * Code can't cross threads, so a definition carries its module's URL and its name, and a worker imports it.
- * The types of payloads and replies come from the handlers.
+ * Code cannot be sent between threads, so a definition carries its module URL and its name, and a worker imports the
+ * module.
  */
 
 import { ActorType } from './actor-type.ts';
@@ -13,12 +13,18 @@ import type { Ref } from './ref.ts';
 import type { Interruption } from './snapshot/interruption.ts';
 import type { SupervisionOptions } from './supervision/policy.ts';
 
-// A method signature is bivariant: it lets a handler narrow payload and ctx.
-// An unannotated payload is `unknown`, which means that the handler takes none.
+// The method signature is bivariant, which lets a handler narrow the types of `payload` and `ctx`.
+/**
+ * A message handler. Its return value is the reply to an ask. If `payload` has no type annotation, or is `unknown`, the
+ * handler takes no payload. Annotate it with `any` to accept any value.
+ */
 export type Handler<S> = { handle(state: S, payload: unknown, ctx: Context): unknown }['handle'];
 type AnyFunction = (...args: never[]) => unknown;
 
-/** A protocol: kind → (payload) => reply. A plain interface, so that recursive protocols can be written by hand. */
+/**
+ * The protocol of a set of handlers: an object type that maps each message kind to `(payload) => reply`. A protocol can
+ * also be written by hand as a plain interface, which allows recursive protocols.
+ */
 export type ProtocolOf<On> = { readonly [K in keyof On]: (...args: PayloadOf<On[K]>) => ReplyOf<On[K]> };
 
 // biome-ignore-start lint/suspicious/noExplicitAny: patterns that any argument matches
@@ -37,33 +43,40 @@ type PayloadOf<H> =
 // biome-ignore-end lint/suspicious/noExplicitAny: see above
 type ReplyOf<H> = H extends (...args: never) => infer R ? R : never;
 
-/** What becomes of an actor, told to it. */
+/** Lifecycle hooks of an actor. */
 export interface Hooks<S> {
-  /** After `init`, and after each restart, before the first message. */
+  /**
+   * Runs after `init`, on the first start and on each restart, before the first message. Do asynchronous setup here.
+   */
   started?(state: S, ctx: Context): void | Promise<void>;
-  /** Before a stop or a restart; the state is still there. */
+  /** Runs before the actor stops or restarts, with its final state. It does not run if the actor is killed. */
   stopped?(state: S, reason: StopReason, ctx: Context): void | Promise<void>;
-  /** Before `started` after a restart, whose `init` has made a fresh state: why the incarnation before has ended. */
+  /** Runs after a restart, before `started`, with the fresh state and the reason why the previous incarnation ended. */
   restarted?(state: S, reason: StopReason, ctx: Context): void | Promise<void>;
 }
 
-/** What an actor hears of others. */
+/** Handlers for notifications about monitored and linked actors. Signals are handled ahead of queued messages. */
 export interface Signals<S> {
-  /** A monitored actor has stopped. */
+  /** Runs when a monitored actor has stopped. See `ctx.monitor`. */
   down?(state: S, down: Down, ctx: Context): void | Promise<void>;
-  /** A linked actor has ended. With this handler exits are trapped; without it all but a `normal` one end this actor too. */
+  /**
+   * Runs when a linked actor has failed or stopped. Defining this handler traps exits. Without it, every exit that is
+   * not `normal` also ends this actor. See `ctx.link`.
+   */
   exit?(state: S, exit: Exit, ctx: Context): void | Promise<void>;
 }
 
 /**
- * Stands in for the handler H: with its reply, or with none, as one that stashes. Its payload can't be tied to H's: where
- * `behaviours` is written before `on`, the compiler would settle on a protocol before it has seen the handlers.
+ * A behaviour's override of the handler H. It returns the same reply as H, or nothing (for example, when it stashes).
+ *
+ * Its payload type cannot be tied to H's. If `behaviours` were written before `on`, the compiler would fix the protocol
+ * before it had seen the handlers.
  */
 type StandIn<S, H> = {
   handle(state: S, payload: unknown, ctx: Context): ReplyOf<H> | Like<Awaited<ReplyOf<H>>>;
 }['handle'];
 type Like<R> = [R] extends [void] ? unknown : Widened<R> | void | PromiseLike<Widened<R> | void>;
-/** As the compiler reads `() => 'open'` before it knows what is expected of it. */
+/** Widens literal types, as the compiler does for `() => 'open'` when it has no expected type. */
 // biome-ignore format: one case a line
 type Widened<R> =
   R extends string ? string
@@ -74,21 +87,30 @@ type Widened<R> =
   : R extends readonly (infer Item)[] ? readonly Widened<Item>[]
   : { readonly [K in keyof R]: Widened<R[K]> };
 
+/** The third argument of `defineActor`: an actor's initial state, handlers and options. */
 export interface ActorSpec<A extends readonly unknown[], S, On> {
-  /** Makes the state from the one argument of `spawn`. Synchronous; run again at each restart. */
+  /** Creates the state from the argument given to `spawn`. It must be synchronous, and runs again on each restart. */
   readonly init: (...args: A) => S;
-  /** Handlers: `(state, payload, ctx)`. An async generator is a stream, and so is what returns an async iterable. */
+  /**
+   * The message handlers by kind, each of the form `(state, payload, ctx)`. The actor does not take its next message
+   * until an async handler has settled. A handler that is an async generator, or returns an async iterable, produces a
+   * stream.
+   */
   readonly on: On;
-  /** Named sets of handlers that stand in for those in `on` after `ctx.become(name)`. */
+  /** Named sets of handlers that override those in `on` after `ctx.become(name)`. */
   readonly behaviours?: { readonly [name: string]: { readonly [K in keyof NoInfer<On>]?: StandIn<S, NoInfer<On>[K]> } };
+  /** Functions that run when the actor starts, restarts and stops. */
   readonly hooks?: Hooks<S>;
+  /** Functions that run when a monitored or linked actor ends. */
   readonly signals?: Signals<S>;
   /**
-   * How an actor goes on that awaited something when a snapshot was taken from which its system is restored: called in the
-   * place of the handler that was interrupted, before anything else. What that handler's variables held is lost. An
-   * actor that awaited nothing, and had left something open all the same, can't go on.
+   * Continues a handler that was suspended at an `await` when a snapshot was taken. When the system is restored, this
+   * function runs first, instead of the rest of that handler. The handler's local variables are lost.
+   *
+   * It does not help an actor that had unawaited work in progress: such an actor cannot be restored.
    */
   resume?(state: NoInfer<S>, interruption: Interruption, ctx: Context): void | Promise<void>;
+  /** The mailbox capacity and overflow rules. `spawn` can override them. */
   readonly mailbox?: MailboxOptions<keyof NoInfer<On> & string>;
   /** How this actor supervises its children. */
   readonly supervision?: SupervisionOptions;
@@ -96,15 +118,18 @@ export interface ActorSpec<A extends readonly unknown[], S, On> {
 
 declare const protocol: unique symbol;
 
-/** A definition: give it to `spawn`. */
+/** An actor definition, as returned by `defineActor`. Pass it to `spawn`. */
 export interface Definition<A extends readonly unknown[], S, P> {
+  /** The name given to `defineActor`. */
   readonly name: string;
+  /** The URL of the module that contains the definition. */
   readonly url: string;
-  /** `url#name`: the same on every node. */
+  /** `url#name`, which identifies the definition on every node. */
   readonly key: string;
   readonly [protocol]?: (state: S, argument: A, protocol: P) => P;
 }
 
+/** A definition with any argument, state and protocol. */
 // biome-ignore lint/suspicious/noExplicitAny: any definition at all
 export type AnyDefinition = Definition<any, any, any>;
 
@@ -112,7 +137,7 @@ export type AnyDefinition = Definition<any, any, any>;
 export type RefOf<D> = D extends { readonly [protocol]?: (state: never, argument: never, protocol: never) => infer P }
   ? Ref<P>
   : never;
-/** The protocol of a definition. */
+/** The protocol type of a definition: `ProtocolFrom<typeof Counter>`. */
 export type ProtocolFrom<D> = D extends {
   readonly [protocol]?: (state: never, argument: never, protocol: never) => infer P;
 }
@@ -120,12 +145,28 @@ export type ProtocolFrom<D> = D extends {
   : never;
 
 /**
- * Defines an actor.
+ * Defines an actor. The types of its messages and replies are inferred from the handlers.
  *
- * Export the result from the top level of its module, under any name: other threads import the module and find the
- * definition by `name`, which must be the only one of that name in the module.
+ * Call it at the top level of a module and export the result. Other threads import the module and look the definition
+ * up by `name`.
  *
- * @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
+ * @param meta The module's `import.meta`.
+ * @param name A name that is unique within the module. It need not match the name of the export.
+ * @param spec The initial state, handlers and options.
+ * @throws TROUPE_DEFINITION_INVALID if an argument is malformed.
+ * @throws TROUPE_DEFINITION_DUPLICATE if the module already has a definition with this name.
+ * @example
+ * ```ts
+ * export const Counter = defineActor(import.meta, 'Counter', {
+ *   init: (start: number) => ({ count: start }),
+ *   on: {
+ *     add(state, amount: number) {
+ *       state.count += amount;
+ *     },
+ *     get: (state) => state.count,
+ *   },
+ * });
+ * ```
  */
 export function defineActor<A extends readonly [argument?: unknown], S, On extends Record<string, Handler<S>>>(
   meta: Pick<ImportMeta, 'url'>,

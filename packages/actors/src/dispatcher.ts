@@ -1,9 +1,11 @@
 /**
- * Runs the actors of a node: a queue of those that have something to do, served in turns that leave the event loop alive.
+ * Runs a node's actors from a run queue without starving the event loop.
  *
- * A microtask first; after a slice of messages or time, an immediate, so that timers and I/O are served.
- * The clock is read once for many messages while these are quick, and once a message when they are slow:
- * so the log of slow messages is exact where it matters, and free where it does not.
+ * A turn starts in a microtask. After a slice (a limit on messages and on time), the dispatcher yields with an
+ * immediate so that timers and I/O can run.
+ *
+ * The clock is read once per batch. Batches grow while messages are fast and shrink to one message when they are slow,
+ * so the slow-message log is precise when it matters and cheap otherwise.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -22,45 +24,48 @@ import { Stat } from './stats.ts';
 import { isAsyncIterable, streamAsked } from './stream/opening.ts';
 import { TurnClose } from './turn-close.ts';
 
-/** Who asked gets no answer when the handler ends. */
+/** Flags that suppress the reply when the handler returns. */
 const UNANSWERED = Flag.Stash | Flag.Deferred;
-/** Messages of one actor before the next actor's turn, and between two looks at the clock. */
+/** The most messages that an actor handles in a row, and between two clock reads. */
 const BATCH_MAX = 64;
-/** Who has sent so many messages to this node's actors lets them have their turn: quick messages in a row are no quick batch then. */
+/** A batch ends early once it has queued this many local messages, so that their receivers can run. */
 const SENT_MAX = 512;
-/** Messages, and milliseconds, before the event loop is let go on. */
+/** The number of messages, and the milliseconds, after which the dispatcher yields to the event loop. */
 const SLICE_MESSAGES = 8_192;
 const SLICE_MS = 1.5;
-/** Looks at the clock become rarer while a batch takes less than this. Milliseconds. */
+/** The batch size doubles while a batch takes less than this many milliseconds. */
 const QUICK_MS = 0.1;
 
 type Handle = (cell: Cell, kind: number, payload: unknown, origin: Origin) => void;
 
 export class Dispatcher {
   declare private readonly kernel: Kernel;
-  /** The run queue: the actors that have something to do, in the order of their turns. */
+  /** The run queue: actors that have messages or signals. */
   private readonly queue = new Queue<Cell>();
   declare readonly close: TurnClose;
-  /** `call`, and what looks on. */
+  /** `call`, wrapped by the host's witness and the trace recorder if they exist. */
   declare private readonly handle: Handle;
-  /** Of the message whose handler runs, until its first await. */
+  /** The kind of the message whose handler is running. Valid until the handler's first `await`. */
   kind = 0;
   private isScheduled = false;
-  /** `runNow` follows soon: what is scheduled until then needs no microtask. */
+  /** The host is about to call `runNow`, so scheduling an actor needs no microtask. */
   private isExpected = false;
-  /** Messages served, and milliseconds spent on them, since the event loop last went on. */
+  /** Messages handled, and milliseconds spent, since the last yield to the event loop. */
   private sliceMessages = 0;
   private sliceSpent: Milliseconds = 0;
-  /** Messages between two looks at the clock, and since the last. */
+  /** The current batch size, and the messages handled since the last clock read. */
   private batch = 1;
   private sinceLook = 0;
   private lastLook: Milliseconds = 0;
-  /** How many at the head of the queue go first because timers told them something, and how much more time such had than others. */
+  /**
+   * How many actors at the head of the queue were promoted by timers, and how much more time promoted actors have had
+   * than the others.
+   */
   private due = 0;
   private ahead: Milliseconds = 0;
-  /** A time that was read just now, for the turn that is being scheduled; 0: none. */
+  /** A recent clock reading to use as the start time of the next turn, or 0. */
   private stamp: Milliseconds = 0;
-  /** Who waits for the next slice, while the event loop is let go on. */
+  /** Set while yielding to the event loop. The callbacks run after the next slice. */
   private yielding: (() => void)[] | undefined = undefined;
   private readonly nextSlice = () => {
     const { yielding } = this;
@@ -81,7 +86,7 @@ export class Dispatcher {
     this.handle = recorder === undefined ? handle : this.recorded(recorder, handle);
   }
 
-  /** Handlers are being called; at the end what they sent is published. */
+  /** Whether a turn is in progress. Outbound messages are flushed when it ends. */
   get isServing(): boolean {
     return this.kernel.stats[Stat.Serving] === 1;
   }
@@ -90,18 +95,21 @@ export class Dispatcher {
     return this.queue.size === 0;
   }
 
-  /** Whoever reads the clock and then sends lends the time to the turn that this may schedule; `unstamp` ends the loan. */
+  /**
+   * Saves a clock read by reusing `now` as the start time of the turn that a send may schedule. Call `unstamp` after
+   * the send.
+   */
   stampTurn(now: Milliseconds): Milliseconds {
     if (!this.isScheduled) this.stamp = now;
     return now;
   }
 
-  /** When the batch that is being served began. */
+  /** The start time of the current batch. */
   get batchTime(): Milliseconds {
     return this.lastLook;
   }
 
-  /** The time, read once while frames arrive, and once for a batch of messages. */
+  /** An approximate current time, read once per batch of messages or of inbound frames. */
   get recentTime(): Milliseconds {
     if (this.isServing) return this.lastLook;
     if (!this.isExpected) return this.kernel.host.clock.now();
@@ -113,12 +121,12 @@ export class Dispatcher {
     if (!this.isScheduled) this.stamp = 0;
   }
 
-  /** The slice is over: what is scheduled waits for the event loop to go on. */
+  /** Whether the slice is used up, so that scheduled actors wait for the next turn of the event loop. */
   get isYielding(): boolean {
     return this.yielding !== undefined;
   }
 
-  /** Queues an actor; its Scheduled flag is set by the caller. */
+  /** Adds an actor to the run queue. The caller sets its `Scheduled` flag. */
   schedule(cell: Cell): void {
     this.queue.push(cell);
     if (this.isScheduled) return;
@@ -129,13 +137,13 @@ export class Dispatcher {
   }
 
   /**
-   * Whom timers give something to do goes before those that wait: it was due earlier, and waits for no queue under load. But not
-   * again until the others have had as much time.
+   * Fires timers and moves the actors that they wake to the front of the run queue, so that timers stay punctual under
+   * load. No further actors are promoted until the others have had an equal amount of time.
    */
   readonly whileDue = (fire: () => void): void => {
     const { queue } = this;
     const waiting = queue.size;
-    // Nobody is owed any time.
+    // No actor was waiting, so none is owed time.
     if (waiting === 0) this.ahead = 0;
     try {
       fire();
@@ -148,26 +156,28 @@ export class Dispatcher {
     }
   };
 
-  /** A task of the host's own begins, and ends with `runNow`. `now` is the time if it is known, else 0. */
+  /** Announces that the host is starting a task that ends with `runNow`. `now` is the current time, or 0 if unknown. */
   expectRun(now: Milliseconds): void {
     this.isExpected = true;
     if (!this.isScheduled) this.stamp = now;
   }
 
   /**
-   * A turn: serves what is scheduled, a batch of each actor; not where the slice is over. From a microtask, or a task of the host's own.
+   * Runs a turn: handles a batch of messages for each scheduled actor until the queue is empty or the slice is used up.
+   * Does nothing while yielding. Called from a microtask or by the host.
    *
-   * In one function, and a closure as `call` is: in three, a turn of a single message, as of an awaited ask, took a tenth longer.
+   * This is deliberately one function, and a closure like `call`. Splitting it slowed down single-message turns, such
+   * as those of an awaited ask.
    */
   readonly runNow = (): void => {
     this.isExpected = false;
     if (!this.isScheduled || this.yielding !== undefined) return this.unstamp();
     const { kernel, queue } = this;
     const { stats, host } = kernel;
-    // What the others begin in this turn would be taken for work of the actor that has called for it.
+    // Leave the calling actor's async scope, or the work of other actors in this turn would be attributed to it.
     if (kernel.hasCarried && kernel.current.carried() !== undefined) return host.scope.outside(this.runNow);
     (stats[Stat.Turns] as number)++;
-    // A program that said much to many, or a host that decoded it, took time that is not theirs.
+    // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
     this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
     this.stamp = 0;
     this.sinceLook = 0;
@@ -176,11 +186,11 @@ export class Dispatcher {
     let cell: Cell | undefined;
     while (!isOver && (queue.size > 0 || this.closes())) {
       cell = queue.shift();
-      // The collector notes each young object that an old one holds: a new one costs less than one that is kept.
+      // Allocate a new object each time: storing young values in an old one would trigger the GC's write barrier.
       const taken = new Taken();
       const enough = (stats[Stat.Enqueued] as number) + SENT_MAX;
       let done = 0;
-      // Before its next segment.
+      // Snapshots must record the actor before it runs.
       cell.record();
       if (cell.isRunnable) {
         this.setRunning(cell);
@@ -196,7 +206,7 @@ export class Dispatcher {
             }
           }
         } catch (error) {
-          // No handler's: those are caught where they are called. The others of this node are served all the same.
+          // This is a runtime error, since `call` catches handler errors. Keep serving the other actors.
           this.setRunning(undefined);
           kernel.lifecycle.broken(cell, error);
         }
@@ -205,7 +215,7 @@ export class Dispatcher {
       }
       if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) queue.push(cell);
       else cell.flags &= ~Flag.Scheduled;
-      // It has ended, or was held up, before its turn: the time of the next is not for its account.
+      // A promoted actor was stopped or paused before its turn. Do not count the next actor as promoted.
       if (done === 0 && this.due > 0) this.due--;
       this.sliceMessages += done;
       this.sinceLook += done;
@@ -213,7 +223,7 @@ export class Dispatcher {
     }
     if (isOver) this.closes();
     stats[Stat.Serving] = 0;
-    // What was sent goes out before the look at the clock: others wait for it.
+    // Flush before reading the clock, because other nodes are waiting.
     host.transport.flush();
     if (this.sinceLook > 0) this.look(cell as Cell);
     this.isScheduled = queue.size > 0;
@@ -228,16 +238,16 @@ export class Dispatcher {
     this.kernel.onStack = cell;
   }
 
-  /** What is being served takes a while, and more of it follows: the others have their turn before that. */
+  /** Ends the current actor's batch early. Call it when a message is slow and more like it follow. */
   takesLong(): void {
     this.batch = 1;
   }
 
-  /** @returns whether that has given actors something to do */
+  /** Runs the end-of-turn tasks. @returns whether they scheduled any actors */
   private closes(): boolean {
     if (this.close.isEmpty) return false;
     const took = this.close.run();
-    // It is for the slice's account, and not for that of the message before it, or after.
+    // Charge the time to the slice, but not to any message.
     this.lastLook += took;
     this.sliceSpent += took;
     return this.queue.size > 0;
@@ -249,8 +259,8 @@ export class Dispatcher {
   }
 
   /**
-   * At once, or where the slice is over with the next one. A program that makes work in a loop of microtasks waits here:
-   * otherwise the event loop, and with it that next slice, would not come before its loop ends.
+   * Resolves immediately, or after the next slice if the dispatcher is yielding. A program that creates work in a
+   * microtask loop waits here. Otherwise the event loop, and so the next slice, would not run until its loop ended.
    */
   afterYield<T>(value: T): Promise<T> {
     const { yielding } = this;
@@ -259,7 +269,7 @@ export class Dispatcher {
       : new Promise((resolve) => yielding.push(() => resolve(value)));
   }
 
-  /** Reads the clock. @returns whether the slice is over */
+  /** Reads the clock, reports slow messages and adjusts the batch size. @returns whether the slice is used up */
   private look(cell: Cell): boolean {
     const now = this.kernel.host.clock.now();
     const took = now - this.lastLook;
@@ -286,7 +296,7 @@ export class Dispatcher {
 
   private recorded(recorder: Recorder, handle: Handle): Handle {
     return (cell, kind, payload, origin) => {
-      // One that is held comes again without that; nobody waits for one that is settled.
+      // A held message passes through here again without its flag, and a settled ask is not handled.
       if (kind >= HELD || (kind >= ASK && (origin as Question).settled)) return handle(cell, kind, payload, origin);
       const mark = this.kernel.causality?.markOf(cell, kind >= ASK ? (origin as Question) : undefined);
       recorder.began(cell, kind, mark);
@@ -296,7 +306,10 @@ export class Dispatcher {
     };
   }
 
-  /** A closure: where a thread has one kernel, V8 takes that and its parts for constants here. */
+  /**
+   * Calls a handler. It is a closure so that V8 can treat the kernel and its parts as constants if the thread has only
+   * one kernel.
+   */
   private readonly call: Handle = (cell, kind, payload, origin) => {
     const stats = this.kernel.stats;
     const ctx = cell.ctx ?? (cell.ctx = new Context(cell));
@@ -304,7 +317,7 @@ export class Dispatcher {
     if (kind >= ASK) {
       if (kind >= HELD) return this.handleHeld(cell, ctx, kind, payload, origin as Held);
       question = origin as Question;
-      // Timed out or cancelled while it waited.
+      // The ask timed out or was cancelled while it was queued.
       if (question.settled) return cell.passOver(kind);
     }
     (stats[Stat.Begun] as number)++;
@@ -334,7 +347,7 @@ export class Dispatcher {
     if ((cell.flags & ~UNEVENTFUL) !== 0) this.afterSegment(cell, kind, payload, origin);
   };
 
-  /** Tells whoever keeps the message's memory when its handler begins, and when it has ended. */
+  /** Handles a held message, and notifies its `Held` when the handler starts and finishes. */
   private handleHeld(cell: Cell, ctx: Context, kind: number, payload: unknown, held: Held): void {
     if (held.isTakenBack) return cell.passOver(kind);
     held.begin();
@@ -356,7 +369,7 @@ export class Dispatcher {
     cell.flags |= Flag.Suspended;
     const suspension = new Suspension(cell, kind, payload, result === this.kernel.lastCarried);
     ctx.suspended = suspension;
-    // What earlier calls have left running is no part of it.
+    // Work left running by earlier handlers does not belong to this one.
     if (!suspension.isCarried) ctx.run = undefined;
     this.kernel.suspended.add(suspension);
     this.kernel.lastCarried = undefined;
@@ -383,13 +396,13 @@ export class Dispatcher {
       ctx.letGo();
       cell.wake();
     };
-    // A thenable of another make may throw, or settle twice.
+    // A foreign thenable may throw or settle twice.
     const promise = result instanceof Promise ? result : Promise.resolve(result);
     promise.then(
       (value) => settle(false, value),
       (error) => settle(true, error),
     );
-    // Told before its first await, when it did not wait for anything yet.
+    // The actor was told to stop before the handler's first `await`, when there was nothing to abort yet.
     if ((cell.flags & Flag.Stopping) !== 0) ctx.abortToStop();
   }
 
@@ -421,15 +434,15 @@ export class Dispatcher {
 
   private thrown(cell: Cell, kind: number, thrown: unknown, question: Question | undefined, result: unknown): void {
     cell.flags &= ~UNANSWERED;
-    // No answer: the asker is at fault, and not the handler.
+    // The caller used `ask` on a stream. That is the caller's mistake, so the actor does not fail.
     if (question !== undefined && isAsyncIterable(result)) {
       question.fail(streamAsked(cell, kind & KIND_MASK, result));
       this.afterIdle(cell);
       return;
     }
     const error = readable(thrown);
-    // Refusals (also another actor's, let through), and handlers that end because nobody waits for their answer any more, are no failures.
-    // A start is no request: one that is refused has left its actor half made.
+    // The actor does not fail on a `Refusal` (even one passed on from another actor), or if the handler threw because
+    // its ask was cancelled. A `Refusal` from a start hook is a failure, because it leaves the actor half initialized.
     const isRefusal = isTroupeError(error, 'TROUPE_REFUSED') && !cell.type.isStart(kind & KIND_MASK);
     if (isRefusal || (cell.ctx as Context).endedBy(error)) {
       question?.fail(error);
@@ -441,12 +454,12 @@ export class Dispatcher {
     this.afterIdle(cell);
   }
 
-  /** What a handler asked for while it ran, done now that it has ended. */
+  /** Applies what the finished handler requested, such as stashing its message or stopping the actor. */
   private afterSegment(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
     cell.flags &= ~Flag.Deferred;
     if ((cell.flags & Flag.Stash) !== 0) {
       cell.flags &= ~Flag.Stash;
-      // A handler that puts all back after it put this one aside has no stash any more.
+      // The stash is gone if the handler called `unstashAll()` after `stash()`.
       const stash = (cell.extra.stash ??= new MessageQueue());
       const held = cell.ctx?.held;
       if (held === undefined) stash.push(kind, payload, origin);

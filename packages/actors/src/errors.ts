@@ -1,76 +1,85 @@
-/** The error codes of `@troupe/actors`: what each means, and what to do. The documentation's table is made from this. */
+/** The errors of `@troupe/actors`. */
 
 import { TroupeError } from '@troupe/protocol';
 
+/**
+ * The error codes of `@troupe/actors`, each with its meaning and remedy. The error reference is generated from this
+ * table.
+ */
 export const ACTOR_ERRORS = {
-  TROUPE_DEFINITION_INVALID: 'A definition is not of the expected form. Mend the part that the message names.',
+  TROUPE_DEFINITION_INVALID: 'A definition is malformed. Fix the part that the message names.',
   TROUPE_DEFINITION_DUPLICATE:
-    'Two definitions of one name in one module, or a module evaluated twice in a thread. Name each definition differently, at the top level of its module.',
+    'A module has two definitions with the same name, or was evaluated twice in one thread. Give each definition a unique name, and create it at the top level of its module.',
   TROUPE_DEFINITION_MISSING:
-    'A node imported the module and did not find the definition there. Define actors at the top level of a module that can be imported, not in functions or closures.',
+    'A node imported the module but did not find the definition in it. Define actors at the top level of an importable module, not inside functions.',
   TROUPE_MODULE_LOAD:
-    'A node could not import the module of a definition, or not within 30 s. The cause says why. A module that threw is not run again by the same thread: mend it, and let system.kill(node) restart the node.',
-  TROUPE_OPTION_INVALID:
-    'An option, or an argument of a call, has a wrong value: what is no ref where one is wanted, too. The message says what was expected.',
+    'A node failed to import the module of a definition, or took more than 30 s. See the cause. A thread does not evaluate a module again after it has thrown, so fix the module and restart the node with system.kill(node).',
+  TROUPE_OPTION_INVALID: 'An option or argument has an invalid value. The message states what was expected.',
   TROUPE_UNKNOWN_HANDLER:
-    'A message of a kind for which the definition has no handler. The message lists those that exist.',
-  TROUPE_DEAD_REF: 'The actor has stopped. Look it up again by name, or monitor it to learn of its end.',
+    'The definition has no handler for this message kind. The message lists the available handlers.',
+  TROUPE_DEAD_REF: 'The actor has stopped. Look it up again by name, or monitor it to be notified when it stops.',
   TROUPE_MAILBOX_FULL:
-    'The mailbox, or the way to its node, has no room. Await ref.room(), slow down, or choose another overflow rule. The undelivered message is in data.',
-  TROUPE_ASK_TIMEOUT: 'No answer in time. The message says how deep the queue was and whether a handler was running.',
+    'The mailbox, or the outbound buffer to its node, is full. Await ref.room(), send more slowly, or choose another overflow rule. The undelivered message is in data.',
+  TROUPE_ASK_TIMEOUT: 'The ask timed out. The message reports the mailbox depth and whether a handler was running.',
   TROUPE_ASK_CANCELLED:
-    'The signal given to an ask was aborted, or what its asker was answering is no longer waited for.',
+    'The signal of the ask was aborted, or the ask was made on behalf of another ask that was cancelled.',
   TROUPE_ASK_CYCLE:
-    'An ask to an actor that is itself waiting for this answer. The path is in data; use tell, or turn the question round.',
-  TROUPE_ASK_DEADLOCK: 'Actors that ask one another wait in a ring. The path is in data.',
-  TROUPE_ASK_LOST: 'The actor stopped or failed before it answered.',
-  TROUPE_STREAM_CLOSED: 'The stream ended because its actor stopped or failed.',
-  TROUPE_NAME_TAKEN: 'Another actor of the system has this name.',
+    'The target of the ask is itself waiting for a reply from the caller. data.path lists the actors. Use tell, or pass the data in the first ask.',
+  TROUPE_ASK_DEADLOCK:
+    'Actors are deadlocked, each waiting for a reply from the next. data.path lists them. Replace one of the asks with tell.',
+  TROUPE_ASK_LOST: 'The actor stopped or failed before it replied.',
+  TROUPE_STREAM_CLOSED:
+    'The stream ended because its actor stopped or failed, or because it was not read within its idle timeout.',
+  TROUPE_NAME_TAKEN:
+    'Another actor in the system already has this name. Look it up with whereis, or choose another name.',
   TROUPE_NODE_BUSY:
-    'A node holds as much of another as it may: requests that are open, answers and signals that were not read, monitors, links, names or offers. Wait for what is under way, or take back what is not needed.',
-  TROUPE_NO_ROUTEE:
-    'A router has no living actor to route to. Await router.ready(), or look why its actors have stopped.',
-  TROUPE_NODE_UNKNOWN: 'No node of this name. The message lists those that exist.',
+    'A node has reached its limit for another node: pending requests, unread replies and signals, monitors, links, names or offers. Wait for pending operations to finish, or release those you no longer need.',
+  TROUPE_NO_ROUTEE: 'A router has no live actor to route to. Await router.ready(), or find out why its actors stopped.',
+  TROUPE_NODE_UNKNOWN: 'There is no node with this name. The message lists the available nodes.',
   TROUPE_NODE_DOWN:
-    'The node has ended, and is being restarted or stays down; or it is up again and the actor is not. The message says why, and data.reason: it threw, called process.exit, hung, was killed, or ran out of memory (then allow it more by resourceLimits, or give it less to hold). Await system.whenUp(node) before the next ask; an actor is told by ctx.watch once who offers something is there again.',
+    'The node is down, or it has restarted and the actor has not been restarted yet. data.reason says why the node went down: it threw, called process.exit, hung, was killed or ran out of memory (raise its resourceLimits or store less on it). Await system.whenUp(node) before asking again. An actor can use ctx.watch to learn when a registered actor is back.',
   TROUPE_CONTROL_MALFORMED:
-    'What one node asked of another, or answered, is not as it must be, and was refused. The nodes have loaded different versions of something, or one of them is broken: its log has more.',
-  TROUPE_INIT_FAILED: 'An actor could not start: its init threw. The cause says what.',
-  TROUPE_RESTART_INTENSITY: 'More restarts than the supervisor allows in its period. The cause is the last failure.',
-  TROUPE_LINKED_EXIT: 'A linked actor ended abnormally. The cause is its reason.',
-  TROUPE_STOPPED: 'The actor, or the system, has been stopped.',
+    'A node rejected a malformed control message or reply from another node. The nodes have loaded different versions of a module, or one of them is faulty. See the log for details.',
+  TROUPE_INIT_FAILED: 'An actor could not start because its init threw. See the cause.',
+  TROUPE_RESTART_INTENSITY:
+    'A supervisor exceeded its restart limit (intensity) within its period. The cause is the last failure.',
+  TROUPE_LINKED_EXIT: 'A linked actor failed or was killed. The cause is its error.',
+  TROUPE_STOPPED: 'The actor or the system is stopping or has stopped.',
   TROUPE_REVOKED:
-    'This incarnation has ended, or was revoked because it did not stop in time. What it still sends is dropped and counted.',
-  TROUPE_NOT_IN_HANDLER: 'Something that only a running handler can do was called outside of one.',
-  TROUPE_STASH_FULL: 'The stash has no room: it takes 10,000 messages. Call ctx.unstashAll() sooner.',
-  TROUPE_BEHAVIOUR_UNKNOWN: 'No behaviour of this name in the definition.',
+    'The calling code belongs to an incarnation that has ended, or that was revoked because it did not stop in time. Messages that it sends are dropped and counted.',
+  TROUPE_NOT_IN_HANDLER:
+    'A method that requires a running message handler, such as ctx.stash(), was called outside one.',
+  TROUPE_STASH_FULL: 'The stash already holds its maximum of 10,000 messages. Call ctx.unstashAll() sooner.',
+  TROUPE_BEHAVIOUR_UNKNOWN: 'The definition has no behaviour with this name.',
   TROUPE_COMPUTE_FULL:
-    'The compute pool has as many tasks waiting as it takes. Await some before the next, or allow more.',
-  TROUPE_COMPUTE_CANCELLED: 'The signal of a task was aborted: that of the actor, or the one that was given.',
+    'The queue of the compute pool is full. Wait for pending tasks before submitting more, or raise the limit.',
+  TROUPE_COMPUTE_CANCELLED:
+    'The task was cancelled because ctx.signal, or the signal passed to system.compute, was aborted.',
   TROUPE_COMPUTE_LOST:
-    'The thread that ran a task ended, or did not start: the task called process.exit, or there was no memory. The cause says more.',
+    'The thread running the task exited or failed to start, for example because the task called process.exit or ran out of memory. See the cause.',
   TROUPE_CORE_STORAGE_LOST:
-    'A member of a group came back on a restarted node without the durable records that its promises rest on: they were in memory. It takes no part. Give the core a storage on disk, or start a new member under a new id.',
+    'A group member kept its durable records in memory and lost them when its node restarted, so it cannot safely rejoin. Give the core a storage on disk, or start a new member with a new id.',
   TROUPE_STAMP_REFUSED:
-    'A message came with a time that the clock of its receiver can not take in: malformed, or further ahead than clocks may be apart. It was not handled. The nodes run different versions, one of them is broken, or their clocks are apart.',
-  TROUPE_TRACE_OFF: 'The system does not record what happens. Make it with createSystem({ trace: true }).',
-  TROUPE_PROBE_UNMET:
-    'A probe of the test kit did not get the message that the test expects. The message says what came.',
+    'A message was rejected because its timestamp is malformed or exceeds the maximum clock offset. The nodes run different versions, one of them is faulty, or their clocks differ too much.',
+  TROUPE_TRACE_OFF: 'Tracing is disabled. Enable it with createSystem({ trace: true }).',
+  TROUPE_PROBE_UNMET: 'A test probe did not receive the expected message. The error message shows what it received.',
   TROUPE_TEST_RESTLESS:
-    'A system of the test kit does not come to rest: actors send to one another for ever, or one never stops.',
+    'A test system never became idle. Either actors keep sending messages to each other, or an actor never stops.',
   TROUPE_SNAPSHOT_ABORTED:
-    'A snapshot of the system was given up: a node ended or came up meanwhile, it took too long, it would be too large, or something in it can’t be copied. data.reason and data.node say which, and of what. Take another.',
+    'A snapshot was aborted because a node went down or came up, it timed out, it exceeded its size limit, or it met a value that cannot be copied. See data.reason and data.node, and take another snapshot.',
   TROUPE_SNAPSHOT_INVALID:
-    'What was to be restored is no snapshot, or one of another version. The message says what is wrong in it, and where.',
+    'The value is not a valid snapshot, or has an unsupported version. The message says what is wrong and where.',
   TROUPE_SNAPSHOT_MISMATCH:
-    'A snapshot does not fit this system: its nodes have other names, a definition has other handlers, its time is further ahead than clocks may be apart, or the machine of a core can’t go on from what it was. The message names the difference; nothing was restored.',
+    'The snapshot does not match this system, and nothing was restored. Node names or handlers differ, its time exceeds the maximum clock offset, or the state machine of a core could not be restored. The message names the difference.',
   TROUPE_SNAPSHOT_SUSPENDED:
-    'Actors of the snapshot awaited something, and their definitions don’t say how to go on; or they had left something open that no handler awaited, or streamed, or were about to stop; or the machine of a core has no snapshot, or a simulator was to go on from a disk. Their names are in data, and why each can’t go on. Take the snapshot with { whenIdle: true }, let handlers await what they begin, and give the definitions of those that await a `resume`, and machines a `snapshot` and a `restore`.',
-  TROUPE_REFUSED: 'A handler refused the request; the actor goes on.',
+    'The snapshot contains actors that cannot be restored, which data lists with the reasons. An actor was suspended and has no `resume`, had unawaited work in progress, was producing a stream or was stopping; or it runs a core whose machine has no `snapshot`, or whose disk storage the simulator cannot use. Take the snapshot with { whenIdle: true }, await all work in handlers, define `resume` for actors that await, and give machines `snapshot` and `restore`.',
+  TROUPE_REFUSED: 'A handler rejected the request by throwing a Refusal. The actor keeps running.',
 } as const satisfies Record<`TROUPE_${string}`, string>;
 
+/** An error code of `@troupe/actors`. */
 export type ActorErrorCode = keyof typeof ACTOR_ERRORS;
 
+/** Creates a `TroupeError` with one of this package's codes. */
 export function actorError(
   code: ActorErrorCode,
   message: string,
@@ -83,7 +92,23 @@ export function actorError(
   });
 }
 
-/** Thrown by a handler to refuse a request: the asker gets it as it is, and the actor goes on. Any other error fails the actor. */
+/**
+ * An error that a handler throws to reject a request without failing its actor. The pending `ask` rejects with it, and
+ * the actor keeps its state. Any other error fails the actor. Its code is `TROUPE_REFUSED`.
+ *
+ * @example
+ * ```ts
+ * export const Account = defineActor(import.meta, 'Account', {
+ *   init: () => ({ balance: 0 }),
+ *   on: {
+ *     withdraw(state, amount: number) {
+ *       if (amount > state.balance) throw new Refusal('Insufficient funds.', { balance: state.balance });
+ *       state.balance -= amount;
+ *     },
+ *   },
+ * });
+ * ```
+ */
 export class Refusal extends TroupeError {
   override readonly name = 'Refusal';
 
@@ -92,15 +117,18 @@ export class Refusal extends TroupeError {
   }
 }
 
-/** A node holds as much of another as it may. */
+/** The error for a node that has reached one of its per-node limits. */
 export function nodeBusy(node: string, expected: string): Error {
   return actorError(
     'TROUPE_NODE_BUSY',
-    `Expected ${expected} on ${node}, got one more. Wait for what is under way, or take back what is not needed.`,
+    `Node ${node} has reached its limit: ${expected}. Wait for pending operations to finish, or release those you no longer need.`,
     { node },
   );
 }
 
-/** Each copy knows its own definitions alone. There are two where packages want versions that differ, or a test loads modules anew. */
+/**
+ * Each loaded copy of Troupe knows only its own definitions. Two copies exist if packages depend on different versions,
+ * or if a test reloads modules.
+ */
 export const OF_ANOTHER_COPY =
-  'one of another copy of Troupe. A program needs a single one, loaded once: `npm ls troupe` shows which are installed';
+  'one from another copy of Troupe. A program must load exactly one copy: run `npm ls troupe` to see which are installed';

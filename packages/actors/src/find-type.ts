@@ -1,4 +1,4 @@
-/** Definitions that another node named: found among those of this thread, or by loading their module. */
+/** Resolves a definition that another node refers to, importing its module if this thread has not loaded it. */
 
 import { isTroupeError } from '@troupe/protocol';
 import { ActorType } from './actor-type.ts';
@@ -6,33 +6,36 @@ import { actorError } from './errors.ts';
 import type { Kernel } from './kernel.ts';
 import { clause, plainError } from './plain-error.ts';
 
-/** Of the errors that a module throws while it is loaded, those that say better what is wrong than that it could not be. */
+/** Import errors with these codes are rethrown unwrapped, because they are more specific than TROUPE_MODULE_LOAD. */
 const OWN_CODES: ReadonlySet<string> = new Set([
   'TROUPE_SYSTEM_IN_NODE',
   'TROUPE_DEFINITION_INVALID',
   'TROUPE_DEFINITION_DUPLICATE',
 ]);
-const saysBetter = (error: unknown): boolean => isTroupeError(error) && OWN_CODES.has(error.code);
+const isSpecific = (error: unknown): boolean => isTroupeError(error) && OWN_CODES.has(error.code);
 
-/** Modules that are still loading, or have failed to, and then why. One may have defined actors: these lack all that stands below. */
+/**
+ * Modules that are still loading (undefined) or failed to load (the error). Such a module may have registered
+ * definitions, but they are unsafe to use because the rest of the module has not run.
+ */
 const unready = new Map<string, unknown>();
 
 /** @throws TROUPE_MODULE_LOAD, TROUPE_DEFINITION_MISSING, TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE, TROUPE_SYSTEM_IN_NODE */
 export async function findType(kernel: Kernel, key: string, url: string): Promise<ActorType> {
-  if (saysBetter(unready.get(url))) throw unready.get(url);
+  if (isSpecific(unready.get(url))) throw unready.get(url);
   const known = ActorType.find(key);
   if (known !== undefined && !unready.has(url)) return known;
   try {
-    // One that threw is not run again by this thread, and fails as before; one that was missing may be there now.
+    // Retry the import. A module that threw fails with the same error, but a missing one may exist now.
     if (!unready.has(url)) unready.set(url, undefined);
     await kernel.host.load(url);
     unready.delete(url);
   } catch (error) {
     unready.set(url, error);
-    if (saysBetter(error)) throw error;
+    if (isSpecific(error)) throw error;
     throw actorError(
       'TROUPE_MODULE_LOAD',
-      `Expected node ${kernel.name} to import ${url}, got an error: ${clause(plainError(error).message)}. Mend the module, which must load in a worker thread too; one that threw runs again only after system.kill(node).`,
+      `Node ${kernel.name} failed to import ${url}: ${clause(plainError(error).message)}. Fix the module so that it loads in a worker thread. A module that threw is evaluated again only after system.kill(node).`,
       { url, node: kernel.name },
       error,
     );
@@ -42,7 +45,7 @@ export async function findType(kernel: Kernel, key: string, url: string): Promis
   const name = key.slice(key.lastIndexOf('#') + 1);
   throw actorError(
     'TROUPE_DEFINITION_MISSING',
-    `Expected ${url} to define an actor named '${name}' when it is imported, got none on node ${kernel.name}. Call defineActor at the top level of the module: a definition made in a function, or that captures its variables, does not exist on other threads.`,
+    `Node ${kernel.name} imported ${url} but found no actor named '${name}'. Call defineActor at the top level of the module, because a definition created inside a function does not exist on other threads.`,
     { url, name, node: kernel.name },
   );
 }

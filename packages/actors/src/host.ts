@@ -1,8 +1,7 @@
 /**
- * What a kernel takes from the world, and all it takes: clock, turns, randomness, async scope, values, transport, logs.
- *
- * A host (threads, inline, virtual time, a simulator) implements this; nothing in `actors` reads a clock, draws a number,
- * sets a timer or touches a thread by any other way.
+ * The interface between a kernel and its environment. Worker threads, the inline system, the test kit and the simulator
+ * each implement it. The kernel reads clocks, generates random numbers, sets timers and reaches other threads only
+ * through its host.
  */
 
 import type { ValueInspector } from '@troupe/codec';
@@ -10,58 +9,73 @@ import type { Cell } from './cell.ts';
 import type { ComputePool } from './compute/compute.ts';
 import type { FrameType } from './nodes/wire.ts';
 
-/** Milliseconds; fractions allowed. */
+/** A time or duration in milliseconds. It may be fractional. */
 export type Milliseconds = number;
 
+/** A host's source of time. */
 export interface Clock {
-  /** Monotonic milliseconds, equal on all nodes of one host as far as the host can make it. */
+  /** Returns monotonic time in milliseconds, synchronized across the host's nodes as closely as possible. */
   now(): Milliseconds;
-  /** Wall-clock milliseconds since 1970. */
+  /** Returns wall-clock time in milliseconds since the Unix epoch. */
   wall(): Milliseconds;
 }
 
-/** One alarm for a kernel, which keeps its own heap of timers and sets the earliest. */
+/** A single host timer. The kernel keeps its own timer heap and sets the alarm for the earliest entry. */
 export interface Alarm {
+  /** Sets the alarm for the given monotonic time, replacing any earlier setting. */
   set(at: Milliseconds): void;
+  /** Cancels the alarm. */
   clear(): void;
 }
 
+/** Schedules callbacks on the host's event loop. */
 export interface Turns {
-  /** Runs soon, before the event loop goes on (a microtask). */
+  /** Runs the callback before the event loop continues, like `queueMicrotask`. */
   soon(run: () => void): void;
-  /** Runs after the event loop has served timers and I/O (an immediate). */
+  /** Runs the callback after the event loop has handled timers and I/O, like `setImmediate`. */
   later(run: () => void): void;
 }
 
-/** Carries who is being served across the awaits of an async handler. Only those that await pay for it. */
+/**
+ * Carries the current actor across the `await`s of an async handler, like `AsyncLocalStorage`. Synchronous handlers do
+ * not use it.
+ */
 export interface AsyncScope {
+  /** Runs `body`, and the asynchronous work that it starts, with `value` as the scope. */
   run<R>(value: object, body: () => R): R;
+  /** Returns the current scope's value. */
   get(): object | undefined;
-  /** Runs in nobody's name, whoever called for it. */
+  /** Runs `body` outside any scope. */
   outside<R>(body: () => R): R;
   /**
-   * Until the function returned is called: calls `begins` in the scope of what is about to run, where that is known, and `ran` in
-   * that of whatever has run, before anything else does. Both may be called more often.
+   * Observes asynchronous code until the returned function is called. `begins` is called in the scope of code that is
+   * about to run, if the host can detect that. `ran` is called in the scope of code that has just run, before any other
+   * code runs. Both may also be called spuriously.
    */
   watch(begins: () => void, ran: () => void): () => void;
 }
 
+/** A log level, as in pino. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal';
 
-/** The shape of pino's loggers: `log.warn({ actor }, 'text')`. */
+/** A logger with pino's interface: `log.warn({ actor }, 'text')`. */
 export type Logger = { readonly [L in LogLevel]: (fields: Readonly<Record<string, unknown>>, text?: string) => void };
 
-/** A draw of an integer in [0, n). Choice 0 is the tame one. */
+/** Returns a random integer in [0, n). By convention, 0 is the ordinary, fault-free choice. */
 export type Choose = (label: string, n: number) => number;
 
 /**
- * Carries frames to other nodes, in order for each pair of nodes and lane.
+ * Carries frames to other nodes, in order for each pair of nodes and each lane.
  *
- * A payload is checked and encoded (or copied) before `send` returns; a refused one throws `TROUPE_VALUE_REFUSED`.
- * That a node is down is no error here: its frames come back through `Kernel.departures.undelivered`, which checks a tell's payload.
+ * `send` validates and encodes (or copies) the payload before it returns, and throws `TROUPE_VALUE_REFUSED` if it
+ * cannot. Sending to a node that is down is not an error. Such frames are returned through
+ * `Kernel.departures.undelivered`, which validates the payload of a tell.
  */
 export interface Transport {
-  /** @returns false when the frame was taken but the lane is backed up: the sending actor should pause until `onRoom`. */
+  /**
+   * Sends a frame. @returns false if the frame was accepted but the lane is full. The sender should then pause until
+   * `onRoom`.
+   */
   send(
     node: number,
     type: FrameType,
@@ -73,30 +87,40 @@ export interface Transport {
     payload: unknown,
     extra: unknown,
   ): boolean;
-  /** A turn of the node ends, or goes on to what takes a while: what it sent may be published. */
+  /** Publishes buffered frames. Called at the end of a turn, and before slow work. */
   flush(): void;
+  /** Returns whether the lane to the node has free capacity. */
   hasRoom(node: number): boolean;
-  /** Calls back once, when the lane to the node has room again or the node is gone. */
+  /** Calls `resume` once, when the lane to the node has free capacity or the node is gone. */
   onRoom(node: number, resume: () => void): void;
 }
 
+/** Everything that a kernel needs from its environment. */
 export interface Host {
+  /** The source of time. */
   readonly clock: Clock;
+  /** The scheduler for microtasks and immediates. */
   readonly turns: Turns;
+  /** The source of randomness. */
   readonly choose: Choose;
-  /** A simulator's alone: see `Context.buggify`. */
+  /** Implements `Context.buggify`. Only the simulator provides it. */
   buggify?(label: string): boolean;
+  /** Tracks the current actor across `await`s. */
   readonly scope: AsyncScope;
+  /** Identifies the types of values for the codec. */
   readonly inspector: ValueInspector;
+  /** Receives the node's log records. */
   readonly log: Logger;
+  /** Carries frames to other nodes. */
   readonly transport: Transport;
+  /** Creates an alarm that calls `ring` when it is due. */
   alarm(ring: () => void): Alarm;
-  /** Runs tasks outside of the nodes; on the home node only. Without it they run in the node's own thread. */
+  /** The pool that runs tasks. Only the main node has it. Without a pool, tasks run on the main node's thread. */
   readonly compute?: ComputePool;
-  /** Told of every message just before its handler is called. A host without one pays nothing for it. */
+  /** Called just before each message's handler. */
   readonly witness?: (actor: Cell, kind: number) => void;
-  /** Calls `drop` on what is registered, some time after nobody holds the object any more. A host whose runs repeat has none. */
+  /** Calls `drop` some time after a registered object is garbage collected. Deterministic hosts omit it. */
   readonly dropped?: Pick<FinalizationRegistry<{ drop(): void }>, 'register' | 'unregister'>;
-  /** Evaluates a user's module, so that its definitions register themselves. */
+  /** Imports a user's module, which registers its definitions. */
   load(url: string): Promise<unknown>;
 }

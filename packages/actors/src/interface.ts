@@ -1,25 +1,24 @@
 /**
- * What can be said to an actor: its kinds, and the `tell`, `ask` and `stream` facades made from them once a definition.
- *
- * A ref that arrives in a thread that never loaded its definition brings the kinds along, so its facades are the same.
+ * The message kinds of an actor, and the `tell`, `ask` and `stream` facade classes generated from them once per
+ * definition. A serialized ref includes its kinds, so it also works in a thread that never loaded the definition.
  */
 
 import { actorError } from './errors.ts';
 import type { ActorRef } from './ref.ts';
 import { openStream, tell } from './send.ts';
 
-/** No name: a handler may have any. */
+/** A symbol, so that it cannot collide with the name of a handler. */
 const TARGET: unique symbol = Symbol('target');
 interface Facade {
   readonly [TARGET]: ActorRef;
 }
 type FacadeClass = new (ref: ActorRef) => object;
 
-/** Of the definitions of this thread. */
+/** The interfaces of definitions that this thread has loaded. */
 const own = new Map<string, Interface>();
-/** Of definitions that refs from other threads have told of, those that were told first first. */
+/** Interfaces known only from refs that other threads sent, oldest first. */
 const foreign = new Map<string, Interface>();
-/** Of more of them the oldest are made anew, should they come again. */
+/** Beyond this limit the oldest entry is evicted. It is recreated if it is needed again. */
 const FOREIGN_MAX = 4_096;
 
 // `then` would make a facade look like a promise; the others would shadow what every object has.
@@ -73,7 +72,7 @@ export class Interface {
     );
   }
 
-  /** Of a definition of this thread: what refs from elsewhere said of it before does not count. */
+  /** Registers the interface of a local definition, replacing any that was learned from a remote ref. */
   static define(key: string, kinds: readonly string[], streams: readonly number[]): Interface {
     const told = foreign.get(key);
     foreign.delete(key);
@@ -82,7 +81,10 @@ export class Interface {
     return made;
   }
 
-  /** Interned by key; a different list of kinds under the same key (another version of the module) is another interface. */
+  /**
+   * Returns the interned interface for a key. If the kinds differ (another version of the module), returns a separate
+   * one.
+   */
   static of(key: string, kinds: readonly string[], streams: readonly number[]): Interface {
     const known = Interface.find(key);
     if (known?.is(kinds, streams)) return known;
@@ -93,7 +95,7 @@ export class Interface {
     return made;
   }
 
-  /** Whatever its kinds are. */
+  /** Looks up an interface by key alone, without comparing kinds. */
   static find(key: string): Interface | undefined {
     return own.get(key) ?? foreign.get(key);
   }
@@ -123,11 +125,11 @@ function facade(
     }
   }
   for (const [index, kind] of of.kinds.entries()) {
-    // Any kind may turn out to be a stream: see `stream/opening.ts`.
+    // Any kind may turn out to be a stream. See `stream/opening.ts`.
     if (verb !== 'stream' && of.streams.includes(index)) continue;
     Object.defineProperty(Made.prototype, kind, { value: method(index), enumerable: true });
   }
-  // Reached only by a name that is no handler: it turns "is not a function" into an answer.
+  // Only unknown handler names reach this proxy. It replaces "is not a function" with a helpful error.
   Object.setPrototypeOf(
     Made.prototype,
     new Proxy(Object.prototype, {
@@ -152,11 +154,11 @@ export function unknownHandler(
       ? ''
       : of.streams.includes(index)
         ? ` '${kind}' is a stream: use ref.stream.${kind}.`
-        : ` '${kind}' is no stream: use ref.tell.${kind} or ref.ask.${kind}.`;
+        : ` '${kind}' is not a stream: use ref.tell.${kind} or ref.ask.${kind}.`;
   const usable = of.kinds.filter((_, i) => of.streams.includes(i) === (verb === 'stream'));
   return actorError(
     'TROUPE_UNKNOWN_HANDLER',
-    `Expected one of [${usable.join(', ')}] for ${verb}, got '${kind}'. The handlers are those in \`on\` of ${of.key}.${hint}`,
+    `Cannot ${verb} '${kind}': the handlers available for ${verb} in ${of.key} are [${usable.join(', ')}].${hint}`,
     { definition: of.key, verb, kind, kinds: [...of.kinds] },
   );
 }

@@ -1,26 +1,36 @@
-/** What may be set for the kernels of a system, the same for all its nodes. */
+/** Kernel options and their validation. */
 
 import type { Milliseconds } from './host.ts';
 import { optionInvalid } from './option.ts';
 
+/** Options that apply to every node of a system. */
 export interface KernelOptions {
-  /** Default timeout of asks. Milliseconds, default 5,000. */
+  /**
+   * The default timeout of asks, in milliseconds.
+   *
+   * @default 5000
+   */
   readonly askTimeout: Milliseconds;
   /**
-   * A message that keeps its node busy for longer is logged: while it is handled, no other actor there is served.
-   * Milliseconds, default 100. What an async handler does after an await is not measured so, but as part of its whole time.
+   * Logs a warning when a message blocks its node for longer than this many milliseconds. No other actor on the node
+   * can run during that time. Code after an `await` counts towards `slowHandler` instead.
+   *
+   * @default 100
    */
   readonly slowMessage: Milliseconds;
   /**
-   * An async handler that takes longer, from its call until it settles, is logged: meanwhile its own actor takes no next
-   * message, though others are served. Milliseconds, default 1,000.
+   * Logs a warning when an async handler takes longer than this many milliseconds to settle. Its actor handles no other
+   * message during that time, although other actors run.
+   *
+   * @default 1000
    */
   readonly slowHandler: Milliseconds;
 }
 
+/** The default values of `KernelOptions`. */
 export const KERNEL_DEFAULTS: KernelOptions = { askTimeout: 5_000, slowMessage: 100, slowHandler: 1_000 };
 
-/** @throws TROUPE_OPTION_INVALID */
+/** Validates kernel options and fills in the defaults. @throws TROUPE_OPTION_INVALID */
 export function kernelOptions(given: Partial<KernelOptions> | undefined): KernelOptions {
   const options = { ...KERNEL_DEFAULTS };
   for (const name of Object.keys(KERNEL_DEFAULTS) as (keyof KernelOptions)[]) {

@@ -1,9 +1,4 @@
-/**
- * One node: its actors, what runs them, and its side of every conversation with other nodes.
- *
- * The same on every host. It takes clock, turns, randomness, async scope and transport from the host, and nothing else
- * from the world. A host hands it frames by `arrivals.receive`, and tells it of nodes by `nodeUp` and `nodeDown`.
- */
+/** The runtime of one node, which is the same on every host. */
 
 import { Copier, share } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
@@ -56,25 +51,33 @@ import { Root } from './supervision/root.ts';
 import { Supervisor } from './supervision/supervisor.ts';
 import { Timers } from './timers.ts';
 
-/** How long the time of a batch is taken for the present one. */
+/** How long the start time of a batch may be used as the current time. */
 const BATCH_TIME_AGE: Milliseconds = 1;
 
+/** The configuration that a host passes to a `Kernel`. */
 export interface KernelSetup {
-  /** This node's place among the nodes; 0 is home: the node of the program that made the system. */
+  /** This node's index. Index 0 is the main node, which runs on the thread that created the system. */
   readonly index: number;
   /** Names of all nodes, by index. */
   readonly nodes: readonly string[];
+  /** The options that all nodes share. */
   readonly options?: Partial<KernelOptions>;
-  /** Memory for the counters that outlives the node. */
+  /** Memory for the counters. The host can read it after the node has exited. */
   readonly stats?: ArrayBufferLike;
-  /** The first id to export; above all that an earlier life of this node gave out. */
+  /** The first actor id to assign. It must exceed every id that earlier incarnations of this node assigned. */
   readonly firstId?: number;
-  /** Nodes whose actors have children here to start again: a restarted node waits for them. */
+  /** Nodes whose actors have children to restart here. A restarted node waits for them. */
   readonly recoverFrom?: readonly number[];
-  /** Where the system has a clock, or records. */
+  /** Set if the system has a logical clock or tracing. */
   readonly causality?: Causality | undefined;
 }
 
+/**
+ * One node: its actors, its dispatcher, and its side of the communication with other nodes. For use by hosts.
+ *
+ * A host passes inbound frames to `arrivals.receive`, and reports the status of other nodes with `nodeUp` and
+ * `nodeDown`.
+ */
 export class Kernel {
   declare readonly host: Host;
   declare readonly index: number;
@@ -112,25 +115,28 @@ export class Kernel {
   declare readonly refusals: Refusals;
   declare readonly snapshots: Snapshots;
   declare readonly restoring: Restoring;
-  /** Those whose async handlers have not settled. */
+  /** The async handlers that have not settled. */
   readonly suspended = new Chain<Suspension>();
-  /** What stands in the flags of an actor that no snapshot has yet to record (`MARKS`). */
+  /** The value of the `MARKS` bits in the flags of an actor that no snapshot still needs to record. */
   marks = 0;
   /** Actors whose supervisor is on another node. */
   readonly guests = new Chain<Child>();
-  /** By when all actors are to have ended: the system drains. */
+  /** The deadline by which all actors must have stopped. Set when the system drains. */
   endsBy: Milliseconds = Number.POSITIVE_INFINITY;
-  /** Whose handler runs, until its first await: read by every send. */
+  /** The actor whose handler is running, until its first `await`. Every send reads it. */
   running: Cell | undefined = undefined;
-  /** Whose handler is on the stack, also while it calls what runs in another's name or in nobody's. */
+  /** The actor whose handler is on the stack. Unlike `running`, `CurrentActor.as` does not change it. */
   onStack: Cell | undefined = undefined;
-  /** What is `running` is no handler, but a hook or a timer in an actor's name: it answers nobody. */
+  /** The `running` actor is in a hook or timer rather than a handler, so it is not handling an ask. */
   isStandingIn = false;
-  /** Async handlers under way, and what may have been left of others: while there is none, no send looks into the async scope. */
+  /**
+   * Async handlers in progress, plus ended incarnations that may have unawaited work. While it is 0, sends skip the
+   * async scope lookup.
+   */
   asyncHandlers = 0;
-  /** An async handler has run: from now on, what it began may call from its scope. */
+  /** An async handler has run on this node, so any later call may come from an actor's async scope. */
   hasCarried = false;
-  /** What one has just returned, for who suspends its actor. */
+  /** The promise that the latest async handler returned. The dispatcher reads it when it suspends the actor. */
   lastCarried: unknown = undefined;
   declare private readonly copier: Copier;
 
@@ -178,28 +184,37 @@ export class Kernel {
 
   // --- values and refs
 
-  /** @throws TROUPE_VALUE_REFUSED */
+  /** Validates and copies a value. `root` names the value in error messages. @throws TROUPE_VALUE_REFUSED */
   copy<T>(value: T, root: string): T {
     return this.copier.copy(value, root);
   }
 
-  /** For what goes to another node later: what it moves is taken now, and still moved then. @throws TROUPE_VALUE_REFUSED */
+  /**
+   * Copies a value that is sent to another node later. Buffers marked with `move` are detached now, and stay marked in
+   * the copy.
+   *
+   * @throws TROUPE_VALUE_REFUSED
+   */
   copyToSend<T>(value: T, root: string): T {
     return this.copier.copyToSend(value, root);
   }
 
+  /** Returns the local actor that was exported with this id, unless it has stopped. */
   exported(id: number): Cell | undefined {
     return this.refs.exported(id);
   }
 
-  /** A ref to what this node once exported, or never did. */
+  /** Returns a ref for a local id that has no live actor. */
   deadRef(id: number): ActorRef {
     return this.refs.dead(id);
   }
 
   // --- sending
 
-  /** Never throws: what finds no room goes to the dead letters. The payload is the actor's own. */
+  /**
+   * Delivers a message without throwing. If the mailbox rejects it, it becomes a dead letter. The payload must already
+   * be a copy.
+   */
   tellUnattended(cell: Cell, kind: number, payload: unknown, origin?: Origin): void {
     try {
       cell.deliver(kind, payload, origin);
@@ -209,20 +224,21 @@ export class Kernel {
     }
   }
 
+  /** Resends a dead letter. If that fails, it becomes a dead letter again. */
   tellAgain(target: ActorRef, kind: number, payload: unknown): void {
     try {
       tell(target, kind, payload);
     } catch (refused) {
       if (!isTroupeError(refused, 'TROUPE_VALUE_REFUSED')) this.deadLetters.add(target, kind, payload, 'overflow');
-      // What can't be copied came here by `share`, and goes on so; but not to another node.
+      // A payload that cannot be copied was originally `share`d. Share it again, which works only on this node.
       else if (target.cell !== undefined) this.tellAgain(target, kind, share(payload));
       else this.deadLetters.add(target, kind, payload, 'malformed');
     }
   }
 
   /**
-   * Resolves when it has stopped, or when the actor whose handler awaits that, `by`, is told to stop: each could wait for the
-   * other's end, as a child does that stops its parent.
+   * Stops an actor and resolves when it has stopped, or when the calling actor `by` is told to stop. Otherwise the two
+   * could wait for each other, as when a child stops its parent.
    */
   async stop(ref: ActorRef, by = this.running?.ctx ?? this.current.acrossAwait()): Promise<void> {
     const stopped = this.stopped(ref);
@@ -242,35 +258,36 @@ export class Kernel {
     }
   }
 
-  /** Why nobody of this id is here. */
+  /** Returns the dead-letter reason for a local id that has no actor. */
   absence(id: number): 'node-down' | 'stopped' {
     return this.recovery.isLate(id) ? 'node-down' : 'stopped';
   }
 
+  /** Returns the error for an ask whose target does not exist. */
   dead(ref: ActorRef): Error {
     if (ref.nodeIndex === this.index && ref.cell === undefined && this.recovery.isLate(ref.id))
       return actorError(
         'TROUPE_NODE_DOWN',
-        `Expected ${ref} to be started again on ${this.name} within ${RECOVERY_MAX} ms, got no end of that yet. Look whether its module loads and its init ends.`,
+        `${ref} was not restarted on ${this.name} within ${RECOVERY_MAX} ms. Check that its module loads and that its init returns.`,
         { node: this.name, isGone: false },
       );
-    // Of an earlier life, or long gone: only who asked knows its name, and adds it to the stack.
-    const who = ref.interface === UNKNOWN ? `number ${ref.id} of ${ref.node}` : ref;
-    return actorError(
-      'TROUPE_DEAD_REF',
-      `Expected a living actor, got ${who}, which has stopped. Look it up again by name, or monitor it.`,
-    );
+    // The actor stopped long ago or in an earlier incarnation of this node. The caller adds its name to the stack.
+    const who = ref.interface === UNKNOWN ? `#${ref.id} on ${ref.node}` : ref;
+    return actorError('TROUPE_DEAD_REF', `The actor ${who} has stopped. Look it up again by name, or monitor it.`);
   }
 
   // --- nodes
 
+  /** Returns the name of the node with this index. */
   nodeName(index: number): string {
     return this.nodes.nameOf(index);
   }
+  /** Returns whether the node with this index is up. */
   isUp(index: number): boolean {
     return this.nodes.isUp(index);
   }
 
+  /** Called by the host when another node has started or restarted. */
   nodeUp(index: number): void {
     this.nodes.up(index);
     this.followed.onNodeUp(index);
@@ -281,7 +298,10 @@ export class Kernel {
     if (this.index === HOME) this.observers.tell({ type: 'node-up', node: this.nodeName(index) });
   }
 
-  /** A node has ended; `isFinal`: it will not be restarted. What only it knew is lost, what waits for it fails. The rest is told. */
+  /**
+   * Called by the host when another node has exited. Fails everything that waits for that node, and notifies links,
+   * monitors and supervisors. `isFinal` means that the node will not be restarted.
+   */
   nodeDown(index: number, reason: string, isFinal: boolean, lost = 0, delay: Milliseconds = 0): void {
     this.nodes.down(index, reason, isFinal);
     this.snapshots.onNodeDown(index);
@@ -308,11 +328,12 @@ export class Kernel {
 
   // --- supervision
 
+  /** Returns the actor's supervisor state, creating it on first use. */
   supervisorOf(cell: Cell): Supervisor {
     return (cell.extra.supervisor ??= new Supervisor(cell));
   }
 
-  /** How long an actor may take to end, where it has used some of its time; infinite: as long as it does. */
+  /** Returns how much shutdown time an actor has left after using `used`. Infinity means no limit. */
   timeToEnd({ shutdown }: ChildPolicy, used: Milliseconds): Milliseconds {
     const own = shutdown === 'infinity' ? Number.POSITIVE_INFINITY : shutdown === 'kill' ? 0 : shutdown;
     return Math.min(own - used, Math.max(0, this.endsBy - this.timers.now()));
@@ -320,7 +341,10 @@ export class Kernel {
 
   // --- turns
 
-  /** The time. Within a turn that of the batch where it is as good: asks that follow from one another then fall due together. */
+  /**
+   * Returns the current time. During a turn it returns the batch's start time if that is recent, so that related asks
+   * time out together.
+   */
   turnTime(): Milliseconds {
     const { dispatcher } = this;
     const now = this.host.clock.now();
@@ -328,13 +352,13 @@ export class Kernel {
     return now - dispatcher.batchTime < BATCH_TIME_AGE ? dispatcher.batchTime : now;
   }
 
-  /** Nothing waits in a mailbox, no handler is under way, and no call is open. */
+  /** Whether all mailboxes are empty, no handler is in progress and no remote ask is pending. */
   get isQuiet(): boolean {
     const isServed = this.stats[Stat.Enqueued] === this.stats[Stat.Ended] && this.dispatcher.isIdle;
     return isServed && this.departures.pending.size === 0 && this.recovery.isQuiet && this.deadLetters.isQuiet;
   }
 
-  /** Nothing of this node may run after this. */
+  /** Shuts the kernel down. Nothing on this node may run afterwards. */
   close(): void {
     this.snapshots.close();
     this.timers.close();

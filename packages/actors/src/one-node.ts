@@ -1,18 +1,19 @@
-/** What a host gives that has one node alone: there is nobody to send to, and no thread to end. */
+/** Stubs for hosts that have only one node. */
 
 import { actorError } from './errors.ts';
 import type { Transport } from './host.ts';
 
+/** The transport of a single-node system. Sending a frame throws. */
 export const nowhere: Transport = {
   send: (node) => {
-    throw new RangeError(`Expected no frame to leave a system of one node, got one for node ${node}.`);
+    throw new RangeError(`Cannot send a frame to node ${node}: this system has only one node.`);
   },
   flush: () => {},
   hasRoom: () => true,
   onRoom: (_node, resume) => resume(),
 };
 
-/** `SystemHost.kill`. @throws (rejects) TROUPE_NODE_UNKNOWN */
+/** The `SystemHost.kill` of a single-node system. @throws (rejects) TROUPE_NODE_UNKNOWN */
 export async function killNone(node: string): Promise<never> {
-  throw actorError('TROUPE_NODE_UNKNOWN', `Expected a worker node, got '${node}': this system has none.`);
+  throw actorError('TROUPE_NODE_UNKNOWN', `Cannot kill node '${node}': this system has no worker nodes.`);
 }

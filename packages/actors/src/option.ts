@@ -1,9 +1,9 @@
-/** Options, and other arguments of calls, are checked where they are given. */
+/** Validation of options and arguments. */
 
 import type { TroupeError } from '@troupe/protocol';
 import { actorError } from './errors.ts';
 
-/** @throws TROUPE_OPTION_INVALID */
+/** Checks that a value is an object and not an array. @throws TROUPE_OPTION_INVALID */
 export function mustBeObject(option: string, value: unknown): void {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw optionInvalid(option, 'an object of options', value);
@@ -14,12 +14,12 @@ export function mustBeFunction(what: string, value: unknown): void {
   if (typeof value !== 'function') throw optionInvalid(what, 'a function', value);
 }
 
-/** Where there is one. @throws TROUPE_OPTION_INVALID */
+/** Checks that a value is an `AbortSignal` or undefined. @throws TROUPE_OPTION_INVALID */
 export function mustBeSignal(signal: unknown): void {
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
 }
 
-/** A misspelt option would be as if it had not been given. @throws TROUPE_OPTION_INVALID */
+/** Rejects unknown option names, so that a misspelled option is not silently ignored. @throws TROUPE_OPTION_INVALID */
 export function mustHaveOnly(what: string, options: object, known: readonly string[]): void {
   mustBeObject(`the options of ${what}`, options);
   for (const name of Object.keys(options))
@@ -27,13 +27,13 @@ export function mustHaveOnly(what: string, options: object, known: readonly stri
       throw optionInvalid(`the options of ${what}`, known.length === 0 ? 'none' : `among ${known.join(', ')}`, name);
 }
 
-/** A wrong option, refused where it is given. */
+/** Creates a TROUPE_OPTION_INVALID error with the message "Expected `option` to be `expected`, got `got`." */
 export function optionInvalid(option: string, expected: string, got: unknown): TroupeError {
   const message = `Expected ${option} to be ${expected}, got ${described(got)}.`;
   return actorError('TROUPE_OPTION_INVALID', message, { option, expected });
 }
 
-/** What came, in an error's words. */
+/** Describes a value briefly for an error message. */
 export function described(value: unknown): string {
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
   return typeof value === 'string' ? `'${value}'` : typeof value === 'function' ? 'a function' : String(value);

@@ -1,41 +1,43 @@
-/** Causes of causes that are kept. */
+/** The maximum depth of the `cause` chain that is kept. */
 const CAUSES_MAX = 8;
 
 /**
- * The bones of a thrown value, for where it can't cross as it is: class name, message, stack, code, and those of its causes.
- * `refused` is why it can't: its message becomes the property `unsent`, so that nothing is left out in silence. Never throws.
+ * Reduces a thrown value to its serializable fields: name, message, stack, code, and the same fields of its causes. Use
+ * it when the value itself cannot be sent. Never throws.
+ *
+ * @param refused The error that explains why the value could not be sent. Its message becomes the `unsent` property.
  */
 export function plainError(thrown: unknown, refused?: unknown): Error {
-  const bones = bonesOf(thrown, CAUSES_MAX);
-  if (refused !== undefined) Object.assign(bones, { unsent: bonesOf(refused, 0).message });
-  return bones;
+  const plain = serializableCopy(thrown, CAUSES_MAX);
+  if (refused !== undefined) Object.assign(plain, { unsent: serializableCopy(refused, 0).message });
+  return plain;
 }
 
-function bonesOf(thrown: unknown, causes: number): Error {
+function serializableCopy(thrown: unknown, causes: number): Error {
   try {
     if (typeof thrown !== 'object' || thrown === null) return new Error(String(thrown));
-    // Not only of an Error: `throw { code, message }` is told by the same.
+    // This also handles plain objects, as in `throw { code, message }`.
     const { name = 'Error', message = thrown, stack, code, cause } = thrown as Record<string, unknown>;
-    const bones = Object.assign(
+    const plain = Object.assign(
       new Error(String(message)),
       typeof code === 'string' || typeof code === 'number' ? { code } : {},
     );
-    hide(bones, 'name', String(name));
-    if (typeof stack === 'string') bones.stack = stack;
-    if (cause instanceof Error && causes > 0) hide(bones, 'cause', bonesOf(cause, causes - 1));
-    else if (typeof cause === 'string') hide(bones, 'cause', cause);
-    return bones;
+    hide(plain, 'name', String(name));
+    if (typeof stack === 'string') plain.stack = stack;
+    if (cause instanceof Error && causes > 0) hide(plain, 'cause', serializableCopy(cause, causes - 1));
+    else if (typeof cause === 'string') hide(plain, 'cause', cause);
+    return plain;
   } catch {
     return new Error('a value was thrown that could not be read');
   }
 }
 
-/** A message as a part of a sentence that goes on, or has a full stop of its own. */
+/** Removes a trailing full stop, so that a message can be embedded in another sentence. */
 export function clause(message: string): string {
   return message.replace(/\.$/, '');
 }
 
-/** What was thrown; its bones where it can't even be looked at, such as a proxy whose traps throw. */
+/** Returns the thrown value, or its `plainError` if reading its properties throws, as with some proxies. */
 export function readable(thrown: unknown): unknown {
   try {
     if (thrown instanceof Error) void [thrown.name, thrown.message, thrown.cause, (thrown as { code?: unknown }).code];
@@ -45,7 +47,7 @@ export function readable(thrown: unknown): unknown {
   }
 }
 
-/** Sets it as errors have it: not enumerable. */
+/** Defines a non-enumerable property, like the built-in properties of an error. */
 function hide(error: Error, key: string, value: unknown): void {
   Object.defineProperty(error, key, { value, configurable: true, writable: true, enumerable: false });
 }

@@ -1,4 +1,4 @@
-/** First in, first out, at a constant cost: a growing ring. An array's `shift` takes as long as a long array is. */
+/** A FIFO queue on a growing ring buffer. `Array.prototype.shift` would take linear time on long arrays. */
 export class Queue<T> {
   private items: (T | undefined)[] = new Array(16).fill(undefined);
   private mask = 15;
@@ -16,7 +16,7 @@ export class Queue<T> {
     this.items[(this.head + this.size++) & this.mask] = item;
   }
 
-  /** Only of one that is not empty. */
+  /** Removes the oldest item. The queue must not be empty. */
   shift(): T {
     const item = this.items[this.head] as T;
     this.items[this.head] = undefined;
@@ -25,7 +25,7 @@ export class Queue<T> {
     return item;
   }
 
-  /** Those that were pushed last, so many, go before all others, in their order. */
+  /** Moves the newest `count` items to the front, keeping their order. */
   promote(count: number): void {
     const { items, mask } = this;
     for (let left = count; left > 0; left--) {

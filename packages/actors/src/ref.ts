@@ -1,8 +1,4 @@
-/**
- * References to actors: usable wherever the actor is, sent inside messages, compared by identity within a thread.
- *
- * A ref survives supervised restarts, not a stop.
- */
+/** References to actors, and the types of their `tell`, `ask` and `stream` methods. */
 
 import type { ReplyTo } from '@troupe/protocol';
 import type { Cell } from './cell.ts';
@@ -13,7 +9,7 @@ import { optionInvalid } from './option.ts';
 // biome-ignore-start lint/suspicious/noExplicitAny: any arguments, and any result, at all
 type AnyFunction = (...args: any) => any;
 type StreamKinds<P> = {
-  // A handler that never returns, or returns anything, is no stream, though `never` and `any` extend everything.
+  // A handler that returns `never` or `any` is not a stream, although both types extend `AsyncIterable`.
   [K in keyof P]: P[K] extends (...args: any) => infer R
     ? 0 extends 1 & R
       ? never
@@ -26,7 +22,9 @@ type StreamKinds<P> = {
 }[keyof P];
 // biome-ignore-end lint/suspicious/noExplicitAny: see above
 type MessageKinds<P> = Exclude<keyof P, StreamKinds<P>>;
-/** A payload's place, then the options: where a handler takes no payload, pass undefined before options. */
+/**
+ * The payload followed by the options. If the handler takes no payload, the caller passes undefined before the options.
+ */
 type WithOptions<A extends readonly unknown[], O> = A extends readonly []
   ? [payload?: undefined, options?: O]
   : A extends readonly [payload?: infer T]
@@ -35,22 +33,38 @@ type WithOptions<A extends readonly unknown[], O> = A extends readonly []
       : [payload?: T, options?: O]
     : never;
 
+/** Options of an ask. They follow the payload, so pass undefined first if the handler takes none. */
 export interface AskOptions {
-  /** Milliseconds. Default: the system's `askTimeout`. A nested ask never outlives the one being answered. */
+  /**
+   * How long to wait for the reply, in milliseconds. An ask made while handling another ask never outlives that ask's
+   * deadline.
+   *
+   * @default the system's `askTimeout`
+   */
   readonly timeout?: number;
+  /** Cancels the ask, which then rejects with TROUPE_ASK_CANCELLED. */
   readonly signal?: AbortSignal;
 }
 
+/** Options of a stream. They follow the payload, so pass undefined first if the handler takes none. */
 export interface StreamOptions {
+  /** Cancels the stream. The next read rejects with the signal's reason. */
   readonly signal?: AbortSignal;
-  /** Items that may be on their way. Default 64. */
+  /**
+   * How many items the producer may send ahead of the reader.
+   *
+   * @default 64
+   */
   readonly credit?: number;
-  /** The stream ends, with TROUPE_STREAM_CLOSED, when it was not read for so long. Milliseconds; default: no limit. */
+  /**
+   * Ends the stream with TROUPE_STREAM_CLOSED if it is not read for this many milliseconds. By default there is no
+   * limit.
+   */
   readonly idle?: number;
 }
 
 declare const tied: unique symbol;
-/** A kind whose payload says what answers it: see `Answered` of `@troupe/protocol`. */
+/** A message kind whose reply type depends on the request. See `Answered` in `@troupe/protocol`. */
 export interface TiedKind<Requests, Replies> {
   (request: Requests): Replies;
   readonly [tied]: true;
@@ -60,9 +74,11 @@ type AskTied<Requests, Replies> = <const Given extends Requests>(
   options?: AskOptions,
 ) => Promise<ReplyTo<Requests, Replies, Given>>;
 
+/** The type of `ref.tell`: one method for each message kind in the protocol P. */
 export type Tell<P> = {
   readonly [K in MessageKinds<P>]: P[K] extends AnyFunction ? (...args: Parameters<P[K]>) => void : never;
 };
+/** The type of `ref.ask`: one method for each message kind in the protocol P, returning a promise of the reply. */
 export type Ask<P> = {
   readonly [K in MessageKinds<P>]: P[K] extends TiedKind<infer Requests, infer Replies>
     ? AskTied<Requests, Replies>
@@ -70,6 +86,7 @@ export type Ask<P> = {
       ? (...args: WithOptions<Parameters<P[K]>, AskOptions>) => Promise<Awaited<ReturnType<P[K]>>>
       : never;
 };
+/** The type of `ref.stream`: one method for each streaming handler in the protocol P, returning an async iterator. */
 export type Streams<P> = {
   readonly [K in StreamKinds<P>]: P[K] extends (
     ...args: infer A
@@ -78,34 +95,67 @@ export type Streams<P> = {
     : never;
 };
 
-/** Whether a handler is async is no part of a protocol. */
+/** Unwraps promised replies, so that protocols do not differ by whether their handlers are async. */
 type Awaiting<P> = {
   readonly [K in keyof P]: P[K] extends (...args: infer A) => infer R ? (...args: A) => Awaited<R> : P[K];
 };
 
 declare const refBrand: unique symbol;
 
-/** A reference to an actor that speaks the protocol P, or one with more kinds. */
+/**
+ * A reference to an actor that handles at least the message kinds in the protocol P.
+ *
+ * A ref works on any node and can be sent in messages. Within a thread, two refs to the same actor are `===`. A ref
+ * stays valid when its actor restarts, until the actor stops permanently.
+ *
+ * @example
+ * ```ts
+ * async function increment(counter: Ref<{ add(amount: number): void; get(): number }>): Promise<number> {
+ *   counter.tell.add(1);
+ *   return await counter.ask.get(undefined, { timeout: 200 });
+ * }
+ * ```
+ */
 export interface Ref<P> {
-  // Covariant: an actor that understands more stands in for one that understands less.
+  // Covariant, so a ref with more message kinds is assignable to a ref with fewer.
   readonly [refBrand]?: Awaiting<P>;
-  /** Fire and forget: at most once, in order between two actors. @throws TROUPE_VALUE_REFUSED, TROUPE_MAILBOX_FULL (outside actors, or by rule) */
+  /**
+   * Sends a message without waiting for a reply: `ref.tell.kind(payload)`. Delivery is at most once, and in order
+   * between two actors.
+   *
+   * @throws TROUPE_VALUE_REFUSED if the payload cannot be copied.
+   * @throws TROUPE_MAILBOX_FULL if the mailbox or outbound buffer is full and the sender is not an actor, or if a local
+   * mailbox is full and the kind's rule is `fail`.
+   */
   readonly tell: Tell<P>;
-  /** @throws (rejects) TROUPE_ASK_TIMEOUT, TROUPE_ASK_CYCLE, TROUPE_DEAD_REF, TROUPE_MAILBOX_FULL, or what the handler threw */
+  /**
+   * Sends a message and resolves with the handler's return value: `await ref.ask.kind(payload, options)`.
+   *
+   * @throws (rejects) The handler's error, or TROUPE_ASK_TIMEOUT, TROUPE_ASK_CYCLE, TROUPE_DEAD_REF or
+   * TROUPE_MAILBOX_FULL.
+   */
   readonly ask: Ask<P>;
+  /**
+   * Reads from a streaming handler: `for await (const item of ref.stream.kind(payload, options))`. The request is sent
+   * on the first read. Leaving the loop stops the producer.
+   */
   readonly stream: Streams<P>;
-  /** The name of its node. */
+  /** The name of the node that the actor runs on. */
   readonly node: string;
-  /** The name that it was spawned with, if any. */
+  /** The name given to `spawn`, if any. */
   readonly name: string | undefined;
-  /** Resolves when the mailbox, and the way there, have room. */
+  /**
+   * Resolves when the actor's mailbox, and the outbound buffer to its node, have free capacity. Await it to apply
+   * backpressure.
+   */
   room(): Promise<void>;
 }
 
+/** A ref to an actor with any protocol. */
 // biome-ignore lint/suspicious/noExplicitAny: a ref to any actor at all
 export type AnyRef = Ref<any>;
 
-/** An actor's own ref, within the definition that its protocol is inferred from: nothing is checked. */
+/** The type of `ctx.self`. It is untyped because the protocol is still being inferred from the handlers that use it. */
 export interface SelfRef extends AnyRef {
   // biome-ignore lint/suspicious/noExplicitAny: see above
   readonly tell: any;
@@ -115,14 +165,14 @@ export interface SelfRef extends AnyRef {
   readonly stream: any;
 }
 
-/** What `spawn` gives: whoever holds it with `await using` stops the actor at the end of the block. */
+/** The ref that `spawn` returns. If it is declared with `await using`, the actor stops at the end of the block. */
 export type OwnedRef<P> = Ref<P> & AsyncDisposable;
 
 let refsMade = 0;
 
 /**
- * Refs end up in users' assertions, which walk the own properties of what they compare. So the ways into the kernel are private
- * fields: a match that follows every path through it takes minutes.
+ * The implementation of `Ref`. References into the kernel are private fields because test assertions walk the own
+ * properties of the refs they compare, and walking the whole kernel would take minutes.
  */
 export class ActorRef {
   readonly #kernel: Kernel;
@@ -130,11 +180,14 @@ export class ActorRef {
   #tell: object | undefined;
   #ask: object | undefined;
   #stream: object | undefined;
-  /** Only for such walks: without it, two actors of one definition that have no name and no id would look equal. */
+  /**
+   * Used only by deep-equality checks. Without it, two unnamed and unexported actors of one definition would compare
+   * equal.
+   */
   readonly identity = ++refsMade;
   declare interface: Interface;
   declare readonly nodeIndex: number;
-  /** The id under which its node exported it; 0 while it has not. */
+  /** The id under which the actor's node exported it, or 0 if it has not been exported. */
   declare id: number;
   declare name: string | undefined;
 
@@ -158,12 +211,12 @@ export class ActorRef {
     return this.#kernel;
   }
 
-  /** The actor itself, where it is on this node. */
+  /** The actor itself, if it is on this node. */
   get cell(): Cell | undefined {
     return this.#cell;
   }
 
-  /** Only its address was known so far. @param cell where the actor has just started on this node */
+  /** Completes a ref of which only the address was known. @param cell the actor, if it has just started on this node */
   learn(of: Interface, name: string | undefined, cell = this.#cell): void {
     this.interface = of;
     this.name = name;
@@ -173,7 +226,10 @@ export class ActorRef {
     this.#stream = undefined;
   }
 
-  /** Of an earlier life of this node: its supervisor elsewhere may start it again. */
+  /**
+   * Whether the ref points to this node but has no actor here. If the node was restarted, a remote supervisor may still
+   * restart the actor.
+   */
   get isAbsent(): boolean {
     return this.cell === undefined && this.nodeIndex === this.kernel.index;
   }
@@ -200,7 +256,7 @@ export class ActorRef {
     return ctx === undefined ? admission.room(this) : probes.untilRoom(ctx, this);
   }
 
-  /** `n2/Counter#17`, or `n2/counter` where it has a name: the same on every node. */
+  /** Returns `n2/Counter#17`, or `n2/counter` for a named actor. The result is the same on every node. */
   toString(): string {
     return `${this.node}/${this.name ?? `${this.interface.name}#${this.id || this.cell?.serial}`}`;
   }
@@ -218,11 +274,15 @@ export class ActorRef {
   }
 }
 
+/** Returns whether a value is an actor ref. */
 export const isRef = (value: unknown): value is ActorRef => value instanceof ActorRef;
 
-/** @throws TROUPE_OPTION_INVALID for what is no ref, or one of another system, where its address means another actor */
+/**
+ * @throws TROUPE_OPTION_INVALID if the value is not a ref, or belongs to another system, where addresses mean other
+ * actors
+ */
 export function mustBeRef(value: unknown, kernel: Kernel, what = 'the actor'): ActorRef {
-  if (!isRef(value)) throw optionInvalid(what, 'a ref, as spawn, whereis or a message gives it', value);
+  if (!isRef(value)) throw optionInvalid(what, 'a ref from spawn, whereis or a message', value);
   if (value.kernel !== kernel) throw optionInvalid(what, 'a ref of this system', `a ref of another, ${value}`);
   return value;
 }

@@ -1,8 +1,10 @@
-/** Where in a value something was refused, as its sender sees it, on whatever node the receiver is. */
+/** Makes the path in a TROUPE_VALUE_REFUSED error the same for local and remote receivers. */
 
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 
-/** A value was refused inside what was sent instead of it: the part of the path up to the value gets the value's own name. */
+/**
+ * For a value that was rejected inside a wrapper, replaces the path prefix `inside` with the value's own name, `root`.
+ */
 export function fromRoot(error: unknown, inside: string, root: string): unknown {
   if (!isTroupeError(error, 'TROUPE_VALUE_REFUSED')) return error;
   const { path } = error.data;

@@ -1,4 +1,7 @@
-/** The way of every message out of user code: check and copy the payload, know the sender, hand it to a mailbox or to the transport. */
+/**
+ * The send path: validates and copies the payload, identifies the sender, and passes the message to a mailbox or the
+ * transport.
+ */
 
 import type { Cell } from './cell.ts';
 import { actorError } from './errors.ts';
@@ -25,7 +28,7 @@ export function tell(ref: ActorRef, kind: number, payload: unknown): void {
   cell.deliver(kind, value, sender);
 }
 
-/** Needs no copy: immutable, and of a type that can be sent. */
+/** Whether a value is immutable and sendable, and so needs no copy. */
 export function isPrimitive(value: unknown): boolean {
   return (
     typeof value === 'number' ||
@@ -59,7 +62,7 @@ function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   if (!hasRoom && sender !== undefined) kernel.admission.blockOnNode(sender, nodeIndex);
 }
 
-/** An actor of an earlier life of this node: it may be started again soon. */
+/** Sends to an actor from an earlier incarnation of this node, which may be restarted soon. */
 function tellAbsent(ref: ActorRef, kind: number, payload: unknown, sender: Cell | undefined): void {
   const { kernel } = ref;
   if (!kernel.recovery.hold(ref, kind, payload, sender, sender))
@@ -75,7 +78,7 @@ export function openStream(
   return new StreamIterator(ref, kind, payload, options);
 }
 
-/** A message by the name of its kind: for timers, topics and routers, which learn the kind at run time. */
+/** Looks up a kind by name, for timers, topics and routers, which receive the name at run time. */
 export function kindIndex(ref: ActorRef, verb: 'tell' | 'ask' | 'stream', kind: string): number {
   const index = ref.interface.kinds.indexOf(kind);
   if (index < 0 || (verb !== 'stream' && ref.interface.streams.includes(index)))
@@ -87,7 +90,7 @@ export function laneFull(ref: ActorRef, kind: number, payload: unknown): Error {
   const name = ref.interface.kinds[kind] ?? 'signal';
   return actorError(
     'TROUPE_MAILBOX_FULL',
-    `Expected room on the way to ${ref} for '${name}', got a full lane to node ${ref.node}. Await ref.room() before the next.`,
+    `Cannot send '${name}' to ${ref}: the outbound buffer to node ${ref.node} is full. Await ref.room() before sending again.`,
     {
       target: ref.toString(),
       kind: name,
@@ -99,6 +102,6 @@ export function laneFull(ref: ActorRef, kind: number, payload: unknown): Error {
 export function revoked(): Error {
   return actorError(
     'TROUPE_REVOKED',
-    'Expected a running incarnation, got one that has ended, or was revoked because it did not stop in time: what it still does is dropped. Await what a handler starts, and watch ctx.signal in long ones.',
+    'This incarnation of the actor has ended, or was revoked because it did not stop in time, so it can no longer act. Await all work that a handler starts, and check ctx.signal in long-running handlers.',
   );
 }

@@ -1,46 +1,60 @@
 /**
- * A node's counters, in memory that outlives its thread where the host shares it.
- *
- * Float64 words: exact to 2^53. Only the node writes; plain stores, so that a message costs about a nanosecond a counter.
+ * A node's counters. If the host provides shared memory, they remain readable after the node's thread exits. They are
+ * 64-bit floats, exact up to 2^53. Only the node writes them, so it uses plain stores rather than atomics.
  */
 
+/** The index of each counter in a `StatsBlock`. A gauge is a current value rather than a running total. */
 export const Stat = {
   /** Messages that entered a mailbox. */
   Enqueued: 0,
-  /** Messages whose handler was called, or that left a mailbox otherwise. */
+  /** Messages whose handler was called, or that left a mailbox unhandled. */
   Begun: 1,
-  /** Messages whose handler has ended, or that left a mailbox otherwise. */
+  /** Messages whose handler has finished, or that left a mailbox unhandled. */
   Ended: 2,
+  /** Turns of the dispatcher. */
   Turns: 3,
+  /** Actors started. */
   Spawned: 4,
+  /** Actors stopped permanently. */
   Stopped: 5,
+  /** Actor restarts. */
   Restarted: 6,
+  /** Actor failures. */
   Failed: 7,
+  /** Asks made. */
   Asks: 8,
+  /** Asks that timed out. */
   AsksTimedOut: 9,
+  /** Dead letters, for any reason. */
   DeadLetters: 10,
-  /** Sends and replies of revoked incarnations, dropped. */
+  /** Sends and replies that were dropped because their incarnation had ended. */
   Revoked: 11,
-  /** Frames from other nodes that were refused. */
+  /** Frames from other nodes that were rejected. */
   FramesRefused: 12,
   /** Times that an actor was paused by backpressure. */
   Blocked: 13,
-  /** Senders that were let go on because they blocked one another in a ring. */
+  /** Senders that were allowed to exceed a capacity to break a backpressure deadlock. */
   BlockCyclesBroken: 14,
+  /** Messages that exceeded `slowMessage` or `slowHandler`. */
   SlowMessages: 15,
+  /** Streams opened. */
   Streams: 16,
+  /** Deadlocks detected between asks. */
   Deadlocks: 17,
-  /** Beaten by a timer of the node's event loop. */
+  /** Advanced by a timer, to show that the node's event loop is responsive. */
   Heartbeat: 18,
-  /** The highest id given out to other nodes. */
+  /** The highest actor id exported to other nodes. */
   Ids: 19,
-  /** Now: of what was enqueued and has not ended, signals and steps of streams, which are no messages of users. */
+  /**
+   * Gauge: signals and stream steps that are queued or running. They are included in `Enqueued` but are not user
+   * messages.
+   */
   Signals: 20,
-  /** Now: messages put aside by `ctx.stash()`. */
+  /** Gauge: messages set aside by `ctx.stash()`. */
   Stashed: 21,
-  /** Now: messages for other nodes that found the way there full, or for actors that a restarted node has not started again. */
+  /** Gauge: messages waiting for space in a lane to another node, or for a restarted node to restart their target. */
   Waiting: 22,
-  /** Now: messages in mailboxes that the restarted node would get again. */
+  /** Gauge: queued messages that would be redelivered if the node restarted. */
   Held: 23,
   /** Dead letters by reason. */
   DeadStopped: 24,
@@ -51,37 +65,42 @@ export const Stat = {
   DeadQuarantined: 29,
   DeadMalformed: 30,
   DeadRevoked: 31,
-  /** Answers and signals for nodes that did not read them, dropped. */
+  /** Replies and signals that were dropped because the receiving node did not read them. */
   RepliesDropped: 32,
-  /** Now: 1 while handlers are called. What ends the node then is the one that runs. */
+  /** Gauge: 1 while handlers are running. If the node exits during that time, the running handler is blamed. */
   Serving: 33,
 } as const;
+/** The index of a counter in a `StatsBlock`. */
 export type Stat = (typeof Stat)[keyof typeof Stat];
 
+/** The length of a `StatsBlock`. */
 export const STAT_COUNT = 40;
 const NAMES = Object.keys(Stat) as (keyof typeof Stat)[];
 
+/** A node's raw counters, indexed by `Stat`. */
 export type StatsBlock = Float64Array;
+/** A node's counters by name, as returned by `system.counters()`. */
 export type Counters = { readonly [K in Uncapitalize<keyof typeof Stat>]: number };
 
+/** Creates a block of counters, in the given memory if there is any. */
 export const statsBlock = (memory?: ArrayBufferLike): StatsBlock =>
   memory === undefined ? new Float64Array(STAT_COUNT) : new Float64Array(memory, 0, STAT_COUNT);
 
-/** Another thread's counters are memory that it can write: what is no count is none. */
+/** Another thread can write anything to its counters, so treat invalid values as 0. */
 const sound = (count: number | undefined): number => (Number.isSafeInteger(count) ? (count as number) : 0);
 
 export const counterName = (name: keyof typeof Stat): keyof Counters =>
   (name.charAt(0).toLowerCase() + name.slice(1)) as keyof Counters;
 
-/** The counters by name, for metrics libraries. */
+/** Converts raw counters to an object keyed by name. */
 export function readCounters(block: StatsBlock): Counters {
   return Object.fromEntries(NAMES.map((name) => [counterName(name), sound(block[Stat[name]])])) as unknown as Counters;
 }
 
-/** Those that say how things are, and not what has happened: they end with their node. */
+/** Gauges describe the current incarnation of a node, so they are not summed. */
 const GAUGES: ReadonlySet<string> = new Set(['signals', 'stashed', 'waiting', 'held', 'serving']);
 
-/** A node's counters over all its lives. */
+/** Adds the counters of a node's earlier incarnations to those of the current one. */
 export function addCounters(past: Counters | undefined, present: Counters): Counters {
   if (past === undefined) return present;
   return Object.fromEntries(
@@ -93,9 +112,11 @@ export function addCounters(past: Counters | undefined, present: Counters): Coun
 }
 
 /**
- * Messages that were in a dead node's heap, and that nobody gets again: in mailboxes, put aside, begun and not ended, or
- * on their way out. Exact where the node ended in a handler; a thread that was ended from outside while it took a frame off
- * a ring may have that one counted twice, here and as unread.
+ * Returns how many messages were lost in the heap of a node that exited: queued, stashed, in progress or waiting to be
+ * sent.
+ *
+ * The count is exact if the node exited inside a handler. If the thread was terminated while it was taking a frame from
+ * a ring, that frame may be counted both here and as unread.
  */
 export function messagesLost(block: StatsBlock): number {
   const at = (stat: Stat): number => block[stat] ?? 0;

@@ -1,8 +1,4 @@
-/**
- * A system as its program sees it: where actors are spawned, found, watched and stopped.
- *
- * It belongs to whoever made it: `await using system = await createSystem(…)` stops everything at the end of the block.
- */
+/** The application's handle to a running actor system. */
 
 import type { ActorType } from './actor-type.ts';
 import { traceOff } from './causal/system-causality.ts';
@@ -31,39 +27,67 @@ import { type Counters, readCounters } from './stats.ts';
 import { type SupervisionOptions, supervisionPolicy } from './supervision/policy.ts';
 import { Supervisor } from './supervision/supervisor.ts';
 
-/** What a system needs of the host that runs its nodes. */
+/** The operations that a `System` needs from the host that runs its nodes. */
 export interface SystemHost {
-  /** Ends all other nodes; resolves when no thread, handle or timer of theirs is left. */
+  /** Shuts down all other nodes. Resolves when their threads, handles and timers are gone. */
   close(): Promise<void>;
-  /** Whether the process goes on for as long as the system runs. */
+  /** Sets whether the system keeps the process alive. */
   setRef(isRef: boolean): void;
-  /** Counters of every node, by name. */
+  /** Returns the counters of the other nodes, by node name. */
   counters(): ReadonlyMap<string, Counters>;
-  /** Waits until nothing is on its way between nodes and no mailbox holds a message, or the time is over. */
+  /** Resolves with true when no messages are queued or in flight, or with false after `timeout` milliseconds. */
   quiet(timeout: number): Promise<boolean>;
-  /** Ends a node's thread, as a crash would. */
+  /** Terminates a node's thread, as a crash would. */
   kill(node: string, orderedBy: string): Promise<void>;
 }
 
+/** Options that every kind of system accepts. */
 export interface SystemOptions {
-  /** How the system supervises what is spawned from outside actors. Default: 10 restarts in 5,000 ms. */
+  /**
+   * How the system supervises top-level actors. If they exceed the restart limit, the system stops.
+   *
+   * @default 10 restarts in 5,000 ms
+   */
   readonly supervision?: SupervisionOptions;
-  /** How long `drain` waits until all is handled before it stops the actors, and then for these. Milliseconds, default 10,000. */
+  /**
+   * The default timeout of `drain`, in milliseconds. It applies once to waiting for queued messages, and again to
+   * stopping the actors.
+   *
+   * @default 10000
+   */
   readonly drainTimeout?: number;
 }
 
+/** The default values of `SystemOptions`. */
 export const SYSTEM_DEFAULTS = { supervision: { intensity: 10 }, drainTimeout: 10_000 } as const;
 
-/** When the time of a drain is over, for so many milliseconds more a node is waited for. */
+/** After a drain times out, how many more milliseconds to wait for a node to kill its actors. */
 const KILLING_MAX = 1_000;
 
 const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
 
+/**
+ * A running actor system. Use it to spawn, find, observe and stop actors. Create one with `createSystem`.
+ *
+ * Disposing the system stops all actors in order and does not process messages that are still queued. To process them
+ * first, call `drain`.
+ *
+ * @example
+ * ```ts
+ * await using system = await createSystem({ nodes: 2 });
+ * const counter = await system.spawn(Counter, 0, { name: 'counter' });
+ * counter.tell.add(1);
+ * console.log(await counter.ask.get());
+ * ```
+ */
 export class System implements AsyncDisposable {
   /** @internal */ readonly kernel: Kernel;
-  /** Messages that reached no handler, on any node, with the reason. */
+  /** Messages that were not delivered to a handler, on any node, with the reason for each. */
   readonly deadLetters: DeadLetterView;
-  /** Resolves when the system has ended, with the reason: by `stop`, or because its root supervisor gave up. */
+  /**
+   * Resolves with the reason when the system's actors have stopped. That happens when the system is disposed or
+   * drained, when top-level actors exceed the restart limit, or on an `autoShutdown`.
+   */
   readonly whenEnded: Promise<StopReason>;
   private readonly host: SystemHost;
   private readonly root: Cell;
@@ -89,8 +113,8 @@ export class System implements AsyncDisposable {
       ended.resolve(reason);
       if (this.isClosing) return;
       if (isAbnormal(reason))
-        kernel.host.log.fatal({ err: reason.error }, 'the system ends: its root supervisor gave up');
-      else kernel.host.log.info({}, 'the system ends: a significant actor has ended');
+        kernel.host.log.fatal({ err: reason.error }, 'stopping the system: the root supervisor gave up');
+      else kernel.host.log.info({}, 'stopping the system: a significant actor has stopped');
       this.closing = this.shut();
     });
     this.root.extra.supervisor = new Supervisor(
@@ -99,7 +123,7 @@ export class System implements AsyncDisposable {
     );
   }
 
-  /** Names of the nodes that are up; the first is the calling thread's. */
+  /** The names of the nodes that are up. The first is the main node, on the thread that created the system. */
   get nodes(): readonly string[] {
     return [this.kernel.name, ...this.kernel.nodes.othersUp().map((index) => this.kernel.nodeName(index))];
   }
@@ -109,8 +133,9 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Starts an actor, supervised by the system.
+   * Starts a top-level actor, which the system supervises, and resolves with its ref.
    *
+   * @param args The argument of `init`, followed by the spawn options.
    * @throws (rejects) TROUPE_INIT_FAILED, TROUPE_NAME_TAKEN, TROUPE_NODE_UNKNOWN, TROUPE_NODE_DOWN, TROUPE_MODULE_LOAD,
    * TROUPE_DEFINITION_MISSING, TROUPE_STOPPED
    */
@@ -122,25 +147,34 @@ export class System implements AsyncDisposable {
     return this.kernel.spawning.spawn(this.root, definition as AnyDefinition, args[0], args[1]) as Promise<OwnedRef<P>>;
   }
 
-  /** Stops an actor for good, and with it its children. Resolves when it has stopped. */
+  /**
+   * Stops an actor and its children permanently, and resolves when they have stopped. Queued tells become dead letters,
+   * and queued asks reject.
+   */
   async stop(ref: AnyRef): Promise<void> {
     await this.kernel.stop(mustBeRef(ref, this.kernel));
   }
 
-  /** An actor by the name that it was spawned with. Give its protocol as type argument: `whereis<RefOf<typeof Counter>>('counter')`. */
+  /**
+   * Looks up an actor by the name given to `spawn`, on any node. Resolves with undefined if there is none. Pass the ref
+   * type as a type argument: `system.whereis<RefOf<typeof Counter>>('counter')`.
+   */
   whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
     return this.kernel.names.find(name) as Promise<R | undefined>;
   }
 
-  /** The actors that offer a definition, or a key, by `ctx.offer` or `spawn(…, { offer })`. */
+  /**
+   * Resolves with the actors registered for a definition or a key by `ctx.offer` or by the `offer` option of `spawn`.
+   */
   find<P>(what: Definition<never, never, P> | string): Promise<readonly Ref<P>[]> {
     return this.kernel.receptionist.find(offerKey(what)) as unknown as Promise<readonly Ref<P>[]>;
   }
 
   /**
-   * Calls back with the actors that offer it, now and soon after a change (of many at once, one list), until the system ends.
+   * Calls a listener with the actors registered for a definition or a key, once now and again shortly after each
+   * change. Changes that happen together are reported in one call.
    *
-   * @returns what ends it before: a function, which `using` calls too
+   * @returns A function that cancels the watch. It also works with `using`.
    */
   watch<P>(
     what: Definition<never, never, P> | string,
@@ -148,41 +182,60 @@ export class System implements AsyncDisposable {
     options?: SubscriptionOptions,
   ): Subscription {
     const key = offerKey(what);
-    mustBeFunction('what watches', tell);
+    mustBeFunction('the listener', tell);
     return subscription(() => this.kernel.receptionist.watch(key, this.kernel.current.outside(tell as never)), options);
   }
 
   /**
-   * One address for several actors: the refs given, or those that offer a definition or a key, now and later.
+   * Creates a router, which distributes messages over several actors. Create it once and call `close()` when it is no
+   * longer needed.
    *
+   * @param routees A list of refs, or a definition or key whose registered actors the router tracks.
+   * @param routing How the router chooses an actor for each message.
    * @throws TROUPE_OPTION_INVALID
+   * @example
+   * ```ts
+   * await system.spawn(Counter, 0, { offer: true });
+   * await system.spawn(Counter, 0, { offer: true });
+   * const counters = system.router(Counter, 'round-robin');
+   * await counters.ready(2);
+   * counters.tell.add(1);
+   * counters.close();
+   * ```
    */
   router<P>(routees: readonly Ref<P>[] | Definition<never, never, P> | string, routing: Routing): Router<P> {
     return openRouter(this.kernel, routees, routing);
   }
 
-  /** Tells all subscribers of the topic, on all nodes. One whose mailbox is full misses it: a dead letter. */
+  /**
+   * Sends a payload to all subscribers of a topic, on all nodes. If a subscriber's mailbox is full, its copy becomes a
+   * dead letter.
+   */
   publish<T>(topic: Topic<T>, payload: T): void {
     this.kernel.topics.publish(topic, payload);
   }
 
-  /** Calls back with what is published on the topic. @returns what ends the subscription */
+  /**
+   * Calls a listener with each payload published on a topic.
+   *
+   * @returns A function that cancels the subscription.
+   */
   subscribe<T>(topic: Topic<T>, listener: (payload: T) => void, options?: SubscriptionOptions): Subscription {
     mustBeFunction('the listener', listener);
     return subscription(() => this.kernel.topics.listen(topic, this.kernel.current.outside(listener)), options);
   }
 
   /**
-   * Runs a task in the compute pool, which all nodes share. Its threads are started when they are first needed.
+   * Runs a CPU-intensive task in the compute pool, which all nodes share. The pool starts its threads on demand.
    *
-   * @throws (rejects) TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_LOST, TROUPE_VALUE_REFUSED,
-   * TROUPE_MODULE_LOAD, TROUPE_STOPPED; what the task throws
+   * @throws (rejects) The task's own error, or TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_LOST,
+   * TROUPE_VALUE_REFUSED, TROUPE_MODULE_LOAD or TROUPE_STOPPED.
    */
   compute<I, O>(task: Task<I, O>, ...[input, options]: TaskArguments<I>): Promise<O> {
     if (this.isClosing) return Promise.reject(stopped());
     try {
       if (options !== undefined) {
-        mustBeObject('what follows the input of a task', options);
+        mustBeObject('the options argument of a task', options);
         mustHaveOnly('a task', options, ['signal']);
       }
     } catch (error) {
@@ -191,7 +244,11 @@ export class System implements AsyncDisposable {
     return this.kernel.compute.run(task, input, options?.signal) as Promise<O>;
   }
 
-  /** What happens to actors and nodes. @returns what ends the subscription */
+  /**
+   * Calls a listener with each system event, such as an actor failing or a node going down.
+   *
+   * @returns A function that cancels the subscription.
+   */
   onEvent(listener: (event: SystemEvent) => void, options?: SubscriptionOptions): Subscription {
     mustBeFunction('the listener', listener);
     const { name } = this.kernel;
@@ -200,10 +257,12 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * What has happened on all nodes, also on those that have ended, as far as they still have it: for `createSystem({ trace: true })`.
-   * Nodes are not stopped for it: of what they do meanwhile, a receipt may be in it without its sending.
+   * Returns the recent events of all nodes, including nodes that have exited. It requires `createSystem({ trace: true
+   * })`.
    *
-   * @throws TROUPE_TRACE_OFF
+   * Nodes keep running while the trace is read, so it may contain the receipt of a message without its send.
+   *
+   * @throws TROUPE_TRACE_OFF if tracing is disabled.
    */
   trace(): SystemTrace {
     const system = this.kernel.causality?.system;
@@ -211,33 +270,33 @@ export class System implements AsyncDisposable {
     return system.trace();
   }
 
-  /** Counters of every node, by its name. */
+  /** Returns the counters of every node, by node name. */
   counters(): ReadonlyMap<string, Counters> {
     return new Map([[this.kernel.name, readCounters(this.kernel.stats)], ...this.host.counters()]);
   }
 
   /**
-   * Ends a node's thread as a crash would: it is restarted, and its actors with it. To try what a failure does.
-   *
-   * The log says who ordered it: the actor that runs, or else the program.
+   * Terminates a worker node's thread as a crash would, to test failure handling. The node and its actors are then
+   * restarted as usual. The log records whether an actor or the application requested it.
    */
   kill(node: string): Promise<void> {
     return this.host.kill(node, this.kernel.current.cell()?.toString() ?? 'the program');
   }
 
   /**
-   * Resolves when the node is up: at once, or after its restart. Asks of its actors are answered again from then on.
+   * Resolves when a node is up, either immediately or after its restart. From then on its actors can be asked again.
    *
-   * @throws (rejects) TROUPE_NODE_UNKNOWN, TROUPE_NODE_DOWN where it stays down
+   * @throws (rejects) TROUPE_NODE_UNKNOWN if there is no such node.
+   * @throws (rejects) TROUPE_NODE_DOWN if the node will not be restarted.
    */
   async whenUp(node: string): Promise<void> {
-    if (typeof node !== 'string') throw optionInvalid('the node', 'the name of one', node);
+    if (typeof node !== 'string') throw optionInvalid('the node', 'a node name', node);
     await this.kernel.nodes.whenUp(this.kernel.nodes.place(node));
   }
 
   /**
-   * What all actors are, and what is on its way between them, at one moment that the system could have been in: taken while
-   * it runs, without a pause.
+   * Takes a consistent snapshot of all actors and all messages in flight, without pausing the system. To restore it,
+   * pass it to `createSystem` as `restore`.
    *
    * @paper Chandy, Lamport: Distributed snapshots (TOCS 1985)
    * @throws (rejects) TROUPE_SNAPSHOT_ABORTED, TROUPE_OPTION_INVALID, TROUPE_STOPPED
@@ -248,7 +307,7 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * @internal Of a fresh system: it goes on from there.
+   * @internal Restores a snapshot into a fresh system.
    * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED
    */
   async restore(snapshot: SystemSnapshot, ready?: () => void): Promise<void> {
@@ -256,48 +315,53 @@ export class System implements AsyncDisposable {
   }
 
   /**
-   * Whom an address in a snapshot means, or one of its actors: in the system that was restored from it, or that it was taken of. There
-   * an actor of another node whose ref has never left that node is taken for one that has stopped.
+   * Returns the ref for an address or an actor in a snapshot. Call it on a system restored from the snapshot, or on the
+   * original system. In the original system, an actor on another node appears stopped if its ref has never left that
+   * node.
    */
   actorAt<R = Ref<unknown>>(actor: ActorAddress | ActorSnapshot): R {
     return refAt(this.kernel, actor) as unknown as R;
   }
 
-  /** Lets the process end although the system runs. */
+  /** Allows the process to exit while the system is running. */
   unref(): void {
     this.host.setRef(false);
   }
 
+  /** Makes the system keep the process alive. This is the default, and undoes `unref()`. */
   ref(): void {
     this.host.setRef(true);
   }
 
   /**
-   * Takes no new actors, waits until the mailboxes are empty and no handler goes on, and stops everything in order. A stream
-   * that waits for its reader, and may for ever, holds nothing up: it ends with `TROUPE_STREAM_CLOSED`.
-   * Each takes at most `timeout` (default: `drainTimeout`): what has not ended by then is killed, whatever its own time to shut down.
-   * A node that does not say that it has done so is waited for a second more.
+   * Shuts the system down gracefully. It rejects new top-level actors, waits until all mailboxes are empty and all
+   * handlers have finished, and then stops everything in order. A stream that is waiting for its reader does not delay
+   * this, and ends with `TROUPE_STREAM_CLOSED`.
+   *
+   * @param timeout The limit in milliseconds for waiting, and again for stopping. Actors that have not stopped by then
+   * are killed, regardless of their `shutdown` option. Each node gets one more second to confirm that. Defaults to
+   * `drainTimeout`.
    */
   async drain(timeout: number = this.drainTimeout): Promise<void> {
     if (typeof timeout !== 'number' || !(timeout >= 0))
       throw optionInvalid('the timeout', '0 ms or more, or Infinity', timeout);
     if (!this.isClosing) {
       this.isDraining = true;
-      // Also a system that lets its process end is drained to the end, by whoever waits for that.
+      // Keep the process alive until the drain completes, even after `unref()`.
       this.host.setRef(true);
       const isQuiet = await this.host.quiet(timeout);
       if (!isQuiet)
         this.kernel.host.log.warn(
           { timeout },
-          'the system stops though not all is handled: messages wait, or a handler or a stream goes on',
+          'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
         );
     }
-    // Who asked for less gets that, also where the system is stopping already.
+    // A shorter timeout also applies if the system is already stopping.
     this.kernel.lifecycle.endWithin(timeout);
     await this[Symbol.asyncDispose]();
   }
 
-  /** Stops all actors, last started first, and then all nodes. */
+  /** Stops all actors in reverse start order, and then all nodes. Queued messages are not processed. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (!this.isClosing) this.closing = this.shut();
     await this.closing;
@@ -305,7 +369,7 @@ export class System implements AsyncDisposable {
 
   private async shut(): Promise<void> {
     this.isClosing = true;
-    // Also a system that lets its process end is stopped to the end, by whoever waits for that.
+    // Keep the process alive until the shutdown completes, even after `unref()`.
     this.host.setRef(true);
     if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined)
       await this.kernel.lifecycle.stop(this.root);
@@ -316,13 +380,16 @@ export class System implements AsyncDisposable {
     this.kernel.close();
   }
 
-  /** Has a node kill what is left of its actors: what waits for them becomes dead letters, and is not lost with its thread. */
+  /**
+   * Tells a node to kill its remaining actors, so that their queued messages become dead letters rather than being lost
+   * with the thread.
+   */
   private async endNow(node: number): Promise<void> {
     if (!(await this.kernel.control.isAnswered(node, { op: 'end-now' }, KILLING_MAX)))
-      this.kernel.host.log.warn({ of: this.kernel.nodeName(node) }, 'a node did not end its actors in time');
+      this.kernel.host.log.warn({ of: this.kernel.nodeName(node) }, 'a node did not stop its actors in time');
   }
 }
 
 function stopped(): Error {
-  return actorError('TROUPE_STOPPED', 'Expected a running system, got one that is stopping or has stopped.');
+  return actorError('TROUPE_STOPPED', 'The system is stopping or has stopped.');
 }

@@ -1,16 +1,19 @@
-/** A kernel's timers: a binary heap over one alarm of the host. Equal times fire in the order in which they were set. */
+/**
+ * A kernel's timers: a binary heap driven by a single host alarm. Timers with equal times fire in the order they were
+ * set.
+ */
 
 import type { Alarm, Clock, Host, Milliseconds } from './host.ts';
 import { optionInvalid } from './option.ts';
 
-/** Timers that fall due together fire for so long, and then the event loop goes on: there may be 100,000. */
+/** How long to fire due timers before yielding to the event loop. 100,000 may be due together. */
 const SLICE: Milliseconds = 10;
 
 export class Timer {
   at: Milliseconds;
   sequence: number;
   fire: () => void;
-  /** Its place in the heap, -1 when it has fired or was cancelled. */
+  /** The position in the heap, or -1 after the timer has fired or been cancelled. */
   index = -1;
 
   constructor(at: Milliseconds, sequence: number, fire: () => void) {
@@ -27,10 +30,10 @@ export class Timers {
   private sequence = 0;
   private alarmAt = Number.POSITIVE_INFINITY;
   private isClosed = false;
-  /** The alarm is set once all that is due has fired. */
+  /** True while due timers are firing. The alarm is set once, afterwards. */
   private isRinging = false;
 
-  /** @param whileDue calls what fires all that is due */
+  /** @param whileDue wraps the function that fires all due timers */
   constructor(host: Pick<Host, 'alarm' | 'clock'>, whileDue: (fire: () => void) => void = (fire) => fire()) {
     const ring = () => this.ring();
     this.clock = host.clock;
@@ -45,7 +48,10 @@ export class Timers {
     return this.clock.now();
   }
 
-  /** @throws TROUPE_OPTION_INVALID: what can't be compared would stand at the top for ever, and nothing below it would fire */
+  /**
+   * @throws TROUPE_OPTION_INVALID if `at` is not a number. NaN would stay at the top of the heap and block all other
+   * timers.
+   */
   set(at: Milliseconds, fire: () => void): Timer {
     if (typeof at !== 'number' || Number.isNaN(at)) throw optionInvalid('the time of a timer', 'milliseconds', at);
     const timer = new Timer(at, this.sequence++, fire);
@@ -68,10 +74,10 @@ export class Timers {
   }
 
   /**
-   * Sets a timer that has not fired anew, as `cancel` and `set` would. One that is put off leaves the alarm as it is: it rings
-   * for nothing once in a while, which is cheaper than to set it each time.
+   * Reschedules a pending timer, like `cancel` followed by `set`. Postponing a timer leaves the alarm unchanged,
+   * because an occasional spurious alarm is cheaper than resetting it each time.
    *
-   * @returns whether it had not fired
+   * @returns false if the timer had already fired or been cancelled
    */
   move(timer: Timer, at: Milliseconds, fire: () => void): boolean {
     if (timer.index < 0) return false;
@@ -84,7 +90,7 @@ export class Timers {
     return true;
   }
 
-  /** None that is set from now on ever fires, or keeps a process alive. */
+  /** Cancels all timers. Timers set afterwards never fire and do not keep the process alive. */
   close(): void {
     this.clear();
     this.isClosed = true;
@@ -108,7 +114,7 @@ export class Timers {
         if (this.clock.now() - now > SLICE) break;
       }
     } finally {
-      // Whatever a timer does, those after it fire too.
+      // Set the alarm even if a timer threw, so that the remaining timers fire.
       this.isRinging = false;
       this.aim();
     }

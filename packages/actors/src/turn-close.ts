@@ -1,6 +1,8 @@
 /**
- * What is done at the close of a dispatcher's turn, when those that are queued in it have been served: a disk is set to work. What
- * they sent is published first: the disk of another node is a wake-up further away, and its answer one more.
+ * Tasks that run at the end of a dispatcher turn, after all queued actors have run, such as starting a disk write.
+ *
+ * Outbound messages are flushed first. A write on another node takes two more wake-ups than a local one (request and
+ * reply), so it should start earlier.
  */
 import type { Cell } from './cell.ts';
 import type { Milliseconds } from './host.ts';
@@ -18,7 +20,7 @@ export class TurnClose {
     return this.tasks.length === 0;
   }
 
-  /** Outside of a turn it runs in a microtask. What the task throws, its actor fails with. */
+  /** Adds a task. Outside a turn, it runs in a microtask. If the task throws, the actor fails. */
   add(cell: Cell, task: () => void): void {
     const run = (): void => {
       try {
@@ -31,7 +33,7 @@ export class TurnClose {
     else void Promise.resolve().then(run);
   }
 
-  /** @returns how long it took */
+  /** Runs the tasks. @returns the elapsed time */
   run(): Milliseconds {
     const { tasks, kernel } = this;
     const { clock, transport } = kernel.host;

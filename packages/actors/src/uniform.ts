@@ -1,10 +1,14 @@
-/** Choices without bias, of whatever gives random words: a word that would favour the small numbers is drawn again. */
+/** Unbiased random integers by rejection sampling. */
 
 import type { Choose } from './host.ts';
 
 const WORDS = 2 ** 32;
 
-/** @param word a random whole number from 0 up to but without 2^32 */
+/**
+ * Creates a `Choose` function without modulo bias.
+ *
+ * @param word Returns a random integer in [0, 2^32).
+ */
 export function uniform(word: () => number): Choose {
   return (_label, n) => {
     if (!Number.isInteger(n) || n < 1 || n > WORDS)

@@ -1,4 +1,4 @@
-/** Makes a system on the host that its options name. */
+/** Creates a system on the calling thread or on worker threads. */
 
 import {
   type CausalityOptions,
@@ -24,25 +24,43 @@ import {
   threadedSystem,
 } from '@troupe/threads';
 
+/** Options of `createSystem`. */
 export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
   /**
-   * `'inline'`: everything in the calling thread. A number: as many worker threads, named `n1`, `n2`, …; or of each its name, or its options.
-   * Default `'inline'`.
+   * Where actors run. `'inline'` runs everything on the calling thread. A number starts that many worker threads, named
+   * `n1`, `n2` and so on. An array starts one worker thread for each name or options object.
+   *
+   * @default 'inline'
    */
   readonly nodes?: 'inline' | NodesOption;
-  /** Anything of pino's shape. Default: warnings and worse, as JSON lines on stderr. */
+  /** A logger with pino's interface. By default, warnings and errors are written to stderr as JSON lines. */
   readonly logger?: Logger;
-  /** The least level of the default logger. */
+  /**
+   * The minimum level of the default logger.
+   *
+   * @default 'warn'
+   */
   readonly logLevel?: LogLevel;
-  /** Bytes of each ring between two nodes: a power of two. Default 262,144. */
+  /**
+   * The size in bytes of each ring buffer between two nodes. It must be a power of two.
+   *
+   * @default 262144
+   */
   readonly ringBytes?: number;
-  /** The pool that runs tasks: see `ctx.compute`. Default: as many threads as there are cores. */
+  /**
+   * Options of the thread pool that runs tasks (see `ctx.compute`). By default it has up to one thread per CPU core.
+   */
   readonly compute?: ComputePoolOptions;
-  /** Drain on SIGTERM, and then end the process, unless the program listens to it as well. Default true. */
+  /**
+   * Whether to drain the system on SIGTERM. The process then exits, unless the application has its own SIGTERM
+   * listener.
+   *
+   * @default true
+   */
   readonly handleSigterm?: boolean;
   /**
-   * Goes on from there: with the actors of the snapshot, what waited for them and what was on its way between them. All nodes
-   * that there were must be there, by their names. Who asked an actor then, or read a stream, or watched, is not there any more.
+   * A snapshot to restore, with its actors, their mailboxes and the messages that were in flight. The system must have
+   * a node for every node name in the snapshot. The application's own asks, streams and watches are not restored.
    */
   readonly restore?: SystemSnapshot;
 }
@@ -64,9 +82,9 @@ const OPTIONS: { readonly [K in keyof Required<CreateOptions>]: true } = {
   trace: true,
 };
 
-/** Those that no part of a system checks. */
+/** Validates the options that no other component validates. */
 function checkOptions(options: CreateOptions): void {
-  mustBeObject('what createSystem is given', options);
+  mustBeObject('the argument of createSystem', options);
   mustHaveOnly('createSystem', options, Object.keys(OPTIONS));
   for (const name of ['supervision', 'compute'] as const)
     if (options[name] !== undefined) mustBeObject(name, options[name]);
@@ -81,17 +99,27 @@ function checkOptions(options: CreateOptions): void {
     if (typeof (logger as Partial<Logger> | null)?.[level] !== 'function')
       throw optionInvalid(
         `logger.${level}`,
-        "a function, as of pino's loggers",
+        'a function, as in a pino logger',
         (logger as Partial<Logger> | null)?.[level],
       );
 }
 
 /**
- * Makes a system. It runs, and keeps the process alive, until it is disposed.
+ * Creates an actor system. The system runs, and keeps the process alive, until it is disposed or drained.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_NODE_VERSION, TROUPE_SYSTEM_IN_NODE; with `restore`, where
- * nothing is left of the system: TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED,
- * TROUPE_DEFINITION_MISSING, TROUPE_MODULE_LOAD
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_NODE_VERSION, TROUPE_SYSTEM_IN_NODE
+ * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED,
+ * TROUPE_DEFINITION_MISSING or TROUPE_MODULE_LOAD if `restore` fails. The new system is then shut down.
+ * @example
+ * ```ts
+ * import { createSystem } from 'troupe';
+ * import { Counter } from './counter.ts';
+ *
+ * await using system = await createSystem({ nodes: 2 });
+ * const counter = await system.spawn(Counter, 0);
+ * counter.tell.add(1);
+ * console.log(await counter.ask.get());
+ * ```
  */
 export async function createSystem(options: CreateOptions = {}): Promise<System> {
   mustBeSupported();
@@ -113,24 +141,27 @@ export async function createSystem(options: CreateOptions = {}): Promise<System>
 }
 
 /**
- * Where a disk is full, or whoever read has gone, records are lost: else the first failure of an actor would end the process.
- * It listens before there are nodes: each thread adds a listener to stderr, and after ten Node would warn of this one as a leak.
+ * Returns a writer that ignores stderr errors, such as a full disk or a closed pipe. Otherwise logging an actor's
+ * failure would crash the process.
+ *
+ * The error listener is added before any node starts. Each worker thread adds its own, and Node would report this one
+ * as a leak if it came after ten others.
  */
 function stderrWriter(): (line: string) => void {
-  if (!process.stderr.listeners('error').includes(loseRecord)) process.stderr.on('error', loseRecord);
+  if (!process.stderr.listeners('error').includes(ignoreWriteError)) process.stderr.on('error', ignoreWriteError);
   return (line) => void process.stderr.write(line);
 }
 
-function loseRecord(): void {}
+function ignoreWriteError(): void {}
 
-/** What a program has, after its systems, to end by itself. Milliseconds. */
+/** How many milliseconds the application has to exit by itself after its systems have drained. */
 const ENDS_WITHIN = 1_000;
 
-/** Those that SIGTERM drains. One listener for all: Node warns of many. */
+/** The systems to drain on SIGTERM. They share one listener, because Node warns about too many. */
 const drained = new Set<System>();
 
 function drainOnSigterm(system: System): void {
-  // Ahead of the program's own, which are still there to be counted then, also those that listen once.
+  // Run before the application's listeners, so that `once` listeners are still registered when `drainAll` counts them.
   if (drained.size === 0) process.prependListener('SIGTERM', drainAll);
   drained.add(system);
   void system.whenEnded.then(() => {
@@ -139,18 +170,20 @@ function drainOnSigterm(system: System): void {
 }
 
 function drainAll(): void {
-  const isProgramsMatter = process.listenerCount('SIGTERM') > 1;
-  // Once the others have been called: there are some, as signal-exit's, that end the process at once where nobody else listens.
+  const hasOtherListeners = process.listenerCount('SIGTERM') > 1;
+  // Remove this listener only after the others have run. Some, such as signal-exit, exit immediately if they are the
+  // only one.
   queueMicrotask(() => process.off('SIGTERM', drainAll));
   const ends = [...drained].map((system) => system.drain());
-  // Those that are made from now on listen anew.
+  // A system created after this point registers the listener again.
   drained.clear();
-  // Who listens to a signal takes its effect away. So it comes now: else a server that is open goes on without its actors.
-  if (!isProgramsMatter) void Promise.all(ends).then(() => setTimeout(endProcess, ENDS_WITHIN).unref());
+  // Listening to SIGTERM disables its default action, so raise it again. Otherwise an open server would outlive its
+  // actors.
+  if (!hasOtherListeners) void Promise.all(ends).then(() => setTimeout(endProcess, ENDS_WITHIN).unref());
 }
 
 function endProcess(): void {
   process.kill(process.pid, 'SIGTERM');
-  // Linux spares the first process of a container, where nobody listens. 128 + 15 is what a shell says of that signal.
+  // Linux does not apply the default action to a container's PID 1. Shells report SIGTERM as exit code 128 + 15.
   if (process.listenerCount('SIGTERM') === 0) process.exit(128 + 15);
 }

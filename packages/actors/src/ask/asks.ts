@@ -1,7 +1,6 @@
 /**
- * The way of an ask out of user code: who asks and whom that is answering, the deadline, then a mailbox or the transport.
- *
- * What every ask passes is a closure, for the reason that `Dispatcher.call` is one.
+ * The send path of an ask: identifies the caller and the ask that the caller is handling, sets the deadline, and passes
+ * the message to a mailbox or the transport. Hot methods are closures for the same reason as `Dispatcher.call`.
  */
 
 import { ASK, type Cell } from '../cell.ts';
@@ -27,7 +26,7 @@ export class Asks {
   readonly ask = (ref: ActorRef, kind: number, payload: unknown, options: AskOptions | undefined): Promise<unknown> => {
     let resolve!: (value: unknown) => void;
     let reject!: (error: unknown) => void;
-    // Unlike `Promise.withResolvers`, the optimizing compiler takes this apart: neither the closure nor an object is made.
+    // Unlike with `Promise.withResolvers`, V8 inlines this and allocates neither the closure nor a result object.
     const promise = new Promise<unknown>((onValue, onError) => {
       resolve = onValue;
       reject = onError;
@@ -37,7 +36,7 @@ export class Asks {
     return running === undefined && hasCarried ? (current.leftRunning()?.waitFor(promise) ?? promise) : promise;
   };
 
-  /** As `ask`, for whoever must have the answer before anything that comes behind it, and so can't wait for a promise. */
+  /** Like `ask`, but with callbacks, for callers that must see the reply before any message that follows it. */
   readonly askFor = (
     ref: ActorRef,
     kind: number,
@@ -70,7 +69,7 @@ export class Asks {
         pending,
         kernel.turnTime(),
         options?.timeout ?? kernel.options.askTimeout,
-        // Nobody waits for that any more: who asks all the same cleans up.
+        // If the parent ask has already settled, this ask is cleanup work and gets its own deadline.
         parent === undefined || parent.settled ? 0 : parent.deadline,
       );
       if (options?.signal !== undefined) pending.listen(options.signal);
@@ -84,7 +83,7 @@ export class Asks {
     } catch (error) {
       pending.fail(error);
     } finally {
-      // An ask that has scheduled nothing here, as of an actor elsewhere: its time is not when the next turn begins.
+      // If the ask scheduled no local actor, its clock reading must not become the start time of the next turn.
       kernel.dispatcher.unstamp();
     }
   };
@@ -93,7 +92,7 @@ export class Asks {
     const { kernel } = this;
     const { target, asker } = pending;
     if (target.nodeIndex === kernel.index) return askAbsent(pending, payload, opens);
-    // Frames for a node that is being started again wait for it; an ask fails with its node instead.
+    // Tells are buffered while a node restarts, but asks fail.
     if (!kernel.isUp(target.nodeIndex)) throw kernel.control.nodeDown(target.nodeIndex);
     const { transport } = kernel.host;
     if (asker === undefined && !transport.hasRoom(target.nodeIndex)) throw laneFull(target, pending.kind, payload);
@@ -115,7 +114,7 @@ export class Asks {
   };
 }
 
-/** An actor of an earlier life of this node: it may be started again soon. */
+/** Asks an actor from an earlier incarnation of this node, which may be restarted soon. */
 function askAbsent(pending: PendingAsk, payload: unknown, opens: boolean): void {
   const { kernel, target, kind, asker } = pending;
   if (!kernel.recovery.expects(target.id)) throw kernel.dead(target);
@@ -123,7 +122,7 @@ function askAbsent(pending: PendingAsk, payload: unknown, opens: boolean): void 
   kernel.recovery.hold(target, kind | ASK, kernel.copy(payload, 'payload'), origin, asker);
 }
 
-/** For an actor here, or one that a restarted node starts again. */
+/** Wraps an ask that opens a stream on a local actor, or on one that is about to be restarted here. */
 function openingOf(pending: PendingAsk): Opening {
   const { kernel, target, kind } = pending;
   return new Opening(kernel, pending, kind, () => target.cell ?? kernel.exported(target.id));
@@ -136,7 +135,7 @@ function refuseCycle(pending: PendingAsk, asker: Cell): void {
   const { target, kindName } = pending;
   throw actorError(
     'TROUPE_ASK_CYCLE',
-    `Expected an actor that does not wait for this answer itself, got ${target}, asked for '${kindName}': ${path.join(' → ')}. Use tell, or put the data into the first question.`,
+    `Asking ${target} for '${kindName}' would deadlock, because it is waiting for the caller: ${path.join(' → ')}. Use tell, or pass the data in the first ask.`,
     { path, target: target.toString(), kind: kindName },
   );
 }

@@ -1,11 +1,11 @@
-/** Refuses an ask to an actor that is already waiting for it, by walking the chain of askers. */
+/** Detects an ask whose target is already waiting for the caller, by walking the chain of callers. */
 
 import { Cell, Flag } from '../cell.ts';
 import type { Address } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
-/** @returns the path, from the target round to itself, if this ask would close a circle */
+/** @returns the cycle, starting and ending at the target, or undefined if this ask does not close one */
 export function cyclePath(pending: PendingAsk, asker: Cell): string[] | undefined {
   const target = pending.target;
   if (target.cell === asker) return [asker.toString(), target.toString()];
@@ -13,7 +13,7 @@ export function cyclePath(pending: PendingAsk, asker: Cell): string[] | undefine
   let question = pending.parent;
   if (question === undefined) return undefined;
   const path = [asker.toString()];
-  // Whoever has its answer, or gave up, waits no longer.
+  // The chain ends at a settled ask, because its caller is no longer waiting.
   while (question !== undefined && !question.settled) {
     const local: PendingAsk | undefined = question.local;
     if (local === undefined) {
@@ -30,7 +30,9 @@ export function cyclePath(pending: PendingAsk, asker: Cell): string[] | undefine
   return undefined;
 }
 
-/** An actor that stops waits until all below it have, and answers none of them before. */
+/**
+ * Whether `target` is a stopping ancestor of `cell`. It waits for its descendants to stop and handles no more messages.
+ */
 function waitsForEndOf(cell: Cell, target: Cell | undefined): boolean {
   if (target === undefined || (cell.flags & target.flags & Flag.Stopping) === 0) return false;
   let above = cell.parent;

@@ -1,6 +1,6 @@
 /**
- * Deadlines of asks. Those with the same timeout fall due in the order in which they were made,
- * so each timeout has a list, and only its head a timer: an ask that is answered in time costs no timer at all.
+ * Deadlines of asks. Asks with the same timeout expire in creation order, so each timeout value has one list with one
+ * timer for its head. An ask that is answered in time needs no timer of its own.
  */
 
 import type { Milliseconds } from '../host.ts';
@@ -8,16 +8,19 @@ import { optionInvalid } from '../option.ts';
 import type { Timer, Timers } from '../timers.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
-/** A circle, in which the last stands before the first: each young ask that this old object holds costs the collector's bookkeeping. */
+/**
+ * A circular list. It has no `last` field, because storing each young ask in this old object would trigger the GC's
+ * write barrier.
+ */
 export interface DeadlineList {
   readonly timeout: Milliseconds;
   first: PendingAsk | undefined;
   timer: Timer | undefined;
 }
 
-/** Distinct timeouts that get a list; asks with others get timers of their own. */
+/** The most distinct timeouts that get a list. Asks with other timeouts get their own timers. */
 const LISTS_MAX = 64;
-/** Asks that one timer fails: between two of them the event loop may go on. */
+/** The most asks that one timer callback expires. The event loop can run between callbacks. */
 const EXPIRED_MAX = 64;
 
 export class Deadlines {
@@ -29,7 +32,10 @@ export class Deadlines {
     this.timers = timers;
   }
 
-  /** `now + timeout`, but never after `limit`, where that is still to come (0: none). @throws TROUPE_OPTION_INVALID */
+  /**
+   * Sets the deadline to `now + timeout`, capped at `limit` if that is in the future (0 means no limit). @throws
+   * TROUPE_OPTION_INVALID
+   */
   add(ask: PendingAsk, now: Milliseconds, timeout: Milliseconds, limit: Milliseconds): void {
     if (limit > now && limit < now + timeout) return this.addAlone(ask, limit);
     if (timeout === Number.POSITIVE_INFINITY) return;
@@ -49,7 +55,8 @@ export class Deadlines {
     if (list.timer === undefined) this.arm(list, ask.deadline);
   }
 
-  // Not in `add`: what a closure captures is allocated at each call, whether or not the closure is made.
+  // Separate from `add`, because variables that a closure captures are allocated on every call, even if the closure is
+  // not created.
   private addAlone(ask: PendingAsk, deadline: Milliseconds): void {
     ask.deadline = deadline;
     ask.timer = this.timers.set(deadline, () => ask.timeOut());
@@ -83,8 +90,9 @@ export class Deadlines {
   }
 
   /**
-   * The list's timer stands for its head of the time when it was set, which may be gone since. It stays in its place until the
-   * end: who hears of a cancelled ask may ask anew at once, and would set another.
+   * Expires overdue asks. The timer was set for an earlier head of the list, which may have been answered since.
+   * `list.timer` stays set during the loop, because an abort listener may ask again synchronously and would start a
+   * second timer.
    */
   private expire(list: DeadlineList): void {
     const now = this.timers.now();

@@ -1,20 +1,21 @@
 /**
- * What is not answered yet, by number: asks by their correlations, the requests of a core by its count. Numbers are given out
- * one after the other and most are answered soon, so each has a slot of its own in a ring: that takes a comparison where a
- * Map hashes, and now and then is made anew. Such a Map also keeps the collector busy: once one of its tables is old, those
- * made after it live on in its wake, with all that they held.
+ * Pending requests by number: asks by correlation id, or a core's requests by serial number.
  *
- * Which numbers come from another node is that node's word: what finds its slot taken goes to a Map.
+ * Numbers are sequential and most requests are answered quickly, so each gets a slot in a ring buffer. That is faster
+ * than a Map, which hashes and rehashes. A Map also burdens the GC: once one of its tables is in the old generation, it
+ * keeps its successors and their contents alive.
+ *
+ * Numbers from another node may be arbitrary, so an entry whose slot is taken goes to a Map.
  */
 
 const SLOTS = 64;
 const SLOTS_MAX = 1 << 16;
-/** A larger ring is let go when it runs empty. */
+/** A ring larger than this shrinks when it becomes empty. */
 const SLOTS_KEPT = 1_024;
 
 export class InFlight<T extends { readonly correlation: number }> {
   private slots: (T | undefined)[] = new Array<T | undefined>(SLOTS).fill(undefined);
-  /** Those whose slot is another's. */
+  /** Entries whose slot was taken. */
   private readonly others = new Map<number, T>();
   size = 0;
 
@@ -29,7 +30,7 @@ export class InFlight<T extends { readonly correlation: number }> {
     return this.get(correlation) !== undefined;
   }
 
-  /** Takes the place of one of the same correlation. */
+  /** Adds an entry, replacing any with the same correlation id. */
   add(ask: T): void {
     const { correlation } = ask;
     this.delete(correlation);
@@ -51,7 +52,7 @@ export class InFlight<T extends { readonly correlation: number }> {
     if (--this.size === 0 && slots.length > SLOTS_KEPT) this.arrange(SLOTS);
   }
 
-  /** In the order of their correlations. */
+  /** Returns the entries sorted by correlation id. */
   values(): T[] {
     const all = this.slots.filter((ask) => ask !== undefined);
     return [...all, ...this.others.values()].sort((a, b) => a.correlation - b.correlation);

@@ -1,4 +1,4 @@
-/** A misspelt option of an ask is refused, at the price of a few comparisons: asks are the only options on a fast path. */
+/** Validates the options of an ask. Asks are a hot path, so valid options cost only a few comparisons. */
 
 import { mustBeObject, mustHaveOnly } from '../option.ts';
 import type { AskOptions } from '../ref.ts';
@@ -8,6 +8,6 @@ const KNOWN = Object.keys(NAMES);
 
 /** @throws TROUPE_OPTION_INVALID */
 export function checkAskOptions(options: AskOptions): void {
-  if (typeof options !== 'object' || options === null) mustBeObject('what follows the payload of an ask', options);
+  if (typeof options !== 'object' || options === null) mustBeObject('the options argument of an ask', options);
   for (const name in options) if (name !== 'timeout' && name !== 'signal') mustHaveOnly('an ask', options, KNOWN);
 }

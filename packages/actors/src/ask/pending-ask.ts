@@ -1,5 +1,6 @@
 /**
- * An ask from this node: the asker's promise, and for an actor on this node also the question that it answers.
+ * An ask made on this node. It settles the caller's promise and, if the target is local, is also the `Question` that
+ * the target handles.
  */
 
 import { isTroupeError, TroupeError } from '@troupe/protocol';
@@ -15,7 +16,7 @@ import type { ActorRef } from '../ref.ts';
 import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
 import type { Timer } from '../timers.ts';
-import { withBothSides } from './both-sides.ts';
+import { withCallerInStack } from './caller-stack.ts';
 import type { DeadlineList } from './deadlines.ts';
 import type { Question } from './question.ts';
 import { describeWait } from './wait-description.ts';
@@ -25,24 +26,24 @@ export class PendingAsk implements Question {
   declare readonly target: ActorRef;
   declare readonly kind: number;
   declare readonly asker: Cell | undefined;
-  /** The call of the asker's that asks, if it is an async function. */
+  /** The handler call that made the ask, if the handler is an async function. */
   declare private readonly run: Run | undefined;
-  /** Whose ask it is, also where that incarnation ends before it fails: nobody may await it. */
+  /** The incarnation that made the ask. An unhandled rejection is attributed to it, even after it has ended. */
   declare private readonly by: Context | undefined;
-  /** The ask that the asker is answering. */
+  /** The ask that the caller is handling. */
   declare readonly parent: Question | undefined;
   declare readonly resolve: (value: unknown) => void;
   declare readonly reject: (error: unknown) => void;
   declare deadline: Milliseconds;
   declare settled: boolean;
   declare serving: Context | undefined;
-  /** 0 where the target is on this node. */
+  /** 0 if the target is on this node. */
   declare correlation: number;
-  /** The asks of one timeout, and its neighbours there unless it is alone; see `Deadlines`. */
+  /** The deadline list of this ask, and its neighbours unless it is the only member. See `Deadlines`. */
   declare list: DeadlineList | undefined;
   declare previous: PendingAsk | undefined;
   declare next: PendingAsk | undefined;
-  /** For a deadline that is not of that list. */
+  /** Set instead of `list` if the ask has its own timer. */
   declare timer: Timer | undefined;
   declare private unlisten: (() => void) | undefined;
 
@@ -57,7 +58,7 @@ export class PendingAsk implements Question {
   ) {
     const by = asker === undefined ? undefined : kernel.lifecycle.contextOf(asker);
     const run = by?.run;
-    // With nothing between them, the optimizing compiler writes each field once.
+    // Keep these assignments together, so that V8 writes each field only once.
     this.kernel = kernel;
     this.target = target;
     this.kind = kind;
@@ -86,7 +87,10 @@ export class PendingAsk implements Question {
     return [];
   }
 
-  /** The handler under way did not ask this. Of what calls that are no async functions have asked it is not known. */
+  /**
+   * Whether an earlier handler made this ask and did not await it. Known only if the suspended handler is an async
+   * function.
+   */
   get isLeft(): boolean {
     return this.by?.suspended?.isCarried === true && this.run !== this.by.run;
   }
@@ -97,13 +101,13 @@ export class PendingAsk implements Question {
 
   reply(value: unknown): void {
     if (this.settled) return;
-    // The copy may be refused: then the ask is still open, and fails with the handler.
+    // Copy before settling. If the copy throws, the ask is still pending and fails with the handler.
     const answer = typeof value === 'number' || value === undefined ? value : this.kernel.copy(value, 'reply');
     this.settle();
     this.resolve(answer);
   }
 
-  /** The reply came from another node: it is this node's own already. */
+  /** Resolves with a reply from another node, which needs no copy. */
   arrived(value: unknown): void {
     if (this.settled) return;
     this.settle();
@@ -112,34 +116,38 @@ export class PendingAsk implements Question {
 
   fail(error: unknown): void {
     if (this.settled) return;
-    // Where it waits in the mailbox still, it will not be handled.
+    // A settled ask is skipped if it is still queued, so let snapshots record the target first.
     this.target.cell?.record();
     this.settle();
-    const shown = withBothSides(error, this);
+    const shown = withCallerInStack(error, this);
     if (this.by === undefined) this.reject(shown);
     else this.kernel.current.reject(this.by, shown, this.reject);
   }
 
-  /** The deadline has passed: it fails with what is known of the other side. The handler there ends without waiting for that. */
+  /**
+   * Fails the ask with a description of the target's status. A remote handler is cancelled without waiting for that
+   * description.
+   */
   timeOut(): void {
     if (this.settled) return;
     const { target, kindName } = this;
-    // It fell due only because the ask that its asker is answering did.
+    // Whether the deadline was inherited from the ask that the caller is handling.
     const isInherited = this.deadline !== 0 && this.parent?.deadline === this.deadline;
-    // Or else: 1. this one fails; 2. the handler asks for more, to clean up; 3. the cancel comes from another node, and ends that.
+    // Expire the parent first. Otherwise the handler could make cleanup asks, which the parent's late cancellation from
+    // another node would abort.
     if (isInherited) this.parent?.fallDue?.();
     describeWait(this.kernel, target, ({ text, data }) => {
       if (this.settled) return;
       (this.kernel.stats[Stat.AsksTimedOut] as number)++;
       const advice = isInherited
-        ? 'The ask that its asker was answering fell due, and this one with it.'
-        : `Allow more by ask.${kindName}(payload, { timeout }), or look at what keeps it.`;
-      const message = `Expected an answer to '${kindName}' from ${target} in time, got none: ${text}. ${advice}`;
+        ? 'The deadline was inherited from the ask that the caller was handling.'
+        : `Raise the timeout with ask.${kindName}(payload, { timeout }), or find out what delays the actor.`;
+      const message = `The ask '${kindName}' to ${target} timed out: ${text}. ${advice}`;
       this.giveUp(
         actorError('TROUPE_ASK_TIMEOUT', message, { target: target.toString(), kind: kindName, isInherited, ...data }),
       );
     });
-    // Behind the question, which is about a handler that still runs.
+    // Cancel after requesting the description, so that the description shows the handler still running.
     this.cancelThere();
   }
 
@@ -148,18 +156,21 @@ export class PendingAsk implements Question {
     this.abandon(
       actorError(
         'TROUPE_ASK_CANCELLED',
-        `The ask '${this.kindName}' of ${this.target} was cancelled by its signal.`,
+        `The ask '${this.kindName}' to ${this.target} was cancelled by its signal.`,
         { target: this.target.toString(), kind: this.kindName },
         reason,
       ),
     );
   }
 
-  /** The ask that its asker is answering was cancelled. One that falls due together with it says more by timing out. */
+  /**
+   * Cancels this ask because its parent was cancelled. If it is already due, it is left to time out, which gives a
+   * better error.
+   */
   cancelNested(): void {
     const isDue = this.deadline !== 0 && this.deadline <= this.kernel.timers.now();
     if (this.settled || isDue) return;
-    const message = `The ask '${this.kindName}' of ${this.target} was cancelled with the one that ${this.asker} was answering.`;
+    const message = `The ask '${this.kindName}' to ${this.target} was cancelled because the ask that ${this.asker} was handling was cancelled.`;
     this.abandon(
       actorError('TROUPE_ASK_CANCELLED', message, {
         target: this.target.toString(),
@@ -169,10 +180,10 @@ export class PendingAsk implements Question {
     );
   }
 
-  /** Its asker is told to stop. */
+  /** Cancels this ask because the caller was told to stop. */
   cancelStopping(reason: Error): void {
     if (this.settled) return;
-    const message = `The ask '${this.kindName}' of ${this.target} was cancelled: ${this.asker}, which asked, is stopping.`;
+    const message = `The ask '${this.kindName}' to ${this.target} was cancelled because the caller, ${this.asker}, is stopping.`;
     this.abandon(
       actorError('TROUPE_ASK_CANCELLED', message, { target: this.target.toString(), kind: this.kindName }, reason),
     );
@@ -187,23 +198,23 @@ export class PendingAsk implements Question {
     this.unlisten = () => signal.removeEventListener('abort', onAbort);
   }
 
-  /** Ends the ask on both sides. */
+  /** Fails the ask and cancels its handler, whether local or remote. */
   abandon(error: TroupeError): void {
     this.giveUp(error);
     this.cancelThere();
   }
 
-  /** Ends it on this node: for the asker, and for a handler here. */
+  /** Fails the ask and cancels its handler if that is local. */
   private giveUp(error: TroupeError): void {
     const { serving } = this;
     this.fail(error);
     if (serving === undefined) return;
-    // An error of its own, as on another node: by the error it is known who has left a failure unawaited.
+    // Give the handler a separate error object, because unhandled rejections are attributed by error identity.
     const { code, message, data, cause } = error;
     serving.abort(new TroupeError(code, message, cause === undefined ? { data } : { data, cause }));
   }
 
-  /** Tells another node that nobody waits for its answer. */
+  /** Tells the target's node that the reply is no longer needed. */
   private cancelThere(): void {
     const { correlation } = this;
     if (correlation !== 0 && this.kernel.isUp(this.target.nodeIndex))
@@ -223,7 +234,7 @@ export class PendingAsk implements Question {
 export class RemoteQuestion implements Question {
   declare private readonly kernel: Kernel;
   declare readonly node: number;
-  /** Who is asked. */
+  /** The id of the target actor. */
   declare private readonly target: number;
   declare readonly correlation: number;
   declare readonly deadline: Milliseconds;
@@ -247,7 +258,7 @@ export class RemoteQuestion implements Question {
     this.chain = chain;
   }
 
-  /** Also once it is late: its asker has timed out, and the cancel is on its way. */
+  /** Also true after the deadline, when the caller has timed out and the cancellation is in flight. */
   get settled(): boolean {
     return this.isOver || (this.deadline !== 0 && this.deadline < this.kernel.dispatcher.batchTime);
   }
@@ -280,9 +291,9 @@ export class RemoteQuestion implements Question {
     this.serving?.abort(reason);
   }
 
-  /** Nothing is answered after this: its asker times out by itself. */
+  /** Cancels the handler without replying. The caller times out on its own node. */
   fallDue(): void {
-    if (!this.isOver) this.cancel(actorError('TROUPE_ASK_CANCELLED', 'The time of the asker is over.'));
+    if (!this.isOver) this.cancel(actorError('TROUPE_ASK_CANCELLED', 'The deadline of the ask has passed.'));
   }
 
   private done(): void {

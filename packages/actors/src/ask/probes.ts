@@ -1,17 +1,17 @@
 /**
- * Finds actors that wait for one another in a ring, by edge-chasing probes.
+ * Distributed deadlock detection with edge-chasing probes: Chandy, Misra, Haas, "Distributed deadlock detection"
+ * (1983), AND model.
  *
- * Chandy, Misra, Haas, "Distributed deadlock detection" (1983), the AND model. An actor waits for an answer: an async
- * handler that awaits an ask handles nothing else. Or it waits for room, paused or in a handler that awaits `ref.room()`: in a
- * full mailbox, or on the way to another node, which the full mailbox of an actor there holds up. A wait that is old enough
- * sends a probe along such edges, on whatever nodes they lie; one that comes back to its initiator proves the ring. An actor passes
- * on each initiator's probe once a look, or there would be one for each way through many that wait. Each probe names the wait that
- * it was started for, so a stale one proves nothing. The initiator with the greatest address in the ring
- * breaks it: where somebody in it waits for room, that one goes on over the bound; a ring of asks alone is reported, and its
- * asks to the next fail.
+ * An actor waits either for the reply to an ask or for capacity (paused by backpressure, or awaiting `ref.room()`). The
+ * capacity is that of a mailbox, or of a lane that a full mailbox on the other node is blocking. A wait that is old
+ * enough sends a probe along these edges, across nodes. A probe that returns to its initiator proves a cycle. Each
+ * probe identifies the wait that started it, so stale probes are ignored. An actor forwards each initiator's probe once
+ * per scan, rather than once per path.
  *
- * So a probe ends where it comes to a greater address than its initiator's (Chang, Roberts, 1979). Askers are mostly older than whom
- * they ask, and so a probe goes a few steps along a deep chain, not all of it.
+ * The initiator with the greatest address breaks the cycle, so a probe is dropped when it reaches a greater address
+ * (Chang, Roberts, 1979). Callers are usually older than their targets, so probes travel only a few hops along a deep
+ * chain. If an actor in the cycle waits for capacity, it is allowed to exceed the limit. If the cycle has only asks, it
+ * is reported and the initiator's asks to the next actor fail.
  */
 
 import type { Cell } from '../cell.ts';
@@ -30,17 +30,17 @@ import type { Question } from './question.ts';
 
 type Probe = MessageOf<'probe'>;
 
-/** An actor that waits: an ask, or for room. */
+/** An actor's wait for a reply or for capacity. */
 interface Wait {
   readonly asker: Cell | undefined;
   readonly settled: boolean;
 }
 
-/** A pause by backpressure. */
+/** A pause caused by backpressure. */
 class Block implements Wait {
   readonly asker: Cell;
   settled = false;
-  /** Known since the look before the last. */
+  /** 0 until a scan numbers this wait. The following scan sends its first probe. */
   serial = 0;
 
   constructor(asker: Cell) {
@@ -51,7 +51,7 @@ class Block implements Wait {
 /** A handler that awaits `ref.room()`. */
 class RoomWait extends Block {
   readonly target: ActorRef;
-  /** Without room. */
+  /** Resolves `ref.room()` although there is no free capacity. */
   readonly goOn: () => void;
 
   constructor(asker: Cell, target: ActorRef, goOn: () => void) {
@@ -61,15 +61,15 @@ class RoomWait extends Block {
   }
 }
 
-/** How old an ask must be before it is looked at. Most are answered long before. */
+/** The interval between scans. Most asks are answered long before one sees them. */
 const AGE: Milliseconds = 200;
-/** Asks kept at least before those that are answered are let go of. */
+/** The minimum length of `fresh` at which settled asks are removed from it. */
 const COMPACT_MIN = 1_024;
 const NO_ASKS: readonly PendingAsk[] = [];
-/** A ring of more actors than this is left to its deadlines. */
+/** Longer cycles are not detected and are left to the ask deadlines. */
 const HOPS_MAX = 256;
 
-/** Where an initiator's probes of one look have passed, and after how many hops. */
+/** The actors that one initiator's probes have visited in one scan, with the hop count for each. */
 interface Passed {
   readonly look: number;
   readonly hops: Map<Cell, number>;
@@ -77,9 +77,9 @@ interface Passed {
 
 export class Probes {
   private readonly kernel: Kernel;
-  /** Asks by actors of this node that are not answered yet, by asker. */
+  /** The pending asks of local actors, by caller. */
   private readonly waits = new SetsByKey<Cell, PendingAsk>();
-  /** Of these, as of the last look, those that are followed. */
+  /** The subset of `waits` that probes follow, as of the last scan. */
   private readonly followed = new Map<Cell, ReadonlySet<PendingAsk>>();
   private fresh: PendingAsk[] = [];
   private compactAt = COMPACT_MIN;
@@ -96,9 +96,9 @@ export class Probes {
     this.kernel = kernel;
   }
 
-  /** An actor asks. Costs a push; all else waits until the ask is old. */
+  /** Records an ask made by an actor. This is only a push: all other work is deferred to the next scan. */
   onAsk(ask: PendingAsk): void {
-    // Nearly all are answered by now: at that length they are let go of, which costs a look each in all.
+    // Almost all are settled by now. Removing them here takes amortized constant time per ask.
     if (this.fresh.push(ask) >= this.compactAt) {
       this.fresh = this.fresh.filter(({ settled }) => !settled);
       this.compactAt = Math.max(COMPACT_MIN, this.fresh.length * 2);
@@ -106,24 +106,27 @@ export class Probes {
     this.arm();
   }
 
-  /** Cancels what an actor has asked in order to answer a question that is no longer waited for. */
+  /** Cancels the asks that an actor made while handling `question`, which has been cancelled. */
   cancelBehind(asker: Cell, question: Question): void {
     for (const ask of this.asksBehind(asker, question)) ask.cancelNested();
   }
 
-  /** Cancels what the handler under way has asked: its actor is told to stop. What others of it left open stays so. */
+  /**
+   * Cancels the asks of the current handler because its actor was told to stop. Asks made for other questions stay
+   * pending.
+   */
   cancelStopping(asker: Cell, question: Question | undefined, reason: Error): void {
     for (const ask of this.asksBehind(asker, question)) ask.cancelStopping(reason);
   }
 
-  /** What it has asked and not been answered. */
+  /** Returns the actor's pending asks. */
   openAsks(asker: Cell): readonly PendingAsk[] {
     if (this.fresh.length > 0) this.sortFresh();
     const asks = this.waits.of(asker);
     return asks.size === 0 ? NO_ASKS : [...asks].filter(({ settled }) => !settled);
   }
 
-  /** The actor is started again: what it has asked in its life before leads to nothing. */
+  /** Forgets the asks of the actor's previous incarnation. Called on restart. */
   forget(asker: Cell): void {
     this.sortFresh();
     const asks = this.waits.take(asker);
@@ -136,7 +139,7 @@ export class Probes {
     return [...this.waits.of(asker)].filter(({ parent }) => parent === question);
   }
 
-  /** An actor is paused by backpressure. */
+  /** Records that an actor was paused by backpressure. */
   onBlock(cell: Cell): void {
     this.blocks.set(cell, new Block(cell));
     this.arm();
@@ -149,7 +152,10 @@ export class Probes {
     this.blocks.delete(cell);
   }
 
-  /** A handler awaits room at `target`: until there is some, it is let go on without, or nobody wants it any more. */
+  /**
+   * Implements `ref.room()` in a handler. Settles when `target` has capacity, a deadlock is broken, or the handler is
+   * cancelled.
+   */
   untilRoom(ctx: Context, target: ActorRef): Promise<void> {
     const [room, over] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     this.kernel.admission.room(target, over.promise).then(room.resolve, room.reject);
@@ -162,8 +168,8 @@ export class Probes {
     });
   }
 
-  /** @returns whether a handler of the actor awaited room */
-  goOnWithoutRoom(asker: Cell): boolean {
+  /** Resolves the actor's `ref.room()` calls regardless of capacity. @returns whether there were any */
+  releaseRoomWaits(asker: Cell): boolean {
     const waits = this.roomWaits.take(asker);
     for (const wait of waits) {
       wait.settled = true;
@@ -183,7 +189,7 @@ export class Probes {
     const cell = this.kernel.exported(probe.id);
     if (cell !== undefined && (probe.correlation === 0 || arrivals.questionOf(from, probe.correlation) !== undefined))
       return this.chase(cell, probe);
-    // The ask is still on its way, or what is waited for is the way itself.
+    // The ask is still in the lane, or the sender waits for the lane itself. Follow the actors that block the lane.
     const way = probe.way ?? ([this.kernel.index, from] as const);
     for (const holding of arrivals.holdingUp(from)) this.chase(holding, { ...probe, way });
   }
@@ -194,7 +200,7 @@ export class Probes {
     this.kernel.timers.after(AGE, () => this.look());
   }
 
-  /** Looks at the waits that were fresh a while ago; those that last are chased, and again for as long as they do. */
+  /** The periodic scan: sends a probe for each wait that is still pending. */
   private look(): void {
     this.isArmed = false;
     this.looks++;
@@ -220,7 +226,7 @@ export class Probes {
     this.bySerial.set(block.serial, block);
   }
 
-  /** Those that are still open, by asker. */
+  /** Moves the pending asks from `fresh` to `waits`. */
   private sortFresh(): void {
     for (const ask of this.fresh.splice(0)) {
       if (ask.settled) continue;
@@ -250,7 +256,7 @@ export class Probes {
     else this.followAsk(wait as PendingAsk, probe);
   }
 
-  /** The probe has come to an actor that somebody waits for. */
+  /** Handles a probe that has reached an actor that another actor waits for. */
   private chase(cell: Cell, probe: Probe): void {
     const isBlocked = (cell.flags & Flag.Blocked) !== 0;
     if (!isBlocked && !isWaiting(cell)) return;
@@ -268,14 +274,17 @@ export class Probes {
     for (const wait of this.roomWaits.of(cell)) this.followRoomWait(wait, next);
   }
 
-  /** By a way that was no longer: with more hops behind it a probe may not reach as far. */
+  /**
+   * Whether this probe already visited the actor with no more hops. A shorter path is followed again, since it can
+   * reach further.
+   */
   private hasPassed(cell: Cell, { node, initiator, look, hops }: Probe): boolean {
     const key = `${node}/${initiator}`;
     let passed = this.passed.get(key);
     if (passed?.look !== look) {
       passed = { look, hops: new Map() };
       this.passed.set(key, passed);
-      // The next look lets go of it.
+      // The next scan clears the entry.
       this.arm();
     }
     if ((passed.hops.get(cell) ?? HOPS_MAX) <= hops) return true;
@@ -284,7 +293,7 @@ export class Probes {
   }
 
   private followAsk({ target, correlation, isLeft }: PendingAsk, probe: Probe): void {
-    // Its asker waits for something else, and will go on.
+    // The current handler does not wait for this ask.
     if (isLeft) return;
     if (target.cell !== undefined) this.chase(target.cell, probe);
     else if (target.nodeIndex !== this.kernel.index)
@@ -292,7 +301,7 @@ export class Probes {
   }
 
   private followRoomWait({ asker, target }: RoomWait, probe: Probe): void {
-    // What a handler left running keeps nobody waiting.
+    // Unawaited work does not block the actor.
     if (!isWaiting(asker)) return;
     const next = { ...probe, blocked: probe.blocked ?? this.addressOf(asker) };
     if (target.cell !== undefined) return this.chase(target.cell, next);
@@ -316,10 +325,10 @@ export class Probes {
     else if (this.kernel.isUp(node)) this.kernel.departures.control(node, message);
   }
 
-  /** The probe has come back. */
+  /** Breaks the deadlock that a returning probe has proved. */
   private close(wait: Wait, { path, blocked, way }: Probe): void {
     if (blocked === undefined && way === undefined) return this.report(wait as PendingAsk, path);
-    this.kernel.host.log.debug({ path }, 'backpressure holds up a ring of actors; one goes on over its bound');
+    this.kernel.host.log.debug({ path }, 'backpressure deadlock: allowing one sender to exceed the capacity');
     if (blocked !== undefined) this.send(blocked[0], { op: 'let-go', id: blocked[1] });
     else if (way !== undefined) this.send(way[0], { op: 'let-through', from: way[1] });
   }
@@ -327,21 +336,22 @@ export class Probes {
   private report(ask: PendingAsk, path: readonly string[]): void {
     (this.kernel.stats[Stat.Deadlocks] as number)++;
     this.kernel.observers.tell({ type: 'deadlock', path });
-    this.kernel.host.log.error({ path }, 'asks wait for one another in a ring');
+    this.kernel.host.log.error({ path }, 'deadlock: actors are waiting for replies from each other');
     const error = actorError(
       'TROUPE_ASK_DEADLOCK',
-      `Expected an answer to '${ask.kindName}' from ${ask.target}, got a ring of actors that wait for one another: ${path.join(' → ')}. Let one of them tell instead of ask.`,
+      `The ask '${ask.kindName}' to ${ask.target} is part of a deadlock: ${path.join(' → ')}. Replace one of these asks with tell.`,
       { path, target: ask.target.toString(), kind: ask.kindName },
     );
-    // Its others to that actor wait behind this one. Those that an earlier handler has left open are answered once it goes on.
+    // The handler's other asks to that actor are stuck too. Asks that earlier handlers left pending are answered once
+    // it continues.
     for (const other of this.waits.of(ask.asker as Cell))
       if (other.target === ask.target && !other.isLeft) other.abandon(error);
   }
 }
 
 /**
- * Of an actor's asks to each other one. Those between get no farther than the last, and are not answered before the first: to
- * follow 100,000 asks of one handler each by itself keeps a node busy with nothing else.
+ * Keeps only the first and last ask to each target. The asks in between get no further than the last and are not
+ * answered before the first. Probing each of 100,000 asks from one handler would saturate the node.
  */
 function firstAndLast(asks: ReadonlySet<PendingAsk>): ReadonlySet<PendingAsk> {
   if (asks.size <= 2) return asks;

@@ -1,4 +1,4 @@
-/** An ask, as the actor that answers it sees it: from this node or from another. */
+/** An ask as the handling actor sees it. The caller may be local or remote. */
 
 import type { Context } from '../context.ts';
 import type { Milliseconds } from '../host.ts';
@@ -7,21 +7,24 @@ import type { ActorRef } from '../ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
 export interface Question {
-  /** 0: none. */
+  /** 0 if there is no deadline. */
   readonly deadline: Milliseconds;
-  /** Answered, timed out or cancelled: whoever still works on it need not. */
+  /** Whether the ask was answered, timed out or was cancelled. If so, its handler can stop working on it. */
   readonly settled: boolean;
-  /** The async handler that works on it, to be told of a cancellation. */
+  /** The context of the async handler that is working on the ask. It is notified of a cancellation. */
   serving: Context | undefined;
-  /** Checks and copies the value. @throws TROUPE_VALUE_REFUSED */
+  /** Validates, copies and sends the reply. @throws TROUPE_VALUE_REFUSED */
   reply(value: unknown): void;
   fail(error: unknown): void;
-  /** Its handler is about to learn that the time is over: one from another node ends now, without waiting for the cancel. */
+  /**
+   * Called just before the handler learns that the deadline has passed. A remote ask ends now instead of waiting for
+   * the cancellation.
+   */
   fallDue?(): void;
-  /** The ask itself where the asker is on this node; else undefined. */
+  /** The ask itself if the caller is on this node. */
   readonly local: PendingAsk | undefined;
-  /** Who waits behind it on other nodes, nearest first. */
+  /** For a remote ask, the chain of actors that wait for it, nearest first. */
   readonly chain: readonly Address[];
-  /** Who opened it, where it is a stream: nobody waits for the end of that. */
+  /** For a stream, the actor that opened it. It is not in `chain`, because it does not wait for the stream to end. */
   readonly opener?: ActorRef | undefined;
 }

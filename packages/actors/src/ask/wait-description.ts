@@ -1,4 +1,4 @@
-/** For an ask that timed out: what is known of the side that did not answer. */
+/** Describes the status of an ask's target, for the timeout error. */
 
 import type { Cell } from '../cell.ts';
 import { Flag, KIND_MASK } from '../cell.ts';
@@ -12,16 +12,16 @@ interface WaitDescription {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
-/** How long another node may take to say what its actor does. A node that hangs says nothing. */
+/** How long to wait for another node to describe its actor. A hung node never replies. */
 const GRACE: Milliseconds = 50;
 
-/** Of an actor whose node was restarted. */
+/** The description of an actor that is waiting to be restarted after its node restarted. */
 export const NOT_STARTED_AGAIN: WaitDescription = {
-  text: 'its node was restarted, and its supervisor has not started it again yet',
+  text: 'its node was restarted, and its supervisor has not restarted the actor yet',
   data: { depth: 0, isRunning: false },
 };
 
-/** Calls back once; at once for an actor of this node. */
+/** Calls `done` once, synchronously if the actor is local. */
 export function describeWait(kernel: Kernel, target: ActorRef, done: (wait: WaitDescription) => void): void {
   const { cell, node } = target;
   if (cell !== undefined) return done(describeCell(cell));
@@ -33,7 +33,7 @@ export function describeWait(kernel: Kernel, target: ActorRef, done: (wait: Wait
     kernel.timers.cancel(timer);
     done(wait);
   };
-  const silent = { text: `its node ${node} is up and busy: it did not say more in ${GRACE} ms`, data: { node } };
+  const silent = { text: `its node ${node} is up but did not respond within ${GRACE} ms`, data: { node } };
   const timer = kernel.timers.after(GRACE, () => once(silent));
   waitOf(kernel, target).then(
     (wait) => once(wait === undefined ? { text: 'it has stopped', data: { node } } : (wait as WaitDescription)),
@@ -41,15 +41,15 @@ export function describeWait(kernel: Kernel, target: ActorRef, done: (wait: Wait
   );
 }
 
-/** By actor of another node: of all that wait for it and time out together, one asks. */
-const underWay = new WeakMap<ActorRef, Promise<unknown>>();
+/** Description requests in flight, by remote actor. Asks that time out together share one request. */
+const inFlight = new WeakMap<ActorRef, Promise<unknown>>();
 
 function waitOf(kernel: Kernel, target: ActorRef): Promise<unknown> {
-  const known = underWay.get(target);
+  const known = inFlight.get(target);
   if (known !== undefined) return known;
   const { nodeIndex, id } = target;
-  const wait = kernel.control.call(nodeIndex, { op: 'describe-wait', id }).finally(() => underWay.delete(target));
-  underWay.set(target, wait);
+  const wait = kernel.control.call(nodeIndex, { op: 'describe-wait', id }).finally(() => inFlight.delete(target));
+  inFlight.set(target, wait);
   return wait;
 }
 
@@ -67,7 +67,7 @@ export function describeCell(cell: Cell): WaitDescription {
   const stashed = cell.more?.stash?.size ?? 0;
   const aside = stashed === 0 ? '' : `, ${stashed} in its stash for ctx.unstashAll()`;
   return {
-    text: `${cell.depth} messages wait in its mailbox${aside}, and ${isRunning ? running : 'no handler is running'}${paused}`,
+    text: `${cell.depth} messages are queued in its mailbox${aside}, and ${isRunning ? running : 'no handler is running'}${paused}`,
     data: { depth: cell.depth, isRunning },
   };
 }

@@ -1,18 +1,19 @@
 /**
- * One order of the events of all nodes in which no effect stands before its cause, and otherwise as they came by the clock on
- * the wall: the histories of lives, each in its own order, are merged by taking again and again the earliest event that may come.
+ * Merges the histories of all node incarnations into one order in which no effect precedes its cause. Otherwise events
+ * are ordered by physical time: the merge repeatedly takes the earliest event that is ready.
  *
- * A receipt waits for the sending, and the news of a node's end for that end. Where causes may have been dropped, an event waits
- * for all that have a lesser Lamport time: the first of a life that has dropped events, and the receipt of what nobody recorded.
+ * A receipt waits for its send, and a `node-down` event waits for the crash. If an event's causes may have been
+ * dropped, it waits for all events with a lower Lamport time. That applies to the first event of a truncated history,
+ * and to a receipt whose send was not recorded.
  */
 
 import type { TraceEvent } from './system-trace.ts';
 
 export interface LifeEvents {
   readonly node: string;
-  /** In the order of their Lamport times. */
+  /** Sorted by Lamport time. */
   readonly events: readonly TraceEvent[];
-  /** There were others before. */
+  /** Whether earlier events were dropped. */
   readonly isCut: boolean;
 }
 
@@ -28,7 +29,7 @@ class Queue {
     return this.life.events[this.at];
   }
 
-  /** Something of it, up to this time, has not come yet. */
+  /** Whether this history has an unmerged event before the given Lamport time. */
   holdsBefore(lamport: number): boolean {
     return this.head !== undefined && this.head.lamport < lamport;
   }
@@ -36,7 +37,7 @@ class Queue {
 
 export function causalOrder(lives: readonly LifeEvents[]): TraceEvent[] {
   const queues = lives.map((life) => new Queue(life));
-  /** Messages whose sending was recorded, and whether it is in the order already. */
+  /** For each message whose send was recorded, whether the send has been merged yet. */
   const sent = new Map<string, boolean>();
   for (const { events } of lives)
     for (const { kind, message } of events) if (kind === 'send' && message !== undefined) sent.set(message.id, false);
@@ -50,7 +51,10 @@ export function causalOrder(lives: readonly LifeEvents[]): TraceEvent[] {
   return order;
 }
 
-/** Where nodes that say anything have made a ring of causes, the least Lamport time ends it. */
+/**
+ * Returns the history with the earliest ready event. If corrupt data makes the causes cyclic, falls back to the lowest
+ * Lamport time.
+ */
 function earliest(queues: readonly Queue[], sent: ReadonlyMap<string, boolean>): Queue | undefined {
   let ready: Queue | undefined;
   let least: Queue | undefined;

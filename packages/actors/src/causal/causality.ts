@@ -1,6 +1,5 @@
 /**
- * What one node has to do with the order of events, where its system has a clock or records: its clock, the postmarks of what
- * it sends and receives, and what it records. A kernel without it is made of other parts, and pays nothing.
+ * Logical clocks and tracing on one node. A system that uses neither creates none of these objects, and pays nothing.
  */
 
 import type { Question } from '../ask/question.ts';
@@ -15,25 +14,26 @@ import { StampingTransport } from './stamping-transport.ts';
 import type { SystemCausality } from './system-causality.ts';
 import type { TraceMemory } from './trace-memory.ts';
 
-/** Plain data: it crosses to a node's thread. */
+/** The configuration of a node's `Causality`. It is plain data, so that it can be sent to the node's thread. */
 export interface CausalitySetup {
   readonly index: number;
-  /** Of all nodes. */
+  /** The names of all nodes. */
   readonly names: readonly string[];
   readonly life: number;
   readonly clock: ClockOption | undefined;
-  /** Where nodes leave their readings, for their next lives. */
+  /** Shared memory in which each node stores its clock for its next incarnation. */
   readonly readings: ArrayBufferLike;
-  /** Where this life records; undefined: nowhere. */
+  /** The trace memory of this incarnation, or undefined if tracing is disabled. */
   readonly memory: TraceMemory | undefined;
-  /** The order that this life begins. */
+  /** The timestamp of the main node's request to start this incarnation. */
   readonly cause: Postmark | undefined;
 }
 
+/** A node's logical clock, message timestamps and trace recorder. For use by hosts. */
 export class Causality {
   readonly clock: NodeClock;
   recorder: Recorder | undefined = undefined;
-  /** On the home node: those of all nodes. */
+  /** On the main node: the clock and trace of the whole system. */
   readonly system: SystemCausality | undefined;
   readonly #setup: CausalitySetup;
   private readonly marks = new WeakMap<Question, Postmark>();
@@ -48,12 +48,12 @@ export class Causality {
     this.clock = new NodeClock(clock, setup, readings, () => this.kernel?.host.clock.now() ?? 0);
   }
 
-  /** The way to other nodes, for the kernel's host. */
+  /** Wraps a transport so that every outbound frame gets a timestamp. */
   over(transport: Transport): Transport {
     return new StampingTransport(transport, this);
   }
 
-  /** Its kernel is being made: nothing has happened on it yet. */
+  /** Called at the start of the kernel's constructor, before any event has happened. */
   bind(kernel: Kernel): void {
     this.kernel = kernel;
     const { memory, cause } = this.#setup;
@@ -63,7 +63,7 @@ export class Causality {
     else this.clock.receive(cause.lamport, cause.times, cause.node);
   }
 
-  /** Its kernel is made, and its life begins. */
+  /** Called at the end of the kernel's constructor. Records the start of the incarnation. */
   begin(kernel: Kernel): void {
     const { recorder } = this;
     if (recorder === undefined) return;
@@ -71,13 +71,13 @@ export class Causality {
     kernel.observers.add((event) => recorder.observe(event));
   }
 
-  /** The node has ended, but may go on for a while in this thread: what it does from now on is seen by nobody. */
+  /** Stops writing to shared memory. Called when the node counts as exited but may still run briefly on this thread. */
   detach(): void {
     this.clock.detach();
     this.recorder?.detach();
   }
 
-  /** A message is about to go into the mailbox of an actor of this node. */
+  /** Timestamps and records a message that is about to enter a local mailbox. */
   sendHere(sender: Cell | undefined, target: Cell, kind: number): MarkedTell {
     const { clock } = this;
     clock.tick();
@@ -86,23 +86,23 @@ export class Causality {
     return mark;
   }
 
-  /** An ask has no other place for its postmark. */
+  /** Stores the timestamp of an ask, which has no field for it. */
   keep(question: Question, mark: Postmark): void {
     this.marks.set(question, mark);
   }
 
-  /** Of the message that the actor is handling, or of the ask that it is. */
+  /** Returns the timestamp of the tell or ask that the actor is handling. */
   markOf(cell: Cell, question: Question | undefined): Postmark | undefined {
     return question === undefined ? cell.ctx?.held?.postmark : this.marks.get(question);
   }
 
-  /** When the message that the actor is handling was sent, by the system's clock. */
+  /** Returns when the actor's current message was sent, as a stamp of the system's clock. */
   timestampOf(cell: Cell, question: Question | undefined): unknown {
     const mark = this.markOf(cell, question);
     return mark === undefined ? undefined : this.clock.stampOf(mark.lamport, mark.times, mark.node);
   }
 
-  /** By the system's clock, at an event of this node. */
+  /** Ticks the clock and returns the new stamp. */
   timestamp(): unknown {
     this.clock.tick();
     return this.clock.stamp;

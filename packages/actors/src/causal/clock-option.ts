@@ -1,6 +1,5 @@
 /**
- * The clocks that a system can be made with: by name and options, which cross to the threads of its nodes, where a clock
- * itself, being functions, could not.
+ * The `clock` option. A clock is chosen by name and options, because functions cannot be sent to the nodes' threads.
  */
 
 import {
@@ -17,9 +16,10 @@ import { actorError } from '../errors.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import { CountTimes, LamportTimes, PhysicalTimes, type Reading, type SystemClock } from './system-clock.ts';
 
+/** The kinds of clock that can timestamp a system's messages. See `@troupe/clocks`. */
 export type ClockKind = 'lamport' | 'vector' | 'matrix' | 'hybrid' | 'physical' | 'bounded';
 
-/** A kind, or one with options of its own. Ticks are milliseconds of the host's monotonic clock. */
+/** A clock kind, optionally with its options. One tick is one millisecond of the host's monotonic clock. */
 export type ClockOption =
   | ClockKind
   | { readonly kind: 'lamport' | 'vector' | 'matrix' | 'physical' }
@@ -58,18 +58,18 @@ const CLOCKS: { readonly [K in ClockKind]: ClockEntry } = {
   },
   bounded: {
     options: ['driftPerMillionMax', 'uncertaintyTicks'],
-    // All nodes read one clock, so none drifts away from it, and nobody need synchronise.
+    // All nodes read the same physical clock, so there is no drift and no need to synchronize.
     make: (options, self, names) =>
       new PhysicalTimes(boundedClock({ driftPerMillionMax: 0, ...options }), BOUNDED, self, names, false),
   },
 };
 
-/** That of one node among all. @throws TROUPE_OPTION_INVALID */
+/** Creates the clock of node `self`. @throws TROUPE_OPTION_INVALID */
 export function systemClock(option: ClockOption, self: number, names: readonly string[]): SystemClock {
   if (typeof option !== 'string') mustBeObject('clock', option);
   const { kind, ...options } = typeof option === 'string' ? { kind: option } : option;
   if (typeof kind !== 'string' || !Object.hasOwn(CLOCKS, kind))
-    throw optionInvalid('clock', `one of ${Object.keys(CLOCKS).join(', ')}, or { kind } of them`, kind);
+    throw optionInvalid('clock', `one of ${Object.keys(CLOCKS).join(', ')}, or an object with such a kind`, kind);
   const { options: known, make } = CLOCKS[kind];
   mustHaveOnly(`the ${kind} clock`, options, known);
   try {

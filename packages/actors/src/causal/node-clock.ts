@@ -1,9 +1,9 @@
 /**
- * The clock of one life of a node: the system's, where it has one, and always a Lamport time, by which events of all nodes can be
- * put in an order that no effect is before its cause in.
+ * The clock of one node incarnation. It runs the system's clock, if there is one, and always keeps a Lamport time,
+ * which orders the events of all nodes causally.
  *
- * A node is one process, whose lives follow one another: each goes on from what stands in memory that outlives the one before. So
- * stamps name as many nodes as there are, and no two events of a node have one Lamport time, however often it is started again.
+ * All incarnations of a node count as one process: each continues from the value that its predecessor left in shared
+ * memory. So stamps have one entry per node, and a node never repeats a Lamport time, however often it restarts.
  *
  * @paper Lamport: Time, clocks, and the ordering of events in a distributed system (CACM 1978)
  */
@@ -14,7 +14,10 @@ import type { Milliseconds } from '../host.ts';
 import { type ClockOption, systemClock } from './clock-option.ts';
 import { MALFORMED, NO_TIMES, type SystemClock, type Times } from './system-clock.ts';
 
-/** How far the clocks of all nodes have come: for each its Lamport time, then what the system's clock keeps. */
+/**
+ * The shared clock values of all nodes. Each node has its Lamport time, followed by the numbers that the system's clock
+ * keeps.
+ */
 export class ClockReadings {
   private readonly all: Float64Array;
   private readonly each: number;
@@ -28,20 +31,20 @@ export class ClockReadings {
     return nodes * (1 + nodes) * Float64Array.BYTES_PER_ELEMENT;
   }
 
-  /** Of one node, as a part of the same memory. */
+  /** Returns a view of one node's values. */
   of(node: number): Float64Array {
     return this.all.subarray(node * this.each, (node + 1) * this.each);
   }
 }
 
 export class NodeClock {
-  /** Of the last event of this node. Others get a copy. */
+  /** The times of this node's latest event. Updated in place, so use `copy()` to keep them. */
   readonly times: Float64Array;
   private readonly system: SystemClock | undefined;
   private readonly index: number;
   private readonly physical: () => Milliseconds;
   private readonly readings: ClockReadings;
-  /** This node's. */
+  /** This node's part of `readings`. */
   private own: Float64Array;
 
   /** @throws TROUPE_OPTION_INVALID */
@@ -49,7 +52,9 @@ export class NodeClock {
     option: ClockOption | undefined,
     node: { readonly index: number; readonly names: readonly string[] },
     readings: ClockReadings,
-    /** Monotonic, so that no jump of a wall clock brings stamps that others refuse. */
+    /**
+     * Physical time. It is monotonic, so that a jump of the wall clock cannot produce stamps that other nodes reject.
+     */
     physical: () => Milliseconds,
   ) {
     this.index = node.index;
@@ -60,37 +65,40 @@ export class NodeClock {
     this.physical = physical;
   }
 
-  /** Of the last event of this node. */
+  /** The Lamport time of this node's latest event. */
   get lamport(): number {
     return this.times[0] as number;
   }
 
-  /** Numbers of a stamp. */
+  /** How many numbers a stamp has, besides the Lamport time. */
   get width(): number {
     return this.system?.width ?? 0;
   }
 
-  /** Of the last event of this node, to keep: nothing where the Lamport time says all. */
+  /** Copies the times of the latest event. The result is empty if the Lamport time is the only number. */
   copy(): Times {
     const { times } = this;
     if (times.length === 1) return NO_TIMES;
-    // Not a typed one, which takes several times as long to make.
+    // Use a plain array, because a typed array takes several times as long to allocate.
     const copy = new Array<number>(times.length);
     for (let at = 0; at < times.length; at++) copy[at] = times[at] as number;
     return copy;
   }
 
-  /** By the system's clock, of the last event of this node; undefined without one. */
+  /** The stamp of this node's latest event, or undefined if the system has no clock. */
   get stamp(): unknown {
     return this.system?.stampOf(this.times, this.index);
   }
 
-  /** Of an event of any node, from what was sent of its times. */
+  /** Converts the times received from any node to a stamp. */
   stampOf(lamport: number, times: Times, node: number): unknown {
     return this.system?.stampOf(times.length === 0 ? [lamport] : times, node);
   }
 
-  /** Goes on from where an earlier life of the node had come to. That wrote it, so it may be anything. */
+  /**
+   * Continues from the values that the previous incarnation stored. They are validated, because it could have written
+   * anything.
+   */
   resume(): void {
     const { system, own, times } = this;
     times[0] = mergeCounts(0, isCounter(own[0]) ? own[0] : 0);
@@ -100,7 +108,7 @@ export class NodeClock {
     if (kept.every(isCounter) && kept.some((count) => count > 0)) system.resume(times, kept, this.now());
   }
 
-  /** Whether it is what the system's clock says of an event of this node. */
+  /** Whether a value is a valid stamp of the system's clock for the given node. */
   isStamp(stamp: unknown, node: number): boolean {
     if (this.system === undefined) return stamp === undefined;
     const times = this.read(stamp, node);
@@ -108,10 +116,10 @@ export class NodeClock {
   }
 
   /**
-   * Goes on from where a snapshot had found the node, so that what happens now is after what restored states know of. What another
-   * sort of clock had said is no time of this one.
+   * Continues from the node's stamp in a snapshot, so that new events are later than anything in the restored states. A
+   * stamp from a different kind of clock is ignored.
    *
-   * @returns why it can't
+   * @returns the reason if the stamp is rejected
    */
   goOnFrom(stamp: unknown): string | undefined {
     const times = stamp === undefined ? undefined : this.read(stamp, this.index);
@@ -121,7 +129,7 @@ export class NodeClock {
     return refusal === MALFORMED ? undefined : refusal;
   }
 
-  /** An event of this node. */
+  /** Advances the clock for a local event. */
   tick(): void {
     const { times, system } = this;
     times[0] = nextCount(times[0] as number);
@@ -129,7 +137,7 @@ export class NodeClock {
     this.publish();
   }
 
-  /** Why a message of a node with these times can't be taken in; undefined where it can. */
+  /** Returns the reason to reject a message with these times, or undefined if they are acceptable. */
   refusal(lamport: unknown, times: Times, from: number): string | undefined {
     if (!isCounter(lamport)) return 'a malformed Lamport time';
     if (times.length > 0 && times[0] !== lamport) return MALFORMED;
@@ -138,7 +146,7 @@ export class NodeClock {
     return times.length === 1 + system.width ? system.refusal(times, from, this.now()) : MALFORMED;
   }
 
-  /** The receipt of a message with these times, which were not refused: an event of this node. */
+  /** Advances the clock for the receipt of a message whose times have been validated. */
   receive(lamport: number, theirs: Times, from: number): void {
     const { times, system } = this;
     times[0] = nextCount(mergeCounts(times[0] as number, lamport));
@@ -146,7 +154,7 @@ export class NodeClock {
     this.publish();
   }
 
-  /** What it has learnt of another node's end: that had come so far. */
+  /** Merges the final Lamport time of a node that has exited. */
   hearOf(index: number): void {
     const [lamport] = this.readings.of(index);
     if (isCounter(lamport)) this.times[0] = mergeCounts(this.lamport, lamport);
@@ -157,7 +165,7 @@ export class NodeClock {
     this.own = this.own.slice();
   }
 
-  /** It comes from another node, or from a file: it may be anything. */
+  /** Parses an untrusted stamp from another node or a file. */
   private read(stamp: unknown, node: number): Times | undefined {
     try {
       return this.system?.timesOf(stamp, node);
@@ -170,7 +178,7 @@ export class NodeClock {
     return (this.system?.isPhysical === true ? Math.max(0, Math.floor(this.physical())) : 0) as Ticks;
   }
 
-  /** Before anybody sees an event's time: the next life goes on from there. */
+  /** Stores the clock for the next incarnation. This must happen before the new time is visible anywhere else. */
   private publish(): void {
     const { own, times, system } = this;
     own[0] = times[0] as number;

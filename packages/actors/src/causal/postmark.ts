@@ -1,35 +1,36 @@
 /**
- * What a message bears where its system has a clock or records: which message it is, and the time at which it was sent. Both are one,
- * since no two events of a node have the same Lamport time.
+ * A postmark is the logical timestamp on a message in a system with a clock or tracing. It also identifies the message,
+ * because no two events on a node have the same Lamport time.
  *
- * Between nodes it goes beside the payload, so that a payload is refused, listed and replayed as without it.
+ * Between nodes it travels in the frame's `extra` field, so payloads are validated, listed and replayed in the same way
+ * with or without it.
  */
 
 import { Held } from '../mailbox/held.ts';
 import type { Times } from './system-clock.ts';
 
 export interface Postmark {
-  /** Who sent it: the node's index. */
+  /** The index of the sending node. */
   readonly node: number;
   readonly lamport: number;
-  /** Of its sending; none where the Lamport time says all. */
+  /** The times of the send. Empty if the Lamport time is the only number. */
   readonly times: Times;
 }
 
 /**
- * On the wire, in the place of what went beside the payload before: the Lamport time where that says all, or all times, or
- * `[lamport, times, what went there before]`.
+ * Encodes a postmark as a frame's `extra` field: the Lamport time alone, or all times, or `[lamport, times, extra]` if
+ * the frame already had an `extra` value.
  */
 export function besidePayload(lamport: number, times: Times, extra: unknown): unknown {
   if (extra !== undefined) return [lamport, times, extra];
   return times.length === 0 ? lamport : times;
 }
 
-/** What went beside the payload before. */
+/** Returns the original `extra` value of a frame that has a postmark. */
 export const besideMark = (extra: unknown): unknown =>
   Array.isArray(extra) && Array.isArray(extra[1]) ? extra[2] : undefined;
 
-/** A tell in a mailbox, and its own postmark. It holds no memory of a host. */
+/** A queued tell that is its own postmark. It holds no host memory. */
 export class MarkedTell extends Held implements Postmark {
   readonly node: number;
   readonly lamport: number;

@@ -1,4 +1,4 @@
-/** Records what happens on one node, each event at its time by the node's clock. It is asked only where the system records. */
+/** Records a node's events, each with its time on the node's clock. It exists only if tracing is enabled. */
 
 import { ASK, type Cell, KIND_MASK } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
@@ -18,7 +18,7 @@ export class Recorder {
   private readonly kernel: Kernel;
   private readonly clock: NodeClock;
   private readonly writer: TraceWriter;
-  /** Whom the last message to another node was for: many go to one. */
+  /** Caches the target of the last remote message, since consecutive messages often have the same target. */
   private lastTarget: ActorRef | undefined = undefined;
 
   constructor(kernel: Kernel, clock: NodeClock, memory: TraceMemory) {
@@ -32,7 +32,9 @@ export class Recorder {
     this.writer.detach();
   }
 
-  /** This life has begun; `cause`: by order of another node. Its time is the clock's present one. */
+  /**
+   * Records the start of this incarnation at the clock's current time. `cause` is the request that started it, if any.
+   */
   started(cause: Postmark | undefined): void {
     const { writer } = this;
     this.now(start);
@@ -43,7 +45,7 @@ export class Recorder {
     writer.end();
   }
 
-  /** The order that a life of another node begins, which has this postmark. */
+  /** Records the request to start an incarnation of another node. */
   starts(node: number, mark: Postmark): void {
     const { writer } = this;
     this.begin(send, mark.lamport, mark.times);
@@ -53,7 +55,7 @@ export class Recorder {
     writer.end();
   }
 
-  /** A message has gone on its way to another node, at this time. */
+  /** Records a message sent to another node. */
   sent(
     node: number,
     type: FrameType,
@@ -64,7 +66,7 @@ export class Recorder {
     times: Times,
   ): void {
     const { writer, kernel } = this;
-    const isMarker = toNobody(type, target);
+    const isMarker = isMarkerFrame(type, target);
     const sender = kernel.current.cell();
     if (type === FrameType.Tell && !isMarker && this.joins(send, kind, node, sender, target, lamport, lamport)) return;
     this.begin(send, lamport, times);
@@ -80,10 +82,12 @@ export class Recorder {
     writer.end();
   }
 
-  /** A message that was sent at this Lamport time has come from another node; the clock has taken that in. */
+  /**
+   * Records a message received from another node, where it was sent at `lamport`. The clock has already been advanced.
+   */
   received(from: number, type: number, kind: number, target: number, correlation: number, lamport: number): void {
     const { writer, kernel } = this;
-    const isMarker = toNobody(type, target);
+    const isMarker = isMarkerFrame(type, target);
     const isTell = type === FrameType.Tell && !isMarker;
     if (isTell && this.joins(receive, kind, from, undefined, target, this.clock.lamport, lamport)) return;
     this.now(receive);
@@ -97,14 +101,14 @@ export class Recorder {
       const cell = kernel.exported(target);
       if (cell !== undefined) this.target(cell.ref, kind);
     } else {
-      // An answer is for whoever has asked.
+      // Attribute a reply to the actor that asked.
       const asker = kernel.departures.pending.get(correlation)?.asker;
       if (asker !== undefined && type !== FrameType.Control) writer.actor(Word.Actor, asker.ref);
     }
     writer.end();
   }
 
-  /** A message between two actors of this node is on its way; the clock has ticked for it. */
+  /** Records a message between two local actors. The clock has already been advanced. */
   sentHere(sender: Cell | undefined, target: Cell, kind: number, mark: Postmark): void {
     const { writer, kernel } = this;
     if (this.joins(send, kind, kernel.index, sender, target, mark.lamport, mark.lamport)) return;
@@ -116,7 +120,7 @@ export class Recorder {
     writer.end();
   }
 
-  /** A handler begins. */
+  /** Records the start of a handler. */
   began(cell: Cell, kind: number, mark: Postmark | undefined): void {
     this.clock.tick();
     const { lamport } = this.clock;
@@ -124,21 +128,21 @@ export class Recorder {
     this.handler(begin, cell, kind, mark);
   }
 
-  /** It has ended. */
+  /** Records the end of a handler. */
   ended(cell: Cell, kind: number, mark: Postmark | undefined): void {
     this.clock.tick();
     if (this.writer.closes(cell, this.kernel.dispatcher.recentTime, this.clock.lamport)) return;
     this.handler(end, cell, kind, mark);
   }
 
-  /** A timer of an actor fires. */
+  /** Records that an actor's timer fired. */
   timer(cell: Cell, kind: number): void {
     this.actor(timer, cell.ref);
     this.writer.kind(cell.type.interface, kind);
     this.writer.end();
   }
 
-  /** What observers are told, as far as it happened here. */
+  /** Records a system event. */
   observe(event: KernelEvent): void {
     switch (event.type) {
       case 'started':
@@ -163,7 +167,7 @@ export class Recorder {
   }
 
   private life(kind: RecordedKind, actor: ActorRef, text: string): void {
-    // Home is told of those of other nodes, too.
+    // The main node also receives the events of other nodes, which record them themselves.
     if (actor.nodeIndex !== this.kernel.index) return;
     this.actor(CODES[kind], actor);
     if (text !== '') this.writer.reason(text);
@@ -208,17 +212,17 @@ export class Recorder {
     this.now(code);
   }
 
-  /** At the clock's present time. */
+  /** Begins an event at the clock's current time. */
   private now(code: number): void {
     const { clock } = this;
     this.begin(code, clock.lamport, clock.times);
   }
 
   private begin(code: number, lamport: number, times: Times): void {
-    // Within a batch of messages the clock is not read for each: order is not told by it.
+    // The physical time is read only once per batch. Ordering does not depend on it.
     this.writer.begin(code, this.kernel.dispatcher.recentTime, lamport, times);
   }
 }
 
-/** The marker of a snapshot goes among messages, and is what one kernel tells another. */
-const toNobody = (type: number, target: number): boolean => type === FrameType.Tell && target === NOBODY;
+/** Whether a frame is a snapshot marker, which travels as a tell but is recorded as a control message. */
+const isMarkerFrame = (type: number, target: number): boolean => type === FrameType.Tell && target === NOBODY;

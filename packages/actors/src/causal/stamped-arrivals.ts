@@ -1,6 +1,6 @@
 /**
- * Takes in the time of every frame from another node, before the frame itself. The postmark is that node's word: a frame
- * without one, or with one that the clock refuses, is refused and counted as any that is malformed.
+ * Merges the timestamp of each inbound frame into the clock before handling the frame. A frame with a missing or
+ * unacceptable timestamp is rejected and counted like any other malformed frame.
  */
 
 import { actorError } from '../errors.ts';
@@ -16,11 +16,11 @@ import { NO_TIMES, type Times } from './system-clock.ts';
 export class StampedArrivals extends Arrivals {
   private readonly causality: Causality;
   /**
-   * By node: the Lamport time of the message or ask that was taken in last. One that a full mailbox held up is offered again, and is
-   * received once.
+   * By node: the Lamport time of the last tell or ask. A frame that is retried after a full mailbox must count as
+   * received only once.
    */
   private readonly last: number[] = [];
-  /** Of the frame that is being taken in. */
+  /** The postmark of the current frame. */
   private from = 0;
   private lamport = 0;
   private times: Times = NO_TIMES;
@@ -80,7 +80,7 @@ export class StampedArrivals extends Arrivals {
   private readonly marked = (origin: number | undefined): Held =>
     new MarkedTell(origin, true, this.from, this.lamport, this.times);
 
-  /** Takes in the frame's time. @returns whether it was not refused */
+  /** Validates and merges the frame's timestamp. @returns false if it was rejected */
   private open(from: number, type: number, kind: number, target: number, correlation: number, extra: unknown): boolean {
     const { clock, recorder } = this.causality;
     let lamport: unknown = extra;
@@ -114,7 +114,7 @@ export class StampedArrivals extends Arrivals {
     const node = this.kernel.nodeName(from);
     const error = actorError(
       'TROUPE_STAMP_REFUSED',
-      `Expected a message from ${node} with a time that ${this.kernel.name} can take in, got ${why}. Look whether both nodes run the same version, and whether their clocks agree.`,
+      `Node ${this.kernel.name} rejected the timestamp of a message from ${node}: ${why}. Check that both nodes run the same version and that their clocks agree.`,
       { node, why },
     );
     this.refused(from, type, kind, target, correlation, why, error);

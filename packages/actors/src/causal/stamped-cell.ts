@@ -1,4 +1,4 @@
-/** An actor's cell where the system has a clock or records: what actors of one node send to one another has a postmark, too. */
+/** The `Cell` of a system with a clock or tracing. It also timestamps messages between local actors. */
 
 import type { Question } from '../ask/question.ts';
 import { ASK, Cell, HELD, type Origin } from '../cell.ts';
@@ -7,7 +7,7 @@ import type { Kernel } from '../kernel.ts';
 class StampedCell extends Cell {
   override deliver(kind: number, payload: unknown, origin: Origin): void {
     const { causality } = this.kernel;
-    // What came from another node has its postmark already.
+    // A message from another node already has its timestamp.
     if (causality === undefined || kind >= HELD || typeof origin === 'number')
       return super.deliver(kind, payload, origin);
     if ((kind & ASK) === 0) {
@@ -20,5 +20,5 @@ class StampedCell extends Cell {
   }
 }
 
-/** What the cells of a node are. */
+/** Returns the `Cell` class that a node uses. */
 export const cellClass = ({ causality }: Kernel): typeof Cell => (causality === undefined ? Cell : StampedCell);

@@ -1,4 +1,4 @@
-/** Puts a postmark on every frame to another node. */
+/** A transport wrapper that adds a logical timestamp to every frame. */
 
 import type { Transport } from '../host.ts';
 import type { Causality } from './causality.ts';
@@ -20,7 +20,7 @@ export class StampingTransport implements Transport {
     const times = clock.copy();
     const beside = besidePayload(lamport, times, extra);
     const hasRoom = this.inner.send(node, type, kind, target, sender, correlation, deadline, payload, beside);
-    // A payload that is refused is no message.
+    // Record after sending, because `send` throws if the payload is rejected.
     recorder?.sent(node, type, kind, target, payload, lamport, times);
     return hasRoom;
   };

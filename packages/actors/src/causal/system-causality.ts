@@ -1,7 +1,4 @@
-/**
- * The clock and the history of a whole system, on its home node: sets up each life of each node, keeps the memory in which it
- * records, also after its end, and reads from all of them one history.
- */
+/** Logical clocks and tracing for a whole system. */
 
 import { actorError } from '../errors.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
@@ -14,25 +11,36 @@ import type { SystemTrace, TracedLife } from './system-trace.ts';
 import { createTraceMemory, type TraceMemory } from './trace-memory.ts';
 import { readTrace } from './trace-reader.ts';
 
+/** Options for logical clocks and tracing. Both are off by default, and then have no cost. */
 export interface CausalityOptions {
   /**
-   * Every message is stamped by a clock of its node, which takes in the stamps of others: `lamport`, `vector`, `matrix`,
-   * `hybrid`, `physical` or `bounded`, or `{ kind, …its options }`. Default: none.
+   * Timestamps every message with a clock of this kind: `lamport`, `vector`, `matrix`, `hybrid`, `physical` or
+   * `bounded`. Pass `{ kind, ...options }` to configure it. Handlers read it with `ctx.timestamp()` and
+   * `ctx.messageTimestamp()`.
    */
   readonly clock?: ClockOption | undefined;
-  /** Records what happens, for `system.trace()`: of each node the last `limit` events. Default: nothing; `true`: 4,096. */
+  /**
+   * Records each node's most recent events for `system.trace()`. `true` keeps 4,096 events per node.
+   *
+   * @default false
+   */
   readonly trace?: boolean | TraceOptions | undefined;
 }
 
+/** Options of tracing. */
 export interface TraceOptions {
-  /** Events of each life of a node. From 16 to 1,000,000, default 4,096. */
+  /**
+   * The number of events kept for each incarnation of each node, from 16 to 1,000,000.
+   *
+   * @default 4096
+   */
   readonly limit?: number;
 }
 
 const TRACE_LIMIT_DEFAULT = 4_096;
 const LIMIT_MIN = 16;
 const LIMIT_MAX = 1_000_000;
-/** Lives of a node whose histories are kept, the present one among them. */
+/** The number of incarnations per node whose histories are kept, including the current one. */
 const LIVES_KEPT = 4;
 
 interface Life {
@@ -42,8 +50,12 @@ interface Life {
   ended: { readonly reason: string; readonly at: number; readonly isCrash: boolean } | undefined;
 }
 
+/**
+ * Runs on the main node. It configures each node incarnation's clock, keeps its trace memory after it exits, and merges
+ * all histories into one trace. For use by hosts.
+ */
 export class SystemCausality {
-  /** The home node's. */
+  /** The main node's own `Causality`. */
   readonly main: Causality;
   private readonly names: readonly string[];
   private readonly option: ClockOption | undefined;
@@ -58,7 +70,7 @@ export class SystemCausality {
     this.option = options.clock;
     this.limit = limit;
     this.clock = options.clock === undefined ? undefined : systemClock(options.clock, 0, names);
-    // A system of one node has one thread.
+    // A single-node system has one thread, so it needs no shared memory.
     this.isShared = names.length > 1;
     const size = ClockReadings.bytes(names.length);
     this.readings = this.isShared ? new SharedArrayBuffer(size) : new ArrayBuffer(size);
@@ -66,14 +78,14 @@ export class SystemCausality {
     this.main = new Causality(this.setup(0, 1, undefined), this);
   }
 
-  /** Undefined where neither a clock nor a trace is wanted. @throws TROUPE_OPTION_INVALID */
+  /** Returns undefined if the options ask for neither a clock nor tracing. @throws TROUPE_OPTION_INVALID */
   static of(options: CausalityOptions, names: readonly string[]): SystemCausality | undefined {
     const limit = traceLimit(options.trace);
     if (options.clock === undefined && limit === undefined) return undefined;
     return new SystemCausality(options, limit, names);
   }
 
-  /** A life of a node is about to begin, by order of the home node. */
+  /** Returns the configuration for a node incarnation that the main node is about to start. */
   begins(node: number, life: number): CausalitySetup {
     const { clock, recorder } = this.main;
     clock.tick();
@@ -82,15 +94,15 @@ export class SystemCausality {
     return this.setup(node, life, cause);
   }
 
-  /** The life of a node has ended. */
+  /** Records that a node incarnation has exited. */
   ended(node: number, reason: string, at: number, isCrash: boolean): void {
-    // 1. Main records that the node is down. 2. Nothing that the node did may stand after that.
+    // The main node's `node-down` event must be later than every event of that node.
     this.main.clock.hearOf(node);
     const last = this.#lives[node]?.at(-1);
     if (last !== undefined) last.ended ??= { reason, at, isCrash };
   }
 
-  /** @throws TROUPE_TRACE_OFF */
+  /** Reads and merges the histories of all nodes. @throws TROUPE_TRACE_OFF */
   trace(): SystemTrace {
     if (this.limit === undefined) throw traceOff();
     const readings = this.#lives.flat().map((life) => this.read(life));
@@ -108,7 +120,7 @@ export class SystemCausality {
     const name = names[node] as string;
     const dropped = recorded - found.length - refused;
     const known = { node: name, life, recorded, dropped, refused };
-    // What was sent within a sending is recorded before it. Stable: what is alike in time stays as it was recorded.
+    // A send nested in another send is recorded first, so sort. The sort is stable for equal times.
     const events = [...found].sort((a, b) => a.lamport - b.lamport);
     if (ended?.isCrash === true) {
       const { lamport = 0 } = events.at(-1) ?? {};
@@ -135,10 +147,7 @@ export class SystemCausality {
 }
 
 export function traceOff(): Error {
-  return actorError(
-    'TROUPE_TRACE_OFF',
-    'Expected a system that records, got one that does not. Make it with createSystem({ trace: true }).',
-  );
+  return actorError('TROUPE_TRACE_OFF', 'Tracing is disabled. Enable it with createSystem({ trace: true }).');
 }
 
 const kindOf = (option: ClockOption | undefined): ClockKind | undefined =>

@@ -1,6 +1,6 @@
 /**
- * The clocks of a system, whose nodes are all known: so a stamp is a row of so many numbers, and no object is made for an event.
- * They order events as those of `@troupe/clocks` do, and who asks for a stamp gets one of theirs.
+ * Clocks specialized for a fixed set of nodes. A stamp is a fixed-length row of numbers, so an event allocates no
+ * object. They order events like the clocks in `@troupe/clocks`, and convert to and from its stamps.
  */
 
 import {
@@ -16,35 +16,37 @@ import {
 } from '@troupe/clocks';
 import type { NodeId, Ticks } from '@troupe/protocol';
 
-/** Of one event: its Lamport time, then the numbers of its stamp. */
+/** The times of one event: its Lamport time, followed by the numbers of its stamp. */
 export type Times = ArrayLike<number>;
-/** Where the Lamport time says all. */
+/** Used when the Lamport time is the only number. */
 export const NO_TIMES: Times = [];
 
-/** The clock of one node. What it has come to stands in `own`: the times of the last event there. */
+/** The clock of one node. Its state is the `own` argument: the times of the node's latest event. */
 export interface SystemClock {
-  /** Numbers of a stamp. */
+  /** How many numbers a stamp has. */
   readonly width: number;
-  /** Those of them, from the first to before the last, that the node's next life goes on from: at most one for each node. */
+  /**
+   * The range [first, end) of the times that the node's next incarnation continues from. At most one number per node.
+   */
   readonly kept: readonly [first: number, end: number];
-  /** It reads physical time; the others are spared that. */
+  /** Whether the clock needs physical time. If not, the host's clock is not read. */
   readonly isPhysical: boolean;
   tick(own: Float64Array, now: Ticks): void;
-  /** Why times that node `from` has sent, as many as there should be, can't be taken in; undefined where they can. */
+  /** Returns the reason to reject the times from node `from`, or undefined. Their length has already been checked. */
   refusal(times: Times, from: number, now: Ticks): string | undefined;
   receive(own: Float64Array, times: Times, from: number, now: Ticks): void;
-  /** Goes on from what an earlier life has kept: counts. */
+  /** Continues from the counters that an earlier incarnation kept. */
   resume(own: Float64Array, kept: Times, now: Ticks): void;
-  /** The stamp of a node's event, as `@troupe/clocks` has it. */
+  /** Converts times to a stamp of `@troupe/clocks`. */
   stampOf(times: Times, node: number): unknown;
-  /** The other way round; undefined where it is no stamp of that node. May throw. */
+  /** Converts a stamp to times. Returns undefined or throws if it is not a stamp of that node. */
   timesOf(stamp: unknown, node: number): Times | undefined;
 }
 
-/** As the clocks themselves say it. */
+/** The same text that the clocks in `@troupe/clocks` use. */
 export const MALFORMED = 'a malformed stamp';
 
-/** Lamport's is the time that every event has anyway. */
+/** A Lamport clock needs no extra numbers, because every event already has a Lamport time. */
 export class LamportTimes implements SystemClock {
   readonly width = 0;
   readonly kept = [1, 1] as const;
@@ -73,7 +75,7 @@ export class LamportTimes implements SystemClock {
   }
 }
 
-/** Counts of the events of each node: in a vector as this node knows them, in a matrix as it knows that each node does. */
+/** A vector clock (this node's view of each node's event count) or a matrix clock (its view of each node's vector). */
 export class CountTimes implements SystemClock {
   readonly width: number;
   readonly kept: readonly [number, number];
@@ -88,7 +90,7 @@ export class CountTimes implements SystemClock {
     this.isMatrix = isMatrix;
     this.width = isMatrix ? names.length ** 2 : names.length;
     const row = this.rowOf(self);
-    // What it knew of others' vectors it hears again from them.
+    // Keep only this node's row. The other rows are learned again from their nodes.
     this.kept = [row, row + names.length];
   }
 
@@ -159,13 +161,13 @@ export class CountTimes implements SystemClock {
   }
 }
 
-/** How the stamps of a clock are numbers, and the node that is known anyway. */
+/** Converts between a clock's stamps and their numbers. The node is known from the context. */
 export interface Reading<Stamp> {
   readonly numbers: readonly (keyof Stamp)[];
   of(times: Times, node: NodeId): Stamp;
 }
 
-/** A clock of `@troupe/clocks` that reads physical time. */
+/** Adapts a clock of `@troupe/clocks` that reads physical time. */
 export class PhysicalTimes<State, Stamp extends { readonly node: NodeId }> implements SystemClock {
   readonly width: number;
   readonly kept: readonly [number, number];
@@ -176,7 +178,7 @@ export class PhysicalTimes<State, Stamp extends { readonly node: NodeId }> imple
   private readonly self: number;
   private readonly names: readonly string[];
 
-  /** @param isKept whether the first number is that of a hybrid clock, which no later life may fall behind */
+  /** @param isKept whether the first number must never decrease across incarnations, as for a hybrid clock */
   constructor(
     clock: Clock<State, Stamp>,
     reading: Reading<Stamp>,
@@ -205,7 +207,7 @@ export class PhysicalTimes<State, Stamp extends { readonly node: NodeId }> imple
     this.show(own, this.clock.receive(this.state, this.stampOf(times, from), now));
   }
 
-  /** However many events the earlier life had within that tick. */
+  /** Assumes the largest counter, since the earlier incarnation may have had any number of events in its last tick. */
   resume(own: Float64Array, kept: Times, now: Ticks): void {
     const last = [0, kept[0] as number, HLC_COUNTER_MAX];
     if (this.refusal(last, this.self, now) === undefined) this.receive(own, last, this.self, now);

@@ -1,67 +1,87 @@
-/** The space-time history of a system: what its nodes recorded, as one plain value. */
+/** The result of `system.trace()`: the events that a system's nodes recorded, as plain data. */
 
 import type { RecordedKind } from './trace-memory.ts';
 
+/** An actor in a trace. */
 export interface TracedActor {
   /** The name of its definition. */
   readonly type: string;
-  /** The name that it was spawned with, if any. */
+  /** The name given to `spawn`, if any. */
   readonly name?: string;
-  /** Unique on its node. */
+  /** The actor's id, which is unique on its node. */
   readonly id: number;
 }
 
+/** A message in a trace. */
 export interface TracedMessage {
-  /** The same at its sending, its receipt, and its handler's begin and end; of no other message. */
+  /** A unique id, shared by the message's `send`, `receive`, `begin` and `end` events. */
   readonly id: string;
+  /** The type of the message. `failure` is the rejection of an ask, and `control` is a message between runtimes. */
   readonly frame: 'tell' | 'ask' | 'reply' | 'failure' | 'control';
+  /** The actor that a tell or an ask was sent to. */
   readonly target?: TracedActor;
 }
 
-/**
- * - `start`: a life of a node begins. `crash`: it has ended; nobody recorded that, it was seen from outside.
- * - `send`, `receive`: a message leaves, to another node or an actor of this one; one from another node has come.
- * - `begin`, `end`: a handler is called; it has returned, or what it awaited has settled.
- * - `spawn`, `stop`, `fail`, `restart`: of an actor. `timer`: one that it set fires.
- * - `node-down`, `node-up`: the home node has learnt so of `peer`.
- */
+/** An event in a trace. */
 export interface TraceEvent {
+  /**
+   * - `start`, `crash`: a node incarnation started or crashed. A crash is observed by the main node.
+   * - `send`: a message was sent to another node or to a local actor.
+   * - `receive`: a message arrived from another node.
+   * - `begin`, `end`: a handler was called, or finished.
+   * - `spawn`, `stop`, `fail`, `restart`: an actor's lifecycle changed.
+   * - `timer`: an actor's timer fired.
+   * - `node-down`, `node-up`: the main node learned that `peer` went down or came up.
+   */
   readonly kind: RecordedKind | 'crash';
+  /** The name of the node on which the event happened. */
   readonly node: string;
-  /** Which of the node's lives, from 1. */
+  /** The incarnation number of the node, starting at 1. */
   readonly life: number;
-  /** Monotonic milliseconds, alike on all nodes of one machine; within a batch of messages, its beginning. */
+  /**
+   * Monotonic time in milliseconds, comparable across the nodes of one machine. Events in one batch share its start
+   * time.
+   */
   readonly at: number;
-  /** Greater than that of every event that happened before this one; of a crash, that of the last event before it. */
+  /**
+   * The Lamport time, which is greater than that of every event that happened before. A crash has that of the node's
+   * last event.
+   */
   readonly lamport: number;
-  /** By the system's clock, if it has one, unless it was too large. */
+  /** The stamp of the system's clock. It is absent if there is no clock or the stamp is too large to record. */
   readonly stamp?: unknown;
-  /** Whose event it is; none for the program, and for what a node does itself. */
+  /** The actor that the event belongs to. It is absent for the application and for the node itself. */
   readonly actor?: TracedActor;
-  /** The kind of a message, a reason, or what one kernel says to another. */
+  /** The message kind, the reason, or the operation of a control message. */
   readonly text: string;
-  /** The other node. */
+  /** The other node involved. */
   readonly peer?: string;
+  /** The message that the event is about. */
   readonly message?: TracedMessage;
 }
 
+/** One incarnation of a node in a trace. */
 export interface TracedLife {
+  /** The name of the node. */
   readonly node: string;
+  /** The incarnation number, starting at 1. */
   readonly life: number;
-  /** Events ever recorded, and those of them that newer ones have taken the place of. */
+  /** The total number of events recorded. */
   readonly recorded: number;
+  /** The number of events that were overwritten by newer ones. */
   readonly dropped: number;
-  /** What was no event: something wrote into the node's memory. */
+  /** The number of corrupt entries in the node's trace memory. */
   readonly refused: number;
-  /** Why it ended, if it did. */
+  /** Why the incarnation exited, if it did. */
   readonly ended?: string;
 }
 
+/** The recorded history of a system, as returned by `system.trace()`. */
 export interface SystemTrace {
-  /** The kind of the system's clock. */
+  /** The kind of the system's clock, if it has one. */
   readonly clock?: string;
-  /** Of each node the last lives, oldest first. */
+  /** The last four incarnations of each node, oldest first. */
   readonly lives: readonly TracedLife[];
-  /** In an order in which no effect is before its cause, and otherwise as they came by the clock. */
+  /** The events in causal order. Concurrent events are ordered by physical time. */
   readonly events: readonly TraceEvent[];
 }

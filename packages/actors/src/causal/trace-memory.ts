@@ -1,17 +1,17 @@
 /**
- * The memory in which one life of a node records what happens on it: the last so many events, in slots of one size, and the
- * words that they use. It may be shared: then whoever supervises the node reads it at any time, also when the node hangs, and
- * when it is dead.
+ * The memory in which one node incarnation records its most recent events. If it is shared, the main node can read it
+ * at any time, even when the node hangs or has exited.
  *
- *   head (32 bytes)  slots ever written, and events (float64) | slots modulo 2^32, stored last | places of labels, of reasons | unused
- *   slots            see `Word` and `Real`
- *   labels           types, names and kinds: see `TextWriter`
- *   reasons          whatever errors say: however many differ, they take no room from labels
+ *   head (32 bytes)  total slots, total events (float64) | slots modulo 2^32, stored last | label and reason offsets
+ *   slots            fixed-size entries: see `Word` and `Real`
+ *   labels           definition names, actor names and message kinds: see `TextWriter`
+ *   reasons          error texts, kept separately so that they cannot evict labels
  *
- * A slot may stand for a run of events, as a flood of messages brings them: sendings, receipts, or handlers that begin and end in
- * turn, with nothing else between them, alike but for their Lamport times and their messages', which go on by one.
+ * One slot can hold a run of consecutive sends, receipts, or alternating handler starts and ends. The events of a run
+ * are identical, except that their own and their messages' Lamport times increase by one.
  *
- * A reader copies all of it and looks at the count before and after: slots that may have been written meanwhile are left out.
+ * A reader copies the whole memory and compares the slot count before and after. It skips slots that may have been
+ * overwritten in between.
  */
 
 import { optionInvalid } from '../option.ts';
@@ -24,26 +24,31 @@ export const Total = { Slots: 0, Events: 1 } as const;
 
 /** Int32 words of a slot. */
 export const Word = {
-  /** What happened (8 bits), what sort of frame its message is (8 bits), and how many events follow in its run (16 bits). */
+  /**
+   * The event kind (8 bits), the message's frame type (8 bits), and the number of further events in the run (16 bits).
+   */
   Kind: 0,
-  /** A label; below 0: a reason. */
+  /** The number of a label, or the negated number of a reason. */
   Text: 1,
-  /** Whose event it is: type, name, id; 0 where it is nobody that is an actor. */
+  /** The event's actor as three words: type, name and id. The type is 0 if there is no actor. */
   Actor: 2,
-  /** The actor that a message is for: type, name, id. */
+  /** The message's target as three words: type, name and id. */
   Target: 5,
-  /** The other node of a message, or the one that an event is about; and that of a message's sender. Nodes count from 1. */
+  /** The other node involved, and the node that sent the message. Both are stored as index + 1, and 0 means none. */
   Peer: 8,
   Sender: 9,
 } as const;
-/** Float64 words of a slot: when it was, the Lamport time of its message's sending, its own Lamport time, then its stamp's numbers. */
+/**
+ * Float64 words of a slot: the physical time, the Lamport time of the message's send, and the event's Lamport time and
+ * stamp.
+ */
 export const Real = { At: 5, Sent: 6, Times: 7 } as const;
 const SLOT_BYTES = 64;
 
-/** Events of a slot. */
+/** The most events in one slot. */
 export const RUN_MAX = 2 ** 16;
 
-/** What can be recorded; a slot has its place in this list. */
+/** The event kinds. A slot stores an index into this list. */
 export const TRACE_KINDS = [
   'start',
   'send',
@@ -62,18 +67,18 @@ export type RecordedKind = (typeof TRACE_KINDS)[number];
 
 export interface TraceMemory {
   readonly bytes: ArrayBufferLike;
-  /** One more than the events that are kept: one may be being written. */
+  /** One more than the number of events kept, because one slot may be partly written. */
   readonly slots: number;
-  /** Numbers of a stamp that slots have room for: all, or none. */
+  /** How many stamp numbers each slot has space for: either all of them or 0. */
   readonly stampWidth: number;
 }
 
-/** A stamp of more is left out. */
+/** Stamps with more numbers than this are not recorded. */
 export const STAMP_WIDTH_MAX = 512;
 
 export const slotBytes = ({ stampWidth }: TraceMemory): number => SLOT_BYTES + 8 * stampWidth;
 
-/** The two rings of texts, which are of one size, in this memory or a copy of it. */
+/** Returns the two equally sized text rings, in the trace memory or a copy of it. */
 export function textsOf(
   memory: TraceMemory,
   bytes: ArrayBufferLike,
@@ -83,10 +88,13 @@ export function textsOf(
   return [new Uint16Array(bytes, at, units), new Uint16Array(bytes, at + 2 * units, units)];
 }
 
-/** Of one life: places in it are signed numbers of 32 bits. */
+/** The size limit per incarnation, because offsets are signed 32-bit integers. */
 const BYTES_MAX = 2 ** 31 - 1;
 
-/** @param limit events that are kept @throws TROUPE_OPTION_INVALID */
+/**
+ * @param limit the number of events to keep
+ * @throws TROUPE_OPTION_INVALID
+ */
 export function createTraceMemory(limit: number, width: number, isShared: boolean): TraceMemory {
   const slots = limit + 1;
   const stampWidth = width > STAMP_WIDTH_MAX ? 0 : width;

@@ -1,6 +1,6 @@
 /**
- * Reads a trace's memory, which another thread may be writing, or may have filled with anything: what is no event is refused
- * and counted, and no read costs more than the memory's size.
+ * Reads trace memory that another thread may be writing or may have corrupted. Invalid slots are skipped and counted,
+ * and the cost of a read is bounded by the size of the memory.
  */
 
 import { isCounter } from '@troupe/clocks';
@@ -11,23 +11,23 @@ import type { TracedActor, TracedMessage, TraceEvent } from './system-trace.ts';
 import { HEAD_BYTES, Head, Real, slotBytes, TRACE_KINDS, type TraceMemory, textsOf, Word } from './trace-memory.ts';
 import { TextReader } from './trace-texts.ts';
 
-/** Whose memory it is, and what its numbers stand for. */
+/** The memory to read, and the context needed to decode it. */
 interface TraceSource {
   readonly memory: TraceMemory;
   readonly node: number;
   readonly life: number;
-  /** Of all nodes, by index. */
+  /** The names of all nodes, by index. */
   readonly names: readonly string[];
-  /** One that has taken in nothing: it knows what stamps look like. */
+  /** A fresh clock, used only to validate and decode stamps. */
   readonly clock: SystemClock | undefined;
 }
 
 interface TraceReading {
-  /** In the order of their recording. */
+  /** In recording order. */
   readonly events: readonly TraceEvent[];
-  /** Recorded ever; more than the memory holds where some were dropped. */
+  /** The total number of events recorded, including dropped ones. */
   readonly recorded: number;
-  /** Slots that held no event. */
+  /** The number of invalid slots. */
   readonly refused: number;
 }
 
@@ -43,12 +43,12 @@ export function readTrace(source: TraceSource): TraceReading {
   const copy = bytes.slice(0);
   const during = (Atomics.load(head, Head.Count) - before) >>> 0;
   const [counted] = new Float64Array(copy, 0, 1);
-  // All before this were whole when the copying began.
+  // The slots before this one were complete when the copy started.
   const written = isCounter(counted) ? Math.max(0, counted - ((counted - before) >>> 0)) : 0;
   const reader = new SlotReader(source, copy);
   const events: TraceEvent[] = [];
   let refused = 0;
-  // What was recorded during the copying, and what is being recorded, is written over the oldest.
+  // Skip the oldest slots, which may have been overwritten during the copy.
   const first = Math.max(0, written + during + 1 - slots);
   const limit = slots - 1;
   for (let index = written - 1; index >= first && events.length < limit; index--) {
@@ -78,21 +78,21 @@ class SlotReader {
     this.source = source;
     this.words = new Int32Array(copy);
     this.reals = new Float64Array(copy, 0, copy.byteLength >> 3);
-    // What was written over during the copying is no text of its event any more.
+    // Read the offsets from the live memory, so that texts overwritten during the copy count as lost.
     const head = new Int32Array(memory.bytes, 0, HEAD_BYTES / 4);
     const [labels, reasons] = textsOf(memory, copy);
     this.labels = new TextReader(labels, Atomics.load(head, Head.Labels));
     this.reasons = new TextReader(reasons, Atomics.load(head, Head.Reasons));
   }
 
-  /** How many events it stands for. */
+  /** Returns the number of events in a slot. */
   runOf(slot: number): number {
     const { memory } = this.source;
     const word = this.words[(HEAD_BYTES + slot * slotBytes(memory)) >> 2] as number;
     return memory.stampWidth === 0 ? (word >>> 16) + 1 : 1;
   }
 
-  /** @param place of the event in the slot's run, from 0 */
+  /** @param place the index of the event in the slot's run */
   read(slot: number, place: number): TraceEvent | undefined {
     const { source, words, reals } = this;
     const start = HEAD_BYTES + slot * slotBytes(source.memory);
@@ -154,7 +154,7 @@ class SlotReader {
     const { clock, memory, node } = this.source;
     if (clock === undefined || clock.width !== memory.stampWidth) return undefined;
     const times = clock.width === 0 ? [lamport] : this.reals.subarray(from, from + 1 + clock.width);
-    // Only its form is looked at: whatever the time was, it is past.
+    // Check only the stamp's form. The maximum `now` disables the clock offset check.
     const isSound = clock.refusal(times, node, Number.MAX_SAFE_INTEGER as Ticks) === undefined;
     return isSound ? clock.stampOf(times, node) : REFUSED;
   }

@@ -1,36 +1,39 @@
 /**
- * Texts of a trace, that events name by number: a ring of UTF-16 units in two halves. A text is written into the present half when
- * an event first names it there; when that half is full, the other one is written over. So what is newest can always be told, and
- * a text outlives the event that names it until as much new text has come as a half holds.
+ * The strings that trace events refer to by number, in a ring of UTF-16 code units with two halves.
  *
- * A text is its length, then so many units. Its number is its place, counted on through all halves; 0 is none.
+ * A string is written to the current half the first time an event uses it. When that half is full, the other is
+ * overwritten. So the newest events always have their strings, and a string survives at least one half's worth of new
+ * text.
+ *
+ * Each string is stored as its length followed by its code units. Its number is its offset, counted across all halves
+ * ever written. The number 0 means no string.
  */
 
 export const TEXT_LENGTH_MAX = 120;
-/** What was written over. */
+/** Replaces a string that has been overwritten. */
 export const LOST_TEXT = '…';
 
-/** Places count to here, and begin anew: long after the events that named the first are gone. */
+/** Offsets wrap around here, long after the events that used the first ones are gone. */
 const PLACES = 2 ** 30;
-/** Units that a half has for each event, and at least, and at most. */
+/** The size of a half in code units: per event, minimum and maximum. */
 const UNITS_PER_EVENT = 8;
 const HALF_MIN = 2 ** 12;
 const HALF_MAX = 2 ** 18;
 
-/** Units of both halves, a power of two. @param limit events that are kept */
+/** Returns the size of the ring in code units, a power of two. @param limit the number of events kept */
 export function textUnits(limit: number): number {
   const half = 2 ** Math.ceil(Math.log2(limit * UNITS_PER_EVENT));
   return 2 * Math.min(Math.max(half, HALF_MIN), HALF_MAX);
 }
 
 export class TextWriter {
-  /** Changes when texts that were known must be written again. */
+  /** Incremented when the writer switches halves, which invalidates cached numbers. */
   half = 0;
   private readonly units: Uint16Array;
-  /** Where the next text will stand, for readers: one word of the trace's head. */
+  /** The word in the trace's head that publishes the next offset to readers. */
   private readonly head: Int32Array;
   private readonly known = new Map<string, number>();
-  /** No text stands at the very beginning of a half: none has number 0. */
+  /** Each half starts at offset 1, so that no string has the number 0. */
   private place = 1;
 
   constructor(units: Uint16Array, head: Int32Array) {
@@ -38,7 +41,7 @@ export class TextWriter {
     this.head = head;
   }
 
-  /** The number under which events can name it now. */
+  /** Returns the number of a string, writing it if necessary. */
   numberOf(text: string): number {
     return this.known.get(text) ?? this.write(text);
   }
@@ -63,21 +66,21 @@ export class TextWriter {
   }
 }
 
-/** Reads a copy of what a `TextWriter` wrote; anybody else may have, too. */
+/** Reads a copy of a `TextWriter`'s ring, which may be corrupt. */
 export class TextReader {
   private readonly units: Uint16Array;
   private readonly half: number;
   private readonly last: number;
   private readonly read = new Map<number, string | undefined>([[0, '']]);
 
-  /** @param place what the writer's head said after the copying */
+  /** @param place the writer's offset, read after the copy was made */
   constructor(units: Uint16Array, place: number) {
     this.units = units;
     this.half = units.length / 2;
     this.last = Math.floor(place / this.half);
   }
 
-  /** Undefined where no text can stand. */
+  /** Returns undefined for an invalid number. */
   textOf(number: number): string | undefined {
     if (!this.read.has(number)) this.read.set(number, this.find(number));
     return this.read.get(number);

@@ -1,7 +1,7 @@
 /**
- * Writes events into a trace's memory: a few words each, and no object. Only its node writes.
+ * Writes events to trace memory without allocating objects. Only the owning node writes.
  *
- * What is large hides in private names: whoever compares two refs deeply, as tests do, comes as far as here.
+ * Large fields are private, because a deep comparison of two refs, as in a test, can reach this object.
  */
 
 import type { Interface } from '../interface.ts';
@@ -22,12 +22,12 @@ import {
 } from './trace-memory.ts';
 import { TextWriter } from './trace-texts.ts';
 
-/** The numbers under which slots know what happened. */
+/** The numeric code of each event kind. */
 export const CODES = Object.fromEntries(TRACE_KINDS.map((kind, code) => [kind, code])) as {
   readonly [K in RecordedKind]: number;
 };
 
-/** The labels of a definition, as long as this half is the present one. */
+/** The cached label numbers of a definition, valid while `half` is the current half. */
 interface Labels {
   readonly half: number;
   readonly type: number;
@@ -45,12 +45,15 @@ export class TraceWriter {
   readonly #known = new Map<Interface, Labels>();
   #lastInterface: Interface | undefined = undefined;
   #lastLabels: Labels | undefined = undefined;
-  /** Slots, and events, that were written. */
+  /** The numbers of slots and events written. */
   #count = 0;
   #events = 0;
-  /** Of the slot being written, in int32 words. */
+  /** The offset of the current slot, in int32 words. */
   #base = 0;
-  /** The run that the last slot stands for, if `#count` is still this: how long it is, and what the next event must be to join it. */
+  /**
+   * The run in the last slot, valid while `#count` equals `#runAt`: its length, and the values that the next event
+   * needs to join it.
+   */
   #runAt = -1;
   #run = 0;
   #code = 0;
@@ -66,7 +69,7 @@ export class TraceWriter {
     this.attach(memory);
   }
 
-  /** From now on nobody sees what it writes. */
+  /** Redirects further writes to private memory. */
   detach(): void {
     const bytes = new ArrayBuffer(this.#words.byteLength);
     this.attach({ bytes, slots: this.#slots, stampWidth: this.#width });
@@ -84,7 +87,7 @@ export class TraceWriter {
     this.#reasons = new TextWriter(reasons, this.#words.subarray(Head.Reasons, Head.Reasons + 1));
   }
 
-  /** Begins an event; what it does not say is none. `end` makes it seen. @param code one of `CODES` */
+  /** Begins an event with all optional fields empty. `end` publishes it. @param code one of `CODES` */
   begin(code: number, at: number, lamport: number, times: Times): void {
     const words = this.#words;
     const reals = this.#reals;
@@ -107,8 +110,8 @@ export class TraceWriter {
   }
 
   /**
-   * Whether an event joins the run of the last slot: then it is recorded. Otherwise it begins a run with the slot that is written
-   * next. `who`, `whom`, `node` and `kind` are all that the slot will say beside its numbers.
+   * Appends an event to the run in the last slot and returns true, if possible. Otherwise the caller writes a new slot,
+   * which starts a new run. `who`, `whom`, `node` and `kind` must determine everything in the slot except its times.
    */
   joins(
     code: number,
@@ -137,7 +140,7 @@ export class TraceWriter {
       this.join();
       return true;
     }
-    // A stamp of more numbers does not follow from the one before it.
+    // Events with multi-number stamps cannot form runs, because a stamp cannot be derived from the previous one.
     this.#runAt = this.#width === 0 ? this.#count + 1 : -1;
     this.#run = 1;
     this.#code = code;
@@ -151,7 +154,7 @@ export class TraceWriter {
     return false;
   }
 
-  /** Whether the end of a handler joins the run that its beginning was the last of. */
+  /** Appends a handler's end to the current run and returns true, if the run's last event is that handler's start. */
   closes(who: unknown, at: number, lamport: number): boolean {
     const isNext = this.#runAt === this.#count && lamport === this.#lamport && at === this.#at && who === this.#who;
     if (!isNext || this.#code !== CODES.begin || this.#run % 2 === 0) return false;
@@ -189,13 +192,13 @@ export class TraceWriter {
     words[word + 2] = ref.id || (ref.cell?.serial ?? 0);
   }
 
-  /** The kind of a message for such an actor, or of what a timer of its does. */
+  /** Sets the event's text to the name of a message kind. */
   kind(of: Interface, kind: number): void {
     const { kinds } = this.labelsOf(of);
     this.#words[this.#base + Word.Text] = kinds[kind] ?? this.newKind(of, kind);
   }
 
-  /** The message that it is about: who sent it, and when. */
+  /** Sets the event's message: its frame type, sending node and send time. */
   message(frame: number, node: number, lamport: number): void {
     const words = this.#words;
     const base = this.#base;
@@ -208,7 +211,7 @@ export class TraceWriter {
     const texts = this.#labels;
     let labels = of === this.#lastInterface ? this.#lastLabels : this.#known.get(of);
     if (labels === undefined || labels.half !== texts.half) {
-      // Its name is made of its key each time. Writing it may begin a half.
+      // Write the name before reading `half`, because the write may switch halves.
       const type = texts.numberOf(of.name);
       labels = { half: texts.half, type, kinds: [] };
       this.#known.set(of, labels);

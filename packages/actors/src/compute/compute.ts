@@ -1,6 +1,6 @@
 /**
- * The way of tasks from any node to the pool and back. The home node has the pool; the others ask it. A host without a pool,
- * as that of the test kit, runs them in its own thread, in a later turn.
+ * Routes tasks from any node to the compute pool on the main node. If the host has no pool, as in the test kit, tasks
+ * run on the main node's thread in a later turn of the event loop.
  */
 
 import { actorError } from '../errors.ts';
@@ -10,23 +10,30 @@ import { mustBeSignal } from '../option.ts';
 import { type AnyTask, asTask } from './task.ts';
 import { encodeWork, outcomeOf, runWork, type WorkBytes, type WorkOrder } from './work.ts';
 
-/** Runs tasks outside of the nodes. */
+/** A pool that runs tasks outside the nodes' threads. Implemented by hosts. */
 export interface ComputePool {
-  /** Resolves with the outcome, also that of a task that failed. @throws (rejects) TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_LOST; when the signal aborts */
+  /**
+   * Runs a task and resolves with its encoded result or error.
+   *
+   * @throws (rejects) TROUPE_COMPUTE_FULL or TROUPE_COMPUTE_LOST. It also rejects when the signal aborts.
+   */
   run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes>;
 }
 
 export class Compute {
   private readonly kernel: Kernel;
   private serial = 0;
-  /** On the home node: what other nodes have ordered, by node and number. */
+  /** On the main node: the tasks in progress for other nodes, by node and task number. */
   private readonly orders = new Map<string, AbortController>();
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
   }
 
-  /** @throws (rejects) TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_LOST, TROUPE_VALUE_REFUSED, TROUPE_MODULE_LOAD, TROUPE_DEFINITION_MISSING; what the task throws */
+  /**
+   * @throws (rejects) the task's own error, or TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_LOST,
+   * TROUPE_VALUE_REFUSED, TROUPE_MODULE_LOAD or TROUPE_DEFINITION_MISSING
+   */
   async run(task: AnyTask, input: unknown, signal: AbortSignal | undefined): Promise<unknown> {
     const { url, name } = asTask(task);
     mustBeSignal(signal);
@@ -48,7 +55,7 @@ export class Compute {
     }
   }
 
-  /** On the home node: another node's order. */
+  /** On the main node: runs a task for another node. */
   async orderFrom(node: number, id: number, order: WorkOrder): Promise<WorkBytes> {
     const key = `${node}/${id}`;
     const controller = new AbortController();

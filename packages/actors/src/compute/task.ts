@@ -1,29 +1,36 @@
-/** Stateless work that takes a processor for a while: defined by module and name, as actors are, and run outside of all nodes. */
+/**
+ * Tasks: stateless, CPU-intensive functions that run in the compute pool. Like actors, they are identified by module
+ * URL and name.
+ */
 
 import { actorError, OF_ANOTHER_COPY } from '../errors.ts';
 import { described } from '../option.ts';
 
 declare const types: unique symbol;
 
-/** A task: give it to `ctx.compute` or `system.compute`. */
+/** A task, as returned by `defineTask`. Pass it to `ctx.compute` or `system.compute`. */
 export interface Task<I, O> {
+  /** The name given to `defineTask`. */
   readonly name: string;
+  /** The URL of the module that contains the task. */
   readonly url: string;
-  /** `url#name`: the same in every thread. */
+  /** `url#name`, which identifies the task in every thread. */
   readonly key: string;
   readonly [types]?: (input: I) => O;
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: any task at all
 export type AnyTask = Task<any, any>;
-/** The payload's place; it may be left out where the task takes none. */
+/** The input argument of `ctx.compute`. It is optional if the task takes no input. */
 export type TaskInput<I> = unknown extends I ? [input?: undefined] : undefined extends I ? [input?: I] : [input: I];
 
+/** Options of `system.compute`. */
 export interface ComputeOptions {
+  /** Cancels the task, which then rejects with TROUPE_COMPUTE_CANCELLED. */
   readonly signal?: AbortSignal;
 }
 
-/** As `TaskInput`, and then the options. */
+/** The arguments of `system.compute` after the task: the input, and then the options. */
 export type TaskArguments<I> = unknown extends I
   ? [input?: undefined, options?: ComputeOptions]
   : undefined extends I
@@ -49,11 +56,22 @@ class DefinedTask implements Task<unknown, unknown> {
 const tasks = new Map<string, DefinedTask>();
 
 /**
- * Defines a task. Export the result from the top level of its module: the threads of the compute pool import that and find
- * the task by `name`, which must be the only one of that name in the module. What it captures from outside its module does
- * not exist there.
+ * Defines a task: a stateless, CPU-intensive function that runs in the compute pool.
  *
+ * Call it at the top level of a module and export the result. The pool's threads import the module and look the task up
+ * by `name`, so the function can use only its input and what the module itself defines or imports.
+ *
+ * @param meta The module's `import.meta`.
+ * @param name A name that is unique within the module.
+ * @param run The function. Its input and result are copied between threads, and cannot contain refs.
  * @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
+ * @example
+ * ```ts
+ * export const sum = defineTask(import.meta, 'sum', (numbers: number[]) => numbers.reduce((a, b) => a + b, 0));
+ *
+ * // In another module:
+ * console.log(await system.compute(sum, [1, 2, 3]));
+ * ```
  */
 export function defineTask<I, O>(
   meta: Pick<ImportMeta, 'url'>,
@@ -71,7 +89,7 @@ export function defineTask<I, O>(
   if (tasks.has(key)) {
     throw actorError(
       'TROUPE_DEFINITION_DUPLICATE',
-      `Expected one task named '${name}' in ${url}, got a second. Give each task of a module a name of its own.`,
+      `The task '${name}' is defined twice in ${url}. Give each task in a module a unique name.`,
       { url, name },
     );
   }
@@ -80,7 +98,7 @@ export function defineTask<I, O>(
   return task as unknown as Task<I, Awaited<O>>;
 }
 
-/** What runs the task of this key, where its module was loaded in this thread. */
+/** Returns the function of a task, if its module has been loaded in this thread. */
 export const taskOf = (key: string): Run | undefined => tasks.get(key)?.run;
 
 /** @throws TROUPE_DEFINITION_INVALID */

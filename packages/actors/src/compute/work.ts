@@ -1,6 +1,6 @@
 /**
- * A task's order and outcome as bytes: encoded where it is ordered, decoded where it is run, and back. Whoever carries them
- * on the way, as main does for all nodes, does not look into them. Refs are refused: nobody is there who could use them.
+ * Encodes and decodes the inputs and outcomes of tasks. The main node forwards the bytes without decoding them. Refs
+ * are rejected, because pool threads cannot use them.
  */
 
 import { Decoder, Encoder, type ValueInspector } from '@troupe/codec';
@@ -9,14 +9,19 @@ import { actorError } from '../errors.ts';
 import { clause, plainError } from '../plain-error.ts';
 import { taskOf } from './task.ts';
 
+/** The encoded input or outcome of a task. */
 export interface WorkBytes {
+  /** The encoded value. */
   readonly bytes: Uint8Array;
-  /** Buffers that were moved: they are detached where they came from. */
+  /** Buffers that were transferred with `move`. They are detached at the sender. */
   readonly moved: readonly ArrayBuffer[];
 }
 
+/** A request to run a task, with its encoded input. */
 export interface WorkOrder extends WorkBytes {
+  /** The URL of the task's module. */
   readonly url: string;
+  /** The name of the task. */
   readonly name: string;
 }
 
@@ -31,14 +36,14 @@ export function encodeWork(value: unknown, root: string, inspector: ValueInspect
 
 const decodeWork = ({ bytes, moved }: WorkBytes): unknown => new Decoder().decode(bytes, 0, bytes.byteLength, moved);
 
-/** Runs the task of an order, whose module is loaded. Never rejects: what it throws is an outcome too. */
+/** Runs a task whose module is already loaded, and resolves with its encoded result or error. Never rejects. */
 export async function runWork(order: WorkOrder, inspector: ValueInspector): Promise<WorkBytes> {
   try {
     const run = taskOf(`${order.url}#${order.name}`);
     if (run === undefined) {
       throw actorError(
         'TROUPE_DEFINITION_MISSING',
-        `Expected ${order.url} to define a task named '${order.name}' when it is imported, got none. Call defineTask at the top level of the module.`,
+        `${order.url} was imported but defines no task named '${order.name}'. Call defineTask at the top level of the module.`,
         { url: order.url, name: order.name },
       );
     }
@@ -49,6 +54,7 @@ export async function runWork(order: WorkOrder, inspector: ValueInspector): Prom
   }
 }
 
+/** Encodes an error as the outcome of a task. If it cannot be encoded, only its serializable fields are kept. */
 export function failedWork(error: unknown, inspector: ValueInspector): WorkBytes {
   try {
     return encodeWork({ error } satisfies Outcome, 'error', inspector);
@@ -57,19 +63,19 @@ export function failedWork(error: unknown, inspector: ValueInspector): WorkBytes
   }
 }
 
-/** The result of a task. @throws what it threw */
+/** Decodes the result of a task. @throws the task's error */
 export function outcomeOf(work: WorkBytes): unknown {
   const outcome = decodeWork(work) as Outcome;
   if ('error' in outcome) throw outcome.error;
   return outcome.value;
 }
 
-/** The error with which a module could not be loaded for a task. */
+/** Creates the error for a task whose module could not be imported. */
 export function loadFailure(url: string, error: unknown): Error {
   if (isTroupeError(error)) return error;
   return actorError(
     'TROUPE_MODULE_LOAD',
-    `Expected the compute pool to import ${url}, got an error: ${clause(plainError(error).message)}. Mend the module, which must load in a worker thread too.`,
+    `The compute pool failed to import ${url}: ${clause(plainError(error).message)}. Fix the module so that it loads in a worker thread.`,
     { url },
     error,
   );

@@ -1,6 +1,6 @@
 /**
- * One incarnation of a member of a group: it loads its storage, runs the core once that is there, or takes no part and says why. What
- * is no data of it is here, and not in its actor's state.
+ * One incarnation of a group member. It loads the storage and then runs the core, or else rejects requests with the
+ * reason why it cannot. It holds everything that is not plain data and so cannot be in the actor's state.
  */
 
 import { type Core, type CoreShape, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
@@ -21,30 +21,33 @@ import { memberName } from './peer-table.ts';
 import { isTooDeep, REQUEST_DEPTH_MAX } from './request-depth.ts';
 
 /**
- * Messages put aside until a group is complete: as many as may wait on the way, since those members that are complete
- * talk to this one already. Beyond it, asks are refused, and tells go to the dead letters.
+ * The most messages stashed until all members are found. It equals the link limit, because members that are ready
+ * already send to this one. Beyond it, asks are rejected and tells become dead letters.
  */
 const EARLY_MESSAGES_MAX = LINK_WAITING_MAX;
 
-/** What outlives a restart of the actor on its node. */
+/** The data that survives a restart of the actor, but not of its node. */
 export interface Surviving<S extends CoreShape> {
   readonly memory: MemoryStorage<S>;
   readonly subscribers: Set<Ref<CoreSubscriber<S>>>;
-  /** Incarnations that have run the core. */
+  /** The number of incarnations that have run the core. */
   lives: number;
-  /** Its requests are numbered through all of them: messages under way may name one of an earlier incarnation. */
+  /** Request ids continue across incarnations, because messages in flight may refer to earlier ones. */
   nextRequest: number;
-  /** By which the core's time is ahead of the clock's: it goes on from a snapshot, where that begins anew. */
+  /**
+   * The offset of the core's time from the clock. After a restore, the core's time continues although the clock starts
+   * over.
+   */
   ahead: Ticks;
-  /** Where its records go: to `memory`, or to a storage of its own that outlives so much. */
+  /** Where records are written: to `memory`, or to a custom storage with this lifetime. */
   records: 'memory' | CoreStorage<S>['lifetime'];
-  /** They ended with its node, and what it had promised with them: no incarnation of it takes part any more. */
+  /** The records were lost with the node, so no incarnation of this member may participate again. */
   isLost: boolean;
 }
 
 export class CoreMember<S extends GroupShape> {
   process: CoreProcess<S> | undefined = undefined;
-  /** Why it takes no part, or not yet. Another incarnation would fare no better. */
+  /** Why the member is not participating, permanently or for now. A restart would not help. */
   refusal: Error | undefined = undefined;
   private readonly core: Core<S>;
   private readonly settings: CoreSettings<S>;
@@ -53,8 +56,8 @@ export class CoreMember<S extends GroupShape> {
   private readonly own: Surviving<S>;
   private readonly storage: CoreStorage<S>;
   /**
-   * It waits for its storage, and what it is told waits with it: 1. its peers find it by its name, and start; 2. they send to it,
-   * and count on links that lose nothing. Not where it starts alone: such a core bears losses, and has no use for what is stale.
+   * Whether to stash tells while waiting for the storage. Peers can already find this member by name, and they rely on
+   * lossless links. False with `startsAlone`, because such a core tolerates loss and has no use for stale messages.
    */
   private keepsTold = false;
   private isClosed = false;
@@ -67,32 +70,35 @@ export class CoreMember<S extends GroupShape> {
     this.own = own;
     this.storage = settings.storage?.(state.start) ?? own.memory;
     own.records = this.storage === own.memory ? 'memory' : this.storage.lifetime;
-    // One that is killed has no hook.
+    // A killed actor does not run its `stopped` hook.
     ctx.whenOver(() => void this.stopped().catch(() => {}));
   }
 
-  /** @param isFirst nothing is known of it in this life of its node. @param wasHere it was there before, all the same */
+  /**
+   * @param isFirst this is the member's first incarnation since its node started
+   * @param wasHere the member has run before, possibly before its node restarted
+   */
   async start(isFirst: boolean, wasHere: boolean): Promise<void> {
     const { state, ctx, own, storage, core } = this;
     const { start } = state;
     checkName(start, ctx);
     for (const subscriber of own.subscribers) {
-      if (this.whyDeaf(subscriber) === undefined) ctx.monitor(subscriber as Ref<unknown>);
+      if (this.checkSubscriber(subscriber) === undefined) ctx.monitor(subscriber as Ref<unknown>);
       else own.subscribers.delete(subscriber);
     }
     if (isFirst && wasHere && core.fold !== undefined && storage.lifetime === 'thread') own.isLost = true;
-    if (own.isLost) return this.refuse(recordsLost(ctx), 'a member of a group is not started again');
+    if (own.isLost) return this.refuse(recordsLost(ctx), 'a group member cannot restart: its records were lost');
     await loadStorage(ctx, storage, {
       waits: (failure) => {
-        this.refuse(failure, 'a member of a group waits for its storage, which is in use or full, and tries again');
+        this.refuse(failure, 'a group member is waiting for its storage, which is in use or full, and will retry');
         this.keepsTold = !this.settings.startsAlone;
       },
-      failed: (failure) => this.refuse(failure, 'a member of a group is not started: its storage can not be loaded'),
+      failed: (failure) => this.refuse(failure, 'a group member cannot start: its storage failed to load'),
       loaded: (durable) => this.begin(durable, wasHere),
     });
   }
 
-  /** Where a snapshot has found it. @returns what lets it go on */
+  /** Restores the member from a snapshot. @returns a function that resumes it */
   goOnFrom(record: ProcessRecord<S>): () => void {
     const running = this.run(undefined, record);
     return () => running.goOn(this.state.start.options.nodes, record);
@@ -105,7 +111,10 @@ export class CoreMember<S extends GroupShape> {
     else this.defer('message', envelope);
   }
 
-  /** @throws TROUPE_REFUSED where it takes no part, or too many wait, or an ask is nested too deep */
+  /**
+   * @throws TROUPE_REFUSED to an ask if the member is not participating, too many requests are waiting, or the request
+   * is nested too deeply
+   */
   request(request: S['Request']): void {
     const { process: running, refusal } = this;
     if (refusal !== undefined) {
@@ -116,16 +125,16 @@ export class CoreMember<S extends GroupShape> {
       return this.turnAway(
         'request',
         request,
-        `Expected a request of at most ${REQUEST_DEPTH_MAX} nested levels, got more. Flatten what it holds, for example into an array of nodes.`,
+        `The request is nested more than ${REQUEST_DEPTH_MAX} levels deep. Flatten it, for example into an array of nodes.`,
       );
     if (running?.isReady === true) running.request(request);
     else this.defer('request', request);
   }
 
-  /** @throws TROUPE_REFUSED where it takes no indications */
+  /** @throws TROUPE_REFUSED if the subscriber has no `indication` handler */
   subscribe(subscriber: Ref<CoreSubscriber<S>>): void {
-    const deaf = this.whyDeaf(subscriber);
-    if (deaf !== undefined) throw refusedBy(deaf);
+    const invalid = this.checkSubscriber(subscriber);
+    if (invalid !== undefined) throw refusedBy(invalid);
     this.ctx.monitor(subscriber as Ref<unknown>);
     this.own.subscribers.add(subscriber);
   }
@@ -135,7 +144,7 @@ export class CoreMember<S extends GroupShape> {
     this.own.subscribers.delete(subscriber);
   }
 
-  /** An actor that was monitored has stopped for good, or its node has ended. */
+  /** Called when a monitored actor has stopped permanently or its node has exited. */
   gone({ ref, reason }: Down): void {
     const subscriber = ref as unknown as Ref<CoreSubscriber<S>>;
     const mayComeBack = reason.kind === 'killed' && isTroupeError(reason.error, 'TROUPE_NODE_DOWN');
@@ -144,19 +153,22 @@ export class CoreMember<S extends GroupShape> {
     this.process?.gone(ref);
   }
 
-  /** Each indication to such a one would fail the member. It is logged: most who subscribe do not ask. */
-  private whyDeaf(subscriber: Ref<CoreSubscriber<S>>): Error | undefined {
+  /**
+   * Returns an error if the subscriber has no `indication` handler, since every indication would then fail this member.
+   * The error is also logged, because most callers subscribe with `tell`.
+   */
+  private checkSubscriber(subscriber: Ref<CoreSubscriber<S>>): Error | undefined {
     const ref = mustBeRef(subscriber, this.ctx.cell.kernel);
     try {
       kindIndex(ref, 'tell', 'indication');
       return undefined;
     } catch (error) {
-      this.ctx.log.error({ err: error }, 'a member of a group refuses a subscriber that takes no indications');
+      this.ctx.log.error({ err: error }, 'a group member rejected a subscriber that has no indication handler');
       return error as Error;
     }
   }
 
-  /** The next life of its node says whether it has come back. */
+  /** Monitors the subscriber again after its node restarts, which reveals whether it was restarted too. */
   private async monitorAgain(subscriber: Ref<CoreSubscriber<S>>): Promise<void> {
     const { ctx, own } = this;
     try {
@@ -189,14 +201,14 @@ export class CoreMember<S extends GroupShape> {
       this.run(durable).begin(this.state.start.options.nodes, wasHere || durable !== undefined);
     } catch (error) {
       if (!isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw asFailure(error);
-      this.refuse(error, 'a member of a group is not started: its core refuses its options');
+      this.refuse(error, 'a group member cannot start: its core rejected the options');
     }
   }
 
   private run(durable: S['Durable'] | undefined, record?: ProcessRecord<S>): CoreProcess<S> {
     const { ctx, core, state, settings, own, storage } = this;
     const lostStorage = (failure: unknown): void =>
-      this.refuse(failure, 'a member of a group has ended: its storage is of no more use');
+      this.refuse(failure, 'a group member stopped participating: its storage failed permanently');
     const at = record && { state: state.core as S['State'], record };
     const running = new CoreProcess<S>(ctx, core, state.start, settings, own, storage, durable, lostStorage, at);
     this.process = running;
@@ -204,30 +216,30 @@ export class CoreMember<S extends GroupShape> {
     return running;
   }
 
-  /** Whoever asks is told why. */
+  /** Stops participating. Pending and later asks are rejected with the reason. */
   private refuse(reason: unknown, event: string): void {
     const refusal = reason instanceof Error ? reason : new Error(String(reason));
     this.refusal = refusal;
     this.ctx.log.error({ err: refusal }, event);
     this.process?.end(refusal);
     this.process = undefined;
-    // What was put aside is turned away like all that follows.
+    // Stashed messages are rejected in the same way as later ones.
     this.keepsTold = false;
     unstashAll(this.ctx.cell);
   }
 
-  /** Puts the message aside, up to a bound. */
+  /** Stashes the message, up to a limit. */
   private defer(kind: 'message' | 'request', payload: unknown): void {
     const { cell } = this.ctx;
     if ((cell.more?.stash?.size ?? 0) < EARLY_MESSAGES_MAX) return stash(cell, EARLY_MESSAGES_MAX);
     this.turnAway(
       kind,
       payload,
-      `Expected at most ${EARLY_MESSAGES_MAX} messages before the group is complete, got one more. Ask again later.`,
+      `The group is not complete yet, and ${EARLY_MESSAGES_MAX} messages are already waiting. Try again later.`,
     );
   }
 
-  /** What is beyond a bound: whoever asks is told so; what was told goes to the dead letters. @throws TROUPE_REFUSED */
+  /** Rejects a message that exceeds a limit. A tell becomes a dead letter. @throws TROUPE_REFUSED to an ask */
   private turnAway(kind: 'message' | 'request', payload: unknown, why: string): void {
     if (this.ctx.question !== undefined) throw new Refusal(why);
     this.giveUp(kind, payload, 'overflow');
@@ -239,7 +251,7 @@ export class CoreMember<S extends GroupShape> {
   }
 }
 
-/** Why this member was not started: with the code of that, where it has one. */
+/** Wraps an error in a `Refusal`, keeping its code and data if it has them. */
 function refusedBy(refusal: Error): Refusal {
   if (!isTroupeError(refusal)) return new Refusal(refusal.message);
   return new Refusal(refusal.message, { ...refusal.data, code: refusal.code });
@@ -248,7 +260,7 @@ function refusedBy(refusal: Error): Refusal {
 function recordsLost({ cell }: Context): Error {
   return actorError(
     'TROUPE_CORE_STORAGE_LOST',
-    `Expected the durable records of ${cell}, got none: they were kept in the memory of its node, which has ended. Give the core a storage on disk, or start a new member under a new id.`,
+    `The durable records of ${cell} were lost, because they were in the memory of a node that exited. Give the core a storage on disk, or start a new member with a new id.`,
   );
 }
 
@@ -257,6 +269,6 @@ function checkName<S extends GroupShape>({ group, options }: CoreStart<S>, ctx: 
   if (ctx.name === expected) return;
   throw actorError(
     'TROUPE_OPTION_INVALID',
-    `Expected the member ${options.self} of ${group} to be spawned under the name '${expected}', got '${ctx.name}'. Use spawnGroup, or give the name.`,
+    `The member ${options.self} of ${group} must be spawned with the name '${expected}', not '${ctx.name}'. Use spawnGroup, or pass that name to spawn.`,
   );
 }

@@ -1,8 +1,11 @@
-/** The members of one definition on their nodes, as kernels see them: which runs for which actor, and what a snapshot has of it. */
+/**
+ * Tracks the group members that one `defineCore` definition runs in this thread, and records and restores them for
+ * snapshots.
+ */
 
 import { type Core, isTroupeError, type Ticks } from '@troupe/protocol';
 import type { Cell } from '../cell.ts';
-import type { CellMore } from '../cell-more.ts';
+import type { CellExtras } from '../cell-extras.ts';
 import type { Context } from '../context.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
@@ -15,10 +18,10 @@ import type { CoreActorState, CoreSettings, GroupShape } from './define-core.ts'
 export class CoreMembers<S extends GroupShape> implements CoreRunner {
   private readonly core: Core<S>;
   private readonly settings: CoreSettings<S>;
-  /** Of the incarnation that has this state. */
+  /** The member for each incarnation's state. */
   private readonly members = new WeakMap<CoreActorState<S>, CoreMember<S>>();
-  /** Of an actor until it stops for good: a ref to it may be kept for longer. */
-  private readonly surviving = new WeakMap<CellMore, Surviving<S>>();
+  /** Keyed by `CellExtras`, which is released when the actor stops. The cell itself may be kept alive by a ref. */
+  private readonly surviving = new WeakMap<CellExtras, Surviving<S>>();
 
   constructor(core: Core<S>, settings: CoreSettings<S>) {
     this.core = core;
@@ -33,7 +36,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     try {
       this.core.init(options as S['Options'], undefined);
     } catch (error) {
-      // Anything else is a failure of the member, and for its supervisor.
+      // Any other error recurs when the member starts, and its supervisor handles it.
       if (isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw error;
     }
   }
@@ -74,7 +77,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     const member = this.members.get(state as CoreActorState<S>);
     return {
       isInMemory,
-      // Of a storage of its own that ends with the thread nothing is left where it goes on.
+      // A custom storage with the lifetime `thread` will be empty in the restored system.
       isLost: isLost || (records === 'thread' && this.core.fold !== undefined),
       durable: memory.durable,
       subscribers: [...subscribers],
@@ -99,7 +102,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
       isLost,
     };
     this.surviving.set(cell.extra, own);
-    // It begins again from there, by the clock's time: what is on a disk may have gone further.
+    // The member restarts from its disk with the real clock, because the disk may be ahead of the snapshot.
     if (!isInMemory) return () => {};
     let goOn: (() => void) | undefined;
     if (refusal !== undefined || running !== undefined) {
@@ -108,7 +111,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
       goOn = running && member.goOnFrom(running);
     }
     return () => {
-      // It has stood still until all are there.
+      // The core's time stands still until all actors are restored.
       own.ahead = (now - this.ticksOf(cell.kernel.host.clock.now())) as Ticks;
       goOn?.();
     };
@@ -130,9 +133,8 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
 }
 
 /**
- * Where a member begins to number its requests. 1. It is asked something, and tells another the request's number; 2. its node
- * ends; 3. it comes back, and is asked something else; 4. the other answers the first. Hence: the wall clock's time in microseconds,
- * which the numbers of no earlier life have come to, nor those of another process whose states it goes on from.
+ * Returns a member's first request id: the wall-clock time in microseconds. A peer may still answer a request from
+ * before the node restarted, or from the process that took a restored snapshot, so ids must not repeat.
  */
 function firstRequest({ host }: Kernel): number {
   return Math.floor(host.clock.wall() * 1_000);

@@ -1,6 +1,6 @@
 /**
- * One incarnation of a core in its actor: the host of a `CoreDriver`. Sends become tells to the peers' refs, ticks
- * become the kernel's timers, persists go to the storage, and what comes back from outside runs as a step of the actor.
+ * The host of a `CoreDriver` inside an actor, for one incarnation. Sends become tells to peers, timers become kernel
+ * timers, and records go to the storage. Asynchronous results return to the core as steps in the actor's mailbox.
  */
 
 import {
@@ -30,11 +30,11 @@ import { MachineWork } from './machine-work.ts';
 import { type LinkEvents, PeerLinks } from './peer-links.ts';
 import { RequestQueue } from './request-queue.ts';
 
-/** Asks that a core may leave unanswered at once. One more is refused. */
+/** The most asks that a core may leave unanswered. Further asks are rejected. */
 export const OPEN_REQUESTS_MAX = 16_384;
-/** From one walk over so many to the next: each takes some milliseconds. @units milliseconds */
+/** The minimum interval between scans for abandoned asks. A scan takes a few milliseconds. @units milliseconds */
 const SWEEP_MILLISECONDS = 100;
-/** Requests that have waited which are taken in one step. */
+/** The most queued requests passed to the core in one step. */
 const ADMITTED_AT_ONCE = 64;
 
 const START = { what: 'start' } as const;
@@ -47,7 +47,7 @@ interface OpenRequest {
 
 export class CoreProcess<S extends CoreShape> {
   readonly driver: CoreDriver<S>;
-  /** What an earlier one has left in the mailbox has another. */
+  /** Identifies this incarnation, so that steps left in the mailbox by an earlier one are ignored. */
   readonly life: number;
   isReady = false;
   private readonly ctx: Context;
@@ -61,7 +61,7 @@ export class CoreProcess<S extends CoreShape> {
   private readonly work: MachineWork<Committed<S>>;
   private readonly waiting: RequestQueue<S['Request']>;
   private readonly timers = new Map<number, Timer>();
-  /** By the number of the request. */
+  /** Unanswered asks, by request id. */
   private readonly open = new InFlight<OpenRequest>();
   private readonly own: Surviving<S>;
   private isRestarted = false;
@@ -78,9 +78,9 @@ export class CoreProcess<S extends CoreShape> {
     own: Surviving<S>,
     storage: CoreStorage<S>,
     durable: S['Durable'] | undefined,
-    /** Called once: the storage is of no more use, and the incarnation has to end. */
+    /** Called once if the storage fails permanently, after which the core must stop. */
     lostStorage: (failure: unknown) => void,
-    /** Where a snapshot has found it, and the state that its core had. */
+    /** When restoring from a snapshot: the core's state and the rest of the process. */
     at?: { readonly state: S['State']; readonly record: ProcessRecord<S> },
   ) {
     const record = at?.record;
@@ -122,7 +122,7 @@ export class CoreProcess<S extends CoreShape> {
         : CoreDriver.resume(core, this.host(), { ...at.record.situation, state: at.state });
   }
 
-  /** Starts the core: once every member of the group has been found, or at once. */
+  /** Starts the core when all members have been found, or immediately with `startsAlone`. */
   begin(nodes: readonly NodeId[], restarted: boolean): void {
     this.isRestarted = restarted;
     const start = (): void => this.later(START);
@@ -130,7 +130,7 @@ export class CoreProcess<S extends CoreShape> {
     if (this.settings.startsAlone) start();
   }
 
-  /** All of it but the core's state, to be copied at once. */
+  /** Returns everything except the core's state, for a snapshot. The caller must copy it immediately. */
   record(): ProcessRecord<S> {
     const { state: _, ...situation } = this.driver.situation;
     const now = this.ctx.cell.kernel.timers.now();
@@ -147,7 +147,7 @@ export class CoreProcess<S extends CoreShape> {
     };
   }
 
-  /** Goes on from there: with what this was made of. */
+  /** Resumes from the snapshot record that was passed to the constructor. */
   goOn(nodes: readonly NodeId[], { isReady, isRestarted, timers, commands }: ProcessRecord<S>): void {
     if (!isReady) return this.begin(nodes, isRestarted);
     this.isReady = true;
@@ -158,7 +158,7 @@ export class CoreProcess<S extends CoreShape> {
     if (this.waiting.size > 0) this.later(ADMIT);
   }
 
-  /** What had been put off has its turn. */
+  /** Runs a step that `later` queued. */
   run({ life, step }: StepOfLife<S>): void {
     if (this.isOver || life !== this.life) return;
     switch (step.what) {
@@ -180,7 +180,7 @@ export class CoreProcess<S extends CoreShape> {
       case 'take':
       case 'go on': {
         const { dispatcher, host } = this.ctx.cell.kernel;
-        // What was sent goes out first: others wait for it.
+        // Flush outbound messages first, because other nodes are waiting for them.
         host.transport.flush();
         if (step.what === 'go on') dispatcher.takesLong();
         return this.work.run(step);
@@ -195,12 +195,15 @@ export class CoreProcess<S extends CoreShape> {
     this.ctx.unstashAll();
   }
 
-  /** An actor that was monitored has stopped for good. */
+  /** Called when a monitored actor has stopped permanently. */
   gone(ref: Ref<unknown>): void {
     this.links.forget(ref);
   }
 
-  /** What the member had said before is in the mailbox, and must not look like news of it: this comes behind. */
+  /**
+   * Reports a stopped member through the mailbox, so that its earlier messages are handled first and do not look like
+   * signs of life.
+   */
   private ended(member: NodeId): void {
     const { memberEnded } = this.settings;
     if (memberEnded !== undefined && this.isReady) this.later({ what: 'request', request: memberEnded(member) });
@@ -215,7 +218,10 @@ export class CoreProcess<S extends CoreShape> {
     }
   }
 
-  /** An ask stays open until the core replies. @throws TROUPE_REFUSED where too many are open, or wait */
+  /**
+   * Passes a request to the core. An ask stays pending until the core replies. @throws TROUPE_REFUSED if too many are
+   * pending or queued
+   */
   request(request: S['Request']): void {
     if (this.isHeldUp || this.waiting.size > 0) {
       this.waiting.add(request);
@@ -225,12 +231,14 @@ export class CoreProcess<S extends CoreShape> {
     this.take(deferReply(this.ctx), request);
   }
 
-  /** Not one that does without others: 1. a follower hangs, and the way to it is full; 2. the leader would serve nobody. */
+  /**
+   * Whether requests must wait for a full link. Never with `startsAlone`, or one hung follower would block the leader.
+   */
   private get isHeldUp(): boolean {
     return this.links.isFull && !this.settings.startsAlone;
   }
 
-  /** Takes requests that have waited, while there is room. */
+  /** Passes queued requests to the core while the links have capacity. */
   private admit(): void {
     for (let taken = 0; taken < ADMITTED_AT_ONCE && !this.isHeldUp; taken++) {
       const next = this.waiting.take();
@@ -269,7 +277,10 @@ export class CoreProcess<S extends CoreShape> {
     return (Math.floor(this.ctx.now() / this.settings.tickMilliseconds) + this.own.ahead) as Ticks;
   }
 
-  /** The incarnation is over: what it owes fails, with the reason where there is one, and nothing that it set off reaches the next. */
+  /**
+   * Ends the process. Pending asks fail, with `reason` if given, and nothing that it started reaches the next
+   * incarnation.
+   */
   end(reason?: Error): void {
     if (this.isOver) return;
     this.isOver = true;
@@ -278,11 +289,7 @@ export class CoreProcess<S extends CoreShape> {
     for (const timer of this.timers.values()) this.ctx.cell.kernel.timers.cancel(timer);
     const fail = (reply: DeferredReply): void =>
       reply.fail(
-        reason ??
-          actorError(
-            'TROUPE_ASK_LOST',
-            `Expected an answer from ${this.ctx.cell}, got none: it stopped or failed before its core replied.`,
-          ),
+        reason ?? actorError('TROUPE_ASK_LOST', `${this.ctx.cell} stopped or failed before its core replied.`),
       );
     for (const { reply } of this.open.values()) fail(reply);
     this.waiting.end(fail);
@@ -297,13 +304,13 @@ export class CoreProcess<S extends CoreShape> {
       setTimer: (ticket, delay) => this.setTimer(ticket, delay),
       cancelTimer: (ticket) => this.cancelTimer(ticket),
       resetTimer: (old, ticket, delay) => this.resetTimer(old, ticket, delay),
-      // In order, and from the first: the driver's sequence is the commit's count.
+      // The driver numbers records in order from the start, as `GroupCommit` does, so the sequence is not needed.
       persist: (_sequence, record) => this.commit.add(record),
       apply: (command, token) => {
         if (this.settings.machine === undefined) {
           throw actorError(
             'TROUPE_DEFINITION_INVALID',
-            'Expected a machine for a core that applies commands, got none. Give defineCore its settings.machine.',
+            'The core applied a command but has no state machine. Pass settings.machine to defineCore.',
           );
         }
         this.work.add({ command, token });
@@ -315,7 +322,7 @@ export class CoreProcess<S extends CoreShape> {
       request: () => {
         throw actorError(
           'TROUPE_DEFINITION_INVALID',
-          'Expected a core that stands alone, got one that asks a lower layer. Stack it on that layer.',
+          'The core sent a request to a lower layer but has none. Stack it on that layer before passing it to defineCore.',
         );
       },
     };
@@ -329,7 +336,7 @@ export class CoreProcess<S extends CoreShape> {
     this.timers.set(ticket, this.ctx.cell.kernel.timers.after(delay, this.onTimer(ticket)));
   }
 
-  /** A core that hears from its leader puts its election off: at every heartbeat. */
+  /** Reuses the kernel timer, because a follower resets its election timer on every heartbeat. */
   private resetTimer(old: number, ticket: number, delay: Ticks): void {
     const { timers } = this.ctx.cell.kernel;
     const timer = this.timers.get(old);
@@ -341,7 +348,8 @@ export class CoreProcess<S extends CoreShape> {
 
   private onTimer(ticket: number): () => void {
     return () => {
-      // In this order: a snapshot that has yet to copy the actor does so now, and finds the timer, or else its step.
+      // Queue the step first. That makes a snapshot in progress record the actor, so it sees either the timer or its
+      // step.
       this.later({ what: 'timeout', ticket });
       this.timers.delete(ticket);
     };
@@ -376,8 +384,8 @@ export class CoreProcess<S extends CoreShape> {
     this.isStorageFailing = failure !== undefined;
     if (failure === undefined) return this.driver.persisted(this.now(), to - 1);
     if (this.storage.isFinal?.(failure) === true) return this.lostStorage(failure);
-    // Cores try again and again: it is said once.
-    if (!wasFailing) this.ctx.log.error({ err: failure }, 'the storage of a core fails');
+    // Cores retry indefinitely, so log only the first failure in a row.
+    if (!wasFailing) this.ctx.log.error({ err: failure }, 'the storage of a core failed');
     const reason = failure instanceof Error ? failure.message : String(failure);
     for (let sequence = from; sequence < to; sequence++) this.driver.persistFailed(this.now(), sequence, reason);
   }
@@ -387,7 +395,7 @@ export class CoreProcess<S extends CoreShape> {
     this.open.delete(id);
     if (reply?.settled !== false) {
       const request = this.settings.unheard?.(value);
-      // In the place of the reply: one that comes just after its time would be taken still.
+      // Do not also send the reply. A caller could still accept one that arrives just after its deadline.
       if (request !== undefined) return this.later({ what: 'request', request });
     }
     replyOrFail(reply, value);
@@ -399,17 +407,17 @@ export class CoreProcess<S extends CoreShape> {
       subscriber.tell.indication(told);
     } catch (error) {
       if (!isTroupeError(error, 'TROUPE_MAILBOX_FULL')) throw error;
-      // By the rule of its mailbox. Neither the core nor the others who listen fail for it.
+      // The subscriber's overflow rule rejected the message. That must not affect the core or other subscribers.
       const ref = subscriber as unknown as ActorRef;
       const kind = ref.interface.kinds.indexOf('indication');
       this.ctx.cell.kernel.deadLetters.add(ref, kind, told, 'overflow', this.ctx.cell);
     }
   }
 
-  /** For one more ask. False where there is none. */
+  /** Returns whether there is capacity for one more pending ask. */
   private makeRoom(): boolean {
     if (this.open.size < OPEN_REQUESTS_MAX) return true;
-    // Some may have been given up by their askers: looked for now and then, since it takes a walk over all.
+    // Remove asks that their callers have abandoned. This scans all of them, so it is rate limited.
     const now = this.ctx.now();
     if (now >= this.sweptAt + SWEEP_MILLISECONDS) {
       this.sweptAt = now;
@@ -418,7 +426,9 @@ export class CoreProcess<S extends CoreShape> {
     return this.open.size < OPEN_REQUESTS_MAX;
   }
 
-  /** Runs as a message of the actor, whatever room its mailbox has; not after this incarnation. */
+  /**
+   * Queues a step in the actor's mailbox, ignoring the capacity. The step is dropped if this incarnation ends first.
+   */
   private later(step: CoreStep<S>): void {
     const { cell } = this.ctx;
     if (this.isOver || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
@@ -428,21 +438,26 @@ export class CoreProcess<S extends CoreShape> {
 }
 
 function tooManyOpen(): Refusal {
-  return new Refusal(`Expected at most ${OPEN_REQUESTS_MAX} requests without a reply, got one more.`);
+  return new Refusal(
+    `The core already has ${OPEN_REQUESTS_MAX} requests without a reply. Wait for replies before sending more.`,
+  );
 }
 
-/** What a core or its machine throws ends the incarnation. After a refusal the actor would go on, with a step that is half done. */
+/**
+ * Turns a `Refusal` from a core or its machine into a failure. Otherwise the actor would continue after a half-finished
+ * step.
+ */
 export function asFailure(thrown: unknown): unknown {
   if (!isTroupeError(thrown, 'TROUPE_REFUSED')) return thrown;
   return actorError(
     'TROUPE_DEFINITION_INVALID',
-    `Expected a core and a machine that refuse by a reply or a result, got one that threw a refusal: ${thrown.message}`,
+    `A core or its machine must reject a request with a reply or a result, but threw a Refusal: ${thrown.message}`,
     undefined,
     thrown,
   );
 }
 
-/** Whether this incarnation follows another: on this node, or on the same node before its thread was restarted. */
+/** Whether the actor had an earlier incarnation, including one from before its node restarted. */
 export function isRevived(ctx: Context, wasHere: boolean): boolean {
   const ref = ctx.cell.ref as ActorRef;
   return wasHere || (ref.id !== 0 && ctx.cell.kernel.recovery.isEarlier(ref.id));

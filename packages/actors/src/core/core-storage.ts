@@ -1,51 +1,64 @@
-/** Where a core's durable records go. Each member of a group has a storage of its own. */
+/** Storage for the durable records of a core. Each group member has its own. */
 
 import { type Core, type CoreShape, clonePlain } from '@troupe/protocol';
 
-/** Serves one incarnation of one member: `load` first, until it succeeds; then any number of `append`; then `close`. */
+/**
+ * Stores the durable records of one incarnation of a group member. The runtime calls `load` until it succeeds, then
+ * `append` any number of times, and finally `close`.
+ */
 export interface CoreStorage<S extends CoreShape> {
   /**
-   * What the records outlive. Those kept in a `thread` end with it: a member that has promised something, and comes back
-   * on a restarted node without its records, is not started (`TROUPE_CORE_STORAGE_LOST`).
+   * How long records last. `'thread'` records are lost when the node exits. A member that loses its records that way
+   * could break its earlier promises, so it does not rejoin (`TROUPE_CORE_STORAGE_LOST`).
    */
   readonly lifetime: 'thread' | 'disk';
-  /** The fold of what survives of earlier incarnations; undefined where there is nothing. */
+  /** Returns the fold of the records that earlier incarnations stored, or undefined if there are none. */
   load(): S['Durable'] | undefined | Promise<S['Durable'] | undefined>;
-  /** Whether a load was rejected since somebody else still has the storage: then it is tried again for a while. */
+  /**
+   * Returns whether `load` failed because another thread or process holds the storage. If so, it is retried for 60
+   * seconds.
+   */
   isInUse?(failure: unknown): boolean;
-  /** Whether a load was rejected since there is no room on its disk: then it is tried again until there is some. */
+  /** Returns whether `load` failed because the disk is full. If so, it is retried until it succeeds. */
   isFull?(failure: unknown): boolean;
   /**
-   * Appends records in order, as a group. Resolves once all, and all before them, would survive what `lifetime` says;
-   * rejects where they may not: then some of them, from the first on, may yet survive. Gives nothing where they would
-   * already. It is not called again before that: what is persisted meanwhile makes the next group, and one sync serves them all.
+   * Appends a batch of records in order. The storage may replace records with their fold at any time.
    *
-   * Records may be replaced by their fold at any time.
+   * It is not called again until the previous call has settled. Records persisted in the meantime form the next batch,
+   * so they share one sync.
+   *
+   * @returns A promise that resolves when these and all earlier records are durable, or undefined if they already are.
+   * If it rejects, any prefix of the batch may have been stored.
    */
   append(records: readonly S['Record'][]): Promise<void> | undefined;
   /**
-   * Whether what an append was rejected with will not pass, whatever is tried: this member then takes no more part, and tells
-   * whoever asks it why. Without it, none does: cores try again.
+   * Returns whether an `append` error is permanent. If so, the member stops participating and rejects asks with the
+   * error. By default errors are temporary, and the core retries.
    */
   isFinal?(failure: unknown): boolean;
-  /** The incarnation has ended. Nothing is appended any more; what is under way may still be. Not called where its thread was ended. */
+  /**
+   * Called when the incarnation ends. No further `append` follows, but one may still be in progress. Not called if the
+   * thread is terminated.
+   */
   close?(): void | Promise<void>;
 }
 
 export interface MemoryStorage<S extends CoreShape> extends CoreStorage<S> {
-  /** What it holds, for whoever copies it at once. */
+  /** The fold of all records. It is not a copy, so the caller must copy it immediately. */
   readonly durable: S['Durable'] | undefined;
 }
 
-/** Records that `memoryStorage` keeps before it folds them into one durable state. */
+/** The number of records that `memoryStorage` collects before it folds them. */
 const UNFOLDED_MAX = 1_024;
 
 /**
- * Keeps records in the heap of the node's thread: they outlive a restart of the actor, and not the end of its node. They
- * are kept as they are: neither a core nor its fold changes what it has handed out.
- * A core whose promises must outlive that needs a storage on disk.
+ * Creates a storage that keeps records in the heap of the node's thread. They survive a restart of the actor, but not
+ * of its node. For that, use a storage on disk.
  *
- * @param copy of what records hold: what a core is asked to keep may be more than plain data
+ * Records are not copied when they are appended, so the core and its `fold` must not modify them afterwards.
+ *
+ * @param durable The initial durable state.
+ * @param copy Copies the state for `load`. Replace it if records can contain more than plain data, such as refs.
  */
 export function memoryStorage<S extends CoreShape>(
   core: Core<S>,

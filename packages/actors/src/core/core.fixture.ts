@@ -1,4 +1,4 @@
-/** Cores under test, as actors: definitions stand in modules of their own, so that other threads could import them. */
+/** Cores for tests, defined as actors. They are in their own module so that other threads can import them. */
 
 import {
   assert,
@@ -17,11 +17,11 @@ import { Refusal } from '../errors.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { defineCore } from './define-core.ts';
 
-/** It was not told to ask below, so it stands alone. */
+/** These tests never make the core send a request to a lower layer, so it can stand alone. */
 type Standing = Omit<Chatter, 'LowerRequest'> & { LowerRequest: never };
 const standing = (name: string) => chatter(name) as unknown as Core<Standing>;
 
-/** Uses every effect. Each command gives the number of commands so far. */
+/** Uses every effect. Each command returns the number of commands applied so far. */
 export const ChatterNode = defineCore(import.meta, 'ChatterNode', standing('c'), {
   tickMilliseconds: 10,
   machine: {
@@ -32,7 +32,7 @@ export const ChatterNode = defineCore(import.meta, 'ChatterNode', standing('c'),
 
 export const MachinelessNode = defineCore(import.meta, 'MachinelessNode', standing('m'));
 
-/** Its commands take a hundred steps each. */
+/** Called on each of the 100 steps that a command of `LongNode` takes. */
 export const long = { step: (): void => {} };
 export const LongNode = defineCore(import.meta, 'LongNode', standing('w'), {
   machine: {
@@ -48,7 +48,7 @@ export const LongNode = defineCore(import.meta, 'LongNode', standing('w'), {
   },
 });
 
-/** The disk that refuses: every second group. */
+/** Counts the appends of a storage that rejects every second batch. */
 export const refusing = { appended: 0 };
 const refusingStorage: CoreStorage<Standing> = {
   lifetime: 'disk',
@@ -62,13 +62,13 @@ export const UnluckyNode = defineCore(import.meta, 'UnluckyNode', standing('u'),
   machine: { create: () => ({}), apply: () => 0 },
 });
 
-/** Goes on without those that are not there. */
+/** Starts without waiting for missing members. */
 export const LonelyNode = defineCore(import.meta, 'LonelyNode', standing('l'), {
   startsAlone: true,
   machine: { create: () => ({}), apply: () => 0 },
 });
 
-/** Finds on its disk what it must not go on from. */
+/** A storage whose `load` fails because it belongs to another member. */
 const foreignStorage: CoreStorage<Standing> = {
   lifetime: 'disk',
   load: () => {
@@ -93,7 +93,7 @@ export type Bell = Shape<{
   Indication: { readonly restarted: boolean; readonly incarnation: number };
 }>;
 
-/** Answers those who wait when it rings: after a pause, or when another member does. */
+/** Replies to all pending asks when its timer fires. */
 export const bell: Core<Bell> = {
   name: 'bell',
   init({ pause }, durable = 0) {
@@ -132,7 +132,7 @@ export const bell: Core<Bell> = {
 
 export const BellNode = defineCore(import.meta, 'BellNode', bell, { tickMilliseconds: 5 });
 
-/** Its storage goes to somebody else when `take` is called. */
+/** Calling `take` makes the pending append fail permanently, as if another process had taken the storage. */
 export const taken = { take: (): void => {}, closed: 0 };
 const takenStorage = (): CoreStorage<Bell> => {
   const failure = new TroupeError('TROUPE_TAKEN_FOR_TEST', 'Expected a store of one’s own, got one that was taken.');
@@ -151,7 +151,7 @@ const takenStorage = (): CoreStorage<Bell> => {
 };
 export const TakenNode = defineCore(import.meta, 'TakenNode', bell, { storage: takenStorage });
 
-/** Its storage is somebody else's so many times that it is loaded; or its disk is full. */
+/** Makes `load` fail as in use for the next `times` calls, or as full while `isFull` is set. */
 export const used = { times: 0, isFull: false };
 const usedStorage = (): CoreStorage<Bell> => ({
   lifetime: 'disk',
@@ -167,7 +167,7 @@ const usedStorage = (): CoreStorage<Bell> => ({
 });
 export const UsedNode = defineCore(import.meta, 'UsedNode', bell, { storage: usedStorage });
 
-/** Keeps what it is told. */
+/** Records the indications that it receives. */
 export const Listener = defineActor(import.meta, 'Listener', {
   init: () => ({ told: [] as string[] }),
   on: {

@@ -1,22 +1,22 @@
 /**
- * Leaves the ask being handled open, so that the actor takes its next message and answers later (OTP's `noreply`).
+ * Leaves the current ask pending, so that the actor can take its next message and reply later, like OTP's `noreply`.
  */
 
 import type { Question } from '../ask/question.ts';
 import { Flag } from '../cell.ts';
 import type { Context } from '../context.ts';
 
-/** An answer that is owed. One that nobody waits for any more goes nowhere. */
+/** A handle for replying later. The reply is ignored if the caller is no longer waiting. */
 export type DeferredReply = Pick<Question, 'reply' | 'fail' | 'settled'>;
 
-/** Undefined where the message is no ask. */
+/** Returns undefined if the current message is not an ask. */
 export function deferReply(ctx: Context): DeferredReply | undefined {
   const { question, cell } = ctx;
   if (question !== undefined) cell.flags |= Flag.Deferred;
   return question;
 }
 
-/** What the encoder refuses fails the ask, and not the member: others need it to go on. */
+/** If the value cannot be encoded, fails the ask rather than the member, which the rest of the group depends on. */
 export function replyOrFail(reply: DeferredReply | undefined, value: unknown): void {
   try {
     reply?.reply(value);

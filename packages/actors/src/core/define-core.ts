@@ -1,9 +1,6 @@
 /**
- * Runs a protocol core as actors, one for each member of a group: `defineCore(import.meta, 'Ring', tokenRing)` gives a
- * definition to spawn, on any node of any host. It keeps the driver contract of `@troupe/protocol`.
- *
- * A member is named `group/id` and finds the others by their names, also after its node was restarted. The core starts
- * when all have been found, or at once where its settings say so; until then its messages wait.
+ * Runs a core (a sans-I/O protocol state machine) as a group of actors, following the driver contract of
+ * `@troupe/protocol`.
  */
 
 import type { Core, CoreShape, IsTied, NodeId, RepliesOf } from '@troupe/protocol';
@@ -18,32 +15,52 @@ import { CoreMembers } from './core-members.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { deferReply, replyOrFail } from './deferred-reply.ts';
 
-/** Cores that run as actors know themselves and their group. */
+/** The shape of a core that can run as an actor. Its options include its own id and the ids of all members. */
 export type GroupShape = CoreShape & { Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] } };
 
+/** Settings of `defineCore`. */
 export interface CoreSettings<S extends CoreShape> {
-  /** How long a tick lasts. */
+  /**
+   * The length of one tick of the core's clock, in milliseconds.
+   *
+   * @default 1
+   */
   readonly tickMilliseconds: number;
-  /** The storage of one incarnation of a member. Default, and where undefined: one `memoryStorage` for all of them, which ends with its node. */
+  /**
+   * Creates the storage for one incarnation of a member. If it is omitted or returns undefined, the member's
+   * incarnations share a `memoryStorage`, which is lost when the node exits.
+   */
   readonly storage?: (start: CoreStart<S>) => CoreStorage<S> | undefined;
-  /** What `apply` is about. It is made anew in each incarnation. */
+  /**
+   * The state machine that applies the core's commands. It is required if the core applies any, and is recreated for
+   * each incarnation.
+   */
   readonly machine?: Machine<S>;
   /**
-   * The core starts although others have not been found: for protocols that tolerate members which are down. What it sends
-   * to one that is not there is lost, and one that was stopped for good is looked for anew. Nor does one that takes no messages keep it
-   * from taking requests: how much it sends to such a one is the core's own to bound.
+   * Starts the core without waiting until all members are found. Use it for protocols that tolerate members being down.
+   *
+   * Messages to a missing member are lost, and a member that stops permanently is looked up again. A member that does
+   * not read its messages does not block requests, so the core must limit how much it sends to such a member.
+   *
+   * @default false
    */
   readonly startsAlone: boolean;
-  /** With `startsAlone`: what the core is asked for, by nobody, when another member has stopped for good. */
+  /**
+   * With `startsAlone`: returns a request to pass to the core when another member has stopped permanently. Its reply is
+   * ignored.
+   */
   readonly memberEnded?: (member: NodeId) => S['Request'];
   /**
-   * What the core is asked for, by nobody, when it gives this reply to one that has given up: for cores that hand out what must
-   * come back. 1. A member asks for a lock, which another has; 2. its ask times out; 3. the lock is free, and goes to it; 4. it
-   * knows nothing of that, and nobody has the lock ever after.
+   * Called when the core replies to an ask that has timed out or been cancelled. It can return a request to pass to the
+   * core instead.
+   *
+   * Use it for cores that grant something that must be returned. For example, a lock granted to a caller that has timed
+   * out would otherwise never be released.
    */
   readonly unheard?: (reply: S['Reply']) => S['Request'] | undefined;
 }
 
+/** The default values of `CoreSettings`. */
 export const CORE_DEFAULTS = { tickMilliseconds: 1, startsAlone: false } as const;
 const SETTINGS: { readonly [K in keyof Required<CoreSettings<CoreShape>>]: true } = {
   tickMilliseconds: true,
@@ -54,58 +71,75 @@ const SETTINGS: { readonly [K in keyof Required<CoreSettings<CoreShape>>]: true 
   unheard: true,
 };
 
-/** A local state machine: deterministic, and synchronous. */
+/** A deterministic, synchronous state machine to which a group member applies its core's commands. */
 export interface Machine<S extends CoreShape> {
+  /** Returns the initial state, which is passed to the other methods as `machine`. */
   create(options: S['Options']): unknown;
-  /** All that it is, as data, for `system.snapshot()`: without it a system can't go on from one. */
+  /**
+   * Returns the whole state as data, for `system.snapshot()`. Without it, the system cannot be restored from a
+   * snapshot.
+   */
   snapshot?(machine: never): unknown;
-  /** One as `snapshot` was given. */
+  /** Recreates the state from the result of `snapshot`. */
   restore?(snapshot: never, options: S['Options']): unknown;
   /**
-   * Neither command nor result is copied. So the machine never mutates what came in a command, and a result holds nothing that it
-   * goes on to mutate: later commands may be applied before the core is told.
+   * Applies a command and returns its result.
    *
-   * @param isAwaited the core is told the result
+   * Neither is copied. The machine must not modify data from a command, or return data that it modifies later, because
+   * further commands may be applied before the core receives the result.
+   *
+   * @param isAwaited Whether the core will receive the result.
    */
   apply(machine: never, command: S['Command'], isAwaited: boolean): S['Result'];
   /**
-   * What takes long, as work that yields wherever others may have their turn; later commands wait for its end. Undefined where the
-   * command is for `apply`. A system that goes on from a snapshot begins it again, on the machine as it is meanwhile.
+   * Applies a slow command incrementally. It returns a generator that yields wherever other actors may run, or
+   * undefined to use `apply`. Later commands wait until the generator finishes.
+   *
+   * After a restore from a snapshot, an interrupted command starts again on the partly updated state.
    */
   applyInTurns?(machine: never, command: S['Command']): Generator<void, S['Result'], void> | undefined;
 }
 
-/** What a member is spawned with, under the name `group/self`. `spawnGroup` does it for all. */
+/** The spawn argument of a group member, which must be named `group/self`. `spawnGroup` takes care of both. */
 export interface CoreStart<S extends CoreShape> {
+  /** The name of the group. */
   readonly group: string;
+  /** The options for the core's `init`. */
   readonly options: S['Options'] & GroupShape['Options'];
-  /** Told what the core indicates; here, besides by `subscribe`, so that it is told also after a restart of the node. */
+  /**
+   * An actor that receives the core's indications. Unlike one added with `subscribe`, it stays subscribed after the
+   * node restarts.
+   */
   readonly subscriber?: Ref<CoreSubscriber<S>>;
 }
 
-/** What an actor must speak to be told indications. */
+/** The protocol that an actor must implement to receive a core's indications. */
 export interface CoreSubscriber<S extends CoreShape> {
+  /** Receives an indication, with the id of the member that emitted it. */
   indication(told: { readonly node: NodeId; readonly indication: S['Indication'] }): void;
 }
 
+/** The reply to a group member's `status` message. */
 export interface CoreStatus<S extends CoreShape> {
-  /** All members have been found, and the core runs. */
+  /** Whether the core has started. */
   readonly ready: boolean;
+  /** The core's state, or undefined if the member is not running its core. */
   readonly state: S['State'] | undefined;
-  /** How often input was ignored, by reason. */
+  /** The number of inputs that the core ignored, by reason. */
   readonly ignored: ReadonlyMap<string, number>;
-  /** Asks that wait for a reply of the core. */
+  /** The number of asks that are waiting for the core's reply. */
   readonly openRequests: number;
-  /** Messages of the core in this incarnation, to itself too. */
+  /** The number of messages that the core sent in this incarnation, including those to itself. */
   readonly sent: number;
+  /** The number of messages that the core received in this incarnation. */
   readonly received: number;
-  /** Of those sent, the ones that found no way: to a member not found, or beyond what may wait for room. */
+  /** The number of sent messages that were dropped because the member was not found or its buffer was full. */
   readonly lost: number;
-  /** Requests that had to wait, since the way to a member was full. */
+  /** The number of requests that had to wait because the link to a member was full. */
   readonly deferred: number;
 }
 
-/** Of one that does not run its core. */
+/** The status of a member that is not running its core. */
 const NO_STATUS: CoreStatus<CoreShape> = {
   ready: false,
   state: undefined,
@@ -117,27 +151,34 @@ const NO_STATUS: CoreStatus<CoreShape> = {
   deferred: 0,
 };
 
-/** What a core's actor understands. */
+/** The messages that a group member accepts. */
 export interface CoreProtocol<S extends CoreShape> {
-  /** From a peer. */
+  /** Delivers a protocol message from a peer. */
   message(envelope: { readonly from: NodeId; readonly message: S['Message'] }): void;
-  /** By ask: answered when the core replies. By tell: nobody is. Of at most `REQUEST_DEPTH_MAX` (450) nested levels. */
+  /**
+   * Passes a request to the core. An ask resolves with the core's reply. The request may be nested at most 450 levels
+   * deep.
+   */
   request: IsTied<S['Request']> extends true
     ? TiedKind<S['Request'], S['Reply']>
     : (request: S['Request']) => S['Reply'];
+  /** Adds an actor that receives the core's indications. */
   subscribe(subscriber: Ref<CoreSubscriber<S>>): void;
+  /** Removes a subscriber. */
   unsubscribe(subscriber: Ref<CoreSubscriber<S>>): void;
+  /** Returns the core's state and the member's counters. */
   status(): CoreStatus<S>;
 }
 
 declare const shape: unique symbol;
 
+/** The definition that `defineCore` returns. Pass it to `spawnGroup`. */
 export interface CoreDefinition<S extends CoreShape>
   extends Definition<readonly [start: CoreStart<S>], CoreActorState<S>, CoreProtocol<S>> {
   readonly [shape]?: (shape: S) => S;
 }
 
-/** The actor's state: data, of which the core's own state is a part. */
+/** The state of a member's actor, which contains the core's state. */
 export interface CoreActorState<S extends CoreShape> {
   readonly start: CoreStart<S>;
   core: S['State'] | undefined;
@@ -147,15 +188,40 @@ type StandsAlone<S extends CoreShape> = [S['LowerRequest']] extends [never]
   ? unknown
   : { readonly 'a core that asks a lower layer must be stacked on it first': S['LowerRequest'] };
 
-/** What requests say answers them must be replies of the core. */
+/** Checks that the reply types declared by requests are replies of the core. */
 type IsAnswered<S extends CoreShape> = [RepliesOf<S['Request'], never>] extends [S['Reply']]
   ? unknown
   : { readonly 'requests must be answered by replies of the core': RepliesOf<S['Request'], never> };
 
 /**
- * Defines the actor that runs a core. Export it from the top level of its module, as any definition.
+ * Defines an actor that runs a core: a sans-I/O protocol state machine (see `@troupe/protocol`). Call it at the top
+ * level of a module and export the result. Start one actor per member with `spawnGroup`.
  *
+ * Members are named `group/id` and find each other by name, also after a node restarts. A member starts its core when
+ * it has found all the others, or immediately with `startsAlone`. Until then, its messages wait.
+ *
+ * @param meta The module's `import.meta`.
+ * @param name A name that is unique within the module.
  * @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE, TROUPE_OPTION_INVALID
+ * @example
+ * ```ts
+ * type Echo = Shape<{
+ *   Options: { self: NodeId; nodes: readonly NodeId[] };
+ *   State: object;
+ *   Request: string;
+ *   Reply: string;
+ * }>;
+ *
+ * const echo: Core<Echo> = {
+ *   name: 'echo',
+ *   init: () => ({}),
+ *   step(_state, event, out) {
+ *     if (event.kind === 'request' && event.id !== null) out.reply(event.id, event.request);
+ *   },
+ * };
+ *
+ * export const EchoNode = defineCore(import.meta, 'EchoNode', echo);
+ * ```
  */
 export function defineCore<S extends GroupShape>(
   meta: Pick<ImportMeta, 'url'>,
@@ -201,7 +267,7 @@ export function defineCore<S extends GroupShape>(
   return definition as unknown as CoreDefinition<S>;
 }
 
-/** Most towers are made by a call, which plain JavaScript may forget. */
+/** Most cores are created by a factory, and plain JavaScript code may pass the factory by mistake. */
 function checkCore(core: Partial<Core<CoreShape>> | undefined): void {
   if (typeof core?.init === 'function' && typeof core.step === 'function') return;
   throw actorError('TROUPE_DEFINITION_INVALID', `Expected a core, with init and step, got ${described(core)}.`);

@@ -1,24 +1,24 @@
 /**
- * Group commit: while a storage is at work, what is persisted gathers, and goes to it as one group. So a slow disk gets
- * larger groups, and not a longer queue of syncs; records stay in order, and their outcomes too.
+ * Group commit: records persisted during a write are collected and written as one batch. A slow disk therefore gets
+ * larger batches rather than a longer queue of syncs. Records and their outcomes stay in order.
  */
 
-/** What is persisted in one turn goes together; what comes while the storage is at work, in the group after. */
+/** Batches the records persisted in one turn. Records persisted during a write go into the next batch. */
 export class GroupCommit<Item> {
   private readonly atClose: (work: () => void) => void;
   private readonly append: (items: readonly Item[]) => Promise<void> | undefined;
-  /** The outcome of items `from` up to but without `to`, counted from the first. */
+  /** Reports the outcome of the items in [from, to), counted from the first item. */
   private readonly ended: (from: number, to: number, failure: unknown) => void;
   private gathered: Item[] = [];
   private isAtWork = false;
   private count: number;
 
   constructor(
-    /** Calls back at the end of the turn: a step, and a batch of messages, may persist more than once. */
+    /** Runs a callback at the end of the turn, since one step or batch of messages may persist several records. */
     atClose: (work: () => void) => void,
     append: (items: readonly Item[]) => Promise<void> | undefined,
     ended: (from: number, to: number, failure: unknown) => void,
-    /** Items before the first. */
+    /** The number of the first item. */
     count = 0,
   ) {
     this.atClose = atClose;
@@ -35,8 +35,8 @@ export class GroupCommit<Item> {
   }
 
   /**
-   * What has gathered goes nowhere. 1. A sync is under way, and a vote waits behind it; 2. the member fails, comes back, and votes
-   * otherwise; 3. the vote of before is written behind that.
+   * Discards unwritten records. Otherwise a vote queued behind a sync could be written after the restarted member has
+   * voted differently.
    */
   close(): void {
     this.gathered = [];
@@ -58,7 +58,7 @@ export class GroupCommit<Item> {
     try {
       appended = this.append(group);
     } catch (error) {
-      // A storage that throws must not stop the ones behind it.
+      // A storage that throws synchronously must not block later batches.
       appended = Promise.reject(error);
     }
     if (appended === undefined) next(undefined);

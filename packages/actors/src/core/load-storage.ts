@@ -1,7 +1,8 @@
 /**
- * Loads a storage that somebody else may still have: the thread of an earlier life, which is just ending, or another process. It is
- * tried again at growing intervals. Whoever has it for longer than that lives, and uses it. One whose disk is full is tried again
- * until there is room: whoever makes some need not know who waits for it.
+ * Loads a storage, retrying with exponential backoff.
+ *
+ * A storage that is in use may belong to a thread that is just exiting, so it is retried for a minute. After that, its
+ * holder is assumed to be alive. A full disk is retried indefinitely, so that freeing space is enough to recover.
  */
 import { type CoreShape, isTroupeError, TroupeError } from '@troupe/protocol';
 import { Signal } from '../actor-type.ts';
@@ -10,21 +11,21 @@ import type { Context } from '../context.ts';
 import type { Timer } from '../timers.ts';
 import type { CoreStorage } from './core-storage.ts';
 
-/** Between two tries: it doubles up to the other. @units milliseconds */
+/** The first delay between attempts. It doubles up to `PAUSE_MAX`. @units milliseconds */
 const PAUSE_MIN = 100;
 const PAUSE_MAX = 5_000;
-/** @units milliseconds */
-const PATIENCE = 60_000;
+/** How long to retry a storage that is in use. @units milliseconds */
+const IN_USE_TIMEOUT = 60_000;
 
-/** Each is called in a step of the actor. */
+/** Callbacks that each run in a step of the actor. */
 interface Loading<S extends CoreShape> {
-  /** Once, at the first try that is to be repeated. */
+  /** Called once, after the first failed attempt that will be retried. */
   waits(failure: unknown): void;
   loaded(durable: S['Durable'] | undefined): void;
   failed(failure: unknown): void;
 }
 
-/** Resolves after the first try. */
+/** Resolves after the first attempt. */
 export async function loadStorage<S extends CoreShape>(
   ctx: Context,
   storage: CoreStorage<S>,
@@ -43,7 +44,7 @@ export async function loadStorage<S extends CoreShape>(
     } catch (error) {
       if (storage.isFull?.(error) === true) usedSince = ctx.now();
       else if (storage.isInUse?.(error) !== true) return () => told.failed(error);
-      if (ctx.now() - usedSince >= PATIENCE) return () => told.failed(stillInUse(error));
+      if (ctx.now() - usedSince >= IN_USE_TIMEOUT) return () => told.failed(stillInUse(error));
       return () => {
         if (timer === undefined) told.waits(error);
         timer = timers.after(pause, () => void attempt(Math.min(2 * pause, PAUSE_MAX)).then(later, failLater));
@@ -56,7 +57,7 @@ export async function loadStorage<S extends CoreShape>(
       if (!ctx.revoked) step();
     });
   };
-  // What a storage throws when asked about its error fails the actor, as at the first try.
+  // If `isFull` or `isInUse` throws, the actor fails, as it does on the first attempt.
   const failLater = (error: unknown): void =>
     later(() => {
       throw error;
@@ -66,6 +67,6 @@ export async function loadStorage<S extends CoreShape>(
 
 function stillInUse(error: unknown): unknown {
   if (!isTroupeError(error)) return error;
-  const message = `${error.message} It was tried for ${PATIENCE / 1_000} s: this member takes no part until it is started again.`;
+  const message = `${error.message} Gave up after ${IN_USE_TIMEOUT / 1_000} s. This member does not participate until it is restarted.`;
   return new TroupeError(error.code, message, { data: error.data, cause: error });
 }

@@ -1,28 +1,30 @@
 /**
- * What a core hands to its machine in one turn. It waits for the end of the turn, behind what that persists and sends: a
- * machine may take its time, and disks and other members that go to work before it need not wait for it.
+ * Applies a core's commands to its state machine. Commands wait until the end of the turn, after its writes and sends
+ * have started, so that disks and other members need not wait for a slow machine.
  *
- * A command that takes long is done in turns, so that the rest of the thread goes on, and so are many; those behind wait, and come
- * in turns too.
+ * A slow command, or a long run of commands, is applied incrementally so that other actors can run. Later commands
+ * queue behind it.
  */
 import type { Milliseconds } from '../host.ts';
 import { Queue } from '../queue.ts';
 
-/** Others have their turn after so long. Milliseconds. */
+/** The milliseconds of incremental work after which other actors get a turn. */
 const TURN_MS = 1;
-/** What one turn hands over is mostly done by then, and so at once. Milliseconds. */
+/**
+ * The milliseconds for which one turn's commands are applied without yielding. This is usually enough for all of them.
+ */
 const AT_ONCE_MS = 10;
 
-/** What is to be done on a later turn. */
+/** A step to run in a later turn. */
 export type MachineStep<Command> = { readonly what: 'take'; readonly commands: readonly Command[] } | typeof GO_ON;
 const GO_ON = { what: 'go on' } as const;
 
 interface MachineHost<Command> {
-  /** Executes the command; one that takes long it gives as work, which yields wherever it may pause. */
+  /** Executes the command, or returns a generator if it must be applied incrementally. */
   execute(command: Command): Generator<void, void, void> | undefined;
-  /** Calls back once what the turn persists is on its way. */
+  /** Calls `release` at the end of the turn, after the turn's writes have started. */
   atClose(release: () => void): void;
-  /** Calls `run(step)` behind all that is to be done now, in order. */
+  /** Queues `run(step)` behind the actor's current messages. */
   later(step: MachineStep<Command>): void;
   now(): Milliseconds;
 }
@@ -30,11 +32,11 @@ interface MachineHost<Command> {
 export class MachineWork<Command> {
   private readonly host: MachineHost<Command>;
   private gathered: Command[] = [];
-  /** What takes long, and is under way. */
+  /** The incremental command in progress. */
   private work: Generator<void, void, void> | undefined = undefined;
-  /** Those behind it; undefined while the machine is not behind. */
+  /** The queued commands. Undefined while the machine is caught up. */
   private waiting: Queue<Command> | undefined = undefined;
-  /** What `work` does. */
+  /** The command that `work` applies. */
   private current: Command | undefined = undefined;
 
   constructor(host: MachineHost<Command>) {
@@ -51,14 +53,14 @@ export class MachineWork<Command> {
     else this.goOn();
   }
 
-  /** Those that a step is on its way for. What is under way stands first, and is begun again by who goes on from here. */
+  /** The backlog, for a snapshot. The command in progress comes first, and starts again after a restore. */
   get behind(): readonly Command[] | undefined {
     const { waiting, work, current } = this;
     const rest = waiting?.toArray();
     return work === undefined ? rest : [current as Command, ...(rest ?? [])];
   }
 
-  /** Where another was: a step is on its way. */
+  /** Restores the backlog from a snapshot. The step that continues it is already in the mailbox. */
   goOnFrom(behind: readonly Command[] | undefined): void {
     this.waiting = behind === undefined ? undefined : Queue.from(behind);
   }
@@ -74,7 +76,7 @@ export class MachineWork<Command> {
     for (const [at, command] of commands.entries()) {
       if (this.waiting !== undefined) {
         this.waiting.push(command);
-        // Two for each that comes: so the machine catches up, whatever comes in a turn.
+        // Apply two commands for each new one, so that the machine catches up at any arrival rate.
         this.beginNext();
         this.beginNext();
         continue;
@@ -100,7 +102,7 @@ export class MachineWork<Command> {
     host.later(GO_ON);
   }
 
-  /** False where something is under way, or nothing waits. */
+  /** Starts the next command. Returns false if one is in progress or none is queued. */
   private beginNext(): boolean {
     const { waiting } = this;
     if (this.work !== undefined || waiting === undefined || waiting.size === 0) return false;

@@ -1,9 +1,11 @@
 /**
- * The way of a core's messages to its peers. A core must go on taking messages whatever room there is on the way to others,
- * or two that send to one another would both wait: so a full lane does not pause the member, as it does other actors.
- * Instead a member that needs all others takes no new requests until there is room: most of its messages come from those.
+ * Sends a core's messages to its peers.
  *
- * Nothing is lost on the way to a live peer but beyond `LINK_WAITING_MAX`, or `LINK_HELD_MAX`: such sends are dropped and counted.
+ * A full lane does not pause a member as it does other actors, because two members that send to each other would
+ * deadlock. Instead, a member without `startsAlone` stops accepting requests, which cause most of its messages, until
+ * the lane has capacity.
+ *
+ * Messages to a live peer are lost only beyond `LINK_WAITING_MAX` or `LINK_HELD_MAX`. Such losses are counted.
  */
 
 import type { NodeId } from '@troupe/protocol';
@@ -12,40 +14,40 @@ import { FrameType } from '../nodes/wire.ts';
 import type { ActorRef, Ref } from '../ref.ts';
 import { PeerTable } from './peer-table.ts';
 
-/** Messages of one member that may wait for room on the way to one node. */
+/** The most messages that a member may send to one node while the lane is full. */
 export const LINK_WAITING_MAX = 65_536;
-/** Messages that may wait for one peer while it is first looked for. */
+/** The most messages buffered for one peer during its first lookup. */
 export const LINK_HELD_MAX = 256;
 
-/** What links tell their member, from outside any handler. */
+/** Notifications to the member. They are called outside any handler. */
 export interface LinkEvents {
   hasRoomAgain(): void;
-  /** What is held for this one can be let go: by `release`. */
+  /** The lookup of this peer has finished, so the member should call `release`. */
   lookedFor(member: NodeId): void;
-  /** Where peers are watched: one has ended. */
+  /** Called when a peer has stopped. Peers are monitored only if this is set. */
   readonly ended: ((member: NodeId) => void) | undefined;
 }
 
-/** What members say to one another; the core knows its own messages. */
+/** The protocol between members. Only the core knows the type of `message`. */
 interface PeerProtocol {
   message(envelope: { readonly from: NodeId; readonly message: unknown }): void;
 }
 
 export class PeerLinks {
-  /** Messages of the core, to itself too. */
+  /** The number of messages that the core sent, including those to itself. */
   sent = 0;
-  /** Of those, the ones that found no way: to a peer that is not there, or beyond a bound. */
+  /** The number of those that were dropped because the peer was missing or a limit was reached. */
   lost = 0;
   private readonly ctx: Context;
   private readonly self: NodeId;
   private readonly table: PeerTable;
   private readonly events: LinkEvents;
-  /** By node: how many were sent since its lane was found full. */
+  /** By node: the number of messages sent since its lane became full. */
   private readonly waiting = new Map<number, number>();
-  /** By peer: what was sent while it is first looked for. */
+  /** By peer: the messages buffered during its first lookup. */
   private readonly held = new Map<NodeId, unknown[]>();
 
-  /** @param known those that have been found already */
+  /** @param known peers that have already been found */
   constructor(
     ctx: Context,
     group: string,
@@ -59,12 +61,12 @@ export class PeerLinks {
     this.events = events;
   }
 
-  /** The way to some peer is full. */
+  /** Whether the lane to any peer is full. */
   get isFull(): boolean {
     return this.waiting.size > 0;
   }
 
-  /** Those that have been found. */
+  /** The peers that have been found. */
   get found(): ReadonlyMap<NodeId, Ref<unknown>> {
     return this.table.refs;
   }
@@ -73,7 +75,7 @@ export class PeerLinks {
     this.table.findAll(ids, found);
   }
 
-  /** One that was watched has stopped for good: another may come under its name. */
+  /** Forgets a monitored peer that stopped permanently. Another actor may take its name. */
   forget(ref: Ref<unknown>): void {
     this.table.forget(ref);
   }
@@ -86,7 +88,7 @@ export class PeerLinks {
     this.sendTo(ref as Ref<PeerProtocol>, message);
   }
 
-  /** What was held for a peer is sent; or lost, where that was not there. */
+  /** Sends the messages buffered for a peer, or counts them as lost if it was not found. */
   release(to: NodeId): void {
     const held = this.held.get(to);
     if (held === undefined) return;
@@ -103,8 +105,9 @@ export class PeerLinks {
   }
 
   /**
-   * 1. n4 has joined, and has heard of the leader alone; 2. it stands for election, and its requests are lost; 3. at its next try the
-   * votes for it are. For one that was looked for in vain nothing is kept: it is down.
+   * Buffers a message during the peer's first lookup. Otherwise a new member that knows only the leader would lose its
+   * first vote requests, and the next round of votes for it. Nothing is buffered after a failed lookup, because the
+   * peer is down.
    */
   private hold(to: NodeId, message: unknown): void {
     const look = this.table.firstLook(to);

@@ -1,6 +1,6 @@
 /**
- * The refs of a group's members, found by their names: `group/id`. A ref to a named actor goes on working after its
- * node was restarted, and a member that starts again finds the others anew.
+ * Finds the refs of a group's members by their names, `group/id`. A ref keeps working after its node restarts, and a
+ * restarted member looks up the others again.
  */
 
 import type { NodeId } from '@troupe/protocol';
@@ -8,23 +8,24 @@ import type { Context } from '../context.ts';
 import type { Ref } from '../ref.ts';
 import type { Timer } from '../timers.ts';
 
-/** Milliseconds until a member that was not found is looked for again; each time more, up to a bound. */
+/** The milliseconds until a failed lookup is retried. The delay grows up to `RETRY_MAX`. */
 const RETRY = 10;
 const RETRY_GROWTH = 1.25;
 const RETRY_MAX = 1_000;
-/** Ids that may be looked for at once, besides the group's own. A core that names more loses what it sends to them. */
+/** The most ids that are looked up concurrently on demand. Messages to further unknown ids are lost. */
 const SEARCHES_MAX = 1_024;
 
+/** Returns the actor name of a group member: `group/id`. */
 export const memberName = (group: string, id: NodeId): string => `${group}/${id}`;
 
-/** A look for a member that has not been found yet. */
+/** The search for a member that has not been found yet. */
 interface Search {
   readonly found: () => void;
-  /** Until the next look; undefined while one is under way. */
+  /** The timer for the next lookup. Undefined while a lookup is in progress. */
   timer: Timer | undefined;
-  /** What `timer` was set to. */
+  /** The delay of `timer`. */
   wait: number;
-  /** Undefined once it is over. */
+  /** Undefined after the first lookup has finished. */
   firstLook: Promise<void> | undefined;
 }
 
@@ -33,7 +34,7 @@ export class PeerTable {
   private readonly group: string;
   readonly refs: Map<NodeId, Ref<unknown>>;
   private readonly searches = new Map<NodeId, Search>();
-  /** Where there is somebody to be told, those that are found are monitored, by the actor whose context this is. */
+  /** If this is set, the actor monitors the members that it finds. */
   private readonly ended: ((id: NodeId) => void) | undefined;
   private isClosed = false;
 
@@ -50,7 +51,7 @@ export class PeerTable {
     this.refs = new Map(known).set(self, ctx.self as Ref<unknown>);
   }
 
-  /** Calls back once, from outside any handler, when all have been found. */
+  /** Calls `found` once, when all members have been found. It may be called outside any handler. */
   findAll(ids: readonly NodeId[], found: () => void): void {
     const missing = ids.filter((id) => !this.refs.has(id));
     let left = missing.length;
@@ -66,19 +67,19 @@ export class PeerTable {
     }
   }
 
-  /** The ref of a member; where it is not known, undefined, and it is looked for, at once. */
+  /** Returns a member's ref. If it is unknown, starts a lookup and returns undefined. */
   find(id: NodeId): Ref<unknown> | undefined {
     const ref = this.refs.get(id);
     if (ref === undefined) this.searchNow(id);
     return ref;
   }
 
-  /** Of one that is not known, and may well be there: it ends when that has been found out. */
+  /** Returns a promise for the first lookup of a member, while that is in progress. */
   firstLook(id: NodeId): Promise<void> | undefined {
     return this.searches.get(id)?.firstLook;
   }
 
-  /** It has stopped for good. Another that comes under its name is looked for from now on, not only once it is sent to. */
+  /** Forgets a member that stopped permanently, and immediately starts looking for a replacement with the same name. */
   forget(gone: Ref<unknown>): void {
     for (const [id, ref] of this.refs) {
       if (ref !== gone) continue;
@@ -121,12 +122,12 @@ export class PeerTable {
     };
     const { names, nodes } = this.ctx.cell.kernel;
     const lives = nodes.all.map((_, node) => nodes.life(node));
-    // Not the context's: what a core looks for is nothing that a snapshot has to wait for.
+    // Bypass `ctx.whereis`, so that the lookup does not make the actor count as suspended in a snapshot.
     return names.find(memberName(this.group, id), false).then((ref) => {
-      // 1. It is found, and its node ends; 2. the news of that, and of the node's next life, overtakes the answer; 3. a monitor would
-      // watch whoever comes in its place, and its end would never be told.
+      // Discard the result if the member's node restarted during the lookup. A monitor would watch the new incarnation,
+      // and the end of the old one would never be reported.
       if (ref === undefined || nodes.life(ref.nodeIndex) !== lives[ref.nodeIndex]) {
-        // It may have been there, and said something, without having been found.
+        // The member may have run and sent messages without ever being found.
         this.ended?.(id);
         again();
       } else if (!this.isClosed) {
@@ -135,7 +136,7 @@ export class PeerTable {
         if (this.ended !== undefined) this.ctx.monitor(ref as unknown as Ref<unknown>);
         search.found();
       }
-      // The node that keeps the names may be on its way up: asked again.
+      // The lookup failed, perhaps because the node that holds the names is starting. Retry.
     }, again);
   }
 }

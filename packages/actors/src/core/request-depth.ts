@@ -1,20 +1,20 @@
 /**
- * How deep a request may be. Its core, and the layers below that, put records of their own around what it holds before they send
- * it on: one that the codec just takes by itself would be refused there, in the middle of a step, and the member fail with it.
+ * Limits the nesting depth of requests. A core and its lower layers wrap a request in their own records before sending
+ * it. A request near the codec's limit would then be rejected in the middle of a step, and fail the member.
  */
 
 import { DEPTH_MAX } from '@troupe/codec';
 import { isRef } from '../ref.ts';
 
-/** Containers inside containers. The 50 levels left are several times what the tallest of our towers needs. */
+/** The maximum nesting depth. The 50 spare levels are several times what the tallest protocol stack in Troupe needs. */
 export const REQUEST_DEPTH_MAX: number = DEPTH_MAX - 50;
 
 export function isTooDeep(request: unknown): boolean {
-  // Most hold fewer containers than they may have levels, which is quick to see.
+  // Fast path: most requests contain fewer containers in total than the depth limit.
   return without(request, REQUEST_DEPTH_MAX) === 0 && isDeeperThan(REQUEST_DEPTH_MAX, request, new Set());
 }
 
-/** What is left of `count` when each container in the value takes one, as often as it occurs. */
+/** Subtracts the number of containers in `value`, counting repeats, from `count`. Stops at 0. */
 function without(value: unknown, count: number): number {
   if (!isContainer(value) || count === 0) return count;
   let left = count - 1;
@@ -23,7 +23,7 @@ function without(value: unknown, count: number): number {
   return left;
 }
 
-/** One that occurs again counts where it was met first, as for the codec. */
+/** A repeated container counts only at its first occurrence, as in the codec. */
 function isDeeperThan(levels: number, value: unknown, seen: Set<object>): boolean {
   if (!isContainer(value) || seen.has(value)) return false;
   if (levels === 0) return true;
@@ -39,7 +39,7 @@ function partsOf(value: object): readonly unknown[] {
   if (Array.isArray(value)) return value;
   if (value instanceof Map) return [...value].flat();
   if (value instanceof Set) return [...value];
-  // What an error holds besides, as its cause, is not enumerable.
+  // Some properties of an error, such as `cause`, are not enumerable.
   if (value instanceof Error) return Object.getOwnPropertyNames(value).map((name) => Reflect.get(value, name));
   return Object.values(value);
 }

@@ -1,6 +1,6 @@
 /**
- * Requests that wait while the way to some member is full, first in, first out. Whoever asks for more than the bound is
- * refused; what was told beyond it goes to the dead letters.
+ * A FIFO queue for requests that wait while the link to a member is full. Beyond its limit, asks are rejected and tells
+ * become dead letters.
  */
 
 import type { Context } from '../context.ts';
@@ -9,7 +9,7 @@ import { Queue } from '../queue.ts';
 import type { ActorRef } from '../ref.ts';
 import { type DeferredReply, deferReply } from './deferred-reply.ts';
 
-/** Requests of one member that may wait. */
+/** The most queued requests per member. */
 export const WAITING_REQUESTS_MAX = 16_384;
 
 interface Waiting<Request> {
@@ -18,12 +18,12 @@ interface Waiting<Request> {
 }
 
 export class RequestQueue<Request> {
-  /** How many have had to wait. */
+  /** The total number of requests that have been queued. */
   deferred = 0;
   private readonly ctx: Context;
   private readonly waiting: Queue<Waiting<Request>>;
 
-  /** @param requests that wait already, and nobody for their replies */
+  /** @param requests requests restored from a snapshot. No caller waits for their replies. */
   constructor(ctx: Context, requests: readonly Request[] = []) {
     this.ctx = ctx;
     this.waiting = Queue.from<Waiting<Request>>(requests.map((request) => ({ reply: undefined, request })));
@@ -33,12 +33,12 @@ export class RequestQueue<Request> {
     return this.waiting.size;
   }
 
-  /** Oldest first; without those whose askers have given up. */
+  /** The queued requests, oldest first, without those whose callers have given up. */
   get requests(): Request[] {
     return this.waiting.toArray().flatMap(({ reply, request }) => (reply?.settled === true ? [] : [request]));
   }
 
-  /** Takes the request that is being handled. @throws TROUPE_REFUSED to one who asks, beyond the bound */
+  /** Queues the current request. @throws TROUPE_REFUSED to an ask if the queue is full */
   add(request: Request): void {
     if (this.size < WAITING_REQUESTS_MAX) {
       this.deferred++;
@@ -47,12 +47,12 @@ export class RequestQueue<Request> {
       this.giveUp(request, 'overflow');
     } else {
       throw new Refusal(
-        `Expected at most ${WAITING_REQUESTS_MAX} requests that wait for room on the way to other members, got one more. Ask again later.`,
+        `The links to other members are full, and ${WAITING_REQUESTS_MAX} requests are already waiting. Try again later.`,
       );
     }
   }
 
-  /** The oldest whose asker has not given up. */
+  /** Removes and returns the oldest request whose caller has not given up. */
   take(): Waiting<Request> | undefined {
     while (this.waiting.size > 0) {
       const next = this.waiting.shift();
@@ -61,7 +61,7 @@ export class RequestQueue<Request> {
     return undefined;
   }
 
-  /** The incarnation ends: those who ask are told so by `fail`. */
+  /** Empties the queue when the incarnation ends. Asks are passed to `fail`, and tells become dead letters. */
   end(fail: (reply: DeferredReply) => void): void {
     while (this.waiting.size > 0) {
       const { reply, request } = this.waiting.shift();

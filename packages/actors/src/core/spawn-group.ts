@@ -1,4 +1,4 @@
-/** Starts a group of members of one core, each where its program says. */
+/** Starts a group of actors that run the same core. */
 
 import type { NodeId } from '@troupe/protocol';
 import type { ActorType } from '../actor-type.ts';
@@ -9,13 +9,15 @@ import { kindIndex } from '../send.ts';
 import type { CoreDefinition, CoreProtocol, CoreStart, CoreSubscriber, GroupShape } from './define-core.ts';
 import { memberName } from './peer-table.ts';
 
+/** Options of `spawnGroup`. */
 export interface GroupOptions<S extends GroupShape> {
-  /** Unique in the system: members are named `group/id`. */
+  /** The name of the group, which must be unique in the system. Members are named `group/id`. */
   readonly group: string;
-  /** The members' ids, and where each is placed. */
+  /** The spawn options of each member, such as its node, by member id. */
   readonly members: Readonly<Record<string, Omit<SpawnOptions, 'name'>>>;
-  /** What the core is given besides `self` and `nodes`. */
+  /** The core's options, without `self` and `nodes`, which are added for each member. */
   readonly options: Omit<S['Options'], 'self' | 'nodes'>;
+  /** An actor that receives the indications of all members. */
   readonly subscriber?: Ref<CoreSubscriber<S>>;
 }
 
@@ -27,9 +29,22 @@ const GROUP: { readonly [K in keyof Required<GroupOptions<GroupShape>>]: true } 
 };
 
 /**
- * Spawns every member of a group, or none. Members find one another by themselves.
+ * Spawns all members of a group, and resolves with their refs by member id. If any spawn fails, the other members are
+ * stopped.
  *
- * @throws (rejects) as `spawn` does; TROUPE_CORE_OPTIONS; TROUPE_UNKNOWN_HANDLER for a subscriber that takes no indications
+ * @param spawner The system, or the context of the actor that should supervise the members.
+ * @throws (rejects) TROUPE_CORE_OPTIONS if the core rejects the options.
+ * @throws (rejects) TROUPE_UNKNOWN_HANDLER if the subscriber has no `indication` handler.
+ * @throws (rejects) Any error of `spawn`.
+ * @example
+ * ```ts
+ * const members = await spawnGroup(system, EchoNode, {
+ *   group: 'echo',
+ *   members: { a: { node: 'n1' }, b: { node: 'n2' } },
+ *   options: {},
+ * });
+ * for (const member of members.values()) console.log(await member.ask.request('hello'));
+ * ```
  */
 export async function spawnGroup<S extends GroupShape>(
   spawner: {
@@ -59,7 +74,7 @@ export async function spawnGroup<S extends GroupShape>(
   const started = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   const failed = outcomes.find((outcome) => outcome.status === 'rejected');
   if (failed === undefined) return new Map(started);
-  // Of a group that can't be complete nobody is left, to wait for ever under names that others may want.
+  // Stop the members that started. They would wait forever for the missing one, and keep their names.
   await Promise.all(started.map(([, member]) => member[Symbol.asyncDispose]()));
   throw failed.reason;
 }

@@ -1,10 +1,10 @@
-/** Dead letters of one node, up to a number and about so many bytes: of more the oldest are let go. */
+/** A buffer of one node's dead letters, limited by count and by approximate size. The oldest letters are evicted. */
 
-/** Letters kept of each node; older ones are only counted. */
+/** The number of letters kept per node. Older ones are only counted. */
 const KEPT = 1_000;
 
 export class DeadLetterBox<Letter extends { readonly size: number }> {
-  /** Oldest first; at most twice as many as are kept. */
+  /** Oldest first. It grows to twice `KEPT` before it is trimmed. */
   private letters: Letter[] = [];
   private bytes = 0;
 
@@ -24,11 +24,11 @@ export class DeadLetterBox<Letter extends { readonly size: number }> {
     let oldest = 0;
     for (let bytes = this.bytes; bytes > bytesMax && oldest < letters.length - 1; oldest++)
       bytes -= letters[oldest]?.size ?? 0;
-    // Of many small ones several at once: each time costs all that are left.
+    // Evict at least a sixteenth, because each eviction moves all remaining letters.
     if (oldest > 0) this.forget(Math.min(Math.max(oldest, letters.length >> 4), letters.length - 1));
   }
 
-  /** Lets go of all others. */
+  /** Removes the letters that `select` does not accept. */
   keep(select: (letter: Letter) => boolean): void {
     this.letters = this.kept.filter(select);
     this.bytes = this.letters.reduce((sum, { size }) => sum + size, 0);

@@ -1,7 +1,6 @@
 /**
- * The dead letters of all nodes, as the program reads them: the newest of each node, told to subscribers, replayed on request.
- *
- * It lives on the home node, so a node's letters stay when the node ends.
+ * The newest dead letters of all nodes, with subscription and replay. The list is on the main node, so a node's letters
+ * survive its exit.
  */
 
 import type { Kernel } from '../kernel.ts';
@@ -11,17 +10,17 @@ import { type ActorRef, isRef, mustBeRef, type Ref } from '../ref.ts';
 import { type DeadLetter, REASONS, type SentLetter } from './dead-letter.ts';
 import { DeadLetterBox } from './dead-letter-box.ts';
 
-/** About how many bytes of letters are kept of each node; of more the oldest are only counted. */
+/** The approximate size limit in bytes per node. The oldest letters beyond it are only counted. */
 const KEPT_BYTES_MAX = 1 << 26;
 /**
- * Letters that listeners make while they are told of others, and are told of in turn, before the event loop goes on. What
- * makes more feeds itself without end: these are only listed.
+ * How many dead letters caused by listeners are passed to listeners in one turn of the event loop. More suggests a
+ * feedback loop, so the rest are only listed.
  */
 const FED_BACK_MAX = 1_000;
 
 interface Kept extends DeadLetter {
   readonly kindIndex: number;
-  /** Not before any older letter of its node, whatever the wall clock did in between. */
+  /** The sort key: `at`, adjusted so that it never decreases within a node even if the wall clock does. */
   readonly order: number;
   readonly size: number;
 }
@@ -30,10 +29,10 @@ export class DeadLetterList {
   private readonly kernel: Kernel;
   private readonly byNode = new Map<number, DeadLetterBox<Kept>>();
   private readonly listeners = new Set<(letter: DeadLetter) => void>();
-  /** What listeners are being told, in order; what they make meanwhile comes behind. */
+  /** The letters being passed to listeners, in order. Letters that the listeners cause are appended. */
   private telling: DeadLetter[] | undefined = undefined;
   private fedBack = 0;
-  /** Letters that ever stood in this list. */
+  /** The total number of letters ever added to this list. */
   listed = 0;
 
   constructor(kernel: Kernel) {
@@ -54,7 +53,7 @@ export class DeadLetterList {
 
   /** @see DeadLetterView.replay */
   replay(select: (letter: DeadLetter) => boolean, to: Ref<unknown> | undefined): number {
-    const heir = to === undefined ? undefined : mustBeRef(to, this.kernel, 'who gets the letters');
+    const heir = to === undefined ? undefined : mustBeRef(to, this.kernel, 'the replay target');
     const kindFor = ({ kind, kindIndex }: Kept): number => (heir === undefined ? kindIndex : toldKind(heir, kind));
     const chosen = new Set(this.all().filter((letter) => kindFor(letter) >= 0 && hasPayload(letter) && select(letter)));
     for (const letters of this.byNode.values()) letters.keep((letter) => !chosen.has(letter));
@@ -63,7 +62,7 @@ export class DeadLetterList {
     return chosen.size;
   }
 
-  /** Letters of another node: its word. */
+  /** Adds letters received from another node, skipping malformed entries. */
   addFrom(node: number, letters: unknown): void {
     if (!Array.isArray(letters)) return;
     for (const letter of letters) if (isLetter(letter)) this.add(node, letter);
@@ -94,7 +93,7 @@ export class DeadLetterList {
     if (this.listeners.size === 0) return;
     this.telling = [letter];
     try {
-      // It grows while it is gone through.
+      // The array may grow during this loop.
       for (const next of this.telling) for (const listener of listening(this.listeners)) this.tellOne(listener, next);
     } finally {
       this.telling = undefined;
@@ -105,7 +104,7 @@ export class DeadLetterList {
     try {
       listener(letter);
     } catch (error) {
-      this.kernel.host.log.error({ err: error }, 'a listener for dead letters threw');
+      this.kernel.host.log.error({ err: error }, 'a dead-letter listener threw');
     }
   }
 
@@ -116,15 +115,18 @@ export class DeadLetterList {
         this.fedBack = 0;
       });
     if (++this.fedBack === FED_BACK_MAX + 1)
-      log.error({ told: FED_BACK_MAX }, 'listeners for dead letters make others without end: these are not told');
+      log.error(
+        { told: FED_BACK_MAX },
+        'dead-letter listeners keep causing new dead letters; not notifying them of the rest',
+      );
     return this.fedBack <= FED_BACK_MAX;
   }
 }
 
-/** Of what could not be read only the target and the kind are known. */
+/** If a message could not be decoded, only its target and kind are known. */
 const hasPayload = ({ reason, payload }: DeadLetter): boolean => reason !== 'malformed' || payload !== undefined;
 
-/** -1 where the actor can't be told of it. */
+/** Returns the kind's index, or -1 if the actor has no such handler or the handler is a stream. */
 function toldKind({ interface: { kinds, streams } }: ActorRef, name: string): number {
   const kind = kinds.indexOf(name);
   return streams.includes(kind) ? -1 : kind;

@@ -1,4 +1,4 @@
-/** What a program sees of the messages that reached no handler, on any node. */
+/** The public interface to dead letters. */
 
 import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
 import { mustBeFunction } from '../option.ts';
@@ -7,6 +7,10 @@ import { type Counters, counterName } from '../stats.ts';
 import { type DeadLetter, type DeadLetterReason, REASONS } from './dead-letter.ts';
 import type { DeadLetterList } from './dead-letter-list.ts';
 
+/**
+ * Lists, observes and replays messages that were not delivered to a handler, on any node. Available as
+ * `system.deadLetters`.
+ */
 export class DeadLetterView {
   private readonly letters: DeadLetterList;
   private readonly counters: () => ReadonlyMap<string, Counters>;
@@ -18,19 +22,23 @@ export class DeadLetterView {
   }
 
   /**
-   * The newest 1,000 of each node, oldest first. Those of other nodes are here after a moment, at the latest when a `stop`
-   * or a `spawn` on their node resolves that was made after them; an ask does not wait for them. They stay when their node ends.
+   * Returns the newest 1,000 dead letters of each node, oldest first. They remain after their node exits.
+   *
+   * Letters from other nodes arrive after a short delay. They are listed by the time a later `stop` or `spawn` on their
+   * node resolves, but not necessarily by the time an ask does.
    */
   list(): readonly DeadLetter[] {
     return this.letters.all();
   }
 
   /**
-   * Calls back with each one from now on, of all nodes. One that a listener makes itself, by telling an actor that has stopped,
-   * is told after the one that it was called for; where that has no end, 1,000 are, and the others only listed. One that comes
-   * back from another node is a letter like any other: whoever always tells the target again there goes on for ever.
+   * Calls a listener with each new dead letter from any node.
    *
-   * @returns what ends the subscription
+   * If the listener itself causes a dead letter, it is called again after it returns. To break feedback loops this
+   * stops after 1,000 letters, and the rest are only listed. The limit does not cover other nodes: a listener that
+   * always resends to a stopped remote actor loops forever.
+   *
+   * @returns A function that cancels the subscription.
    */
   subscribe(listener: (letter: DeadLetter) => void, options?: SubscriptionOptions): Subscription {
     mustBeFunction('the listener', listener);
@@ -38,18 +46,20 @@ export class DeadLetterView {
   }
 
   /**
-   * Sends letters of the list again, to their old target or to the one given, and takes them off the list. Those for which that
-   * one has no handler stay, and so do `malformed` ones whose payload is not known.
+   * Resends listed dead letters and removes them from the list. A letter stays if the target has no handler for it, or
+   * if it is `malformed` and its payload is unknown.
    *
-   * @returns how many were sent
+   * @param select Chooses the letters to resend. Defaults to all.
+   * @param to The actor to send them to. Defaults to each letter's original target.
+   * @returns The number of letters resent.
    * @throws TROUPE_OPTION_INVALID
    */
   replay(select: (letter: DeadLetter) => boolean = () => true, to?: Ref<unknown>): number {
-    mustBeFunction('what selects letters', select);
+    mustBeFunction('the select argument', select);
     return this.letters.replay(select, to);
   }
 
-  /** All there ever were, by reason, on all nodes and in all their lives. */
+  /** The total number of dead letters by reason, across all nodes and their restarts. */
   get counts(): Readonly<Partial<Record<DeadLetterReason, number>>> {
     const counts: Partial<Record<DeadLetterReason, number>> = {};
     for (const counters of this.counters().values())
@@ -61,8 +71,8 @@ export class DeadLetterView {
   }
 
   /**
-   * Of these, how many never stood in the list: of which only the number is known (`lost-with-node`), which ended with their
-   * node before they could be listed, or which were more at once than are kept.
+   * The number of dead letters that were counted but never listed. They were `lost-with-node`, their node exited before
+   * it reported them, or more occurred at once than are kept.
    */
   get unlisted(): number {
     const all = [...this.counters().values()].reduce((sum, { deadLetters }) => sum + deadLetters, 0);

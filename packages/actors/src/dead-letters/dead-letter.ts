@@ -1,39 +1,49 @@
-/** A message that reached no handler, and why. */
+/** The types of dead letters. */
 
 import type { ActorRef, Ref } from '../ref.ts';
 import type { Stat } from '../stats.ts';
 
+/** Why a message was not delivered to a handler. */
 export type DeadLetterReason =
-  /** The actor had stopped, or there never was one. */
+  /** The actor had stopped or never existed. */
   | 'stopped'
-  /** The mailbox was full, and its rule let this message go. */
+  /** The mailbox was full, and the overflow rule dropped the message. */
   | 'overflow'
-  /** A newer message of its key took its place. */
+  /** A newer message with the same key replaced it. */
   | 'coalesced'
-  /** Its node is down, or is up again and the actor has not been started again in time. */
+  /** The target's node is down, or the node restarted and the actor was not restarted in time. */
   | 'node-down'
-  /** It was in a mailbox on a node that ended; only a count is known. */
+  /** The message was in a mailbox on a node that exited. Only the number of such messages is known. */
   | 'lost-with-node'
-  /** It ended its node twice. */
+  /** The message crashed its node twice. */
   | 'quarantined'
-  /** It came from another node and could not be understood; or it was shared, and could not go to one. */
+  /**
+   * The message came from another node and could not be decoded, or it had a `share`d value that cannot be sent to
+   * another node.
+   */
   | 'malformed'
-  /** Sent by an incarnation that had been revoked. */
+  /** The sender's incarnation had already ended. */
   | 'revoked';
 
+/** A message that was not delivered to a handler. */
 export interface DeadLetter {
+  /** The actor that the message was sent to. */
   readonly target: Ref<unknown>;
+  /** The message kind. */
   readonly kind: string;
+  /** The message payload. Undefined if it could not be decoded. */
   readonly payload: unknown;
+  /** Why the message was not delivered. */
   readonly reason: DeadLetterReason;
+  /** The sender, if it is an actor. */
   readonly sender: Ref<unknown> | undefined;
-  /** The name of the node on which it came to this. */
+  /** The name of the node on which the message became a dead letter. */
   readonly node: string;
-  /** Milliseconds since 1970. */
+  /** When that happened, in milliseconds since the Unix epoch. */
   readonly at: number;
 }
 
-/** A letter on its way home. */
+/** A dead letter as it is sent to the main node. */
 export interface SentLetter {
   readonly target: ActorRef;
   readonly kind: number;
@@ -43,7 +53,7 @@ export interface SentLetter {
   readonly at: number;
 }
 
-/** The counter of each. */
+/** The counter for each reason. */
 export const REASONS = {
   stopped: 'DeadStopped',
   overflow: 'DeadOverflow',

@@ -1,9 +1,9 @@
 /**
- * Messages that reached no handler, with the reason: counted where it happens, and listed on the home node.
+ * Counts dead letters on the node where they occur, and reports them to the main node.
  *
- * The counters stand in memory that outlives the node. The letters themselves go home in batches, after a moment or ahead of
- * the next answer of this node: so those of an actor are listed when its stop resolves. Of more than the list would keep,
- * the oldest stay here; those of a node that ends before the moment is over end with it. Both are still counted.
+ * Letters are sent in batches, after a short delay or before this node's next control reply. So an actor's letters are
+ * listed by the time its `stop` resolves. A letter is not listed if the buffer overflows or the node exits first, but
+ * it is still counted, because the counters outlive the node.
  */
 
 import { type Cell, KIND_MASK, type Origin } from '../cell.ts';
@@ -18,13 +18,13 @@ import { type DeadLetterReason, REASONS, type SentLetter } from './dead-letter.t
 import { DeadLetterBox } from './dead-letter-box.ts';
 import { DeadLetterList } from './dead-letter-list.ts';
 
-/** How long letters wait for others that go home with them. */
+/** How long letters are buffered to form a batch. */
 const BATCH_WAIT: Milliseconds = 20;
-/** Letters of one frame. */
+/** The most letters per frame. */
 const BATCH_MAX = 64;
-/** About how many bytes one frame has of them; one letter alone may be larger. */
+/** The approximate size limit of a frame in bytes. A single letter may exceed it. */
 const BATCH_BYTES_MAX = 1 << 20;
-/** About how many bytes of letters wait to go home: of more the oldest are only counted. */
+/** The approximate size limit of the buffer in bytes. The oldest letters beyond it are only counted. */
 const WAITING_BYTES_MAX = 1 << 24;
 
 interface Waiting {
@@ -33,10 +33,10 @@ interface Waiting {
 }
 
 export class DeadLetters {
-  /** On the home node: the letters of all. */
+  /** On the main node: the letters of all nodes. */
   readonly list: DeadLetterList;
   private readonly kernel: Kernel;
-  /** On any other: those that are not on their way home yet, oldest first. */
+  /** On a worker node: the letters not yet sent to the main node, oldest first. */
   private waiting = new DeadLetterBox<Waiting>();
 
   constructor(kernel: Kernel) {
@@ -54,14 +54,14 @@ export class DeadLetters {
     this.waiting.add({ letter, size: payloadSize(payload, WAITING_BYTES_MAX) }, WAITING_BYTES_MAX);
   }
 
-  /** Counts messages of which nothing but their number is known. */
+  /** Counts messages without listing them. */
   count(reason: DeadLetterReason, messages: number): void {
     const { stats } = this.kernel;
     (stats[Stat.DeadLetters] as number) += messages;
     (stats[Stat[REASONS[reason]]] as number) += messages;
   }
 
-  /** No letter waits to go home. */
+  /** Whether all letters have been sent to the main node. */
   get isQuiet(): boolean {
     return this.waiting.last === undefined;
   }
@@ -88,9 +88,9 @@ export class DeadLetters {
     try {
       this.kernel.departures.control(HOME, { op: 'dead-letters', letters });
     } catch (refused) {
-      // A payload that was shared within this thread may not be one that can leave it: that letter is counted, not listed.
+      // A `share`d payload may be unable to leave the thread. Retry one by one, so that only that letter is left out.
       if (letters.length > 1) for (const letter of letters) this.send([letter]);
-      else this.kernel.host.log.debug({ err: refused }, 'a dead letter could not be sent to the home node');
+      else this.kernel.host.log.debug({ err: refused }, 'a dead letter could not be sent to the main node');
     }
   }
 

@@ -1,9 +1,9 @@
-/** Which handlers of an actor are in force: those of `on`, or of the behaviour that it became last. */
+/** Switches an actor's handler table between `on` and its behaviours. */
 
 import type { Cell } from '../cell.ts';
 import { actorError } from '../errors.ts';
 
-/** Behaviours to go back to by `unbecome`; the oldest is forgotten, so that an actor may change for ever. */
+/** The depth of the `unbecome` stack. The oldest entry is dropped, so an actor can call `become` indefinitely. */
 const BEHAVIOURS_MAX = 64;
 
 /** @throws TROUPE_BEHAVIOUR_UNKNOWN */
@@ -12,7 +12,7 @@ export function become(cell: Cell, behaviour: string): void {
   if (table === undefined) {
     throw actorError(
       'TROUPE_BEHAVIOUR_UNKNOWN',
-      `Expected one of the behaviours [${[...cell.type.behaviours.keys()].join(', ')}] of ${cell.type.key}, got '${behaviour}'.`,
+      `${cell.type.key} has no behaviour '${behaviour}'. Its behaviours are [${[...cell.type.behaviours.keys()].join(', ')}].`,
     );
   }
   const stack = (cell.extra.behaviour ??= []);

@@ -1,6 +1,11 @@
 /**
- * How an incarnation ends: timers and signal, then the running handler (cooperatively, within `shutdown`; after that the
- * incarnation is revoked), then the children, last started first, then the `stopped` hook, then its streams.
+ * Ends an incarnation, in this order:
+ *
+ * 1. Cancel its timers and abort its signal.
+ * 2. Wait for the running handler, and revoke the incarnation if that exceeds the `shutdown` time.
+ * 3. Stop its children in reverse start order.
+ * 4. Run the `stopped` hook.
+ * 5. Close its streams.
  */
 
 import { cancelTimers } from '../actor-timers.ts';
@@ -29,9 +34,9 @@ export class Ending {
     this.limits = limits;
   }
 
-  /** Ends the incarnation: afterwards the cell is Failed, to be revived or finished. */
+  /** Ends the incarnation. The cell is then `Failed`, and must be revived or finished. */
   end(cell: Cell, reason: StopReason, done: () => void): void {
-    // The system ends: else all that is marked would be copied before it stops.
+    // The system is stopping. Abort snapshots, or every marked actor would be copied before it stopped.
     if (cell === this.kernel.root.cell) this.kernel.snapshots.close();
     cell.recordWhole();
     cell.flags |= Flag.Stopping | Flag.Failed;
@@ -50,17 +55,17 @@ export class Ending {
     );
   }
 
-  /** Nothing of the incarnation runs any more. */
+  /** The last step, when no code of the incarnation is running any more. */
   private over(cell: Cell, reason: StopReason): void {
-    // A snapshot may have begun while it was stopping: it says so.
+    // A snapshot may have started while the actor was stopping, and must record it as stopping.
     cell.record();
     const more = cell.extra;
-    // What a handler had asked for, and did not end to get, ends with its incarnation.
+    // Discard the requests of a handler that never finished.
     cell.flags &= ~(Flag.Stopping | Flag.Leaving | Flag.Stash | Flag.Deferred);
     this.dropSignals(cell);
-    // Those that its last handler, or the hook, has set.
+    // The last handler or the `stopped` hook may have set new timers.
     cancelTimers(cell);
-    // What it left running, not awaited, no longer speaks for the actor.
+    // From now on, unawaited work can no longer act for the actor.
     cell.ctx?.over();
     cell.state = undefined;
     this.kernel.monitors.incarnationEnded(cell);
@@ -70,10 +75,10 @@ export class Ending {
     for (const resume of waiting) resume();
   }
 
-  /** Runs when no handler does; a handler that does not end in time loses its incarnation. */
+  /** Calls `run` when no handler is in progress. If the handler does not finish in time, the incarnation is revoked. */
   private whenIdle(cell: Cell, run: () => void): void {
     if (!cell.isBusy) return run();
-    // Also for a handler that is in its synchronous part: it may await what never comes.
+    // Also limit a handler that is still running synchronously, since it may go on to await forever.
     const ended = this.limit(cell, () => this.revoke(cell));
     (cell.extra.idle ??= []).push(() => {
       ended();
@@ -82,9 +87,10 @@ export class Ending {
   }
 
   /**
-   * The time to shut down is for all of an actor's own work together, handler, hook and streams. Its children have theirs.
+   * Limits one phase of the shutdown. The handler, the `stopped` hook and the streams share the actor's `shutdown`
+   * time. Children have their own.
    *
-   * @returns what is to be called when this part of the work has ended
+   * @returns a function to call when the phase is complete
    */
   private limit(cell: Cell, late: () => void): () => void {
     const { timers } = this.kernel;
@@ -118,23 +124,20 @@ export class Ending {
   }
 
   private revoke(cell: Cell): void {
-    // Ended by force meanwhile.
+    // The actor was forcibly ended in the meantime.
     if ((cell.flags & Flag.Suspended) === 0) return;
     this.tellLate(cell);
     const ctx = cell.ctx as Context;
-    // Its message counts as ended: nobody waits for a handler that may never settle.
+    // Count the message as finished, because the handler may never settle.
     const suspension = ctx.suspended as Suspension;
     cell.ended(suspension.kind);
     ctx.revoked = true;
     ctx.killed = true;
-    // What it asked for after it was told to stop, too.
+    // Also cancel whatever the handler started after it was told to stop.
     ctx.abortToStop();
     ctx.letGo();
     ctx.question?.fail(
-      actorError(
-        'TROUPE_ASK_LOST',
-        `Expected an answer from ${cell}, got none: it was stopped, and its handler did not end in time.`,
-      ),
+      actorError('TROUPE_ASK_LOST', `${cell} was stopped, and its handler did not finish in time to reply.`),
     );
     cell.flags &= ~Flag.Suspended;
     this.kernel.suspended.remove(suspension);
@@ -145,9 +148,9 @@ export class Ending {
 
   private stoppedHook(cell: Cell, reason: StopReason, done: () => void): void {
     const hook = cell.type.spec.hooks?.stopped;
-    // The last message is answered: what cleans up after it has the actor's own time, and not that of who had asked.
+    // Cleanup is limited by the actor's shutdown time, not by the deadline of the last ask.
     cell.ctx?.cleanUp();
-    // As in OTP, what is killed does not get to clean up: its handler may still be at work on the state.
+    // As in OTP, a killed actor does not clean up. Its handler may still be changing the state.
     if (hook === undefined || endOf(cell, reason) === KILLED) return done();
     const { kernel } = this;
     const ctx = kernel.lifecycle.contextOf(cell);
@@ -164,14 +167,14 @@ export class Ending {
     this.inTime(cell, reason, (result as Promise<void>).then(undefined, failed), done);
   }
 
-  /** The end of one that has nothing to wait for, and nobody to tell: most actors, when there are many. */
+  /** The fast path for stopping an actor for which `isPlain` holds, as it does for most actors in a large system. */
   finishPlain(cell: Cell, reason: StopReason): void {
     cell.recordWhole();
     const { ctx } = cell;
     if (ctx !== undefined) {
       cell.flags |= Flag.Stopping | Flag.Failed;
       ctx.abortToStop();
-      // Those that a listener of its signal has set.
+      // An abort listener may have set timers.
       cancelTimers(cell);
       ctx.over();
     }
@@ -179,7 +182,7 @@ export class Ending {
     this.finish(cell, reason);
   }
 
-  /** Goes on when the last work of an incarnation has ended, or has had its time. */
+  /** Calls `done` when `work` settles or the shutdown time runs out. */
   private inTime(cell: Cell, reason: StopReason, work: Promise<unknown>, done: () => void): void {
     let isOver = false;
     const once = (): void => {
@@ -190,14 +193,14 @@ export class Ending {
     };
     const ended = this.limit(cell, () => {
       this.tellLate(cell);
-      // What ended by itself has a reason of its own, which says more.
+      // If the actor failed or stopped itself, keep that reason, which is more informative than `killed`.
       if (cell.ctx !== undefined && reason.kind === 'shutdown') cell.ctx.killed = true;
       once();
     });
     work.then(once, once);
   }
 
-  /** The last of an actor: its mailbox goes to the dead letters, and whoever watches it is told. */
+  /** Marks the actor as permanently stopped, empties its mailbox, and notifies its parent, links and monitors. */
   finish(cell: Cell, reason: StopReason): void {
     if ((cell.flags & Flag.Stopped) !== 0) return;
     cell.recordWhole();
@@ -227,7 +230,7 @@ export class Ending {
     cell.argument = undefined;
     if (parent === undefined) kernel.root.ended(reason);
     if (ends !== undefined) for (const run of ends) run();
-    // Only one that was ended by force has any left.
+    // Children remain only if the actor was forcibly ended.
     if (children?.first !== undefined) discardAll(children.toArray(), this.steps, () => {});
   }
 
@@ -239,7 +242,10 @@ export class Ending {
     else this.inTime(cell, reason, ended, done);
   }
 
-  /** Signals are for the incarnation that they found: the next is not started twice, nor told of links that it never made. */
+  /**
+   * Drops queued signals. The next incarnation must not run `started` twice or receive exits from links that it never
+   * made.
+   */
   private dropSignals(cell: Cell): void {
     const urgent = cell.more?.urgent;
     if (urgent === undefined) return;
@@ -264,9 +270,9 @@ export class Ending {
   }
 }
 
-/** Who goes through the tree for a snapshot does not find them any more, nor those below them. */
+/** Records a subtree for snapshots in progress, because their tree walk will no longer reach it. */
 function recordAll(children: Chain<Child>): void {
-  // Trees may be deeper than the stack.
+  // Iterate, because the tree may be deeper than the call stack.
   const chains = [children];
   for (let chain = chains.pop(); chain !== undefined; chain = chains.pop()) {
     for (let child = chain.first; child !== undefined; child = child.next) {
@@ -277,10 +283,10 @@ function recordAll(children: Chain<Child>): void {
   }
 }
 
-/** An actor that was not given the time to stop, or did not take it, was killed. */
+/** Returns `killed` if the actor was given no time to stop or exceeded it, and `reason` otherwise. */
 export const endOf = (cell: Cell, reason: StopReason): StopReason => (cell.ctx?.killed ? KILLED : reason);
 
-/** Idle, and with no children, timers, links, monitors, streams or hooks to its end. */
+/** Whether the actor is idle and has no children, timers, links, monitors, streams or `stopped` hook. */
 export function isPlain(cell: Cell): boolean {
   const isIdle = !cell.isBusy && (cell.flags & (Flag.Stopping | Flag.Failed | Flag.Blocked)) === 0;
   return cell.more === undefined && isIdle && cell.type.spec.hooks?.stopped === undefined;

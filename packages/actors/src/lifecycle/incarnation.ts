@@ -1,7 +1,6 @@
 /**
- * One life of an actor, from its start to its failure or stop: which message it handles, for whom, and what ends with it.
- *
- * A later incarnation of the same actor is another one: what an earlier one left running can do nothing in its name.
+ * An incarnation is one run of an actor, from a start to the next failure or stop. It tracks the current message and
+ * the resources to release when it ends. Work left running by an ended incarnation cannot act for the actor.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -14,19 +13,22 @@ import type { Held } from '../mailbox/held.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
 import { revoked } from '../send.ts';
 
-/** What an ended incarnation left running holds it: once it is dropped there is nothing of it any more. */
+/**
+ * The finalizer of an ended incarnation. Unawaited work keeps the incarnation alive, so once it is collected no such
+ * work remains.
+ */
 const leftBy = (kernel: Kernel): { drop(): void } => ({
   drop() {
     kernel.asyncHandlers--;
   },
 });
 
-/** An async handler that awaits. */
+/** An async handler that is suspended at an `await`. */
 export class Suspension implements Link<Suspension> {
   readonly cell: Cell;
   readonly kind: number;
   readonly payload: unknown;
-  /** Whether its segments run in the actor's own scope. */
+  /** Whether the handler runs in the actor's async scope, which is true of async functions. */
   readonly isCarried: boolean;
   previous: Suspension | undefined = undefined;
   next: Suspension | undefined = undefined;
@@ -39,26 +41,29 @@ export class Suspension implements Link<Suspension> {
   }
 }
 
-/** A handler awaits, or the actor's end. */
+/** A handler is suspended, or the actor is stopping. */
 const AT_WORK = Flag.Suspended | Flag.Stopping;
 
-/** A stream, to what its steps have left running. */
+/** A stream, as seen by work that its steps left running. */
 export interface Stepping extends Question {
-  /** Of its signal, while no step is under way. */
+  /** The controller of the stream's signal, for use between steps. */
   controllerBetweenSteps(): AbortController;
 }
 
-/** One call of an actor's code that may await: what it does after an await is known by it, and told from what earlier ones have left. */
+/**
+ * One call of a handler or hook that may await. It is the async scope's value, and distinguishes the call's
+ * continuations from work left by earlier calls.
+ */
 export class Run {
   readonly of: Incarnation;
-  /** Where it is a step of one. */
+  /** Set if the call is a step of a stream. */
   stream: Stepping | undefined = undefined;
 
   constructor(of: Incarnation) {
     this.of = of;
   }
 
-  /** It is what the actor is at. */
+  /** Whether the actor is currently waiting for this call. */
   get isAwaited(): boolean {
     return this.of.run === this && (this.of.cell.flags & AT_WORK) !== 0;
   }
@@ -66,34 +71,37 @@ export class Run {
 
 export class Incarnation {
   /** @internal */ readonly cell: Cell;
-  /** @internal The last call of its code that may await. */
+  /** @internal The most recent call that may await. */
   run: Run | undefined = undefined;
   /** @internal */ question: Question | undefined = undefined;
-  /** @internal This incarnation has ended, or did not stop in time: nothing that it does counts any more. */
+  /** @internal The incarnation has ended or did not stop in time, so its actions are ignored. */
   revoked = false;
-  /** @internal It was revoked because it did not stop in time. */
+  /** @internal The incarnation was killed, or revoked because it did not stop in time. */
   killed = false;
-  /** @internal It has sent something after that. */
+  /** @internal The incarnation has tried to send after it was revoked. */
   hasSentLate = false;
-  /** @internal What keeps the memory of the message being handled. */
+  /** @internal The `Held` of the current message, if any. */
   held: Held | undefined = undefined;
   /** @internal */
   suspended: Suspension | undefined = undefined;
-  /** @internal Its `stopped` hook has begun. */
+  /** @internal The `stopped` hook has started. */
   isCleaningUp = false;
-  /** @internal How often its handlers sleep, those that have ended included. */
+  /** @internal The number of pending `sleep` calls, including those of finished handlers. */
   sleeps = 0;
-  /** What they have begun that has not ended, and in which call; undefined: in none that is known by it. What a handler asks is known elsewhere. */
+  /** Pending operations other than asks, each with the call that started it, if known. */
   private begun: Map<object, Run | undefined> | undefined = undefined;
   /** @internal */ origin: Origin = undefined;
-  /** Of the signal of the message being handled, where it was used. */
+  /** Controls the signal of the current message. Created on first use. */
   private controller: AbortController | undefined = undefined;
-  /** The same where there is nothing to answer: what it is given to, as by `started`, may last as long as the incarnation. */
+  /**
+   * Controls the signal when no ask is being handled. Work that receives it, for example in `started`, may last as long
+   * as the incarnation.
+   */
   private lasting: AbortController | undefined = undefined;
   private hasCarried = false;
-  /** What ends with the incarnation. */
+  /** Callbacks to run when the incarnation ends. */
   private ends: Set<() => void> | undefined = undefined;
-  /** What its handlers wait for besides asks: ends when it is told to stop. */
+  /** Callbacks that abort waits other than asks when the actor is told to stop. */
   private waits: Map<(reason: Error) => void, Run | undefined> | undefined = undefined;
 
   /** @internal */
@@ -101,11 +109,11 @@ export class Incarnation {
     this.cell = cell;
   }
 
-  /** @internal The incarnation has ended. */
+  /** @internal Marks the incarnation as ended and releases its resources. */
   over(): void {
     this.revoked = true;
     if (this.hasCarried) {
-      // What it still sends is dropped, whether or not another actor awaits just then.
+      // Keep sends checking the async scope, so that late ones are dropped even when no other async handler is running.
       const { kernel } = this.cell;
       kernel.asyncHandlers++;
       kernel.host.dropped?.register(this, leftBy(kernel));
@@ -113,11 +121,11 @@ export class Incarnation {
     const { ends } = this;
     this.ends = undefined;
     if (ends !== undefined) for (const end of ends) end();
-    // An error costs more than the rest of the end.
+    // Create the error only if needed, because it costs more than the rest of this method.
     if (this.waits !== undefined && this.waits.size > 0) this.endWaits(revoked());
   }
 
-  /** @internal Calls back when the incarnation has ended. @returns a function that takes it back */
+  /** @internal Calls `end` when the incarnation ends. @returns a function that unregisters it */
   whenOver(end: () => void): () => void {
     if (this.revoked) {
       end();
@@ -129,7 +137,10 @@ export class Incarnation {
     return () => ends.delete(end);
   }
 
-  /** @internal Calls back when the incarnation is told to stop while a handler runs, or has ended. @returns a function that takes it back */
+  /**
+   * @internal Calls `end` when the actor is told to stop during a handler, or the incarnation ends. @returns a function
+   * that unregisters it
+   */
   whenStopping(end: (reason: Error) => void): () => void {
     if (this.revoked) {
       end(revoked());
@@ -144,9 +155,9 @@ export class Incarnation {
     };
   }
 
-  /** @internal The same, and also when nobody waits any more for what the message being handled is to answer. */
+  /** @internal Like `whenStopping`, but also calls `end` when the current ask is cancelled or times out. */
   whenUnwanted(end: (reason: Error) => void): () => void {
-    // What is begun after a stop, to clean up, has the time to shut down.
+    // Cleanup work started after a stop request may use the shutdown time.
     if (this.answering === undefined || (this.cell.flags & Flag.Stopping) !== 0) return this.whenStopping(end);
     const { signal } = this;
     if (signal.aborted) {
@@ -163,8 +174,8 @@ export class Incarnation {
   }
 
   /**
-   * Calls back when a sleep is to end early. A handler that is told to stop does not sleep on: one that tries again and again, with
-   * a pause between, would take all the time that there is. Its `stopped` hook is there to clean up, and may.
+   * Calls `end` when a sleep must end early. A handler cannot sleep after it is told to stop, or a retry loop would use
+   * up the whole shutdown time. The `stopped` hook can.
    */
   protected whenNoLongerAsleep(end: (reason: unknown) => void): () => void {
     if (this.isCleaningUp) return this.whenStopping(end);
@@ -175,24 +186,30 @@ export class Incarnation {
     return () => signal.removeEventListener('abort', onAbort);
   }
 
-  /** What the handler under way is to answer: one that awaited nothing leaves its question behind, answered. */
+  /**
+   * The ask that the current handler is working on. `question` may still hold the answered ask of a synchronous
+   * handler.
+   */
   private get answering(): Question | undefined {
     return this.cell.isBusy ? this.question : undefined;
   }
 
-  /** @internal Something is open that its handlers have begun, besides asks. */
+  /** @internal Whether any operation other than an ask is pending. */
   get isWaiting(): boolean {
     return (this.begun?.size ?? 0) + (this.waits?.size ?? 0) > 0;
   }
 
-  /** @internal The same, begun by others than the handler that awaits. Of what calls that are no async functions have begun it knows too little. */
+  /**
+   * @internal Whether a call other than the suspended handler left an operation or ask pending. Reliable only for async
+   * functions.
+   */
   get hasLeftOpen(): boolean {
     const isLeft = (by: Run | undefined): boolean => by !== this.run;
     if (this.begun?.values().some(isLeft) || this.waits?.values().some(isLeft)) return true;
     return this.cell.kernel.probes.openAsks(this.cell).some((ask) => ask.isLeft);
   }
 
-  /** Until `ended` is told of it, it waits. */
+  /** Records a pending operation until `ended` is called for it. */
   protected began(what: object): void {
     this.begun ??= new Map();
     this.begun.set(what, this.cell.kernel.current.run());
@@ -203,7 +220,7 @@ export class Incarnation {
     this.begun?.delete(what);
   }
 
-  /** @internal What it has begun: until that has ended it waits, whether or not a handler does. */
+  /** @internal Tracks a promise as a pending operation, whether or not a handler awaits it. */
   async waitFor<T>(begun: Promise<T>): Promise<T> {
     this.began(begun);
     try {
@@ -220,7 +237,10 @@ export class Incarnation {
     return this.cell.kernel.current.refuse(error, this);
   }
 
-  /** @internal The same for what may never come: rejects where nobody wants it any more. */
+  /**
+   * @internal Like `waitFor`, for a promise that may never settle. Rejects if the handler is cancelled or the actor
+   * stops.
+   */
   waitWhileWanted<T>(begun: Promise<T>): Promise<T> {
     const wait = new Promise<T>((resolve, reject) => {
       const takeBack = this.whenUnwanted(reject);
@@ -229,7 +249,10 @@ export class Incarnation {
     return this.waitFor(wait);
   }
 
-  /** @internal Resolves with the work, or once the incarnation is told to stop: the work may wait for its end. */
+  /**
+   * @internal Resolves with `work`, or when the actor is told to stop, because `work` may be waiting for this actor to
+   * stop.
+   */
   unlessStopping(work: Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       const takeBack = this.whenStopping(() => resolve());
@@ -243,9 +266,10 @@ export class Incarnation {
     for (const end of waits?.keys() ?? []) end(reason);
   }
 
-  /** @internal A message begins. */
+  /** @internal Called before each message's handler. */
   begin(origin: Origin, question: Question | undefined): void {
-    // A question is its own origin, and each young object that this old one holds costs the collector's bookkeeping.
+    // An ask is its own origin. Store it only once, because each store of a young object triggers the GC's write
+    // barrier.
     if (question === undefined) {
       this.origin = origin;
       this.question = undefined;
@@ -256,13 +280,15 @@ export class Incarnation {
     if (this.controller !== undefined) this.controller = undefined;
   }
 
-  /** @internal A step of a stream begins. Its signal is that of the steps before, if they used one. */
+  /** @internal Called before each step of a stream. The steps share one signal. */
   beginStep(stream: Question, controller: AbortController | undefined): void {
     this.question = stream;
     this.controller = controller;
   }
 
-  /** @internal As `carry`, for a step of a stream. @returns what its actor waits for: the step, and then `ended` or `failed` */
+  /**
+   * @internal Like `carry`, for a step of a stream. @returns a promise that settles after `ended` or `failed` has run
+   */
   carryStep<R>(
     stream: Stepping,
     body: () => Promise<R>,
@@ -275,46 +301,47 @@ export class Incarnation {
     return step;
   }
 
-  /** @internal A step has ended, or a stream was opened. @returns the signal's controller, for the next step */
+  /** @internal Called after a step, and when a stream opens. @returns the signal's controller, for the next step */
   endStep(): AbortController | undefined {
     this.question = undefined;
     return this.controller;
   }
 
-  /** @internal A message that was awaited has ended. */
+  /** @internal Called when an async handler has settled. */
   end(): void {
     this.origin = undefined;
     this.question = undefined;
   }
 
-  /** @internal Its handlers have ended, and so does it. */
+  /** @internal Called after the last handler has finished, before the `stopped` hook. */
   cleanUp(): void {
     this.end();
     this.run = undefined;
     this.isCleaningUp = true;
   }
 
-  /** @internal The message being handled is not needed again. */
+  /** @internal Releases the `Held` of the current message. */
   letGo(): void {
     if (this.held === undefined) return;
     this.held.end();
     this.held = undefined;
   }
 
-  /** @internal The answer that is being worked on is no longer waited for, and so is what it waits for itself. */
+  /** @internal Cancels the current handler and its nested asks, because the caller no longer needs the reply. */
   abort(reason: unknown): void {
     const { cell, question } = this;
-    // Who listens to the signal is called at once.
+    // Record first, because abort listeners run synchronously.
     cell.record();
-    // As that of a stop: a sleep that it ends may be in no scope that tells whose.
+    // An aborted sleep may reject outside any async scope, so record whose error this is.
     cell.kernel.current.blame(this, reason);
     this.abortSignal(this.controller, reason);
     if (question !== undefined) cell.kernel.probes.cancelBehind(cell, question);
   }
 
   /**
-   * @internal The actor is told to stop. What the handler under way waits for ends, so that it can: what it asks for from now on
-   * has the time to shut down. An error costs a stack, so none is made for nobody.
+   * @internal Called when the actor is told to stop. Aborts whatever the current handler waits for, so that it can
+   * finish. Asks that it makes afterwards may use the shutdown time. The error is created only if needed, since
+   * capturing a stack is expensive.
    */
   abortToStop(): void {
     const { cell, controller, lasting } = this;
@@ -325,45 +352,52 @@ export class Incarnation {
       cell.kernel.probes.cancelStopping(cell, this.question, reason);
       this.endWaits(reason);
     }
-    // Last: what its listeners ask for has the time to shut down, too.
+    // Abort the signal last, so that asks made by its listeners are not cancelled.
     this.abortSignal(controller, reason);
-    // A reason of its own: the other may go to who has asked, and is then known as that one's.
+    // Use a separate error. The first may be passed to the caller of the ask, and is then attributed to that caller.
     if (lasting?.signal.aborted === false) this.abortSignal(lasting, this.stopping());
   }
 
-  /** What is left running fails with it, where nobody awaits that: a sleep of a synchronous handler is in no scope that tells whose. */
+  /**
+   * Creates the abort reason and attributes it to this incarnation, since a sleep started by a synchronous handler has
+   * no async scope.
+   */
   private stopping(): Error {
     const reason = actorError('TROUPE_STOPPED', `${this.cell} is stopping.`);
     this.cell.kernel.current.blame(this, reason);
     return reason;
   }
 
-  /** @internal What listens to a signal of this incarnation does so in its name, whoever makes it abort. */
+  /** @internal Aborts a signal so that its listeners run on behalf of this incarnation. */
   abortSignal(controller: AbortController | undefined, reason: unknown): void {
     if (controller === undefined || controller.signal.aborted) return;
     this.cell.kernel.current.as(this.cell, () => this.carry(() => controller.abort(reason)));
   }
 
-  /** @internal Is this what a handler throws because the ask that it answers was cancelled, or has timed out? */
+  /** @internal Whether the handler threw `error` because its ask was cancelled or timed out. */
   endedBy(error: unknown): boolean {
     if (this.question === undefined) return false;
     const signal = this.controller?.signal;
     if (signal?.aborted && (error === signal.reason || (error as Error | undefined)?.cause === signal.reason))
       return true;
-    // A nested ask that ended only because the one being answered was cancelled, or because its deadline was due.
+    // A nested ask may have failed only because the current ask was cancelled or reached its deadline.
     if (!isTroupeError(error) || error.data['isInherited'] !== true) return false;
     return error.code === 'TROUPE_ASK_TIMEOUT'
       ? this.question.deadline !== 0
       : error.code === 'TROUPE_ASK_CANCELLED' && this.question.settled;
   }
 
-  /** @internal Runs an async handler so that what it does after an await is known to be its own. */
+  /**
+   * @internal Runs an async handler in an async scope, so that its code after an `await` is attributed to this
+   * incarnation.
+   */
   carry<R>(body: () => R): R {
     const { kernel } = this.cell;
     kernel.asyncHandlers++;
     kernel.hasCarried = true;
     this.hasCarried = true;
-    // What is called while a handler awaits, as who listens to its signal, is a part of that; and so are all that clean up at its end.
+    // Code called while a handler is suspended (such as an abort listener) or while the actor stops joins the current
+    // call.
     const run = this.run?.isAwaited ? this.run : new Run(this);
     this.run = run;
     let result: R;
@@ -385,30 +419,35 @@ export class Incarnation {
   }
 
   /**
-   * The time, by the system's clock (`createSystem({ clock })`), of an event of this node that happens now. Undefined in a system
-   * that has none.
+   * Records an event on this node's logical clock and returns its timestamp. Returns undefined unless the system was
+   * created with the `clock` option.
    */
   timestamp<Stamp = unknown>(): Stamp | undefined {
     return this.cell.kernel.causality?.timestamp() as Stamp | undefined;
   }
 
-  /** The time at which the message being handled was sent, by its sender's clock; undefined where nobody sent it, or no clock is on. */
+  /**
+   * Returns the logical timestamp at which the current message was sent, from the sender's clock. Returns undefined if
+   * the system has no clock, or if the current code was not triggered by a sent message.
+   */
   messageTimestamp<Stamp = unknown>(): Stamp | undefined {
     return this.cell.kernel.causality?.timestampOf(this.cell, this.question) as Stamp | undefined;
   }
 
   /**
-   * Aborts when the ask being answered is cancelled or times out, or the stream is read no longer, and when this actor is told to
-   * stop. What its listeners send is this actor's. That of an ask is for its answer: what is to last until the actor stops has the
-   * signal of a hook, or of a message that was told. So has what an async handler or hook has left running, whatever is handled
-   * meanwhile; what a step of a stream has left has that stream's, as long as it is open.
+   * A signal that aborts when the current work should stop: the ask is cancelled or times out, the stream's reader
+   * leaves, or the actor is told to stop. Messages sent by its listeners come from this actor.
+   *
+   * The signal obtained in an ask handler belongs to that ask. For work that should last until the actor stops, use the
+   * signal obtained in a hook or while handling a tell. Work that an async handler or hook left running also gets that
+   * long-lived signal. Work left running by a stream's step gets the stream's signal while the stream is open.
    */
   get signal(): AbortSignal {
     const { running, current } = this.cell.kernel;
     const { answering } = this;
     if (running === undefined && current.leftRunning()?.cell === this.cell) {
       const stream = current.run()?.stream;
-      // What an earlier step of the stream under way has left is a part of this one.
+      // Work left by an earlier step of the running stream shares the current step's signal.
       if (stream === undefined || stream !== answering) {
         const left =
           stream?.settled === false ? stream.controllerBetweenSteps() : (this.lasting ??= new AbortController());
@@ -419,17 +458,18 @@ export class Incarnation {
     return this.signalOf(this.controller, answering);
   }
 
-  /** Aborted where it is asked for too late. */
+  /** Returns the controller's signal, first aborting it if the ask has settled or the actor is stopping. */
   private signalOf(controller: AbortController, answering: Question | undefined): AbortSignal {
     if (answering?.settled) {
-      // Or else: 1. an ask of another node is late; 2. the handler breaks off; 3. its asker takes what it gives for the answer.
+      // Expire a late remote ask first. Otherwise the caller could take the aborted handler's partial result for a real
+      // reply.
       answering.fallDue?.();
       controller.abort(cancelled(this.cell));
     } else if (this.revoked || (this.cell.flags & Flag.Stopping) !== 0) controller.abort(this.stopping());
     return controller.signal;
   }
 
-  /** Begins what ends with the incarnation, or before. */
+  /** Starts a subscription that is cancelled when the incarnation ends, at the latest. */
   protected until(begin: () => () => void, options?: SubscriptionOptions): Subscription {
     let takeBack: (() => void) | undefined;
     const lasting = subscription(() => {
@@ -443,7 +483,7 @@ export class Incarnation {
     return lasting;
   }
 
-  /** @throws TROUPE_REVOKED where the incarnation is over: what a later one is must not be changed by an earlier one. */
+  /** The cell. @throws TROUPE_REVOKED if this incarnation has ended, so that it cannot affect its successor */
   protected get live(): Cell {
     if (this.revoked) throw revoked();
     return this.cell;
@@ -451,4 +491,4 @@ export class Incarnation {
 }
 
 const cancelled = (cell: Cell): Error =>
-  actorError('TROUPE_ASK_CANCELLED', `What ${cell} was answering is no longer waited for.`);
+  actorError('TROUPE_ASK_CANCELLED', `The ask that ${cell} was handling was cancelled or timed out.`);

@@ -1,4 +1,7 @@
-/** How actors start, fail, restart and stop. One incarnation after another in the same cell, so that refs and mailbox survive. */
+/**
+ * Starts, fails, restarts and stops actors. Successive incarnations reuse one cell, so refs and the mailbox survive a
+ * restart.
+ */
 
 import { type ActorType, Signal } from '../actor-type.ts';
 import { cellClass } from '../causal/stamped-cell.ts';
@@ -22,22 +25,22 @@ import { KILLED, NORMAL, SHUTDOWN, type StopReason } from './reason.ts';
 
 export interface StartSpec {
   readonly type: ActorType;
-  /** Checked and copied already. */
+  /** Already validated and copied. */
   readonly argument: unknown;
   readonly name: string | undefined;
   readonly mailbox: MailboxPolicy;
   readonly policy: ChildPolicy;
-  /** The id that it had before its node was restarted; 0: none. */
+  /** The actor's id before its node was restarted, or 0 for a new actor. */
   readonly id: number;
-  /** Why it is started again, where its node was restarted. */
+  /** The reason for the restart, if its node was restarted. */
   readonly reason: StopReason | undefined;
 }
 
-/** Characters of a failure that is told to who waits for the next start. */
+/** The most characters of a failure message that are kept for ask timeout errors. */
 const FAILURE_LENGTH_MAX = 500;
 
 export class Lifecycle {
-  /** Of each wait for an end that has its time, here or on another node: measures that anew. */
+  /** For each time-limited wait for a local or remote actor to stop, a function that recomputes its deadline. */
   readonly limits = new Set<() => void>();
   private readonly kernel: Kernel;
   private readonly ending: Ending;
@@ -49,25 +52,25 @@ export class Lifecycle {
     this.ending = new Ending(kernel, this.limits);
   }
 
-  /** All actors of this node are to have ended within that time, also those that are being stopped already. */
+  /** Requires all actors on this node to stop within `time`, including those that are already stopping. */
   endWithin(time: Milliseconds): void {
     const { kernel } = this;
     kernel.endsBy = Math.min(kernel.endsBy, kernel.timers.now() + time);
     for (const measure of this.limits) measure();
   }
 
-  /** That of a drain: nothing is waited for any more. */
+  /** Whether the deadline set by `endWithin` has passed. */
   get isTimeOver(): boolean {
     return this.kernel.timers.now() >= this.kernel.endsBy;
   }
 
-  /** Those whose supervisors, on other nodes, have not stopped them: these have ended, or hang, or were not waited for any longer. */
+  /** Stops the remaining actors that have a remote supervisor. The supervisor has exited, hung or run out of time. */
   async stopGuests(): Promise<void> {
     const guests = this.kernel.guests.toArray() as Cell[];
     await Promise.all(guests.toReversed().map((guest) => this.stop(guest)));
   }
 
-  /** Makes and starts an actor on this node. @throws TROUPE_INIT_FAILED */
+  /** Creates and starts an actor on this node. @throws TROUPE_INIT_FAILED */
   start(parent: Parent, spec: StartSpec): Cell {
     const { kernel } = this;
     const serial = spec.id === 0 ? this.nextSerial() : spec.id;
@@ -80,13 +83,14 @@ export class Lifecycle {
       spec.policy,
       serial,
     );
-    // One that is started again with its node: what it tells is from whom others know. It is found by that once it has started.
+    // An actor restarted with its node keeps its id, even for messages sent from `init`. Lookups find it only after it
+    // has started.
     cell.ref.id = spec.id;
     try {
       this.init(cell);
     } catch (error) {
       cell.flags |= Flag.Stopped;
-      // Whom it has told something may know it by that; an id of before is that of the next try.
+      // A message sent from `init` may have exported the ref. Keep a reused id for the next attempt.
       if (spec.id === 0) kernel.refs.forget(cell);
       throw error;
     }
@@ -99,12 +103,12 @@ export class Lifecycle {
     return cell;
   }
 
-  /** Numbers up to this one were given to actors of an earlier system. */
+  /** Skips the serial numbers that actors in a restored snapshot already use. */
   skipTo(serial: number): void {
     this.serial = Math.max(this.serial, serial);
   }
 
-  /** Its incarnation, made when it is first needed. */
+  /** Returns the actor's current incarnation, creating it on first use. */
   contextOf(cell: Cell): Context {
     return (cell.ctx ??= new Context(cell));
   }
@@ -117,9 +121,9 @@ export class Lifecycle {
     return ++this.serial;
   }
 
-  /** A handler, a hook or a supervisor's intensity has failed this actor. */
+  /** Fails an actor, for example because a handler or hook threw or its children exceeded the restart limit. */
   failed(cell: Cell, error: unknown, where: string): void {
-    // Already on its way out: it ends as it was told to.
+    // The actor is already ending, and keeps its original reason.
     if ((cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
     this.tellFailure(cell.ref, error, where);
     cell.extra.failure = plainError(error).message.slice(0, FAILURE_LENGTH_MAX);
@@ -134,39 +138,39 @@ export class Lifecycle {
   }
 
   /**
-   * What was thrown while the actor was served, and by none of its handlers: it fails for it, or where its end is what threw
-   * ends by force. Never throws: its node goes on.
+   * Handles an error that the runtime, rather than a handler, threw while running an actor. The actor fails, or is
+   * forcibly ended if it was already ending. Never throws, so the node keeps running.
    */
   broken(cell: Cell, error: unknown): void {
     try {
       if ((cell.flags & (Flag.Failed | Flag.Stopped)) === 0) return this.failed(cell, error, 'runtime');
     } catch {
-      // It could not even fail; the first error says more.
+      // Failing the actor also threw. The first error is the more useful one.
     }
     this.kernel.host.log.fatal(
       { actor: cell.toString(), err: error },
-      'an actor could not end in order, and was ended',
+      'an actor could not be stopped in order and was forcibly ended',
     );
     try {
       this.ending.finish(cell, { kind: 'error', error });
     } catch {
-      // It is marked as stopped first of all.
+      // `finish` has already marked the actor as stopped.
     }
   }
 
-  /** Stops for good, by order: no supervisor is asked. */
+  /** Stops an actor permanently, without consulting its supervisor. */
   stop(cell: Cell): Promise<void> {
     return new Promise((resolve) => this.discard(cell, SHUTDOWN, resolve));
   }
 
-  /** The actor ends by its own wish, or with those that it is tied to: its supervisor says whether it is restarted. */
+  /** Ends an actor at its own request or because of a link. Its supervisor decides whether to restart it. */
   stopItself(cell: Cell, reason: StopReason): void {
     if ((cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
     if (cell.isBusy && reason === NORMAL) cell.flags |= Flag.Leaving;
     else this.endItself(cell, reason);
   }
 
-  /** The handler in which the actor stopped itself has ended. */
+  /** Called when a handler that called `ctx.stop()` has finished. */
   leave(cell: Cell): void {
     cell.flags &= ~Flag.Leaving;
     if ((cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
@@ -179,7 +183,7 @@ export class Lifecycle {
   halt(cell: Cell, reason: StopReason, done: () => void): void {
     if ((cell.flags & Flag.Stopped) !== 0) return done();
     if ((cell.flags & Flag.Failed) !== 0) {
-      // Ended by itself, or still ending: in either case nothing of it runs any more once its children are gone.
+      // The incarnation has already ended or is ending. Wait until it is done.
       if (cell.more?.ending === undefined) return done();
       cell.more.ending.push(done);
       return;
@@ -199,7 +203,7 @@ export class Lifecycle {
     more.isDiscarded = true;
     (more.ends ??= new Set()).add(done);
     const finish = (): void => this.ending.finish(cell, endOf(cell, reason));
-    // First of all who wait for this end: others would start the next incarnation.
+    // Run before the other callbacks, which might start the next incarnation.
     if (more.ending !== undefined) more.ending.unshift(finish);
     else this.halt(cell, reason, finish);
   }
@@ -213,13 +217,14 @@ export class Lifecycle {
     if (cell.more !== undefined) {
       cell.more.behaviour = undefined;
       cell.more.failure = undefined;
-      // A supervisor that starts again counts restarts from none, as a new one does.
+      // A restarted supervisor starts with a restart count of zero.
       cell.more.supervisor = undefined;
     }
     cell.ctx = undefined;
     kernel.probes.forget(cell);
     try {
-      // It may have failed in the scope of what it had left running: all that `init` set going would be dropped as that one's.
+      // Leave the async scope. It may belong to the failed incarnation, and work started by `init` would then be
+      // dropped.
       kernel.host.scope.outside(() => this.init(cell));
     } catch (error) {
       return done({ error });
@@ -233,7 +238,7 @@ export class Lifecycle {
     done();
   }
 
-  /** In its own name: a mailbox that is full pauses it, whoever starts it, and is no reason to fail. */
+  /** Runs `init` on behalf of the actor, so that sending to a full mailbox pauses the actor instead of throwing. */
   private init(cell: Cell): void {
     const { kernel } = this;
     const init = cell.type.spec.init as (argument: unknown) => unknown;
@@ -245,24 +250,24 @@ export class Lifecycle {
       cell.ctx?.over();
       throw actorError(
         'TROUPE_INIT_FAILED',
-        `Expected init of ${cell.type.name} to return a state, got an error: ${plainError(error).message}`,
+        `The init of ${cell.type.name} threw: ${plainError(error).message}`,
         { definition: cell.type.key },
         error,
       );
     }
   }
 
-  /** @param reason why the incarnation before has ended, if there was one */
+  /** Queues the `restarted` and `started` hooks. @param reason why the previous incarnation ended, if there was one */
   private announceStart(cell: Cell, reason: StopReason | undefined): void {
     const { hooks } = cell.type.spec;
     if (reason !== undefined && hooks?.restarted !== undefined) cell.signal(Signal.Restarted, reason);
     if (hooks?.started !== undefined) cell.signal(Signal.Started, undefined);
   }
 
-  /** An incarnation ends with nobody's order: what follows is for its supervisor to say. */
+  /** Ends an incarnation that was not told to stop, and lets its supervisor decide what happens next. */
   private endItself(cell: Cell, reason: StopReason): void {
     this.ending.end(cell, reason, () => {
-      // By order, meanwhile.
+      // The actor was stopped permanently in the meantime.
       if ((cell.flags & Flag.Stopped) !== 0) return;
       const { parent } = cell;
       if (parent === undefined) return this.kernel.root.ended(reason);
@@ -276,13 +281,15 @@ export class Lifecycle {
 /** @throws TROUPE_DEFINITION_INVALID */
 function refusePromise(cell: Cell, state: unknown): void {
   if (typeof (state as PromiseLike<unknown> | undefined)?.then !== 'function') return;
-  // Nobody waits for it: its failure must not end the node.
+  // Nothing awaits this promise, and its rejection must not crash the node.
   (state as PromiseLike<unknown>).then(undefined, () => {});
   throw actorError(
     'TROUPE_DEFINITION_INVALID',
-    `Expected init of ${cell.type.key} to be synchronous, got a promise. Do what must be awaited in hooks.started.`,
+    `The init of ${cell.type.key} returned a promise, but must be synchronous. Do asynchronous work in hooks.started.`,
   );
 }
 
-/** By order only: one that ends with those that it is linked to, or shuts down by itself, does so in order. */
+/**
+ * Applies only when the actor is told to stop. An actor that stops itself, or stops because of a link, still cleans up.
+ */
 const isKilled = ({ policy }: Cell): boolean => policy.shutdown === 'kill';

@@ -1,22 +1,26 @@
-/** The options of a spawn. */
+/** The options of `spawn` and their validation. */
 
 import type { MailboxOptions } from '../mailbox/mailbox-policy.ts';
 import { mustHaveOnly, optionInvalid } from '../option.ts';
 import type { ChildOptions } from '../supervision/policy.ts';
 
-/** Where and how an actor is started. */
+/** Options of `spawn`: where the actor runs, how it is found, and how it is supervised. */
 export interface SpawnOptions extends ChildOptions {
   /**
-   * The name of a node. Default: on a worker node, that one; on the program's thread, the next of the worker nodes in turn, and
-   * that thread itself where there is none.
+   * The name of the node to run on. By default, a spawn on a worker node stays on that node. A spawn on the main node
+   * uses the worker nodes in round-robin order, or the main node if there are none.
    */
   readonly node?: string;
-  /** Unique in the system; `whereis` finds the actor by it. */
+  /** A name that is unique in the system, for `whereis`. */
   readonly name?: string;
+  /** Overrides the mailbox options of the definition. */
   readonly mailbox?: MailboxOptions;
   /**
-   * Others find the actor by its definition (true), or by this key, until it stops. From one worker node to another the offer
-   * may be known a moment after `spawn` has resolved: `watch` tells when, and a router's `ready`.
+   * Registers the actor with the receptionist until it stops, under its definition (`true`) or under a key. See
+   * `ctx.offer`.
+   *
+   * If one worker node spawns on another, the registration may become visible shortly after `spawn` resolves. Use
+   * `watch` or a router's `ready()` to wait for it.
    */
   readonly offer?: true | string;
 }
@@ -36,11 +40,14 @@ const KNOWN = Object.keys(NAMES);
 /** @throws TROUPE_OPTION_INVALID */
 export function checkSpawnOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)
-    throw optionInvalid('what follows the argument of a spawn', 'an object of options, such as { name }', options);
+    throw optionInvalid('the options argument of spawn', 'an object of options, such as { name }', options);
   mustHaveOnly('spawn', options, KNOWN);
 }
 
-/** What follows the definition in a spawn: the argument of `init`, then the options. Where `init` takes none, undefined stands in its place. */
+/**
+ * The arguments of `spawn` after the definition: the argument of `init` (undefined if it takes none), and then the
+ * options.
+ */
 export type SpawnArguments<A extends readonly unknown[]> = A extends readonly []
   ? [argument?: undefined, options?: SpawnOptions]
   : A extends readonly [unknown]

@@ -1,4 +1,6 @@
-/** Where a new actor comes from: what was asked for is checked, its place and name are found, and its supervisor's turn waited for. */
+/**
+ * Implements `spawn`: validates the options, chooses the node, claims the name, and waits for the supervisor's turn.
+ */
 
 import { ActorType } from '../actor-type.ts';
 import { type Cell, Flag } from '../cell.ts';
@@ -59,7 +61,7 @@ export class Spawning {
     }
   }
 
-  /** Once it has its name, if it wants one, and its supervisor has done what is under way. */
+  /** Starts the actor after its name is claimed and its supervisor has finished any restart in progress. */
   private async startLater(
     parent: Cell,
     ctx: Context | undefined,
@@ -90,41 +92,35 @@ export class Spawning {
 
   private mustAccept(parent: Cell, policy: ChildPolicy): void {
     if (policy.significant && this.kernel.supervisorOf(parent).state.policy.autoShutdown === 'never') {
-      throw optionInvalid(
-        'significant',
-        `false under ${parent}, whose supervision.autoShutdown is never: its end would mean nothing`,
-        true,
-      );
+      throw optionInvalid('significant', `false, because the supervision.autoShutdown of ${parent} is 'never'`, true);
     }
     if ((parent.flags & (Flag.Stopping | Flag.Stopped)) !== 0) {
-      throw actorError(
-        'TROUPE_STOPPED',
-        `Expected a running parent for a new actor, got ${parent}, which is stopping.`,
-        { parent: parent.toString() },
-      );
+      throw actorError('TROUPE_STOPPED', `Cannot spawn a child of ${parent}, which is stopping.`, {
+        parent: parent.toString(),
+      });
     }
   }
 }
 
-/** The program's own starts have nobody who is suspended by them. */
+/** Tracks the spawn as a pending operation of the parent, unless the parent is the root. */
 const waited = <T>(parent: Cell, start: Promise<T>): Promise<T> =>
   parent.parent === undefined || parent.ctx === undefined ? start : parent.ctx.waitFor(start);
 
 /**
- * The incarnation whose context it is, that of a spawn under way: a child of one is not left to the next, which knows nothing
- * of it.
+ * Checks that the incarnation that called `spawn` is still running. The next incarnation must not inherit a child that
+ * it knows nothing about.
  *
  * @throws TROUPE_STOPPED
  */
 export function mustStillRun(parent: Cell, ctx: Context | undefined): void {
   if (ctx?.revoked !== true && (parent.flags & (Flag.Stopping | Flag.Stopped)) === 0) return;
-  // The root's children are the program's.
+  // The root's children are the actors that the application spawned.
   const isOfProgram = parent.parent === undefined;
   throw actorError(
     'TROUPE_STOPPED',
     isOfProgram
-      ? 'Expected the system to run until an actor had started, got its end. spawn returns a promise of a ref: await it.'
-      : `Expected ${parent} to run until its child had started, got the end of the incarnation that spawned it. Await what a handler spawns.`,
+      ? 'The system stopped before the actor had started. Await the promise that spawn returns.'
+      : `${parent} failed or stopped before its child had started. Await ctx.spawn() in the handler that calls it.`,
     { parent: parent.toString() },
   );
 }

@@ -1,7 +1,6 @@
 /**
- * What becomes of a message that finds a mailbox full, or its actor gone: the slow path of every delivery.
- *
- * Nothing is lost in silence: it is taken, thrown back at its sender, or written to the dead letters with a reason.
+ * The slow path of delivery, for a full mailbox or a stopped actor. No message is dropped silently: it is queued,
+ * rejected with an error, or recorded as a dead letter.
  */
 
 import type { Question } from '../ask/question.ts';
@@ -17,27 +16,27 @@ import { LastByKey } from './last-by-key.ts';
 import type { OverflowRule } from './mailbox-policy.ts';
 import { Taken } from './message-queue.ts';
 
-/** An actor goes on when the mailbox that it waits for is down to this part of its capacity. */
+/** Paused senders resume when the mailbox has drained to this fraction of its capacity. */
 const ROOM = 0.5;
-/** Rules by which a message that waits may be dropped. */
+/** The rules that allow a queued message to be evicted. */
 const DROPPED: ReadonlySet<OverflowRule> = new Set(['drop-newest', 'drop-oldest', 'coalesce']);
 
 export class Admission {
   private readonly kernel: Kernel;
   /**
-   * How full mailboxes are once all have sent who awaited room and were told of some, until the event loop goes on: they have by
-   * then.
+   * The expected depth of each mailbox once the callers that `room()` just resumed have sent. Reset on the next turn of
+   * the event loop, by which time they have.
    */
   private promised = new Map<Cell, number>();
   private waits = 0;
-  /** By node and number: what ends a wait of another node. */
+  /** Functions that cancel the `room()` calls of other nodes, by node and wait number. */
   private readonly awaited = new Map<string, () => void>();
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
   }
 
-  /** @throws TROUPE_MAILBOX_FULL at a local sender, by rule */
+  /** Applies the kind's overflow rule. @throws TROUPE_MAILBOX_FULL to a local sender, depending on the rule */
   admit(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
     if ((cell.flags & Flag.Stopped) !== 0) return this.refuse(cell, kind, payload, origin, 'stopped');
     if (cell.marks !== 0 && (cell.isFull || !this.kernel.snapshots.comesLater(cell))) cell.record();
@@ -61,7 +60,7 @@ export class Admission {
     }
   }
 
-  /** Tells whoever waits for room in this mailbox, if there is some. */
+  /** Resumes the senders that wait for this mailbox, if it has drained enough. */
   release(cell: Cell): void {
     const more = cell.more;
     if (more === undefined || ((cell.flags & Flag.Stopped) === 0 && cell.load > cell.mailbox.capacity * ROOM)) return;
@@ -75,7 +74,7 @@ export class Admission {
     this.tellRoom(cell);
   }
 
-  /** Tells those who await room, the first of them first, while there is some. */
+  /** Resolves pending `room()` calls, oldest first, while there is free capacity. */
   private tellRoom(cell: Cell): void {
     const room = cell.more?.room;
     for (const resume of room ?? []) {
@@ -85,7 +84,9 @@ export class Admission {
     }
   }
 
-  /** Resolves when the actor's mailbox, and the way there, have room. Once `over` has resolved, nobody waits for that any more. */
+  /**
+   * Resolves when the actor's mailbox and the lane to its node have free capacity. Resolving `over` cancels the wait.
+   */
   async room(ref: ActorRef, over?: Promise<void>): Promise<void> {
     if (this.kernel.nodes.isClosed) throw systemStopped();
     if (ref.cell !== undefined) return await this.roomHere(ref.cell, over);
@@ -94,7 +95,7 @@ export class Admission {
       await new Promise<void>((resolve) => transport.onRoom(ref.nodeIndex, resolve));
     const wait = ++this.waits;
     let isWaiting = true;
-    // Else it would be one of this node's open requests until there is room, and these have a bound.
+    // Cancel the remote wait, or it would count against this node's limit of pending requests.
     void over?.then(() => {
       if (isWaiting && this.kernel.isUp(ref.nodeIndex))
         this.kernel.departures.control(ref.nodeIndex, { op: 'room-over', wait });
@@ -104,7 +105,7 @@ export class Admission {
     });
   }
 
-  /** The same for another node, until that says that nobody waits there any more. */
+  /** Handles a `room()` call from another node, until that node cancels it. */
   async roomFor(node: number, id: number, wait: number): Promise<void> {
     const key = `${node}/${wait}`;
     const { promise: over, resolve } = Promise.withResolvers<void>();
@@ -115,7 +116,7 @@ export class Admission {
       if (cell !== undefined) await this.roomHere(cell, over);
     };
     await Promise.race([room(), over]);
-    // Its next life numbers its waits anew.
+    // A restarted node reuses wait numbers, so the entry may belong to a newer wait.
     if (this.awaited.get(key) === resolve) this.awaited.delete(key);
   }
 
@@ -132,7 +133,9 @@ export class Admission {
     });
   }
 
-  /** One for each who asks: were all told of the same, most would find the mailbox full. */
+  /**
+   * Reserves one free slot for a caller of `room()`. Without reservations, all callers would compete for the same slot.
+   */
   private hasPlace(cell: Cell): boolean {
     if ((cell.flags & Flag.Stopped) !== 0) return true;
     const depth = Math.max(cell.load, this.promised.get(cell) ?? 0);
@@ -148,14 +151,14 @@ export class Admission {
     for (const cell of promised.keys()) this.tellRoom(cell);
   };
 
-  /** Pauses a sender until the way to another node has room. */
+  /** Pauses a sender until the lane to another node has free capacity. */
   blockOnNode(sender: Cell, node: number): void {
     if ((sender.flags & Flag.Blocked) !== 0 || this.isSpared(sender)) return;
     sender.extra.blockedOnNode = node;
     this.pause(sender, (resume) => this.kernel.host.transport.onRoom(node, resume));
   }
 
-  /** Pauses a sender until there is room for what it sends. */
+  /** Pauses a sender until `onRoom` calls back. */
   pause(sender: Cell, onRoom: (resume: () => void) => void): void {
     if ((sender.flags & Flag.Blocked) !== 0) return;
     this.setBlocked(sender);
@@ -163,11 +166,11 @@ export class Admission {
   }
 
   /**
-   * Lets a sender go on, over the bound that it waits for: else nobody in a ring of actors that wait ever would. What waits
-   * in its mailbox now is handled without another pause, since somebody in the ring may wait for the last of it.
+   * Breaks a backpressure deadlock by letting a sender exceed the capacity that it waits for. It handles its currently
+   * queued messages without another pause, because an actor in the cycle may be waiting for the last of them.
    */
   letGo(sender: Cell): void {
-    const hasAwaited = this.kernel.probes.goOnWithoutRoom(sender);
+    const hasAwaited = this.kernel.probes.releaseRoomWaits(sender);
     const isPaused = (sender.flags & Flag.Blocked) !== 0;
     if (hasAwaited || isPaused) (this.kernel.stats[Stat.BlockCyclesBroken] as number)++;
     if (!isPaused) return;
@@ -211,7 +214,7 @@ export class Admission {
     cell.enqueue(kind, payload, origin);
     if (sender === undefined || sender === cell || (sender.flags & (Flag.Blocked | Flag.Stopped)) !== 0) return;
     if (waitsFor(cell, sender)) {
-      // A→B→A, both full: if both waited, neither would ever take a message. One goes on, over its bound.
+      // The receiver is already waiting for this sender. Pausing both would deadlock, so the sender continues.
       (this.kernel.stats[Stat.BlockCyclesBroken] as number)++;
       return;
     }
@@ -221,7 +224,7 @@ export class Admission {
     this.setBlocked(sender);
   }
 
-  /** A key that can't be had is none: neither who sends nor who receives fails for it. */
+  /** Tries to replace a queued message. If the `key` function throws, that is logged and neither actor fails. */
   private coalesce(cell: Cell, kind: number, payload: unknown, origin: Origin): boolean {
     try {
       return this.replaceSame(cell, kind, payload, origin);
@@ -229,7 +232,7 @@ export class Admission {
       const handler = cell.type.handlerName(kind & KIND_MASK);
       this.kernel.host.log.error(
         { actor: cell.toString(), in: `mailbox.kinds.${handler}.key`, err: error },
-        'a key threw',
+        'the key function of a mailbox threw',
       );
       return false;
     }
@@ -246,13 +249,16 @@ export class Admission {
     const replaced = [queue.kindAt(at), queue.payloadAt(at), queue.originAt(at)] as const;
     queue.replaceAt(at, kind, payload, origin);
     this.refuse(cell, ...replaced, 'coalesced');
-    // The one replaced counts as begun and ended; the one that replaces it, as enqueued.
+    // Count the replaced message as begun and ended, and the new one as enqueued.
     cell.passOver(kind);
     (this.kernel.stats[Stat.Enqueued] as number)++;
     return true;
   }
 
-  /** The oldest of the kind goes, or else the oldest of those whose own rule lets them; where all must stay, the new one. */
+  /**
+   * Evicts the oldest message of the same kind, or else the oldest whose rule allows it. If there is none, drops the
+   * new message.
+   */
   private replaceOldest(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
     if (!this.evict(cell, kind)) return this.refuse(cell, kind, payload, origin, 'overflow');
     cell.enqueue(kind, payload, origin);
@@ -265,19 +271,22 @@ export class Admission {
       return -1;
     };
     let index = find((waiting) => waiting === (kind & KIND_MASK));
-    // Steps of streams have no rule: they are no messages of users, and never go.
+    // Stream steps have no rule and are never evicted.
     if (index < 0) index = find((waiting) => DROPPED.has(cell.mailbox.rules[waiting] ?? 'block'));
     if (index < 0) return false;
     const evicted = new Taken();
     queue.removeAt(index, evicted);
     cell.depth--;
     cell.passOver(evicted.kind);
-    // It was one of those that filled the mailbox.
+    // Report the depth from before the eviction.
     this.refuse(cell, evicted.kind, evicted.payload, evicted.origin, 'overflow', cell.load + 1);
     return true;
   }
 
-  /** A message that will not be handled: an ask is told, a tell goes to the dead letters if anybody wants it still. */
+  /**
+   * Disposes of a message that will not be handled. An ask rejects. A tell becomes a dead letter, unless its timer was
+   * cancelled.
+   */
   refuse(
     cell: Cell,
     kind: number,
@@ -304,7 +313,7 @@ export class Admission {
     const name = cell.type.interface.kinds[kind & KIND_MASK] ?? 'signal';
     return actorError(
       'TROUPE_MAILBOX_FULL',
-      `Expected room in the mailbox of ${cell.ref}, got ${depth} messages waiting (capacity ${cell.mailbox.capacity}) for '${name}'. Await ref.room() before the next, or give the kind another overflow rule.`,
+      `Cannot send '${name}' to ${cell.ref}: its mailbox is full, with ${depth} messages waiting (capacity ${cell.mailbox.capacity}). Await ref.room() before sending again, or choose another overflow rule for this kind.`,
       { target: cell.ref.toString(), kind: name, payload, depth, capacity: cell.mailbox.capacity },
     );
   }
@@ -313,7 +322,7 @@ export class Admission {
 const isFromElsewhere = (kind: number, origin: Origin): boolean =>
   typeof origin === 'number' || ((kind & HELD) !== 0 && (origin as Held).isFromElsewhere);
 
-/** Does `cell` wait, by way of others, for room in `sender`? */
+/** Whether `cell` waits, directly or through other actors, for capacity in the mailbox of `sender`. */
 function waitsFor(cell: Cell, sender: Cell): boolean {
   for (let at: Cell | undefined = cell; at !== undefined; at = at.more?.blockedOn) {
     if (at === sender) return true;

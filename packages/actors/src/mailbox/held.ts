@@ -1,18 +1,22 @@
-/**
- * A message whose memory its host keeps until it is handled, so that it can outlive the node; one with a postmark; or one of a
- * timer, which may be taken back.
- *
- * It stands in the mailbox as the message's origin, marked in the kind: messages that are not held pay nothing for it.
- */
+/** Extra tracking for a queued message. */
 import type { Postmark } from '../causal/postmark.ts';
 import type { Cell } from '../cell.ts';
 
+/**
+ * Tracks a queued message that needs more than a sender. For use by hosts. There are three cases:
+ *
+ * - The host keeps the message's memory until it is handled, so that it can be redelivered if the node crashes.
+ * - The message has a logical timestamp.
+ * - The message comes from a timer, which may be cancelled.
+ *
+ * The object is queued as the message's origin, with the `HELD` flag in the kind, so other messages pay nothing.
+ */
 export abstract class Held {
-  /** Who sent it: an actor here, one elsewhere (as a packed address), or nobody that is an actor. */
+  /** The sender: a local actor, a remote actor (as a packed address), or undefined if it is not an actor. */
   readonly origin: Cell | number | undefined;
-  /** Nobody is here at whom its refusal could be thrown. */
+  /** Whether the message came from another node, so that there is no local sender to throw an overflow error to. */
   readonly isFromElsewhere: boolean;
-  /** Where the system has a clock, or records. */
+  /** The logical timestamp, if the system has a clock or tracing. */
   abstract postmark: Postmark | undefined;
 
   constructor(origin: Cell | number | undefined, isFromElsewhere = true) {
@@ -20,28 +24,31 @@ export abstract class Held {
     this.isFromElsewhere = isFromElsewhere;
   }
 
-  /** No handler is to begin. */
+  /** Whether the message was cancelled and must not be handled. */
   get isTakenBack(): boolean {
     return false;
   }
 
-  /** A handler begins. */
+  /** Called when the handler starts. */
   begin(): void {}
 
-  /** Its handler has ended, and put it aside: what ends the node until another begins is not to be blamed on it. */
+  /**
+   * Called when the handler has stashed the message. A crash of the node must not be blamed on it until it is handled
+   * again.
+   */
   putAside(): void {}
 
-  /** Its handler awaits something: what ends the node while another runs is not to be blamed on this one. */
+  /** Called when the handler suspends. A crash during another handler must not be blamed on this message. */
   wait(): void {}
 
-  /** Its memory is the oldest on the way from that node, and so keeps it full. */
+  /** Whether this is the oldest message in the lane from that node, and so keeps the lane full. */
   holdsUp(_node: number): boolean {
     return false;
   }
 
-  /** Takes no more room there: those behind it can come, though no handler has begun. */
+  /** Frees the message's space in the lane before it is handled, so that later messages can arrive. */
   giveWay(): void {}
 
-  /** Its handler has ended, or none will begin. May be called again. */
+  /** Called when the handler has finished or the message is dropped. It may be called more than once. */
   end(): void {}
 }

@@ -1,6 +1,6 @@
 /**
- * Where the last message of each key waits in a full mailbox, for the rule `coalesce`: a flood that finds it full would be looked for
- * in all of it, message by message, when there is least time for that.
+ * An index of the last queued message with each key, for the `coalesce` rule. Without it, every message sent to a full
+ * mailbox would need a linear search, just when the actor is overloaded.
  */
 
 import { HELD } from '../cell.ts';
@@ -8,12 +8,12 @@ import type { MessageQueue } from './message-queue.ts';
 
 type KeyOf = (payload: never) => unknown;
 
-/** For one kind of message. */
+/** The index for one message kind. */
 export class LastByKey {
   private readonly kind: number;
   private readonly keyOf: KeyOf;
   private readonly numbers = new Map<unknown, number>();
-  /** Those from this number on have not been looked at. */
+  /** The number of the first message that has not been indexed. */
   private next = 0;
 
   constructor(kind: number, keyOf: KeyOf = () => undefined) {
@@ -21,14 +21,16 @@ export class LastByKey {
     this.keyOf = keyOf;
   }
 
-  /** The index of the last message that waits with the key of this one, or -1. @throws what the definition's `key` throws */
+  /**
+   * Returns the position of the last queued message with the same key, or -1. @throws the error of the `key` function
+   */
   find(queue: MessageQueue, payload: unknown): number {
     const key = this.keyOf(payload as never);
     this.learn(queue);
     const { first, settled } = queue;
     const number = this.numbers.get(key) ?? -1;
     if (number >= Math.max(first, settled)) return number - first;
-    // Few were ever moved.
+    // Search the messages that may have been moved. There are usually few.
     for (let at = Math.min(settled - first, queue.size) - 1; at >= 0; at--)
       if (this.isOfKind(queue, at) && Object.is(this.keyOf(queue.payloadAt(at) as never), key)) return at;
     return -1;
@@ -36,13 +38,13 @@ export class LastByKey {
 
   private learn(queue: MessageQueue): void {
     const { first, settled, size } = queue;
-    // Most of them have left.
+    // Rebuild the index when most of its entries are stale.
     if (this.numbers.size > 2 * size) {
       this.numbers.clear();
       this.next = 0;
     }
     for (let number = Math.max(this.next, first, settled); number < first + size; number++) {
-      // First, so that one whose key throws is passed over the next time.
+      // Advance first, so that a message whose key function throws is skipped next time.
       this.next = number + 1;
       if (this.isOfKind(queue, number - first))
         this.numbers.set(this.keyOf(queue.payloadAt(number - first) as never), number);

@@ -1,39 +1,59 @@
 /**
- * Bounded mailboxes: their capacity, and what becomes of a message that finds one full. Each kind may have its own rule.
- *
- * Control messages (stop, exit, down, replies) have a lane of their own, and no full mailbox holds them up.
+ * Mailbox options: the capacity, and an overflow rule for each message kind. Stop requests, `exit` and `down` signals
+ * and replies bypass the mailbox, so a full mailbox does not delay them.
  */
 
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 
 /**
- * - `block`: the message is taken, and the sending actor takes no next message until there is room.
- * - `drop-newest`: the arriving message goes to the dead letters. - `drop-oldest`: the oldest of its kind does,
- *   or else the oldest whose own rule lets it be dropped; with none, the arriving one.
- * - `fail`: `tell` throws TROUPE_MAILBOX_FULL at a local sender; a remote one's message goes to the dead letters.
- * - `coalesce`: it takes the place, in the queue, of a waiting message of the same kind and key; with none, as `drop-oldest`.
+ * What happens when a message is sent to a full mailbox.
  *
- * An ask is never dropped in silence: it rejects with TROUPE_MAILBOX_FULL.
+ * - `block`: the message is queued, and the sending actor is paused after its current handler until the mailbox drains.
+ * Outside an actor, `tell` throws TROUPE_MAILBOX_FULL.
+ * - `drop-newest`: the new message becomes a dead letter.
+ * - `drop-oldest`: the oldest queued message of the same kind becomes a dead letter. If there is none, the oldest
+ * message whose own rule allows dropping does, or else the new message.
+ * - `fail`: `tell` throws TROUPE_MAILBOX_FULL to a sender on the same node. A message from another node becomes a dead
+ * letter.
+ * - `coalesce`: the new message replaces the last queued message with the same kind and key, at the same position. If
+ * there is none, `drop-oldest` applies.
+ *
+ * An ask is never dropped silently: it rejects with TROUPE_MAILBOX_FULL.
  */
 export type OverflowRule = 'block' | 'drop-newest' | 'drop-oldest' | 'fail' | 'coalesce';
 
+/** Mailbox options for one message kind. */
 export interface KindOptions {
+  /** The overflow rule. Defaults to `coalesce` if `key` is set, and otherwise to the mailbox's rule. */
   readonly overflow?: OverflowRule;
-  /** For `coalesce`: which messages stand in for one another. Default: all of the kind. Must not throw. */
+  /**
+   * For `coalesce`: returns a key from the payload. Messages with equal keys replace each other. By default, all
+   * messages of the kind have the same key. It must not throw.
+   */
   readonly key?: (payload: never) => unknown;
 }
 
+/** The capacity and overflow rules of a mailbox. */
 export interface MailboxOptions<Kind extends string = string> {
-  /** Messages. Default 16,384. */
+  /**
+   * The number of queued messages at which the overflow rules apply.
+   *
+   * @default 16384
+   */
   readonly capacity?: number;
-  /** The rule of kinds that name none. Default `block`. */
+  /**
+   * The overflow rule for kinds that do not have their own.
+   *
+   * @default 'block'
+   */
   readonly overflow?: OverflowRule;
+  /** Options for individual message kinds. */
   readonly kinds?: { readonly [K in Kind]?: KindOptions };
 }
 
 const MAILBOX_DEFAULTS = { capacity: 16_384, overflow: 'block' } as const satisfies MailboxOptions;
 
-/** A mailbox's rules, with one entry a kind, in the order of the definition's kinds. */
+/** Resolved mailbox options. The arrays are indexed by message kind. */
 export interface MailboxPolicy {
   readonly capacity: number;
   readonly rules: readonly OverflowRule[];
@@ -73,7 +93,7 @@ export function mailboxPolicy(
         throw optionInvalid(`mailbox.kinds.${kind}.key`, 'a function of the payload', key);
       return rule;
     }),
-    // Who says `coalesce` at a spawn means by the definition's key.
+    // If `spawn` specifies `coalesce` without a key, use the definition's key.
     keys: kinds.map((kind) => perKind[kind]?.key ?? base?.kinds?.[kind]?.key),
   };
 }

@@ -1,12 +1,11 @@
 /**
- * A growing ring of messages, three slots each: kind, payload, origin. No object is made for a message.
- *
- * Its bound is the mailbox's capacity, which the cell keeps; a queue that drains after a flood gives its memory back.
+ * A growing ring buffer of messages. Each message takes three slots (kind, payload, origin), so no object is allocated
+ * for it. The cell enforces the capacity. A large ring shrinks when it becomes empty.
  */
 
 import type { Origin } from '../cell.ts';
 
-/** Where a message is put that is taken, or looked at. */
+/** A reusable holder for a message that is read from a queue. */
 export class Taken {
   kind = 0;
   payload: unknown = undefined;
@@ -15,21 +14,24 @@ export class Taken {
 
 const STRIDE = 3;
 const INITIAL = 8;
-/** Messages; a larger ring is let go when it runs empty. */
+/** A ring for more messages than this shrinks when it becomes empty. */
 const KEPT = 1_024;
-/** Messages; a ring of up to so many is never made anew. */
+/** A ring for up to this many messages is never replaced by `renew`. */
 const RENEWED = 64;
 
 export class MessageQueue {
   private slots: unknown[] = new Array(INITIAL * STRIDE);
   private mask = INITIAL - 1;
   private head = 0;
-  /** `first`, when the slots were made anew. */
+  /** The value of `first` when the ring was last replaced. */
   private renewedAt = 0;
   size = 0;
-  /** The number of the oldest message. Each that is pushed has the next, and keeps it while others leave. */
+  /** The sequence number of the oldest message. Each pushed message gets the next number. */
   first = 0;
-  /** Messages from this number on have kept theirs; those before it may have been moved, or put in front. */
+  /**
+   * Messages with this number or higher still have their original numbers. Earlier ones may have been moved or
+   * prepended.
+   */
   settled = 0;
 
   push(kind: number, payload: unknown, origin: Origin): void {
@@ -42,7 +44,7 @@ export class MessageQueue {
     this.size++;
   }
 
-  /** Takes the oldest message. Call only where `size > 0`. */
+  /** Removes the oldest message. The queue must not be empty. */
   shift(into: Taken): void {
     this.take(this.head * STRIDE, into);
     this.head = (this.head + 1) & this.mask;
@@ -51,8 +53,8 @@ export class MessageQueue {
   }
 
   /**
-   * For a ring that has run empty. The collector notes each young object that an old one holds, which takes longer than to make its
-   * slot anew: so a ring that many messages have passed through is replaced before it grows old.
+   * Replaces an empty, heavily used ring before it reaches the old generation. Storing young objects in an old array
+   * triggers the GC's write barrier, which costs more than allocating a new array.
    */
   private renew(): void {
     if (this.mask >= KEPT) this.mask = INITIAL - 1;
@@ -62,7 +64,7 @@ export class MessageQueue {
     this.head = 0;
   }
 
-  /** Takes the newest message, as `shift` the oldest. */
+  /** Removes the newest message. The queue must not be empty. */
   pop(into: Taken): void {
     this.take(((this.head + --this.size) & this.mask) * STRIDE, into);
   }
@@ -99,7 +101,7 @@ export class MessageQueue {
     return this.slots[((this.head + index) & this.mask) * STRIDE + 2] as Origin;
   }
 
-  /** All messages, oldest first; each stands in the same object. */
+  /** Yields all messages, oldest first, reusing one object. */
   *all(): Iterable<Taken> {
     const taken = new Taken();
     for (let index = 0; index < this.size; index++) {
@@ -118,7 +120,7 @@ export class MessageQueue {
     this.slots[at + 2] = origin;
   }
 
-  /** Takes a message out of the middle. Linear. */
+  /** Removes the message at `index`, in linear time. */
   removeAt(index: number, into: Taken): void {
     const { slots, mask } = this;
     this.settled = Math.max(this.settled, this.first + index + 1);

@@ -1,11 +1,11 @@
-/** About how many bytes a payload keeps in memory, for bounds: strings and buffers count, small things a little. */
+/** Estimates the memory that a payload retains, for size limits. Strings and buffers dominate the estimate. */
 
-/** Of a value that is not looked into. */
+/** The base size of every value, in bytes. */
 const SMALL = 16;
-/** Values looked at: of more, the size so far is told. */
+/** The most values visited. The rest of a larger payload is not counted. */
 const LOOKS_MAX = 4_096;
 
-/** Never throws. Looks no further once it is `enough`. */
+/** Returns the estimated size in bytes, stopping early once it reaches `enough`. Never throws. */
 export function payloadSize(payload: unknown, enough: number): number {
   const left: unknown[] = [payload];
   const seen = new Set<unknown>();

@@ -1,6 +1,7 @@
 /**
- * Which actors elsewhere, or of an earlier life of this node, have stopped, of those that it was to follow: for routers, which
- * are no actors and can't monitor. Each is followed once, whoever wants it, until it has stopped or its node stays down.
+ * Tracks whether remote actors, or actors from an earlier incarnation of this node, have stopped. Routers use it
+ * because they are not actors and cannot monitor. Each actor is tracked once, until it stops or its node is permanently
+ * down.
  */
 
 import type { Kernel } from '../kernel.ts';
@@ -31,12 +32,14 @@ export class Followed {
     return this.stopped.has(ref);
   }
 
-  /** Its node says so. */
+  /** Called when the actor's node reports that it has stopped. */
   onStopped(ref: ActorRef): void {
     if (this.living.delete(ref)) this.stopped.add(ref);
   }
 
-  /** A node that was started again knows nothing of who follows; its actors come back, or will be said to have stopped. */
+  /**
+   * A restarted node has lost its monitors, so set them again. Its actors are either restarted or reported as stopped.
+   */
   onNodeUp(node: number): void {
     for (const ref of this.living) if (ref.nodeIndex === node) this.watch(ref);
   }

@@ -1,5 +1,5 @@
 /**
- * Names of actors, unique in a system. The first node (that of the program which made the system) keeps the table; the others ask it.
+ * The registry of actor names, which are unique in a system. The main node keeps the table, and other nodes query it.
  */
 
 import { Cell } from '../cell.ts';
@@ -12,17 +12,17 @@ import { optionInvalid } from '../option.ts';
 import type { ActorRef } from '../ref.ts';
 import type { Child } from '../supervision/family.ts';
 
-/** How long the node of an actor whose name is claimed may take to answer. */
-const PATIENCE: Milliseconds = 1_000;
+/** How long to wait for a node to confirm that its earlier messages have arrived. */
+const SYNC_TIMEOUT: Milliseconds = 1_000;
 
 interface Entry {
-  /** Undefined while its actor starts. */
+  /** Undefined while the actor is starting. */
   ref: ActorRef | undefined;
-  /** The node of its actor. */
+  /** The actor's node. */
   readonly node: number;
-  /** The node of its actor's supervisor: when that ends, the actor is stopped, though not at once. */
+  /** The node of the actor's supervisor. If that node exits, the actor is stopped shortly afterwards. */
   readonly supervisor: number;
-  /** Of two that have had the name one after the other, on one node, only the later may bind or free it. */
+  /** Distinguishes successive owners of the name. Only the current claim can bind or release it. */
   readonly claim: number;
 }
 
@@ -34,13 +34,18 @@ interface AwaitedChild {
 export class Names {
   private readonly kernel: Kernel;
   private readonly table = new Map<string, Entry>();
-  /** Actors that have ended with their node, now or earlier, and that their supervisor on another starts again. They hold no name by that. */
+  /**
+   * Actors that were lost with their node and that a remote supervisor will restart. This does not reserve their names.
+   */
   private readonly awaited = new Map<string, AwaitedChild>();
   private readonly quota: NodeQuota;
   private claims = 0;
   /** The claims of this node's actors. */
   private readonly held = new Map<ActorRef, number>();
-  /** Actors of this node that are to end: nor do those have a name whose start by one of them was under way. */
+  /**
+   * Local actors whose names were released ahead of their stop. Children that they were still spawning lose their names
+   * too.
+   */
   private readonly forgone = new WeakSet<Cell>();
 
   constructor(kernel: Kernel) {
@@ -49,8 +54,9 @@ export class Names {
   }
 
   /**
-   * For an actor that is to start here, under a supervisor of that node. @returns the claim, by which it is bound or released
+   * Reserves a name for an actor that is about to start on this node, with a supervisor on node `supervisor`.
    *
+   * @returns the claim, for `bind` or `release`
    * @throws (rejects) TROUPE_NAME_TAKEN
    */
   async claim(name: string, supervisor: number): Promise<number> {
@@ -59,10 +65,11 @@ export class Names {
   }
 
   /**
-   * Whoever saw an actor's end may take its name, though the news of it may come here later than that claim:
-   * 1. it ends on n1, which tells n2, where it was monitored, and home; 2. n2 claims the name; 3. the claim overtakes the
-   * release. So a name that seems taken is looked at again when its node has answered, and its supervisor's, which may have
-   * forgone it: what they had said is here by then.
+   * Reserves a name, on the main node.
+   *
+   * Code that has seen an actor stop must be able to reuse its name, but its claim can overtake the release from the
+   * actor's node. So if the name appears taken, this first waits for a round trip to the nodes of the owner and its
+   * supervisor. Any release that they sent has arrived by then.
    */
   async claimHere(name: string, node: number, supervisor: number): Promise<number> {
     checkName(name);
@@ -72,7 +79,7 @@ export class Names {
       const nodes = new Set([owner.node, owner.supervisor]);
       nodes.delete(HOME);
       await Promise.all([...nodes].map((of) => this.heardFrom(of)));
-      // Nobody would ever give it back.
+      // The claiming node has exited, so it would never release the name.
       if (life !== this.kernel.nodes.life(node)) throw this.kernel.control.nodeDown(node);
     }
     return this.take(name, node, supervisor);
@@ -83,7 +90,7 @@ export class Names {
     if (entry !== undefined)
       throw actorError(
         'TROUPE_NAME_TAKEN',
-        `Expected a name that is free, got '${name}', which ${entry.ref ?? 'an actor that is starting'} has. Look it up with whereis('${name}'), or choose another.`,
+        `The name '${name}' is taken by ${entry.ref ?? 'an actor that is starting'}. Look it up with whereis('${name}'), or choose another name.`,
         { name },
       );
     this.quota.take(node);
@@ -92,12 +99,12 @@ export class Names {
     return claim;
   }
 
-  /** Resolves when all that a node had said has arrived, or the node has ended, or hangs. */
+  /** Resolves when the node's earlier control messages have arrived, or when the node has exited or is unresponsive. */
   private heardFrom(node: number): Promise<boolean> {
-    return this.kernel.control.isAnswered(node, { op: 'answer-me' }, PATIENCE);
+    return this.kernel.control.isAnswered(node, { op: 'answer-me' }, SYNC_TIMEOUT);
   }
 
-  /** The actor of this node has started: it is found under the name from now on. */
+  /** Makes a started local actor findable by its name. */
   bind(name: string, cell: Cell, claim: number): void {
     const { ref } = cell;
     this.held.set(ref, claim);
@@ -108,26 +115,26 @@ export class Names {
 
   bindHere(name: string, ref: ActorRef, claim: number): void {
     const entry = this.table.get(name);
-    // Claimed there, where its actor is; whoever took it since has another claim.
+    // Ignore the request if another actor has claimed the name since.
     if (entry?.node === ref.nodeIndex && entry.claim === claim) entry.ref = ref;
   }
 
-  /** What was to start under the name did not. */
+  /** Releases a claim. */
   release(name: string, claim: number): void {
     if (this.kernel.index === HOME) this.releaseFrom(name, HOME, claim);
     else if (this.kernel.isUp(HOME)) this.kernel.departures.control(HOME, { op: 'name-release', name, claim });
   }
 
-  /** On the home node: frees a name of that node's, unless another has it since. */
+  /** On the main node: releases a node's claim, unless another actor has claimed the name since. */
   releaseFrom(name: string, node: number, claim: number): void {
     const entry = this.table.get(name);
     if (entry?.node !== node || entry.claim !== claim) return;
     this.drop(name, node);
-    // It had started, so it has stopped for good: its supervisor says so only later.
+    // The actor had started, so it has now stopped permanently. Its supervisor reports that only later.
     if (entry.ref !== undefined) this.setAwaitedFrom(name, entry.ref, false, entry.supervisor);
   }
 
-  /** Frees the name of an actor of this node, if it has one. */
+  /** Releases the name of a local actor, if it has one. */
   forget({ ref }: Cell): void {
     if (ref.name === undefined) return;
     const claim = this.held.get(ref);
@@ -137,8 +144,8 @@ export class Names {
   }
 
   /**
-   * Frees the names of an actor that is to end with all that it started: 1. its supervisor's node ends; 2. its handler
-   * runs on; 3. the supervisor is started again, and starts it again, under its name: it must not meet itself.
+   * Releases the names of an actor and its descendants before they stop. Used when the supervisor's node has exited:
+   * the actor's handler may still be running when the restarted supervisor spawns it again with the same name.
    */
   forgetTree(top: Cell): void {
     const children: Child[] = [top];
@@ -150,19 +157,22 @@ export class Names {
       this.forgone.add(child);
       this.forget(child);
       for (const ref of this.kernel.remoteChildren.leaving.of(child)) this.forgo(ref);
-      // One by one: they may be more than a call takes arguments.
+      // Push one at a time, because there may be too many children to spread into a call.
       for (const below of child.more?.children?.toArray() ?? []) children.push(below);
     }
   }
 
-  /** A child has started, here or elsewhere. */
+  /** Called when a local or remote child has started. */
   started(parent: Cell, child: Child): void {
     if (!this.forgone.has(parent)) return;
     if (child instanceof Cell) this.forgetTree(child);
     else this.forgo(child.ref);
   }
 
-  /** The name of a child elsewhere, and those of all that it started: its node may have no time to hear of it just now. */
+  /**
+   * Releases the names of a remote child and its descendants. The main node is told directly, since the child's node
+   * may be busy.
+   */
   forgo(ref: ActorRef): void {
     const { departures, index } = this.kernel;
     const { id, name, nodeIndex: node } = ref;
@@ -171,12 +181,12 @@ export class Names {
     if (this.kernel.isUp(node)) departures.control(node, { op: 'child-forgo', id });
   }
 
-  /** Its supervisor gives the name up: whoever starts under it next has it. */
+  /** On the main node: releases a name at the request of the actor's supervisor. */
   forgoFrom(name: string, ref: ActorRef, supervisor: number): void {
     this.setAwaitedFrom(name, ref, false, supervisor);
     const entry = this.table.get(name);
     if (entry?.supervisor !== supervisor || entry.node !== ref.nodeIndex) return;
-    // It may not have been bound here yet.
+    // The name may not have been bound yet.
     if (entry.ref === undefined || entry.ref === ref) this.drop(name, entry.node);
   }
 
@@ -185,7 +195,7 @@ export class Names {
     this.quota.give(node);
   }
 
-  /** A child of this node's has ended with its own, or is its child no longer. */
+  /** Reports that a remote child was lost with its node and will be restarted (true), or has been removed (false). */
   setAwaited(ref: ActorRef, isAwaited: boolean): void {
     const { name } = ref;
     if (name === undefined) return;
@@ -205,8 +215,8 @@ export class Names {
   }
 
   /**
-   * @param orAwaited also an actor that is to be started again: who finds none starts another, which takes the name, and with it
-   * the place of the first
+   * @param orAwaited whether to also return an actor that is waiting to be restarted. Otherwise the caller might spawn
+   * a replacement, which would take the name and prevent the restart.
    * @throws (rejects) TROUPE_OPTION_INVALID
    */
   async find(name: string, orAwaited = true): Promise<ActorRef | undefined> {
@@ -216,14 +226,17 @@ export class Names {
     return this.findHere(name, orAwaited);
   }
 
-  /** Whoever started the actor may ask for it before its own node's news of it is here. */
+  /** The spawner's lookup can overtake the binding from the actor's node, so an unbound name waits for that node. */
   async findHere(name: string, orAwaited: boolean): Promise<ActorRef | undefined> {
     const entry = this.table.get(name);
     if (entry !== undefined && entry.ref === undefined && entry.node !== HOME) await this.heardFrom(entry.node);
     return this.table.get(name)?.ref ?? (orAwaited ? this.awaited.get(name)?.ref : undefined);
   }
 
-  /** Whoever starts under one of its names next has it: first of all its actor's own restart. */
+  /**
+   * Releases the names of the node's actors and their remote children, so that the restarted actors can claim them
+   * again.
+   */
   onNodeDown(node: number): void {
     for (const [name, { ref }] of this.awaited) this.setAwaitedFrom(name, ref, false, node);
     const presumed = new Map<string, AwaitedChild>();
@@ -236,7 +249,10 @@ export class Names {
     if (presumed.size > 0) void this.presume(presumed, node);
   }
 
-  /** Supervisors on workers hear of a node's end later than home: until they can have said otherwise, their children are awaited. */
+  /**
+   * Supervisors on worker nodes learn of a node's exit after the main node does. Until they respond, assume that they
+   * will restart their children.
+   */
   private async presume(presumed: ReadonlyMap<string, AwaitedChild>, node: number): Promise<void> {
     const supervisors = new Set<number>();
     for (const [name, child] of presumed) {

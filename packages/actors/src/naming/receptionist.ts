@@ -1,5 +1,6 @@
 /**
- * Finding actors by what they offer: a definition, or a key of one's own. Kept on the home node; watchers are told of changes.
+ * The receptionist: a registry of actors by definition or by string key. The main node keeps it and notifies watchers
+ * of changes.
  */
 
 import { type Cell, Flag } from '../cell.ts';
@@ -10,12 +11,12 @@ import { optionInvalid } from '../option.ts';
 import type { ActorRef } from '../ref.ts';
 import { SetsByKey } from './sets-by-key.ts';
 
-/** How many watchers are told of at most, on average. */
+/** Limits notifications to about this many refs per millisecond for each key. */
 const REFS_PER_MILLISECOND = 32;
 
 type Watcher = (refs: readonly ActorRef[]) => void;
 
-/** What the home node knows of a key; of two, the one of the higher version is true. */
+/** The actors registered for a key. A list with a higher version is newer. */
 export interface Offers {
   readonly version: number;
   readonly refs: readonly ActorRef[];
@@ -23,24 +24,24 @@ export interface Offers {
 
 interface Watch {
   known: Offers | undefined;
-  /** Who is told, and what is called where the system ends before the watch. */
+  /** The watchers, each with an optional callback for when the system stops. */
   readonly tell: Map<Watcher, (() => void) | undefined>;
 }
 
 export class Receptionist {
   private readonly kernel: Kernel;
-  /** What each of this node's actors offers. */
+  /** The keys that each local actor is registered for. */
   private readonly offered = new SetsByKey<Cell, string>();
-  /** On the home node: key → refs, in the order of their offers. */
+  /** On the main node: the actors for each key, in registration order. */
   private readonly offers = new SetsByKey<string, ActorRef>();
-  /** On the home node: nodes that watch a key. */
+  /** On the main node: the nodes that watch each key. */
   private readonly watchingNodes = new SetsByKey<string, number>();
-  /** On every node: what this node watches, and knows. */
+  /** On every node: the keys that it watches, with the latest list for each. */
   private readonly watches = new Map<string, Watch>();
   private readonly offerQuota: NodeQuota;
   private readonly watchQuota: NodeQuota;
   private version = 0;
-  /** On the home node: keys whose watchers will be told. */
+  /** On the main node: the keys with a notification pending. */
   private readonly changes = new Set<string>();
 
   constructor(kernel: Kernel) {
@@ -49,7 +50,7 @@ export class Receptionist {
     this.watchQuota = new NodeQuota(kernel, 'watches of offers');
   }
 
-  /** The actor can be found under the key until it stops. */
+  /** Registers an actor for a key until it stops. */
   offer(cell: Cell, key: string): void {
     if ((cell.flags & Flag.Stopped) !== 0) return;
     this.kernel.refs.exportId(cell);
@@ -59,7 +60,7 @@ export class Receptionist {
     else this.kernel.departures.control(HOME, { op: 'offer', key, ref: cell.ref });
   }
 
-  /** Keys. */
+  /** Returns the keys that an actor is registered for. */
   offersOf(cell: Cell): string[] {
     return [...this.offered.of(cell)];
   }
@@ -91,10 +92,13 @@ export class Receptionist {
     return (await this.kernel.control.call(HOME, { op: 'find-offers', key })) as readonly ActorRef[];
   }
 
-  /** Called at once with what is known, and then soon after a change. @returns a function that ends the watch */
+  /**
+   * Calls `tell` with the current list as soon as it is known, and shortly after each change. @returns a function that
+   * cancels the watch
+   */
   watch(key: string, tell: Watcher, onSystemEnd?: () => void): () => void {
     const watch = this.watches.get(key) ?? this.open(key);
-    // A function of its own, so that the same one may watch twice.
+    // Wrap the function, so that the same one can be registered twice.
     const watcher: Watcher = (refs) => this.tell(key, tell, refs);
     watch.tell.set(watcher, onSystemEnd);
     if (watch.known !== undefined) watcher(watch.known.refs);
@@ -103,7 +107,7 @@ export class Receptionist {
     };
   }
 
-  /** @internal What the home node tells others of. */
+  /** @internal On the main node: the number of watches by other nodes. */
   get watchedFromElsewhere(): number {
     return this.watchingNodes.keys().reduce((sum, key) => sum + this.watchingNodes.of(key).size, 0);
   }
@@ -118,7 +122,10 @@ export class Receptionist {
     if (this.watchingNodes.delete(key, node)) this.watchQuota.give(node);
   }
 
-  /** An answer and a change that follows it may be learnt in either order: the answer is a promise, the change a notice. */
+  /**
+   * Applies a list unless a newer one is known. The initial reply is a promise, so a later change notification can
+   * overtake it.
+   */
   learn(key: string, offers: Offers): void {
     const watch = this.watches.get(key);
     if (watch === undefined || (watch.known !== undefined && watch.known.version >= offers.version)) return;
@@ -132,13 +139,13 @@ export class Receptionist {
       for (const ref of this.offers.of(key)) if (ref.nodeIndex === node) this.withdrawHere(key, ref);
   }
 
-  /** The system ends, and with it every watch. */
+  /** Ends all watches when the system stops. */
   end(): void {
     for (const { tell } of this.watches.values()) for (const ended of tell.values()) ended?.();
     this.watches.clear();
   }
 
-  /** Also a program outside actors watches: what it throws is not the matter of whoever offers, or ends. */
+  /** Calls a watcher. Its errors are logged, and must not reach the actor that registered or stopped. */
   private tell(key: string, tell: Watcher, refs: readonly ActorRef[]): void {
     try {
       tell(refs);
@@ -160,7 +167,7 @@ export class Receptionist {
     return watch;
   }
 
-  /** Nobody on this node watches any more. */
+  /** Called when the last local watcher of a key is removed. */
   private close(key: string, watch: Watch): void {
     if (this.watches.get(key) !== watch) return;
     this.watches.delete(key);
@@ -173,8 +180,8 @@ export class Receptionist {
   }
 
   /**
-   * Watchers get the whole list each time. So they are told once of what changes together, and of a long list less often: else
-   * thousands that stop one after the other would keep all nodes busy with lists.
+   * Schedules a notification. Watchers receive the whole list, so changes are batched, with a longer delay for a longer
+   * list. Otherwise thousands of actors stopping in sequence would flood all nodes with lists.
    */
   private changed(key: string): void {
     this.version++;
@@ -196,10 +203,10 @@ export class Receptionist {
   }
 }
 
-/** The key under which a definition's actors are found. @throws TROUPE_OPTION_INVALID */
+/** Returns the receptionist key for a definition or a string. @throws TROUPE_OPTION_INVALID */
 export function offerKey(what: { readonly key: string } | string): string {
   const key = typeof what === 'object' && what !== null ? what.key : what;
   if (typeof key !== 'string' || key === '')
-    throw optionInvalid('what is offered', 'a definition or a non-empty string', what);
+    throw optionInvalid('the offer key', 'a definition or a non-empty string', what);
   return key;
 }

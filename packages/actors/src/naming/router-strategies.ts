@@ -1,26 +1,27 @@
-/** How a router picks among its routees. Pure but for the draws of `random`, which the host supplies. */
+/**
+ * The strategies by which a router picks a routee. They are deterministic, except that `Random` draws from the host.
+ */
 
 import type { Choose } from '../host.ts';
 
-/** What a strategy sees of a routee. */
+/** The properties of a routee that strategies use. */
 export interface Candidate {
-  /** The same on every node, and for a named actor also after it was replaced. */
+  /** The same on every node. For a named actor, it is also the same for a replacement with that name. */
   readonly identity: string;
-  /** Messages that wait for it, as far as is known. */
+  /** Returns the known or estimated mailbox depth. */
   readonly depth: () => number;
 }
 
 export interface Picker {
-  /** Picks one of at least one. `key` is undefined but for consistent hashing. */
+  /** Picks from a non-empty list. `key` is set only for consistent hashing. */
   pick<C extends Candidate>(candidates: readonly C[], key: string | undefined): C;
 }
 
-/** One after the other. */
 export class RoundRobin implements Picker {
   private turn = 0;
 
   pick<C extends Candidate>(candidates: readonly C[]): C {
-    // Modulo each time: the list may have changed.
+    // Apply the modulo on each pick, because the list may have changed.
     const at = this.turn % candidates.length;
     this.turn = at + 1;
     return candidates[at] as C;
@@ -39,7 +40,7 @@ export class Random implements Picker {
   }
 }
 
-/** The one with the fewest messages; among equals, one after the other. */
+/** Picks the routee with the fewest queued messages, and breaks ties round-robin. */
 export class SmallestMailbox implements Picker {
   private turn = 0;
 
@@ -57,10 +58,10 @@ export class SmallestMailbox implements Picker {
 }
 
 /**
- * Equal keys go to the same routee for as long as it is there: the one with the highest weight for the key.
+ * Rendezvous hashing: picks the routee with the highest weight for the key. Thaler, Ravishankar, "Using name-based
+ * mappings to increase hit rates" (1998).
  *
- * Thaler, Ravishankar, "Using name-based mappings to increase hit rates" (1998). When routees come or go, only the keys of
- * those move: one in n of n. It takes a step for each routee, and no memory.
+ * When one of n routees is added or removed, only about 1/n of the keys move. A pick takes O(n) time and needs no ring.
  */
 export class ConsistentHash implements Picker {
   private readonly hashes = new WeakMap<Candidate, number>();
@@ -71,7 +72,7 @@ export class ConsistentHash implements Picker {
     let bestWeight = -1;
     for (const candidate of candidates) {
       const weight = mix(hashed ^ this.hashOf(candidate));
-      // Equal weights, which are rare, must not depend on the order of the list.
+      // Break the rare ties by identity, so that the result does not depend on the order of the list.
       if (weight > bestWeight || (weight === bestWeight && candidate.identity < best.identity))
         [best, bestWeight] = [candidate, weight];
     }
@@ -92,7 +93,7 @@ function hash(text: string): number {
   return hashed >>> 0;
 }
 
-/** Spreads every bit over all others (the last step of MurmurHash3). */
+/** The MurmurHash3 finalizer, which mixes every input bit into every output bit. */
 function mix(value: number): number {
   let mixed = value;
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b);

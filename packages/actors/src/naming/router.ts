@@ -1,9 +1,4 @@
-/**
- * Routers: one address for several actors of a kind, with the same `tell`, `ask` and `stream` as a ref.
- *
- * A router lives where it was made, and is no actor: it costs no hop. It routes to a list of refs, or follows those that
- * offer a definition or a key. It is no data: give others the refs, or let them make a router of their own.
- */
+/** Routers, which distribute messages over several actors. */
 
 import { checkAskOptions } from '../ask/options.ts';
 import { Flag } from '../cell.ts';
@@ -34,57 +29,76 @@ import {
   SmallestMailbox,
 } from './router-strategies.ts';
 
-/** Equal keys go to the same actor, for as long as it is there. */
+/** Routes messages with equal keys to the same actor for as long as it is available, using rendezvous hashing. */
 export interface ConsistentHashing {
+  /** Selects this strategy. */
   readonly by: 'consistent-hash';
-  /** Which messages belong together. */
+  /** Returns the routing key of a message. */
   readonly key: (payload: never, kind: string) => string | number | bigint;
 }
 
 /**
- * - `round-robin`: one after the other. - `random`: any. - `smallest-mailbox`: the one with the fewest messages waiting:
- *   exact for actors of this node; for others what they last said, and what was sent since. - `broadcast`: all of them;
- *   an ask resolves with the first answer, and cancels the others; where all fail, it does as the last.
+ * How a router chooses the actor for a message.
+ *
+ * - `round-robin`: each actor in turn.
+ * - `random`: a random actor.
+ * - `smallest-mailbox`: the actor with the fewest queued messages. For an actor on another node, this is estimated from
+ * its last report plus the messages sent since.
+ * - `broadcast`: all actors. An ask resolves with the first reply and cancels the others. If all fail, it rejects with
+ * the last error.
+ * - `{ by: 'consistent-hash', key }`: the same actor for equal keys.
  */
 export type Routing = 'round-robin' | 'random' | 'smallest-mailbox' | 'broadcast' | ConsistentHashing;
 
-/** Refs, or what actors offer: a definition, or a key. */
+/** The actors behind a router: a list of refs, or a definition or key that actors register for with `offer`. */
 export type Routees<P> = readonly Ref<P>[] | { readonly key: string; readonly name: string } | string;
 
+/**
+ * Distributes messages over several actors, with the same `tell`, `ask` and `stream` as a ref. Create one with
+ * `system.router` or `ctx.router`.
+ *
+ * A router is a local object rather than an actor, so it adds no hop. It cannot be sent in a message: send the refs
+ * instead, or let the receiver create its own router.
+ */
 export interface Router<P> {
-  /** @throws TROUPE_NO_ROUTEE */
+  /** Sends a message to the chosen actor. @throws TROUPE_NO_ROUTEE if there is no live actor. */
   readonly tell: Tell<P>;
-  /** @throws (rejects) TROUPE_NO_ROUTEE */
+  /** Asks the chosen actor. @throws (rejects) TROUPE_NO_ROUTEE if there is no live actor. */
   readonly ask: Ask<P>;
-  /** Not with `broadcast`. @throws TROUPE_NO_ROUTEE */
+  /**
+   * Opens a stream on the chosen actor. Not available with `broadcast`. @throws TROUPE_NO_ROUTEE if there is no live
+   * actor.
+   */
   readonly stream: Streams<P>;
-  /** Who is routed to now. */
+  /** The actors that messages are currently routed to. */
   readonly routees: readonly Ref<P>[];
   /**
-   * Resolves when there are at least so many routees.
+   * Resolves when the router has at least `count` live actors.
    *
-   * @throws (rejects) TROUPE_NO_ROUTEE where too many of a list have stopped, or the router is closed; TROUPE_STOPPED with the system
+   * @param count Defaults to 1.
+   * @throws (rejects) TROUPE_NO_ROUTEE if too many actors in a fixed list have stopped, or if the router is closed.
+   * @throws (rejects) TROUPE_STOPPED if the system stops.
    */
   ready(count?: number): Promise<void>;
-  /** Follows changes no longer: who is known now stays. */
+  /** Stops tracking registrations. The router continues to route to the actors that it already knows. */
   close(): void;
 }
 
-/** How long what another node said of a mailbox is taken for true. */
+/** How long a remote mailbox depth is used before it is requested again. */
 const SAMPLE_AGE: Milliseconds = 20;
 
 class Routee implements Candidate {
   readonly ref: ActorRef;
   readonly identity: string;
-  /** For an actor elsewhere: what its node last said, and what went there since. */
-  private said = 0;
+  /** For a remote actor: the depth that its node last reported, and the messages sent since. */
+  private reported = 0;
   private sent = 0;
   private askedAt: Milliseconds = Number.NEGATIVE_INFINITY;
   private isAsking = false;
 
   constructor(ref: ActorRef) {
     this.ref = ref;
-    // Its id, not what it is called here: all nodes must agree.
+    // Export the actor so that it has an id, which all nodes agree on.
     if (ref.cell !== undefined) ref.kernel.refs.exportId(ref.cell);
     this.identity = ref.name ?? `${ref.nodeIndex}/${ref.id}`;
   }
@@ -96,7 +110,7 @@ class Routee implements Candidate {
       : (cell.flags & Flag.Stopped) === 0;
   }
 
-  /** Its node is being started again, and its actors with it. */
+  /** Whether the actor's node is restarting, so that the actor may be restarted too. */
   get mayComeBack(): boolean {
     const { kernel, nodeIndex } = this.ref;
     return kernel.nodes.mayComeUp(nodeIndex) && !kernel.followed.hasStopped(this.ref);
@@ -105,7 +119,7 @@ class Routee implements Candidate {
   readonly depth = (): number => {
     if (this.ref.cell !== undefined) return this.ref.cell.depth;
     this.sample();
-    return this.said + this.sent;
+    return this.reported + this.sent;
   };
 
   onSend(): void {
@@ -115,7 +129,7 @@ class Routee implements Candidate {
   private sample(): void {
     const { kernel, nodeIndex, id } = this.ref;
     const now = kernel.host.clock.now();
-    // A busy node answers late: of two answers under way, each would take off what was sent before the first.
+    // Allow only one request at a time. Two overlapping replies would both subtract the same sent messages.
     if (this.isAsking || now - this.askedAt < SAMPLE_AGE) return;
     this.askedAt = now;
     this.isAsking = true;
@@ -124,7 +138,7 @@ class Routee implements Candidate {
       .call(nodeIndex, { op: 'describe-wait', id })
       .then(
         (wait) => {
-          this.said = Number((wait as { data?: { depth?: unknown } } | undefined)?.data?.depth ?? 0);
+          this.reported = Number((wait as { data?: { depth?: unknown } } | undefined)?.data?.depth ?? 0);
           this.sent -= before;
         },
         () => {},
@@ -141,10 +155,10 @@ class RouterTable {
   private readonly picker: Picker | undefined;
   private known = new Map<ActorRef, Routee>();
   private readonly isList: boolean;
-  /** Resolves when others are known, or none will be any more. */
+  /** Resolves when the routees change, or when the router or system closes. */
   private change = Promise.withResolvers<void>();
   private isClosed = false;
-  /** Stops following offers. */
+  /** Stops tracking registrations. */
   private unwatch: (() => void) | undefined = undefined;
   readonly close = (): void => {
     this.isClosed = true;
@@ -173,16 +187,16 @@ class RouterTable {
       throw optionInvalid('the count of ready', 'a positive integer', count);
     for (let alive = this.alive().length; alive < count; alive = this.alive().length) {
       if (this.kernel.nodes.isClosed) throw systemStopped();
-      if (this.isClosed) throw tooFew(count, alive, 'the router is closed: it hears of no others. Make a new one.');
+      if (this.isClosed) throw tooFew(count, alive, 'the router is closed. Create a new one.');
       const away = [...this.known.values()].filter(({ mayComeBack }) => mayComeBack);
       if (this.isList && alive + away.length < count)
-        throw tooFew(count, alive, 'no other of the list can come back. Look why they have stopped.');
+        throw tooFew(count, alive, 'the others in the list have stopped. Find out why they stopped.');
       const back = away.map(({ ref }) => this.kernel.nodes.whenUp(ref.nodeIndex).catch(() => {}));
       await Promise.race([this.change.promise, ...back]);
     }
   }
 
-  /** @internal What is known of routees that stay is kept. */
+  /** @internal Replaces the routees, keeping the depth estimates of those that remain. */
   learn(refs: readonly ActorRef[]): void {
     this.known = new Map(refs.map((ref) => [ref, this.known.get(ref) ?? new Routee(ref)]));
     this.changed();
@@ -222,7 +236,7 @@ class RouterTable {
     }
     const alive = this.alive();
     if (alive.length === 0) throw this.none(kind);
-    // Whom one of them refuses does not keep the others from hearing it.
+    // An error for one routee must not keep the message from the others.
     const refused: unknown[] = [];
     for (const { ref } of alive) {
       try {
@@ -257,7 +271,7 @@ class RouterTable {
     mustBeSignal(own);
     const others = new AbortController();
     const signal = own === undefined ? others.signal : AbortSignal.any([own, others.signal]);
-    // One that does not know the kind has failed, too: the others are asked all the same.
+    // A routee without this handler counts as one failure. The others are still asked.
     const answers = alive.map(async ({ ref }) =>
       ref.kernel.asks.ask(ref, kindIndex(ref, 'ask', kind), payload, { ...options, signal }),
     );
@@ -266,16 +280,17 @@ class RouterTable {
     try {
       return await Promise.any(answers);
     } catch {
-      // The last has ended the wait. If that was a time-out or a cancel, an earlier one would be taken for a failure of who asks.
+      // Throw the last error, which ended the wait. If that is an inherited timeout or cancellation, throwing an
+      // earlier error would wrongly fail the calling actor.
       throw failures.at(-1);
     } finally {
-      others.abort(actorError('TROUPE_ASK_CANCELLED', 'Another routee has answered.'));
+      others.abort(actorError('TROUPE_ASK_CANCELLED', 'Another routee has already replied.'));
     }
   }
 
   private openOne(kind: string, payload: unknown, options: StreamOptions | undefined): AsyncIterableIterator<unknown> {
     if (this.picker === undefined)
-      throw optionInvalid('the routing of a stream', 'one that picks a single actor', 'broadcast');
+      throw optionInvalid('the routing of a stream', 'a strategy that picks a single actor', 'broadcast');
     const { ref } = this.pick(kind, payload);
     return openStream(ref, kindIndex(ref, 'stream', kind), payload, options);
   }
@@ -283,12 +298,12 @@ class RouterTable {
   private none(kind: string): Error {
     return actorError(
       'TROUPE_NO_ROUTEE',
-      `Expected at least one living actor to route '${kind}' to, got none. Await router.ready(), or look why they have stopped.`,
+      `Cannot route '${kind}': the router has no live actors. Await router.ready(), or find out why they stopped.`,
       { kind },
     );
   }
 
-  /** Kinds are known by the routees, which may all come later. */
+  /** Uses a proxy, because the message kinds come from the routees, which may not exist yet. */
   private facade(method: (kind: string) => (payload: unknown, options: unknown) => unknown): object {
     const made = new Map<string, (payload: unknown, options: unknown) => unknown>();
     return new Proxy(Object.freeze(Object.create(null)), {
@@ -315,7 +330,7 @@ export function openRouter<P>(kernel: Kernel, routees: Routees<P>, routing: Rout
 }
 
 const tooFew = (count: number, alive: number, why: string): Error =>
-  actorError('TROUPE_NO_ROUTEE', `Expected ${count} living actors to route to, got ${alive}, and ${why}`, {
+  actorError('TROUPE_NO_ROUTEE', `The router has only ${alive} of ${count} required actors, and ${why}`, {
     count,
     alive,
   });

@@ -1,4 +1,4 @@
-/** Sets by key. A key is there for as long as its set has something in it. */
+/** A multimap. A key is removed when its set becomes empty. */
 
 const NONE: ReadonlySet<never> = new Set();
 
@@ -9,7 +9,7 @@ export class SetsByKey<K, V> {
     return this.sets.size;
   }
 
-  /** Those that there are now. */
+  /** Returns a copy of the current keys. */
   keys(): K[] {
     return [...this.sets.keys()];
   }
@@ -22,7 +22,7 @@ export class SetsByKey<K, V> {
     return this.sets.get(key)?.has(value) === true;
   }
 
-  /** @returns whether it is new */
+  /** @returns whether the value was new */
   add(key: K, value: V): boolean {
     const set = this.sets.get(key);
     if (set?.has(value)) return false;
@@ -31,7 +31,7 @@ export class SetsByKey<K, V> {
     return true;
   }
 
-  /** @returns whether it was there */
+  /** @returns whether the value was present */
   delete(key: K, value: V): boolean {
     const set = this.sets.get(key);
     if (!set?.delete(value)) return false;
@@ -39,7 +39,7 @@ export class SetsByKey<K, V> {
     return true;
   }
 
-  /** All of one, which are forgotten. */
+  /** Removes a key and returns its values. */
   take(key: K): ReadonlySet<V> {
     const set = this.of(key);
     this.sets.delete(key);

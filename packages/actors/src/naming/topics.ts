@@ -1,8 +1,9 @@
 /**
- * Topics: what is published reaches every subscriber on every node that has room, in order for each publisher.
+ * Publish and subscribe. A published payload reaches the subscribers on all nodes, in order for each publisher.
  *
- * It goes to other nodes beside messages, in no order with them, and nothing holds it up there: where a mailbox is full by the
- * rule `block`, its publisher is paused if it is on the same node, and else that subscriber misses it, which is a dead letter.
+ * Between nodes it travels as a control message, so it is not ordered with tells and asks and has no backpressure. If a
+ * mailbox with the rule `block` is full, a publishing actor on the same node is paused. Otherwise the subscriber's copy
+ * becomes a dead letter.
  */
 
 import type { Cell } from '../cell.ts';
@@ -14,8 +15,9 @@ import { SetsByKey } from './sets-by-key.ts';
 
 declare const payloadBrand: unique symbol;
 
-/** A topic with payloads of type T. Equal names are the same topic on all nodes. */
+/** A publish/subscribe topic with payloads of type T. Topics with the same name are the same topic on all nodes. */
 export interface Topic<T> {
+  /** The name given to `defineTopic`. */
   readonly name: string;
   readonly [payloadBrand]?: (payload: T) => T;
 }
@@ -23,7 +25,17 @@ export interface Topic<T> {
 // biome-ignore lint/suspicious/noExplicitAny: any topic at all
 type AnyTopic = Topic<any>;
 
-/** @throws TROUPE_OPTION_INVALID */
+/**
+ * Defines a typed topic for `publish` and `subscribe`.
+ *
+ * @throws TROUPE_OPTION_INVALID if the name is not a non-empty string.
+ * @example
+ * ```ts
+ * const prices = defineTopic<{ symbol: string; price: number }>('prices');
+ * using subscription = system.subscribe(prices, ({ symbol, price }) => console.log(symbol, price));
+ * system.publish(prices, { symbol: 'ACME', price: 42 });
+ * ```
+ */
 export function defineTopic<T>(name: string): Topic<T> {
   if (typeof name !== 'string' || name === '') throw optionInvalid("a topic's name", 'a non-empty string', name);
   return { name };
@@ -38,7 +50,7 @@ function nameOf(topic: AnyTopic): string {
 }
 
 interface Subscriber {
-  /** As what it is told. */
+  /** The message kind that the subscriber receives. */
   kind: number;
   /** Called when the actor stops. */
   readonly end: () => void;
@@ -47,7 +59,7 @@ interface Subscriber {
 export class Topics {
   private readonly kernel: Kernel;
   private readonly subscribers = new Map<string, Map<Cell, Subscriber>>();
-  /** By subscribers: their topics. */
+  /** The topics of each subscriber. */
   private readonly topics = new SetsByKey<Cell, string>();
   private readonly listeners = new SetsByKey<string, (payload: never) => void>();
 
@@ -60,7 +72,8 @@ export class Topics {
     const value = this.kernel.copy(payload, 'payload');
     for (const node of this.kernel.nodes.othersUp())
       this.kernel.departures.control(node, { op: 'publish', topic: name, payload: value });
-    // Last: a listener is called at once, and what it publishes comes after this everywhere.
+    // Deliver locally last. Listeners run synchronously, and anything they publish must follow this payload on every
+    // node.
     this.deliver(name, value);
   }
 
@@ -90,21 +103,21 @@ export class Topics {
     cell.more?.ends?.delete(subscriber.end);
   }
 
-  /** What an actor has subscribed to, with the kinds that it is told. */
+  /** Returns an actor's subscriptions, each with its message kind. */
   of(cell: Cell): readonly (readonly [topic: string, kind: number])[] {
     return [...this.topics.of(cell)].map(
       (name) => [name, this.subscribers.get(name)?.get(cell)?.kind as number] as const,
     );
   }
 
-  /** For programs outside actors. @returns a function that ends the subscription */
+  /** Subscribes a listener that is not an actor. @returns a function that cancels the subscription */
   listen<T>(topic: Topic<T>, listener: (payload: T) => void): () => void {
     const name = nameOf(topic);
     this.listeners.add(name, listener);
     return () => this.listeners.delete(name, listener);
   }
 
-  /** What was published anywhere reaches this node's subscribers, each with a copy of its own. */
+  /** Delivers a separate copy of a published payload to each local subscriber. */
   deliver(topic: string, payload: unknown): void {
     for (const [cell, { kind }] of this.subscribers.get(topic) ?? []) {
       if ((cell.flags & Flag.Stopped) === 0)
@@ -114,7 +127,7 @@ export class Topics {
       try {
         listener(this.kernel.copy(payload, 'payload') as never);
       } catch (error) {
-        this.kernel.host.log.error({ topic, err: error }, 'a listener of a topic threw');
+        this.kernel.host.log.error({ topic, err: error }, 'a topic listener threw');
       }
     }
   }

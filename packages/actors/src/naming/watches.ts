@@ -1,4 +1,4 @@
-/** What one incarnation of an actor watches: the keys under which others offer themselves, and the kinds that it is told. */
+/** The receptionist watches of one incarnation, each with its key and the message kind that it sends. */
 
 import type { Cell } from '../cell.ts';
 import type { ActorRef } from '../ref.ts';
@@ -11,7 +11,10 @@ export interface Watching {
 export class Watches {
   private readonly ends = new Map<Watching, () => void>();
 
-  /** While it lasts, it is one of them. @param whole ends it by its key, and has the incarnation and a signal forget it */
+  /**
+   * Starts a watch and tracks it until it ends. @param whole cancels the watch, and also unregisters it from the
+   * incarnation and its signal
+   */
   begin(watching: Watching, begin: () => () => void, whole: () => void): () => void {
     const end = begin();
     this.ends.set(watching, whole);
@@ -31,8 +34,8 @@ export class Watches {
 }
 
 /**
- * Tells an actor who offers. A mailbox that is full by the rule `block` gets the newest list once it has room: else the actor
- * might take for ever for true what it was told last.
+ * Sends an actor each list of registered actors. If its mailbox is full and the rule is `block`, the newest list is
+ * sent when there is capacity, so the actor is never left with a stale list.
  */
 export function tellNewest(
   cell: Cell,

@@ -1,7 +1,6 @@
 /**
- * What arrives from other nodes: frames become messages, questions and answers.
- *
- * Everything is another thread's word. A frame of an unknown type or kind is refused and counted; nothing here throws.
+ * Handles inbound frames from other nodes: tells, asks, replies and control messages. Frames are untrusted. One with an
+ * unknown type or kind is rejected and counted, and nothing here throws.
  */
 
 import { RemoteQuestion } from '../ask/pending-ask.ts';
@@ -18,13 +17,13 @@ import { chainFrom } from './control-check.ts';
 import { FrameType, NOBODY, packedSender, Verdict } from './wire.ts';
 
 /**
- * What this node takes although mailboxes are full, where the rule is to block: so that one slow actor does not hold up the
- * frames behind for all others. Beyond either bound frames stay where they are, and their senders are slowed. Bytes are
- * those on the wire.
+ * The overflow allowance (`overdraft`): how many messages, and bytes on the wire, this node accepts beyond the capacity
+ * of its `block` mailboxes. It keeps one slow actor from immediately blocking the lane for all others. Beyond either
+ * limit, frames stay in the lane and their senders are slowed.
  */
 const OVERDRAFT_MESSAGES_MAX = 4_096;
 const OVERDRAFT_BYTES_MAX = 1 << 23;
-/** Messages beyond even these, to undo rings of actors that wait for one another. */
+/** The most additional messages accepted to break backpressure deadlocks. */
 const ALLOWANCE_MAX = 1 << 16;
 
 interface HeldUp {
@@ -39,15 +38,18 @@ export class Arrivals {
   private readonly questions: (Questions | undefined)[] = [];
   private overdraft = 0;
   private overdraftBytes = 0;
-  /** Of the frame that is being offered beyond its mailbox's bound. */
+  /** The size of the current frame, while `beyond` retries it. */
   private offeredBytes: number | undefined = undefined;
-  /** How much more than its bound the overdraft may be, until it is paid back. */
+  /** The temporary increase of the overdraft limit. Reset when the overdraft returns to 0. */
   private allowance = 0;
-  /** Who sent the last tell: mostly he sends the next, too, and a number of that size is an object. */
+  /**
+   * Caches the last sender. Consecutive tells usually have the same one, and a packed address is a heap-allocated
+   * number.
+   */
   private lastSender = 0;
   private lastFrom = 0;
   private lastOrigin: number | undefined = undefined;
-  /** Whose full mailbox holds up which node's frames. */
+  /** The lanes that are blocked, each with the actor whose mailbox is full. */
   private readonly heldUp = new Set<HeldUp>();
 
   constructor(kernel: Kernel) {
@@ -55,8 +57,8 @@ export class Arrivals {
   }
 
   /**
-   * Takes a frame. `Leave` where the mailbox that it is for has no room: it may be taken `beyond` that all the same, or is
-   * offered again after `whenRoom`.
+   * Handles a frame. Returns `Leave` if the target's mailbox is full. The host may then retry with `beyond`, or after
+   * `whenRoom`.
    */
   receive(
     from: number,
@@ -71,11 +73,11 @@ export class Arrivals {
   ): Verdict {
     if (type === FrameType.Tell) return this.tell(from, kind, target, sender, payload);
     if (type === FrameType.Ask) return this.question(from, kind, target, correlation, deadline, payload, extra);
-    this.hear(from, type, correlation, payload);
+    this.replyOrControl(from, type, correlation, payload);
     return Verdict.Taken;
   }
 
-  /** This and the other ways in are closures, for the reason that `Dispatcher.call` is one. */
+  /** This and the other entry points are closures for the same reason as `Dispatcher.call`. */
   private readonly tell = (from: number, kind: number, target: number, sender: number, payload: unknown): Verdict => {
     const { kernel } = this;
     const cell = kernel.refs.exported(target);
@@ -88,19 +90,22 @@ export class Arrivals {
     return Verdict.Taken;
   };
 
-  /** What no mailbox holds up. */
-  private readonly hear = (from: number, type: number, correlation: number, payload: unknown): void => {
+  /** Handles replies and control messages, which never wait for a mailbox. */
+  private readonly replyOrControl = (from: number, type: number, correlation: number, payload: unknown): void => {
     const { kernel } = this;
     if (type === FrameType.Control) return kernel.control.receive(from, payload);
     if (type !== FrameType.Reply && type !== FrameType.Failure) return this.refuse(from, 'unknown type');
     const ask = kernel.departures.pending.get(correlation);
-    // Late: timed out or cancelled meanwhile.
+    // The ask has already timed out or been cancelled.
     if (ask === undefined || ask.target.nodeIndex !== from) return;
     if (type === FrameType.Reply) ask.arrived(payload);
     else ask.fail(payload);
   };
 
-  /** Takes a tell whose memory its host keeps: where the verdict is `Held`, until what `hold` made is ended. */
+  /**
+   * Handles a tell whose memory the host keeps. If the verdict is `Held`, the host keeps it until `end()` is called on
+   * the object from `hold`.
+   */
   receiveHeld(
     from: number,
     kind: number,
@@ -121,7 +126,7 @@ export class Arrivals {
     return Verdict.Held;
   }
 
-  /** Offers a frame that was left once more, beyond its mailbox's bound but within this node's. `bytes` is its size. */
+  /** Retries a frame that got `Leave`, this time using the node's overflow allowance. `bytes` is its size. */
   beyond(bytes: number, offer: () => Verdict): Verdict {
     this.offeredBytes = bytes;
     try {
@@ -131,7 +136,7 @@ export class Arrivals {
     }
   }
 
-  /** Calls back once, when a frame for this actor that was left should be offered again. */
+  /** Calls `resume` once, when a frame for this actor that got `Leave` should be retried. */
   whenRoom(from: number, id: number, resume: () => void): void {
     const { kernel } = this;
     if (kernel.snapshots.holdsUp(from)) return kernel.snapshots.whenBegun(resume);
@@ -149,13 +154,13 @@ export class Arrivals {
     void kernel.admission.roomHere(cell).then(heldUp.goOn);
   }
 
-  /** The actors whose full mailboxes hold up the frames of a node, or whose messages keep the way from there full. */
+  /** Returns the actors that block the lane from a node, through a full mailbox or through held messages. */
   holdingUp(from: number): Cell[] {
     const full = [...this.heldUp].filter((heldUp) => heldUp.from === from).map(({ by }) => by);
     return [...full, ...this.filling(from)];
   }
 
-  /** Who waits, while the memory of its messages does: where this node gets them again after a restart. */
+  /** Returns the suspended or paused actors whose held messages occupy the lane. This happens only with redelivery. */
   private filling(from: number): Cell[] {
     if (this.kernel.stats[Stat.Held] === 0) return [];
     return [...this.kernel.refs.allExported()].filter(
@@ -163,7 +168,7 @@ export class Arrivals {
     );
   }
 
-  /** Takes frames of a node that wait, over the bound: else nobody in a ring of actors that wait ever went on. */
+  /** Breaks a backpressure deadlock by accepting a node's blocked frames beyond the limit. */
   letThrough(from: number): void {
     const waiting = [...this.heldUp].filter((heldUp) => heldUp.from === from);
     const filling = this.filling(from);
@@ -174,17 +179,17 @@ export class Arrivals {
     for (const { goOn } of waiting) goOn();
   }
 
-  /** An ask of another node that is here, and not answered yet. */
+  /** Returns a remote ask that has been received and not yet answered. */
   questionOf(from: number, correlation: number): Question | undefined {
     return this.questions[from]?.open.get(correlation);
   }
 
-  /** Nobody waits for it any more, though it has not come yet. */
+  /** Whether an ask was cancelled before it was delivered. */
   isCancelled(from: number, correlation: number): boolean {
     return this.questions[from]?.isCancelled(correlation) === true;
   }
 
-  /** A frame arrived that could not be understood. */
+  /** Handles a frame that could not be decoded or validated. */
   refused(
     from: number,
     type: number,
@@ -205,7 +210,7 @@ export class Arrivals {
       kernel.departures.failure(from, correlation, error ?? new Error(why));
   }
 
-  /** The asker waits no longer. */
+  /** Handles the cancellation of a remote ask. */
   cancel(from: number, correlation: number): void {
     if (!this.of(from).cancel(correlation)) this.kernel.streams.cancelUnread(from, correlation);
   }
@@ -214,7 +219,7 @@ export class Arrivals {
     this.questions[question.node]?.open.delete(question.correlation);
   }
 
-  /** The mailbox is within its capacity again. */
+  /** Releases an actor's share of the overflow allowance after its mailbox has drained. */
   repay(cell: Cell): void {
     const { more } = cell;
     if (more === undefined || more.overdraft === 0) return;
@@ -227,7 +232,7 @@ export class Arrivals {
 
   onNodeDown(node: number): void {
     const questions = this.questions[node]?.open.values() ?? [];
-    // Its next life numbers its asks anew.
+    // The node's next incarnation reuses correlation ids.
     this.questions[node] = undefined;
     for (const question of questions) question.cancel(this.kernel.control.nodeDown(node));
   }
@@ -248,7 +253,8 @@ export class Arrivals {
     const { kernel } = this;
     const questions = this.of(from);
     if (questions.takeCancelled(correlation)) return Verdict.Taken;
-    // 1. Two asks come as one; 2. their node ends, and one of them is cancelled; 3. the other is answered: to the next life.
+    // Reject a duplicate id. Only one of the two would be cancelled if the node exited, and the other's reply would
+    // reach its next incarnation.
     if (questions.open.has(correlation)) {
       this.refuse(from, 'an ask that is open already');
       return Verdict.Taken;
@@ -274,7 +280,7 @@ export class Arrivals {
       question.fail(
         actorError(
           'TROUPE_UNKNOWN_HANDLER',
-          `Expected a kind below ${cell.type.signals}, got ${kind}: the nodes have loaded different versions of ${cell.type.key}.`,
+          `Received message kind ${kind}, but ${cell.type.key} has only ${cell.type.signals} handlers. The nodes have loaded different versions of it.`,
         ),
       );
     } else {
@@ -286,7 +292,7 @@ export class Arrivals {
     return Verdict.Taken;
   };
 
-  /** A message of this node that waited until its actor was started again. */
+  /** Delivers a message that was buffered until its target was restarted. */
   deliverHeldBack(cell: Cell, { kind, payload, origin }: { kind: number; payload: unknown; origin: Origin }): void {
     if ((kind & KIND_MASK) >= cell.type.signals) {
       if ((kind & ASK) !== 0) (origin as Question).fail(this.kernel.dead(cell.ref));
@@ -298,7 +304,7 @@ export class Arrivals {
   private overdraw(cell: Cell): boolean {
     const bytes = this.offeredBytes;
     if (bytes === undefined || this.overdraft >= OVERDRAFT_MESSAGES_MAX + this.allowance) return false;
-    // What is let through to undo a ring of waiting actors may exceed the bytes too: nothing else would ever free them.
+    // While a deadlock is being broken, the byte limit does not apply, because nothing else would free those bytes.
     if (this.allowance === 0 && this.overdraftBytes + bytes > OVERDRAFT_BYTES_MAX) return false;
     this.overdraft++;
     this.overdraftBytes += bytes;
@@ -307,7 +313,10 @@ export class Arrivals {
     return true;
   }
 
-  /** An ask for an actor that is to be started again. Whether a stream is meant is for the actor to say, so that one waits. */
+  /**
+   * Buffers an ask for an actor that has not been restarted yet. An ask that may open a stream stays in the lane,
+   * because it needs the actor.
+   */
   private early(
     from: number,
     kind: number,
@@ -325,7 +334,10 @@ export class Arrivals {
     return Verdict.Taken;
   }
 
-  /** A tell for an actor that is not here, or that has no such handler. `bytes`: it may be kept for one that is expected. */
+  /**
+   * Handles a tell whose target or handler does not exist. If `bytes` is given, it may be buffered for an actor that is
+   * about to restart.
+   */
   private stray(
     from: number,
     cell: Cell | undefined,
@@ -354,7 +366,7 @@ export class Arrivals {
     return Verdict.Taken;
   }
 
-  /** Who sent it, as a packed address; 0: nobody that is an actor. */
+  /** Returns the sender as a packed address, or undefined if it is not an actor. */
   private originOf(from: number, sender: number): number | undefined {
     if (sender !== this.lastSender || from !== this.lastFrom) {
       this.lastSender = sender;
@@ -369,10 +381,10 @@ export class Arrivals {
   }
 }
 
-/** A handler awaits, or the actor is paused. */
+/** A handler is suspended, or the actor is paused. */
 const WAITING = Flag.Suspended | Flag.Blocked;
 
-/** What is being handled, and what waits for that. */
+/** Returns the `Held` objects of an actor's current and queued messages. */
 function heldFor(cell: Cell): Held[] {
   const held = cell.ctx?.held === undefined ? [] : [cell.ctx.held];
   for (const { kind, origin } of cell.waiting(Number.POSITIVE_INFINITY))

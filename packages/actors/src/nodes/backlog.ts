@@ -1,7 +1,4 @@
-/**
- * Frames that found the way to another node full, oldest first, and the senders that wait for it to have room again. What the
- * way is, a ring or a simulated lane, is the host's matter; what may wait for it, and what becomes of that, is the same.
- */
+/** The queue of outbound frames for a full lane, shared by all hosts. */
 
 import { share } from '@troupe/codec';
 import { nodeBusy } from '../errors.ts';
@@ -11,22 +8,28 @@ import { plainError } from '../plain-error.ts';
 import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
 import type { ControlMessage, MessageOf } from './control.ts';
-import { bareErrors } from './departures.ts';
+import { withPlainErrors } from './departures.ts';
 import { FrameType, ITEM, NEWS, TIE } from './wire.ts';
 
 /**
- * Answers and ties that wait for a node which does not read them, or not as fast as a tree of actors ends. What each is about has
- * taken more memory, here or there.
+ * The most replies and `TIE` frames queued for a node that reads too slowly, for example while a large tree of actors
+ * stops. The limit is high because each frame is smaller than the actor or ask that it refers to.
  */
 const ANSWERS_WAITING_MAX = 1 << 20;
-/** Signals that do: all other control frames. A node that hangs is ended by its watchdog long before there are so many. */
+/** The most other control frames ("signals"). The watchdog terminates a hung node long before this is reached. */
 const SIGNALS_WAITING_MAX = 65_536;
-/** Beyond so many no news waits: who publishes a flood leaves room for streams, and for the signals that others wait for. */
+/**
+ * Published payloads are not queued beyond this many signals, so that a flood leaves space for streams and other
+ * signals.
+ */
 const NEWS_WAITING_MAX = SIGNALS_WAITING_MAX / 2;
-/** Beyond so many no item of a stream does: a flood of them leaves room for requests and their answers. */
+/**
+ * Stream items are not queued beyond this many signals, so that a flood leaves space for control requests and their
+ * replies.
+ */
 const ITEMS_WAITING_MAX = (SIGNALS_WAITING_MAX / 4) * 3;
 
-/** What stands before the payload of a frame. */
+/** The header fields of a frame. */
 export interface FrameHead {
   readonly type: FrameType;
   readonly kind: number;
@@ -36,23 +39,31 @@ export interface FrameHead {
   readonly deadline: Milliseconds;
 }
 
+/** A frame in a `Backlog`. */
 export interface WaitingFrame extends FrameHead {
-  /** Checked and copied, with the marks of `move` and `share`. */
+  /** A validated copy, which keeps its `move` and `share` markers. */
   readonly payload: unknown;
   readonly extra: unknown;
-  /** Its error is but the bones of one that was refused: there is nothing less to send. */
+  /** The frame's error has already been reduced to its serializable fields, so there is no further fallback. */
   readonly isBare?: true;
 }
 
+/**
+ * The frames that found the lane to another node full, oldest first, and the senders that wait for it. For use by
+ * hosts, whose lane may be a ring buffer or simulated.
+ */
 export class Backlog {
   declare private readonly kernel: Kernel;
   declare private readonly node: number;
-  /** Of tells and asks. Their senders pause, so they need no bound; and they count as lost if they die with this node. */
+  /**
+   * Whether this is the lane for tells and asks. It needs no limit, because their senders pause. Its frames count as
+   * lost if this node exits.
+   */
   declare private readonly isData: boolean;
-  /** Each send asks, so it is kept and not reckoned. */
+  /** Stored rather than computed, because every send reads it. */
   isEmpty = true;
   private frames: WaitingFrame[] = [];
-  /** How many of them are signals. */
+  /** The number of queued frames that are signals. */
   private signals = 0;
   private pausing: (() => void)[] = [];
 
@@ -62,7 +73,7 @@ export class Backlog {
     this.isData = isData;
   }
 
-  /** @throws TROUPE_NODE_BUSY where too many answers or signals wait; TROUPE_VALUE_REFUSED */
+  /** Queues a frame. @throws TROUPE_NODE_BUSY if too many replies or signals are queued; TROUPE_VALUE_REFUSED */
   add(
     type: FrameType,
     kind: number,
@@ -77,23 +88,23 @@ export class Backlog {
     const isSignal = isSignalFrame(type, kind);
     const most = isSignal ? mostOf(kind) : ANSWERS_WAITING_MAX;
     if (!isData && (isSignal ? this.signals : frames.length - this.signals) >= most)
-      throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'answers'}`);
+      throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'replies'}`);
     const copy = kernel.copyToSend(payload, isData ? 'payload' : 'value');
     frames.push({ type, kind, target, sender, correlation, deadline, payload: copy, extra });
     if (isSignal) this.signals++;
     this.count(1);
   }
 
-  /** Calls back once, when nothing waits any more. */
+  /** Calls `resume` once, when the backlog is empty. */
   onRoom(resume: () => void): void {
     this.pausing.push(resume);
   }
 
   /**
-   * Sends what waits, until `send` finds no room. The senders are gone, so a frame that is refused after all goes where
-   * undelivered ones go.
+   * Sends queued frames until `send` returns false. If `send` throws, the frame is replaced or reported as undelivered,
+   * because its sender can no longer catch the error.
    *
-   * @returns whether all of it went
+   * @returns whether all frames were sent
    */
   drain(send: (frame: WaitingFrame) => boolean): boolean {
     const { frames } = this;
@@ -119,7 +130,7 @@ export class Backlog {
     return true;
   }
 
-  /** Nobody will read it. */
+  /** Reports all queued frames as undelivered. Called when the receiving node has exited. */
   giveBack(): void {
     const { frames } = this;
     this.frames = [];
@@ -130,8 +141,9 @@ export class Backlog {
   }
 
   /**
-   * What goes in the place of a frame that is refused only now, for what it shares or for its size. Of an item it is the end of
-   * its stream, whose reader must not go on past it; an error goes as its bones, as it would have without waiting.
+   * Returns a replacement for a frame that was rejected late, because of its size or a `share`d value. A stream item is
+   * replaced by the end of its stream, so that the reader does not skip it. An error is replaced by its serializable
+   * fields, as on a direct send.
    */
   private insteadOf(frame: WaitingFrame, refused: unknown): WaitingFrame | undefined {
     const { type, payload, isBare } = frame;
@@ -139,7 +151,7 @@ export class Backlog {
     if (type === FrameType.Failure) return { ...frame, payload: plainError(payload, refused), isBare: true };
     if (type !== FrameType.Control) return undefined;
     if ((payload as ControlMessage).op !== 'stream-item') {
-      const bare = bareErrors(payload as ControlMessage, refused);
+      const bare = withPlainErrors(payload as ControlMessage, refused);
       return bare === undefined ? undefined : { ...frame, payload: bare, isBare: true };
     }
     const { stream } = payload as MessageOf<'stream-item'>;
@@ -149,18 +161,18 @@ export class Backlog {
   }
 
   private undelivered({ type, kind, target, sender, correlation, payload }: WaitingFrame, refused?: unknown): void {
-    // Not to be copied once more: nobody is here at whom a refusal could be thrown.
+    // Use `share` to avoid another copy, since there is no sender to throw a validation error to.
     const value = type === FrameType.Tell ? share(this.withoutMarks(payload)) : payload;
     const { departures, index } = this.kernel;
     departures.undelivered(index, this.node, type, kind, target, sender, correlation, value, refused);
   }
 
-  /** A dead letter shows what would have arrived. */
+  /** Removes `move` and `share` markers, so that a dead letter shows the payload as it would have arrived. */
   private withoutMarks(payload: unknown): unknown {
     try {
       return this.kernel.copy(payload, 'payload');
     } catch {
-      // Its buffers went with an attempt to send it that failed later: nothing is left to show.
+      // A failed attempt to send it has already detached its buffers.
       return undefined;
     }
   }
@@ -179,6 +191,6 @@ export class Backlog {
 
 const isSignalFrame = (type: FrameType, kind: number): boolean => type === FrameType.Control && kind !== TIE;
 
-/** By a control frame's kind. */
+/** Returns the queue limit for a kind of control frame. */
 const mostOf = (kind: number): number =>
   kind === NEWS ? NEWS_WAITING_MAX : kind === ITEM ? ITEMS_WAITING_MAX : SIGNALS_WAITING_MAX;

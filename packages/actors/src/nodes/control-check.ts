@@ -1,6 +1,6 @@
 /**
- * What a control message, and the answer to one, must look like before anything is done with it: it is another node's word,
- * and what it says would otherwise stand in this node's tables, or be thrown at whoever uses it later.
+ * Validates control messages and their replies before use. They come from another node, and invalid data would
+ * otherwise end up in this node's tables or cause errors later.
  */
 
 import { isRef } from '../ref.ts';
@@ -8,7 +8,7 @@ import { isAbortReason, isShortText } from '../snapshot/snapshot-control.ts';
 import type { ControlMessage } from './control.ts';
 import { isAddress, isCount, isId, NOBODY } from './wire.ts';
 
-/** `from` is the node that says it. */
+/** `from` is the sending node. */
 type Check = (value: unknown, from: number) => boolean;
 type Fields = readonly (readonly [field: string, check: Check])[];
 
@@ -18,7 +18,7 @@ const object: Check = (value) => typeof value === 'object' && value !== null;
 const measure: Check = (value) => typeof value === 'number' && value >= 0;
 const pair: Check = (value) => Array.isArray(value) && value.length === 2 && value.every(isCount);
 const anything: Check = () => true;
-/** Of the node that says it: no node speaks for actors of another. */
+/** A ref to an actor on the sending node. A node cannot speak for the actors of another. */
 const ownRef: Check = (value, from) => isRef(value) && value.nodeIndex === from;
 const oneOf = (...values: readonly unknown[]): Check => {
   const known = new Set(values);
@@ -59,7 +59,7 @@ const work: Fields = [
   ['moved', listOf((value) => value instanceof ArrayBuffer)],
 ];
 
-/** What a node tells home. The ends and starts of nodes are main's own to say. */
+/** The events that a worker node may report to the main node. Node events come only from the main node. */
 const EVENTS: ReadonlyMap<unknown, Fields> = new Map([
   ['failed', [['in', text]] as const],
   ['restarted', [['reason', reason]] as const],
@@ -90,7 +90,7 @@ const event: Check = (value, from) => {
 
 const target = [['id', isId]] as const;
 const order = [...target, ['reason', reason]] as const;
-/** Of what may take a while: only requests are counted until they are done, and have a bound. */
+/** Slow operations must be sent as requests, because only requests are counted against a limit. */
 const asked = [['request', isCount]] as const;
 const named = [['name', text]] as const;
 const offer = [
@@ -120,7 +120,7 @@ const head = record([
 ]);
 const link = [['from', ownRef], ...target] as const;
 
-/** The fields that are looked at, by message; others may be anything. */
+/** The validated fields of each message. Other fields may have any value. */
 const FIELDS: { readonly [Op in ControlMessage['op']]: Fields } = {
   spawn: [
     ...asked,
@@ -131,7 +131,7 @@ const FIELDS: { readonly [Op in ControlMessage['op']]: Fields } = {
     ['mailbox', optional(object)],
     ['policy', policy],
     ['offer', optional(text)],
-    // 0: a new one.
+    // 0 means a new actor.
     ['id', either(isId, (value) => value === 0)],
     ['reason', optional(reason)],
   ],
@@ -175,7 +175,7 @@ const FIELDS: { readonly [Op in ControlMessage['op']]: Fields } = {
   recovered: [],
   'answer-me': [],
   'end-now': asked,
-  // The list looks at each: one that is wrong takes no other with it.
+  // `DeadLetterList` validates each letter, so that an invalid one does not discard the others.
   'dead-letters': [['letters', Array.isArray]],
   event: [['event', event]],
   room: [...asked, ...target, ['wait', isCount]],
@@ -220,7 +220,7 @@ const FIELDS: { readonly [Op in ControlMessage['op']]: Fields } = {
   'restore-over': [],
 };
 
-/** What callers use of an answer. */
+/** Validates the parts of each reply that callers use. */
 const ANSWERS: { readonly [Op in ControlMessage['op']]?: Check } = {
   spawn: isId,
   'name-claim': isCount,
@@ -236,7 +236,7 @@ const ANSWERS: { readonly [Op in ControlMessage['op']]?: Check } = {
   compute: record(work),
 };
 
-/** The first field that is not as it must be, or undefined; `op` where there is no such message. */
+/** Returns the name of the first invalid field, `op` for an unknown message, or undefined if the message is valid. */
 export function wrongField(message: Readonly<Record<string, unknown>>, from: number): string | undefined {
   const { op, request } = message;
   if (typeof op !== 'string' || !Object.hasOwn(FIELDS, op)) return 'op';
@@ -253,10 +253,10 @@ function firstWrong(value: Readonly<Record<string, unknown>>, fields: Fields, fr
   return undefined;
 }
 
-/** Askers that a question brings along; of longer chains the farthest are left out. */
+/** The most callers accepted in an ask's chain. The farthest are dropped. */
 const CHAIN_MAX = 1_024;
 
-/** Who waits for an ask, as its node says; nobody, where that is no chain. */
+/** Validates the chain of callers sent with an ask. Returns an empty chain if it is malformed. */
 export function chainFrom(extra: unknown): readonly (readonly [node: number, id: number])[] {
   if (!Array.isArray(extra)) return [];
   const chain = extra.length > CHAIN_MAX ? extra.slice(0, CHAIN_MAX) : extra;

@@ -1,4 +1,4 @@
-/** What a kernel does with each control message. */
+/** The handler for each control message. */
 
 import { describeCell, NOT_STARTED_AGAIN } from '../ask/wait-description.ts';
 import { actorError } from '../errors.ts';
@@ -35,9 +35,7 @@ export function controlHandlers(kernel: Kernel): ControlHandlers {
       new Promise<void>((resolve, reject) => {
         const cell = guest(kernel, from, id);
         if (cell === undefined)
-          reject(
-            actorError('TROUPE_DEAD_REF', `Expected an actor to restart, got none with id ${id} on ${kernel.name}.`),
-          );
+          reject(actorError('TROUPE_DEAD_REF', `Cannot restart actor ${id}: it does not exist on ${kernel.name}.`));
         else cell.revive(reason, (failure) => (failure === undefined ? resolve() : reject(failure.error)));
       }),
     'child-forgo': (from, { id }) => {
@@ -102,11 +100,11 @@ export function controlHandlers(kernel: Kernel): ControlHandlers {
     'restore-part': (from, part) => kernel.restoring.prepare(from, part),
     'restore-create': (from, { lastId, stamp }) => kernel.restoring.create(from, lastId, stamp),
     'restore-begin': (from) => kernel.restoring.begin(from),
-    'restore-over': () => kernel.snapshots.letOthersGoOn(),
+    'restore-over': () => kernel.snapshots.releaseOthers(),
   };
 }
 
-/** An actor of this node whose supervisor is on the node that speaks. */
+/** Returns a local actor only if its supervisor is on the sending node. */
 function guest(kernel: Kernel, from: number, id: number) {
   const cell = kernel.exported(id);
   const isTheirs =
@@ -117,19 +115,26 @@ function guest(kernel: Kernel, from: number, id: number) {
 async function spawnHere(kernel: Kernel, from: number, message: MessageOf<'spawn'>): Promise<number> {
   const { name, policy, argument, key, url, id } = message;
   if (!key.startsWith(`${url}#`))
-    throw actorError('TROUPE_CONTROL_MALFORMED', `Expected a definition of ${url}, got the key ${key}.`, { key, url });
-  if (id !== 0 && !kernel.refs.mayTakeAgain(id))
-    throw actorError('TROUPE_CONTROL_MALFORMED', `Expected the id of an earlier life of ${kernel.name}, got ${id}.`, {
-      id,
+    throw actorError('TROUPE_CONTROL_MALFORMED', `Cannot spawn ${key}: it is not a definition in ${url}.`, {
+      key,
+      url,
     });
+  if (id !== 0 && !kernel.refs.mayTakeAgain(id))
+    throw actorError(
+      'TROUPE_CONTROL_MALFORMED',
+      `Cannot reuse id ${id}: it is not a free id from an earlier incarnation of ${kernel.name}.`,
+      {
+        id,
+      },
+    );
   const life = kernel.nodes.life(from);
   const type = await findType(kernel, key, url);
   const mailbox = type.mailboxWith(message.mailbox);
   const claim = name === undefined ? 0 : await kernel.names.claim(name, from);
   try {
-    // 1. The order comes; 2. its node ends while the module is loaded: 3. nobody would ever stop what is started now.
+    // If the supervisor's node exited while the module loaded, nothing would ever stop this actor.
     if (life !== kernel.nodes.life(from)) throw kernel.control.nodeDown(from);
-    // Nor where the system ends, and has stopped what others had started here.
+    // The same applies if the system has already stopped its actors.
     if (kernel.root.hasEnded) throw systemStopped();
     const cell = kernel.lifecycle.start(new RemoteParent(kernel, from, message.parent), {
       type,

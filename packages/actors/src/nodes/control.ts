@@ -1,7 +1,6 @@
 /**
- * What kernels say to one another besides messages of users: calls with an answer, and notices without.
- *
- * Everything that arrives is another node's word: of an unknown kind, or malformed, it is refused and counted.
+ * Control messages between kernels: requests, which get a reply, and notifications. Unknown or malformed messages are
+ * rejected and counted.
  */
 
 import type { WorkOrder } from '../compute/work.ts';
@@ -21,7 +20,7 @@ import { isAnswerTo, wrongField } from './control-check.ts';
 import { systemStopped } from './nodes.ts';
 import { type Address, isCount } from './wire.ts';
 
-/** Ids are those under which the node named exported its actor. */
+/** An actor id in a message is the id under which the actor's own node exported it. */
 export type ControlMessage =
   | {
       readonly op: 'spawn';
@@ -32,11 +31,11 @@ export type ControlMessage =
       readonly name: string | undefined;
       readonly mailbox: MailboxOptions | undefined;
       readonly policy: ChildPolicy;
-      /** The key under which it is found. */
+      /** The receptionist key to register the actor for. */
       readonly offer: string | undefined;
-      /** The id to take again after its node was restarted; 0: a new one. */
+      /** The id to reuse after the node restarted, or 0 for a new actor. */
       readonly id: number;
-      /** Why it is started again, where it is. */
+      /** The reason, if this is a restart. */
       readonly reason: StopReason | undefined;
     }
   | {
@@ -64,7 +63,7 @@ export type ControlMessage =
   | ({ readonly op: 'compute'; readonly id: number } & WorkOrder)
   | { readonly op: 'compute-cancel'; readonly id: number }
   | { readonly op: 'recovered' | 'answer-me' }
-  /** The time of a drain is over. Answered when no actor is left. */
+  /** The drain has timed out. The reply is sent when all actors have stopped. */
   | { readonly op: 'end-now' }
   | { readonly op: 'dead-letters'; readonly letters: readonly SentLetter[] }
   | { readonly op: 'event'; readonly event: KernelEvent }
@@ -74,15 +73,15 @@ export type ControlMessage =
       readonly op: 'probe';
       readonly initiator: number;
       readonly node: number;
-      /** Of that node: so many times it has looked for what waits. */
+      /** The scan number on the initiator's node. */
       readonly look: number;
-      /** The actor that is waited for; 0: whoever holds up the frames of the node that says this. */
+      /** The actor being waited for, or 0 for whichever actors block the lane from the sending node. */
       readonly id: number;
-      /** The ask by which it is waited for; 0: none. */
+      /** The ask being waited for, or 0. */
       readonly correlation: number;
       readonly path: readonly string[];
       readonly hops: number;
-      /** The first on the path that is held up by backpressure, and the first way between nodes that is: where a ring can be broken. */
+      /** The first paused actor and the first blocked lane on the path, at which a deadlock can be broken. */
       readonly blocked: Address | undefined;
       readonly way: Address | undefined;
     }
@@ -98,18 +97,18 @@ export type ControlMessage =
 type Answer = { readonly op: 'answer'; readonly request: number; readonly value?: unknown; readonly error?: unknown };
 export type Envelope = (ControlMessage & { readonly request?: number }) | Answer;
 
-/** What answers each kind of message. What it returns, or resolves with, is the answer where one is wanted. */
+/** The handler for each message. For a request, its result is the reply. */
 export type ControlHandlers = {
   readonly [Op in ControlMessage['op']]: (from: number, message: MessageOf<Op>) => unknown;
 };
-/** A message by what it is about. */
+/** The type of the control message with a given `op`. */
 export type MessageOf<Op extends ControlMessage['op'], M = ControlMessage> = M extends { readonly op: infer O }
   ? Op extends O
     ? M
     : never
   : never;
 
-/** Requests of one node that are not answered yet: to wait for room, for a name, for a stop, for a start. */
+/** The most unanswered requests from one node, such as waits for capacity, name claims, stops and spawns. */
 const REQUESTS_OPEN_MAX = 65_536;
 
 interface Call {
@@ -124,7 +123,7 @@ export class Control {
   private readonly handlers: ControlHandlers;
   private readonly calls = new Map<number, Call>();
   private requests = 0;
-  /** By node: its requests that are not answered yet. */
+  /** By node: the number of its unanswered requests. */
   private readonly open: number[] = [];
 
   constructor(kernel: Kernel, handlers: ControlHandlers) {
@@ -132,7 +131,7 @@ export class Control {
     this.handlers = handlers;
   }
 
-  /** Whether a node answers within that time, and neither hangs nor ends. */
+  /** Sends a request and resolves with whether it succeeds within the given time. */
   isAnswered(node: number, message: ControlMessage, within: Milliseconds): Promise<boolean> {
     const { timers } = this.kernel;
     return new Promise((resolve) => {
@@ -145,7 +144,7 @@ export class Control {
     });
   }
 
-  /** Asks another node. @throws (rejects) TROUPE_NODE_DOWN when it ends before it answers */
+  /** Sends a request to a node. @throws (rejects) TROUPE_NODE_DOWN if the node exits before it replies */
   call(node: number, message: ControlMessage): Promise<unknown> {
     if (node === this.kernel.index) return Promise.resolve().then(() => this.dispatch(node, message));
     const request = ++this.requests;
@@ -170,15 +169,15 @@ export class Control {
     const { request } = envelope;
     if (wrong !== undefined) {
       this.refuse(from, message, wrong);
-      // Whoever waits for an answer gets one.
-      if (isCount(request)) this.fail(from, request, this.malformed(from, `a sound '${wrong}' in a request`));
+      // Always reply to a request, even a malformed one.
+      if (isCount(request)) this.fail(from, request, this.malformed(from, `a valid '${wrong}' in a request`));
       return;
     }
     const open = this.open[from] ?? 0;
     if (request !== undefined && open >= REQUESTS_OPEN_MAX) {
       const error = nodeBusy(
         this.kernel.name,
-        `at most ${REQUESTS_OPEN_MAX} open requests of ${this.kernel.nodeName(from)}`,
+        `at most ${REQUESTS_OPEN_MAX} pending requests from ${this.kernel.nodeName(from)}`,
       );
       this.refuse(from, message, error);
       return this.fail(from, request, error);
@@ -197,18 +196,21 @@ export class Control {
         .finally(() => {
           (this.open[from] as number)--;
         })
-        // Its next life numbers its requests anew, and would take this for the answer to one of those.
+        // Do not reply to a node that has restarted, because it reuses request numbers.
         .then(
           (value) => life === nodes.life(from) && this.answer(from, { op: 'answer', request, value }),
           (error) => life === nodes.life(from) && this.fail(from, request, error),
         );
     } else if (typeof (result as PromiseLike<unknown> | undefined)?.then === 'function') {
-      // Nobody waits for it; its failure must not end the node.
+      // Nothing awaits this promise, and its rejection must not crash the node.
       (result as PromiseLike<unknown>).then(undefined, (error) => this.failed(from, envelope, error));
     }
   }
 
-  /** It has waited for its lane, and was refused then: whoever waits for an answer gets the reason. */
+  /**
+   * Handles a request or reply that was queued for its lane and then could not be encoded. The requester gets the
+   * error.
+   */
   unsent(node: number, envelope: Envelope, refused: unknown): void {
     const { request } = envelope;
     if (request === undefined) return;
@@ -224,10 +226,10 @@ export class Control {
     const isGone = nodes.isGone(node);
     const reason = nodes.reason(node);
     const then = isGone
-      ? 'That was more often than its restarts and restartPeriod allow: it stays down.'
-      : `It is being restarted: await system.whenUp('${name}').`;
-    const why = reason === undefined ? 'it has not started yet.' : `it has ended (${reason}). ${then}`;
-    return actorError('TROUPE_NODE_DOWN', `Expected node ${name} to be up, got none: ${why}`, {
+      ? 'It exceeded its restarts and restartPeriod limit, so it stays down.'
+      : `It is restarting: await system.whenUp('${name}').`;
+    const why = reason === undefined ? 'it has not started yet.' : `it exited (${reason}). ${then}`;
+    return actorError('TROUPE_NODE_DOWN', `Node ${name} is down: ${why}`, {
       node: name,
       isGone,
       ...(reason === undefined ? {} : { reason }),
@@ -242,7 +244,7 @@ export class Control {
     }
   }
 
-  /** The system has ended. */
+  /** Rejects all pending requests when the system stops. */
   close(): void {
     for (const call of this.calls.values()) call.reject(systemStopped());
     this.calls.clear();
@@ -252,19 +254,19 @@ export class Control {
     return (this.handlers[message.op] as (from: number, message: ControlMessage) => unknown)(from, message);
   }
 
-  /** What was asked for, or only told, has failed here. */
+  /** Handles an error from a handler: replies with it to a request, or logs it for a notification. */
   private failed(from: number, envelope: ControlMessage & { readonly request?: number }, error: unknown): void {
     if (envelope.request === undefined) this.refuse(from, envelope, error);
     else this.fail(from, envelope.request, error);
   }
 
   private fail(to: number, request: number, error: unknown): void {
-    this.answer(to, { op: 'answer', request, error: error ?? new Error('it failed with nothing') });
+    this.answer(to, { op: 'answer', request, error: error ?? new Error('The request failed with null or undefined.') });
   }
 
-  /** Never throws: a value that can't cross is answered by the reason. */
+  /** Sends a reply. If the value cannot be sent, replies with that error instead. Never throws. */
   private answer(to: number, answer: Answer): void {
-    // Whoever waits for the answer finds listed what has come to nothing until now.
+    // Flush dead letters first, so that they are listed by the time the requester gets the reply.
     this.kernel.deadLetters.sendHome();
     try {
       this.kernel.departures.control(to, answer as never);
@@ -281,7 +283,7 @@ export class Control {
     else if (isAnswerTo(call.op, value, from)) call.resolve(value);
     else {
       this.refuse(from, { op: 'answer' }, call.op);
-      call.reject(this.malformed(from, `an answer to '${call.op}'`));
+      call.reject(this.malformed(from, `a valid reply to '${call.op}'`));
     }
   }
 
@@ -289,7 +291,7 @@ export class Control {
     const name = this.kernel.nodeName(node);
     return actorError(
       'TROUPE_CONTROL_MALFORMED',
-      `Expected ${what} between ${name} and ${this.kernel.name}, got none.`,
+      `Node ${this.kernel.name} received a malformed control message from ${name}: expected ${what}.`,
       {
         node: name,
       },

@@ -1,7 +1,6 @@
 /**
- * What leaves for other nodes besides users' messages, and what becomes of frames that never got there.
- *
- * Asks to other nodes are known here by their correlation until they are answered.
+ * Sends control messages and failures to other nodes, tracks pending remote asks, and handles frames that could not be
+ * delivered.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -16,11 +15,11 @@ import type { ControlMessage, Envelope, MessageOf } from './control.ts';
 import { systemStopped } from './nodes.ts';
 import { type Address, FrameType, ITEM, NEWS, NOBODY, packedSender, TIE } from './wire.ts';
 
-/** 32 bits on the wire. */
+/** Correlation ids are 32 bits on the wire. */
 const CORRELATION_MAX = 0xffff_fffe;
 
 export class Departures {
-  /** Asks to other nodes, by correlation. */
+  /** Pending asks to other nodes, by correlation id. */
   readonly pending = new InFlight<PendingAsk>();
   declare private readonly kernel: Kernel;
   private correlation = 0;
@@ -29,7 +28,10 @@ export class Departures {
     this.kernel = kernel;
   }
 
-  /** @throws TROUPE_NODE_BUSY where its sender can do something about it */
+  /**
+   * Sends a control message. @throws TROUPE_NODE_BUSY if the backlog is full and the caller can handle that (see
+   * `mayRefuse`)
+   */
   control(node: number, message: ControlMessage): void {
     const { transport } = this.kernel.host;
     const kind = KINDS.get(message.op) ?? 0;
@@ -37,20 +39,20 @@ export class Departures {
       transport.send(node, FrameType.Control, kind, 0, 0, 0, 0, message, undefined);
     } catch (refused) {
       if (isTroupeError(refused, 'TROUPE_NODE_BUSY')) return this.drop(node, message.op, refused, mayRefuse(message));
-      // An error that can't cross goes as its bones; any other value is the caller's matter.
-      const bare = bareErrors(message, refused);
+      // If an error cannot be sent, send its serializable fields. Any other invalid value is the caller's problem.
+      const bare = withPlainErrors(message, refused);
       if (bare === undefined) throw refused;
       transport.send(node, FrameType.Control, kind, 0, 0, 0, 0, bare, undefined);
     }
   }
 
-  /** Sets a link or a monitor. Published at once: a message that is sent next, along the other lane, may end its actor. */
+  /** Sends a link or monitor request and flushes it, because a later message on the other lane may stop the target. */
   tie(node: number, message: MessageOf<'link' | 'monitor'>): void {
     this.control(node, message);
     this.kernel.host.transport.flush();
   }
 
-  /** Along both lanes. @throws TROUPE_NODE_BUSY */
+  /** Sends a snapshot marker on both lanes. @throws TROUPE_NODE_BUSY */
   marker(node: number, marker: Marker): void {
     const { transport } = this.kernel.host;
     transport.send(node, FrameType.Control, 0, 0, 0, 0, 0, marker, undefined);
@@ -68,29 +70,32 @@ export class Departures {
     }
   }
 
-  /** Its node does not read what it is told: whoever can be told so is, and what can't wait longer is dropped. */
+  /**
+   * Handles a frame for a node whose backlog is full: throws if the caller can handle that, and otherwise drops and
+   * counts it.
+   */
   drop(node: number, what: string, why: Error, mayRefuse: boolean): void {
     if (mayRefuse) throw why;
-    this.kernel.refusals.add('an answer or a signal', { to: this.kernel.nodeName(node), what }, Stat.RepliesDropped);
+    this.kernel.refusals.add('a reply or a signal', { to: this.kernel.nodeName(node), what }, Stat.RepliesDropped);
   }
 
-  /** The one that the next ask to another node has at the earliest. */
+  /** The lowest correlation id that the next remote ask can get. */
   get correlationNext(): number {
     return this.correlation >= CORRELATION_MAX ? 1 : this.correlation + 1;
   }
 
   nextCorrelation(): number {
-    // One that is still open is not given out again.
+    // Skip ids that are still pending.
     do this.correlation = this.correlationNext;
     while (this.pending.has(this.correlation));
     return this.correlation;
   }
 
-  /** Who waits for this ask, as addresses, the asker first. */
+  /** Returns the addresses of the actors that wait for this ask, starting with its caller. */
   chainOf(ask: PendingAsk): Address[] {
     const chain: Address[] = [];
     let question: Question | undefined = ask;
-    // Whoever has its answer, or gave up, waits no longer.
+    // The chain ends at a settled ask, because its caller is no longer waiting.
     while (question !== undefined && !question.settled) {
       const local: PendingAsk | undefined = question.local;
       if (local === undefined) return [...chain, ...question.chain];
@@ -102,8 +107,8 @@ export class Departures {
   }
 
   /**
-   * A frame that never got to its node, `from` this one or one that has ended. A tell's payload may still be its sender's own:
-   * the dead letter has a copy.
+   * Handles a frame that never reached its node. `from` is this node or one that has exited. A tell's payload may still
+   * belong to its sender, so the dead letter gets a copy.
    *
    * @throws TROUPE_VALUE_REFUSED
    */
@@ -120,7 +125,7 @@ export class Departures {
   ): void {
     const { kernel } = this;
     if (type === FrameType.Tell) {
-      // A snapshot's marker: its taker hears of the node's end.
+      // Ignore a snapshot marker. The snapshot's initiator is notified of the node's exit.
       if (target === NOBODY) return;
       const reason = refused === undefined ? 'node-down' : 'malformed';
       const copy = kernel.copy(payload, 'payload');
@@ -128,24 +133,24 @@ export class Departures {
     } else if (type === FrameType.Ask) this.pending.get(correlation)?.fail(refused ?? kernel.control.nodeDown(node));
     else if (refused !== undefined && type === FrameType.Reply) this.failure(node, correlation, refused);
     else if (refused !== undefined) {
-      kernel.host.log.error({ to: kernel.nodeName(node), err: refused }, 'a frame that had to wait could not be sent');
+      kernel.host.log.error({ to: kernel.nodeName(node), err: refused }, 'a queued frame could not be sent');
       if (type === FrameType.Control) kernel.control.unsent(node, payload as Envelope, refused);
     }
   }
 
   onNodeDown(node: number): void {
-    // An error each: every asker's stack is its own.
+    // Create a separate error for each ask, because each caller is appended to the stack.
     for (const ask of this.pending.values())
       if (ask.target.nodeIndex === node) ask.fail(this.kernel.control.nodeDown(node));
   }
 
-  /** No ask is answered any more. */
+  /** Fails all pending remote asks when the system stops. */
   close(): void {
     for (const ask of this.pending.values()) ask.fail(systemStopped());
   }
 }
 
-/** How many of them may wait for a full lane: see `Backlog`. */
+/** The frame kind of each control message, which selects its limit in `Backlog`. */
 const KINDS: ReadonlyMap<ControlMessage['op'], number> = new Map([
   ['publish', NEWS],
   ['event', ITEM],
@@ -173,18 +178,18 @@ const KINDS: ReadonlyMap<ControlMessage['op'], number> = new Map([
   ).map((op) => [op, TIE] as const),
 ]);
 
-/** Its sender says it again later, or waits for an answer, or for an end in order. */
-const OWN_MATTER: ReadonlySet<string> = new Set<ControlMessage['op']>([
+/** Messages whose senders handle TROUPE_NODE_BUSY, by retrying or by ending the stream. */
+const CALLER_HANDLES_BUSY: ReadonlySet<string> = new Set<ControlMessage['op']>([
   'stream-item',
   'snapshot-part',
   'snapshot-done',
   'snapshot-refused',
 ]);
 const mayRefuse = (message: ControlMessage): boolean =>
-  OWN_MATTER.has(message.op) || ('request' in message && (message as { op: string }).op !== 'answer');
+  CALLER_HANDLES_BUSY.has(message.op) || ('request' in message && (message as { op: string }).op !== 'answer');
 
-/** The message with the bones of its error; undefined where it has none. */
-export function bareErrors(message: ControlMessage, refused: unknown): ControlMessage | undefined {
+/** Returns the message with its error reduced to serializable fields, or undefined if it has no error. */
+export function withPlainErrors(message: ControlMessage, refused: unknown): ControlMessage | undefined {
   if ('error' in message && message.error !== undefined)
     return { ...message, error: plainError(message.error, refused) } as never;
   if (message.op === 'event' && 'error' in message.event)

@@ -1,7 +1,4 @@
-/**
- * The lives of one node, as whoever supervises it counts them: whether there may be another, where its ids begin, and what
- * all of them have counted. Threads and simulated nodes are restarted by the same rule.
- */
+/** The restart policy and bookkeeping for nodes. Worker threads and simulated nodes use the same rules. */
 
 import type { Choose, Milliseconds } from '../host.ts';
 import { addCounters, type Counters, readCounters, Stat, type StatsBlock } from '../stats.ts';
@@ -9,46 +6,55 @@ import type { Backoff } from '../supervision/policy.ts';
 import { backoffDelay } from '../supervision/supervisor-core.ts';
 import { ID_MAX, isCount } from './wire.ts';
 
+/** The restart policy of a node. */
 export interface NodeRestarts {
-  /** Restarts within `restartPeriod` milliseconds; one more, and the node stays down. */
+  /** The most restarts within `restartPeriod`. After one more failure, the node stays down. */
   readonly restarts: number;
+  /** The window in which restarts are counted, in milliseconds. */
   readonly restartPeriod: Milliseconds;
-  /** How long a start waits that follows one that failed; after a life that was up the next begins at once. */
+  /** The delay after a failed start. A node that had started successfully restarts immediately. */
   readonly backoff: Backoff;
 }
 
 /**
- * What a restarted node gets again of the messages that other nodes had told it.
+ * Which tells from other nodes are redelivered after a node restarts.
  *
- * - `none`: nothing; what it held is counted as lost.
- * - `unbegun`: what no handler had begun: each message is handled at most once.
- * - `begun`: also what was begun and had not ended: each is handled at least once; one that ends its node twice is put into
- *   quarantine, among the dead letters. That is the one whose handler ran when the node ended; where none ran, each whose handler
- *   awaited something; after an end by order, none of these.
+ * - `none`: none. The messages on the node are counted as lost.
+ * - `unbegun`: those whose handler had not started. Each message is handled at most once.
+ * - `begun`: also those whose handler had started but not finished. Each message is handled at least once.
  *
- * Asks are not redelivered: an ask fails with its node, and its asker knows.
+ * With `begun`, a message that crashes its node twice becomes a `quarantined` dead letter. A crash is blamed on the
+ * message whose handler was running or, if none was, on all messages whose handlers were suspended. A deliberate kill
+ * is not blamed on any message.
+ *
+ * Asks are never redelivered. They reject when the node exits.
  */
 export type Redelivery = 'none' | 'unbegun' | 'begun';
+/** The valid values of `Redelivery`. */
 export const REDELIVERIES: ReadonlySet<Redelivery> = new Set(['none', 'unbegun', 'begun']);
 
-/** Lives that a message may end before it is put into quarantine. */
+/** The number of node crashes after which a message is quarantined. */
 export const ATTEMPTS_MAX = 2;
 
-/** Of nodes: what keeps one from starting, such as a want of memory, is seldom over at once. */
+/** The default backoff for nodes. Causes of a failed start, such as a lack of memory, rarely go away immediately. */
 export const NODE_BACKOFF: Backoff = { min: 100, max: 30_000, factor: 2, jitter: 0.2 };
 
-/** Ids that a life is taken to have given out where it does not say how many. */
-const IDS_UNTOLD = 1 << 24;
+/** The number of ids assumed to be used by an incarnation whose id counter is invalid. */
+const IDS_ASSUMED = 1 << 24;
 
+/**
+ * Tracks the incarnations of one node for its host: whether it may restart, where its actor ids start, and its total
+ * counters.
+ */
 export class NodeLives {
-  /** Above every id that a life has given out. */
+  /** The first actor id for the next incarnation, above all ids used so far. */
   firstId = 1;
   private readonly policy: NodeRestarts;
-  /** Counters of the lives that have ended. */
+  /** The summed counters of the incarnations that have exited. */
   private past: Counters | undefined = undefined;
-  /** Times of restarts within the period. */
+  /** The times of the restarts within the period. */
   private restarts: Milliseconds[] = [];
-  /** Starts in a row that failed. */
+  /** The number of consecutive failed starts. */
   private failedStarts = 0;
   private wasUp = false;
 
@@ -56,12 +62,15 @@ export class NodeLives {
     this.policy = policy;
   }
 
-  /** The life under way has started. */
+  /** Records that the current incarnation started successfully. */
   up(): void {
     this.wasUp = true;
   }
 
-  /** Asked at each end of a life: counts the restart that follows. @returns after how long; undefined: it stays down */
+  /**
+   * Counts a restart. Call it whenever an incarnation exits. @returns the delay before the restart, or undefined if the
+   * node stays down
+   */
   nextStart(now: Milliseconds, choose: Choose): Milliseconds | undefined {
     const { restarts, restartPeriod, backoff } = this.policy;
     this.failedStarts = this.wasUp ? 0 : this.failedStarts + 1;
@@ -71,22 +80,22 @@ export class NodeLives {
     return this.failedStarts === 0 ? 0 : backoffDelay(backoff, this.failedStarts, choose);
   }
 
-  /** A life has ended, with these counters. */
+  /** Records the final counters of an incarnation that has exited. */
   over(stats: StatsBlock): void {
     this.past = this.counters(stats);
     this.firstId = firstIdAfter(this.firstId, stats[Stat.Ids]);
   }
 
-  /** Over all lives, those of the present one included. */
+  /** Returns the counters of all incarnations, including the current one. */
   counters(present: StatsBlock): Counters {
     return addCounters(this.past, readCounters(present));
   }
 }
 
-/** Above all that a life gave out, as its counter says: in memory that the life could write, so it may say anything. */
+/** Returns an id above all that an incarnation used. Its counter is in shared memory and may be corrupt. */
 function firstIdAfter(first: number, last: number | undefined): number {
-  // It gave out none. Ids are few: a node that comes and goes must not use them up.
+  // It used no ids. Skip none, so that a node that keeps restarting does not exhaust them.
   if (last === 0) return first;
-  const isTold = isCount(last) && last + 1 >= first && last < ID_MAX;
-  return isTold ? last + 1 : Math.min(first + IDS_UNTOLD, ID_MAX);
+  const isValid = isCount(last) && last + 1 >= first && last < ID_MAX;
+  return isValid ? last + 1 : Math.min(first + IDS_ASSUMED, ID_MAX);
 }

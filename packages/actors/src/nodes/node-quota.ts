@@ -1,19 +1,18 @@
 /**
- * How much of another node stands in this node's tables: names, offers, watches, monitors and links that it set there. What a
- * node sets by fault, without end, is refused, so that it fills nobody's memory but its own.
+ * Limits the names, offers, watches, monitors and links that another node can create in this node's tables, so that a
+ * faulty node cannot exhaust this node's memory.
  */
 
 import { nodeBusy } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 
-/** Of each sort, and of each other node. */
+/** The limit for each kind of entry and each other node. */
 const QUOTA = 262_144;
 
 export class NodeQuota {
   private readonly kernel: Kernel;
   private readonly what: string;
   private readonly max: number;
-  /** By node. */
   private readonly counts: number[] = [];
 
   constructor(kernel: Kernel, what: string, max: number = QUOTA) {
@@ -22,16 +21,18 @@ export class NodeQuota {
     this.max = max;
   }
 
-  /** This node's own are not counted. @throws TROUPE_NODE_BUSY */
+  /** Counts an entry. This node's own entries are not counted. @throws TROUPE_NODE_BUSY */
   take(node: number): void {
     const { kernel, what, max } = this;
     if (node === kernel.index) return;
     const count = this.counts[node] ?? 0;
-    if (count >= max) throw nodeBusy(kernel.name, `at most ${max} ${what} of ${kernel.nodeName(node)}`);
+    if (count >= max) throw nodeBusy(kernel.name, `at most ${max} ${what} from ${kernel.nodeName(node)}`);
     this.counts[node] = count + 1;
   }
 
-  /** What this node's own actors set there is theirs to give back too, and has no bound. */
+  /**
+   * Counts an entry without checking the limit. Used for entries that this node creates and later releases with `give`.
+   */
   add(node: number): void {
     this.counts[node] = (this.counts[node] ?? 0) + 1;
   }
@@ -41,7 +42,7 @@ export class NodeQuota {
     if (count > 0) this.counts[node] = count - 1;
   }
 
-  /** The node has ended, and all that it set with it. */
+  /** Resets the count of a node that has exited. */
   clear(node: number): void {
     this.counts[node] = 0;
   }

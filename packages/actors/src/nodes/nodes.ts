@@ -1,4 +1,4 @@
-/** The nodes of a system as one of them sees them, and where a new actor goes. */
+/** One node's view of the status of all nodes, and the placement of new actors. */
 
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
@@ -10,16 +10,16 @@ type State = 'starting' | 'up' | 'restarting' | 'gone';
 
 export class Nodes {
   private readonly kernel: Kernel;
-  /** Names, by index. */
+  /** The node names, by index. */
   readonly all: readonly string[];
   private readonly states: State[];
-  /** How often each has ended: whoever waited can see whether it is still the life that it dealt with. */
+  /** How often each node has exited. Code that waits compares this to detect a restart. */
   private readonly ends: number[];
   private readonly waiting: { node: number; resolve: () => void; reject: (error: Error) => void }[] = [];
   private turn = 0;
-  /** The system has ended. */
+  /** The system has stopped. */
   isClosed = false;
-  /** Why each was down last. */
+  /** The reason for each node's last exit. */
   private readonly reasons: (string | undefined)[] = [];
 
   constructor(kernel: Kernel, names: readonly string[]) {
@@ -41,29 +41,29 @@ export class Nodes {
     return this.states[index] === 'up';
   }
 
-  /** It will not be restarted. */
+  /** Whether the node is permanently down. */
   isGone(index: number): boolean {
     return this.states[index] === 'gone';
   }
 
-  /** Those that will not be restarted, and why each has ended: a life that begins later has not heard of it. */
+  /** Returns the nodes that are permanently down, with the reasons, for node incarnations that start later. */
   gone(): { readonly node: number; readonly reason: string }[] {
     return this.reasons.flatMap((reason, node) =>
       reason !== undefined && this.isGone(node) ? [{ node, reason }] : [],
     );
   }
 
-  /** Why it was down last, if it was. */
+  /** Returns the reason for the node's last exit, if any. */
   reason(index: number): string | undefined {
     return this.reasons[index];
   }
 
-  /** What its end means for its actors. */
+  /** Returns the stop reason of the actors on a node that has exited. */
   endOf(index: number): StopReason {
     return { kind: 'killed', error: this.kernel.control.nodeDown(index) };
   }
 
-  /** Changes when the node ends. */
+  /** Returns a number that changes whenever the node exits. */
   life(index: number): number {
     return this.ends[index] ?? 0;
   }
@@ -86,8 +86,8 @@ export class Nodes {
   }
 
   /**
-   * Asks a node in whichever of its lives answers: what is asked of one that is being restarted is asked of its next life.
-   * Nothing where it stays down: what was to be ended there has ended.
+   * Sends a request, retrying across restarts of the node. Resolves without a reply if the node is permanently down,
+   * since the actor to be stopped is then gone anyway.
    */
   async insist(index: number, message: ControlMessage): Promise<void> {
     for (;;) {
@@ -103,7 +103,7 @@ export class Nodes {
     }
   }
 
-  /** The system has ended: nobody waits any more, and no other node is there. */
+  /** Marks all other nodes as gone and rejects pending waits. Called when the system stops. */
   close(): void {
     this.isClosed = true;
     for (let index = 0; index < this.states.length; index++)
@@ -123,18 +123,18 @@ export class Nodes {
     if (isFinal) this.settle(index, (waiter) => waiter.reject(this.kernel.control.nodeDown(index)));
   }
 
-  /** The node named, or the next worker node in turn. @throws TROUPE_NODE_UNKNOWN */
+  /** Returns the index of the named node, or chooses one if there is no name. @throws TROUPE_NODE_UNKNOWN */
   place(name: string | undefined): number {
     if (name !== undefined) {
       const index = this.all.indexOf(name);
       if (index < 0)
-        throw actorError('TROUPE_NODE_UNKNOWN', `Expected one of the nodes [${this.all.join(', ')}], got '${name}'.`, {
+        throw actorError('TROUPE_NODE_UNKNOWN', `There is no node '${name}'. The nodes are [${this.all.join(', ')}].`, {
           node: name,
           nodes: [...this.all],
         });
       return index;
     }
-    // What a worker spawns stays there; what the program's thread does is spread over the workers.
+    // A worker node spawns locally. The main node spreads actors over the workers.
     if (this.kernel.index !== HOME) return this.kernel.index;
     for (let tries = 1; tries < this.all.length; tries++) {
       this.turn = (this.turn % (this.all.length - 1)) + 1;
@@ -154,5 +154,5 @@ export class Nodes {
 }
 
 export function systemStopped(): Error {
-  return actorError('TROUPE_STOPPED', 'Expected a running system, got one that has been stopped.');
+  return actorError('TROUPE_STOPPED', 'The system has stopped.');
 }

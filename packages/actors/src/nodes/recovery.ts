@@ -1,9 +1,9 @@
 /**
- * The first moments of a restarted node: what is for actors of its earlier life waits until their supervisors elsewhere have
- * started them again, under their old ids, or have said that they are done.
+ * Buffers messages on a restarted node while remote supervisors restart its actors under their old ids. Buffering ends
+ * when each supervisor's node reports that it has finished.
  *
- * Messages of actors of this node wait here, each actor's in the order of its sends, and are in the mailbox before anything
- * that is sent later. So do the first of other nodes, within bounds; the others stay where they are, in their rings.
+ * Messages from local actors are buffered in send order, and reach the mailbox before any later message. Messages from
+ * other nodes are buffered up to a limit, and the rest stay in their lanes.
  */
 
 import type { Question } from '../ask/question.ts';
@@ -16,35 +16,35 @@ import { Stat } from '../stats.ts';
 import type { Timer } from '../timers.ts';
 
 /**
- * Supervisors that have not finished by then are no longer waited for: a module that never loads must not hold up for ever
- * what others say to this node. Until they have, their actors are late: no one is told that they are dead.
+ * How long to wait for supervisors, so that a module that never loads cannot block this node's inbound lanes forever.
+ * After that, actors that have not restarted are "late": they are reported as `node-down` rather than as stopped.
  */
 export const RECOVERY_MAX: Milliseconds = 30_000;
-/** Messages of this node's actors that wait here; who sends more takes no next message until fewer do. */
+/** The most buffered messages. A local actor that sends more is paused until there are fewer. */
 const WAITING_MAX = 4_096;
-/** Bytes, on the wire, of those among them that came from other nodes: of more, frames stay in their rings. */
+/** The most bytes (on the wire) buffered for other nodes. Further frames stay in their lanes. */
 const WAITING_BYTES_MAX = 1 << 23;
 
 interface Message {
   readonly target: ActorRef;
-  /** With its ASK bit. */
+  /** Includes the `ASK` flag. */
   readonly kind: number;
-  /** Checked and copied. */
+  /** Already validated and copied. */
   readonly payload: unknown;
   readonly origin: Origin;
-  /** On the wire; 0 for one of this node. */
+  /** The size on the wire, or 0 for a local message. */
   readonly bytes: number;
 }
 
 export class Recovery {
   private readonly kernel: Kernel;
   private readonly firstId: number;
-  /** Nodes that have not said that their children here are started again. */
+  /** The nodes that have not finished restarting their children here. */
   private readonly awaited: Set<number>;
-  /** What other nodes want of actors that are not here yet. */
+  /** The keys of deferred link and monitor requests for actors that have not restarted yet. */
   private readonly wanted = new Set<string>();
   private waiting: { readonly id: number; readonly resume: () => void }[] = [];
-  /** By the id of their target. */
+  /** Buffered messages, by target id. */
   private readonly messages = new Map<number, Message[]>();
   private size = 0;
   private bytes = 0;
@@ -60,38 +60,38 @@ export class Recovery {
     else this.isOver = true;
   }
 
-  /** Nobody is started again here any more. */
+  /** Whether no more actors will be restarted here. */
   get isDone(): boolean {
     return this.isOver && this.awaited.size === 0;
   }
 
-  /** Was this id given out in an earlier life of this node? Who has it now was started again. */
+  /** Whether an earlier incarnation of this node assigned the id, so that an actor that has it now was restarted. */
   isEarlier(id: number): boolean {
     return id < this.firstId;
   }
 
-  /** May an actor of this id be started again soon? */
+  /** Whether an actor with this id may be restarted soon. */
   expects(id: number): boolean {
     return !this.isOver && this.isEarlier(id);
   }
 
-  /** May it be that an actor of this id is started again, though nothing waits for it any more? */
+  /** Whether an actor with this id may still be restarted, although the wait for it has timed out. */
   isLate(id: number): boolean {
     return this.isOver && this.awaited.size > 0 && this.isEarlier(id);
   }
 
-  /** Calls back once the actor is here, or is not expected any more. */
+  /** Calls `resume` when the actor has restarted or is no longer expected. */
   whenKnown(id: number, resume: () => void): void {
     this.waiting.push({ id, resume });
   }
 
-  /** The same, but now where no such actor is expected. */
+  /** Like `whenKnown`, but calls back immediately if the actor is not expected. */
   whenSettled(id: number, then: () => void): void {
     if (this.expects(id)) this.whenKnown(id, then);
     else then();
   }
 
-  /** As `whenKnown`, once for whatever `what` says, and not where that was taken back meanwhile. */
+  /** Like `whenKnown`, but at most once for the key `what`, and not if `takeBack` is called first. */
   later(what: string, id: number, then: () => void): void {
     if (this.wanted.has(what)) return;
     this.wanted.add(what);
@@ -104,15 +104,16 @@ export class Recovery {
     this.wanted.delete(what);
   }
 
-  /** The same as a promise; at once where no such actor is expected. */
+  /** The promise form of `whenSettled`. */
   known(id: number): Promise<void> {
     return new Promise((resolve) => this.whenSettled(id, resolve));
   }
 
   /**
-   * Keeps a message of this node for an actor that is expected. @returns false where it is not
+   * Buffers a local message for an expected actor.
    *
-   * @throws TROUPE_MAILBOX_FULL at who is no actor, and so can't be paused
+   * @returns false if the actor is not expected
+   * @throws TROUPE_MAILBOX_FULL if the buffer is full and the sender is not an actor, and so cannot be paused
    */
   hold(target: ActorRef, kind: number, payload: unknown, origin: Origin, sender: Cell | undefined): boolean {
     const { id } = target;
@@ -126,9 +127,9 @@ export class Recovery {
   }
 
   /**
-   * Keeps what came from another node for an actor that is expected: so that others of this node get what lies behind it.
+   * Buffers a remote message for an expected actor, so that it does not block the frames behind it.
    *
-   * @returns false where there is no room: it stays where it is
+   * @returns false if the buffer is full, in which case the frame stays in its lane
    */
   holdFrom(id: number, kind: number, payload: unknown, origin: Origin, bytes: number): boolean {
     if (this.size >= WAITING_MAX || this.bytes + bytes > WAITING_BYTES_MAX) return false;
@@ -145,7 +146,7 @@ export class Recovery {
     this.count(1);
   }
 
-  /** No message waits here. */
+  /** Whether no messages are buffered. */
   get isQuiet(): boolean {
     return this.size === 0;
   }
@@ -158,7 +159,7 @@ export class Recovery {
     for (const { resume } of known) resume();
   }
 
-  /** A node has started its children here again, or has ended. */
+  /** Called when a node has restarted all its children here, or has exited. */
   done(node: number): void {
     if (!this.awaited.delete(node) || this.awaited.size > 0) return;
     this.kernel.timers.cancel(this.timer);
@@ -169,7 +170,7 @@ export class Recovery {
     const nodes = [...this.awaited].map((node) => this.kernel.nodeName(node));
     this.kernel.host.log.error(
       { nodes, waited: RECOVERY_MAX },
-      'actors of these nodes have not started their children here again in time: no message waits for these any more',
+      'supervisors on these nodes did not restart their children here in time; no longer buffering messages for them',
     );
     this.close();
   }
@@ -188,7 +189,7 @@ export class Recovery {
     this.isOver = true;
     const left = this.waiting.length + this.size;
     if (left > 0)
-      this.kernel.host.log.debug({ messages: left }, 'messages were for actors that were not started again');
+      this.kernel.host.log.debug({ messages: left }, 'dropping messages for actors that were not restarted');
     for (const id of [...this.messages.keys()]) for (const message of this.take(id)) this.giveUp(message);
     for (const { resume } of this.waiting.splice(0)) resume();
   }
@@ -207,7 +208,7 @@ export class Recovery {
     const name = target.interface.kinds[kind & ~ASK] ?? 'signal';
     return actorError(
       'TROUPE_MAILBOX_FULL',
-      `Expected room for '${name}' until ${target} has been started again, got ${this.size} messages waiting on ${this.kernel.name}. Await ref.room() before the next.`,
+      `Cannot send '${name}' to ${target}: it has not been restarted yet, and ${this.size} messages are already waiting on ${this.kernel.name}. Await ref.room() before sending again.`,
       { target: target.toString(), kind: name, payload },
     );
   }

@@ -1,6 +1,6 @@
 /**
- * Refs across nodes: ids of this node's actors that others know, and one ref object for each actor elsewhere,
- * so that two refs to one actor are `===` within a thread.
+ * Maps between refs and their addresses on the wire. It assigns ids to local actors, and keeps one ref object per
+ * remote actor so that two refs to the same actor are `===` within a thread.
  */
 
 import type { ReferenceHook } from '@troupe/codec';
@@ -12,35 +12,38 @@ import { ActorRef, isRef } from '../ref.ts';
 import { Stat } from '../stats.ts';
 import { ID_MAX, isCount, isId, KINDS_MAX, type RefData } from './wire.ts';
 
-/** An actor's id is its serial number, so that it has one name everywhere. A node that has made more than this gives out others. */
+/**
+ * An actor's id is normally its serial number, so that it prints the same everywhere. Higher serial numbers get ids
+ * from `nextId`.
+ */
 const SERIAL_MAX = 0x7fff_ffff;
-/** Of refs of which only the address is known. */
+/** The interface of a ref of which only the address is known. */
 export const UNKNOWN: Interface = Interface.of('unknown#unknown', [], []);
-/** Above all ids. */
+/** Greater than any id. */
 const ID_RANGE = 2 ** 32;
-/** Refs of stopped actors that are kept. */
+/** The number of refs to stopped actors that are kept. */
 const STOPPED_MAX = 1_024;
 
 export class RefTable implements ReferenceHook {
   declare private readonly kernel: Kernel;
   private readonly exports = new Map<number, Cell>();
-  /** Of `exports`: messages come in runs. */
+  /** Caches the last lookup in `exports`, since consecutive messages often have the same target. */
   private last: Cell | undefined = undefined;
-  /** Those that stopped last, by id: a message that comes too late still has a name. */
+  /** The most recently stopped actors, by id, so that a late message can still be reported with its target's name. */
   private readonly stopped = new Map<number, ActorRef>();
-  /** Refs to actors of an earlier life of this node that have not been started again yet. */
+  /** Refs to actors from an earlier incarnation of this node that have not been restarted yet. */
   private readonly awaited = new Map<number, ActorRef>();
-  /** By node, and there by id. */
+  /** Remote refs, by node and then by id. */
   private readonly remotes: Map<number, WeakRef<ActorRef>>[] = [];
   private readonly collected = new FinalizationRegistry<number>((key) => {
     const id = key % ID_RANGE;
     const ofNode = this.remotes[(key - id) / ID_RANGE];
     if (ofNode?.get(id)?.deref() === undefined) ofNode?.delete(id);
   });
-  /** All actors with a serial number up to this one that have not stopped are exported. */
+  /** All live actors with serial numbers up to this one have been exported. */
   allKnownTo = 0;
   private readonly firstId: number;
-  /** For actors with a serial number that is too high. */
+  /** The next id for an actor whose serial number exceeds `SERIAL_MAX`. */
   private nextId: number;
 
   constructor(kernel: Kernel, firstId: number) {
@@ -50,27 +53,30 @@ export class RefTable implements ReferenceHook {
     kernel.stats[Stat.Ids] = firstId - 1;
   }
 
-  /** The id under which others address the actor. */
+  /** Exports an actor if necessary, and returns the id by which other nodes address it. */
   exportId(cell: Cell): number {
     assert(cell.kernel === this.kernel, 'an actor of this system', { serial: cell.serial });
     if (cell.ref.id !== 0) return cell.ref.id;
     if ((cell.flags & Flag.Stopped) === 0) this.exportAs(cell, this.newId(cell));
     else {
-      // Only now somebody elsewhere hears of it: as the target of a dead letter, or as who has ended.
+      // A stopped actor can first be exported by a dead letter or an exit notification.
       cell.ref.id = this.newId(cell);
       this.rememberStopped(cell.ref);
     }
     return cell.ref.id;
   }
 
-  /** The id under which others know the actor, or would. Whoever is told it may keep it for longer than this node lives. */
+  /**
+   * Returns the id that the actor has or would get. The id is reserved, because its receiver may keep it after this
+   * node restarts.
+   */
   idOf(cell: Cell): number {
     if (cell.ref.id !== 0 || cell.serial > SERIAL_MAX) return this.exportId(cell);
     this.count(cell.serial);
     return cell.serial;
   }
 
-  /** Whether an actor of an earlier life of this node may be started again under this id. */
+  /** Whether an actor from an earlier incarnation of this node may be restarted with this id. */
   mayTakeAgain(id: number): boolean {
     return id < this.firstId && !this.exports.has(id);
   }
@@ -78,10 +84,10 @@ export class RefTable implements ReferenceHook {
   exportAs(cell: Cell, id: number): void {
     const awaited = this.awaited.get(id);
     if (awaited !== undefined) {
-      // 1. Two actors of this node hold refs to each other. 2. The node is restarted, and the first started again: its
-      // argument brings a ref to the second, which does not exist yet. 3. The second starts: that ref must be its own.
+      // An actor that restarted earlier may already hold a ref to this one, for example in its spawn argument. That ref
+      // object must become this actor's own.
       this.awaited.delete(id);
-      // A message that came before it knew only its address.
+      // The ref may have been created from an address alone.
       awaited.learn(cell.type.interface, cell.ref.name, cell);
       (cell as { ref: ActorRef }).ref = awaited;
     }
@@ -128,14 +134,14 @@ export class RefTable implements ReferenceHook {
     return ref;
   }
 
-  /** A ref to an actor of which only the address is known. */
+  /** Returns a ref to an actor of which only the address is known. */
   stranger(node: number, id: number): ActorRef {
     return node === this.kernel.index
       ? (this.exports.get(id)?.ref ?? this.dead(id))
       : this.remote(node, id, UNKNOWN, undefined);
   }
 
-  /** As `stranger`, for whoever only says who it is: one that nobody here knows is not kept. */
+  /** Like `stranger`, but does not intern a new ref. For refs that are needed only briefly. */
   passing(node: number, id: number): ActorRef {
     if (node === this.kernel.index) return this.stranger(node, id);
     return this.found(node, id) ?? new ActorRef(this.kernel, UNKNOWN, undefined, node, id, undefined);
@@ -159,11 +165,11 @@ export class RefTable implements ReferenceHook {
     return isRef(value);
   }
 
-  /** An address means something within its own system only: in another it would be that of another actor, or of none. */
+  /** Rejects a ref from another system, where its address would mean a different actor or none. */
   refusal(value: object): readonly [got: string, advice: string] | undefined {
     const ref = value as ActorRef;
     if (ref.kernel === this.kernel) return undefined;
-    return [`a ref of another system, ${ref}`, 'Keep to one system, or send what the actor said.'];
+    return [`a ref of another system, ${ref}`, 'Use a single system, or send the data instead of the ref.'];
   }
 
   encode(value: object): RefData {
@@ -190,14 +196,14 @@ export class RefTable implements ReferenceHook {
       if (known.interface === UNKNOWN && of !== UNKNOWN) known.learn(of, name);
       return known;
     }
-    // One for all who know it: a monitor, in a restored state too, tells by it who has ended.
+    // Intern the ref, because monitors, including restored ones, identify the stopped actor by ref identity.
     const ref = this.remote(this.kernel.index, id, of, name);
     const { recovery } = this.kernel;
     if (recovery.expects(id) || (recovery.isLate(id) && this.awaited.size < STOPPED_MAX)) this.awaited.set(id, ref);
     return ref;
   }
 
-  /** The next life of this node gives out higher ones. */
+  /** Records an id as used, so that the node's next incarnation assigns higher ones. */
   count(id: number): void {
     this.kernel.stats[Stat.Ids] = Math.max(this.kernel.stats[Stat.Ids] as number, id);
   }
@@ -206,9 +212,9 @@ export class RefTable implements ReferenceHook {
     if (this.nextId >= ID_MAX)
       throw new TroupeError(
         'TROUPE_OPTION_INVALID',
-        `Expected fewer than ${ID_MAX} refs to leave node ${this.kernel.name}, got one more. Restart the node.`,
+        `Node ${this.kernel.name} has run out of actor ids (the limit is ${ID_MAX}). Restart the node.`,
       );
-    // Of those above, some may be had by actors that were restored.
+    // Restored actors may already have some of these ids.
     while (this.exports.has(this.nextId)) this.nextId++;
     const id = serial <= SERIAL_MAX ? serial : this.nextId++;
     this.count(id);
@@ -231,7 +237,7 @@ function checkRefData(data: unknown, nodes: number): RefData {
   return data as unknown as RefData;
 }
 
-/** One that is known was looked at when it was made. @throws TROUPE_FRAME_MALFORMED */
+/** A known interface was validated when it was created. @throws TROUPE_FRAME_MALFORMED */
 function interfaceOf(key: string, kinds: readonly unknown[], streams: readonly unknown[]): Interface {
   const known = Interface.find(key);
   if (known?.is(kinds, streams)) return known;
@@ -248,5 +254,5 @@ function interfaceOf(key: string, kinds: readonly unknown[], streams: readonly u
 const malformed = (): TroupeError =>
   new TroupeError(
     'TROUPE_FRAME_MALFORMED',
-    'Expected a ref (node, id, key, kinds, streams, name), got something else.',
+    'Received a malformed ref: expected (node, id, key, kinds, streams, name).',
   );

@@ -1,6 +1,6 @@
 /**
- * What other nodes say that is no sense: each is counted, and some are logged. A node that says nothing else would fill the
- * log of this one, so there is one line a second, which says how many it stands for.
+ * Counts frames that were rejected or dropped. It logs at most one line per second, with the number of suppressed
+ * lines, so that a faulty node cannot flood the log.
  */
 
 import type { Milliseconds } from '../host.ts';
@@ -12,7 +12,7 @@ const PERIOD: Milliseconds = 1_000;
 export class Refusals {
   private readonly kernel: Kernel;
   private loggedAt = Number.NEGATIVE_INFINITY;
-  private silent = 0;
+  private suppressed = 0;
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
@@ -24,11 +24,11 @@ export class Refusals {
     (stats[counter] as number)++;
     const now = host.clock.now();
     if (now - this.loggedAt < PERIOD) {
-      this.silent++;
+      this.suppressed++;
       return;
     }
-    host.log.warn({ ...fields, besides: this.silent }, `${what} was refused`);
+    host.log.warn({ ...fields, besides: this.suppressed }, `${what} was refused`);
     this.loggedAt = now;
-    this.silent = 0;
+    this.suppressed = 0;
   }
 }

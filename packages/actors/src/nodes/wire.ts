@@ -1,33 +1,43 @@
-/** The frames that nodes exchange. Small integers go in a frame's header, values in its payload. */
+/** The frames that nodes exchange. A frame has a header of small integers, and a payload. */
 
+/** The types of frames. `Failure` is the rejection of an ask. */
 export const FrameType = { Tell: 1, Ask: 2, Reply: 3, Failure: 4, Control: 5 } as const;
 export type FrameType = (typeof FrameType)[keyof typeof FrameType];
 
-/** The two ways from one node to another: of messages, and of answers and what kernels say, which no full mailbox holds up. */
+/** The lane for tells and asks. A full mailbox can block it. */
 export const DATA = 0;
+/** The lane for replies, failures and control messages. A full mailbox never blocks it. */
 export const REPLY = 1;
+/** One of the two ordered channels from one node to another. */
 export type Lane = typeof DATA | typeof REPLY;
 export const LANES: readonly Lane[] = [DATA, REPLY];
+/** Returns the lane that a frame type uses. */
 export const laneOf = (type: number): Lane => (type <= FrameType.Ask ? DATA : REPLY);
 
-/** How many kinds of messages a definition may have: they stay below the bits that mark a message as an ask. */
+/** The most message kinds per definition. Kind indexes must stay below the `ASK` and `HELD` flag bits. */
 export const KINDS_MAX = 4_096;
 
-/** In a control frame's kind: news, that nobody waits for. */
+/** The kind of a control frame that carries a published payload, which no actor waits for. */
 export const NEWS = 1;
-/** The same: an item of a stream, also of that of events. */
+/** The kind of a control frame that carries a stream item or a system event. */
 export const ITEM = 2;
-/** The same: it makes or ends a tie between nodes, such as a name or a monitor. One turn may have one for each of its actors. */
+/**
+ * The kind of a control frame that creates or ends a relationship, such as a name or a monitor. One turn may send one
+ * per actor.
+ */
 export const TIE = 3;
 
-/** What a kernel says of a frame that it was handed. */
+/**
+ * A kernel's response to an inbound frame: it was consumed (`Taken`), it must stay in the lane for a retry (`Leave`),
+ * or it was queued and the host must keep its memory (`Held`).
+ */
 export const Verdict = { Taken: 0, Leave: 1, Held: 2 } as const;
 export type Verdict = (typeof Verdict)[keyof typeof Verdict];
 
-/** Where an actor is: the node's index and the id under which that node exported it. */
+/** An actor's address: its node's index and its exported id. */
 export type Address = readonly [node: number, id: number];
 
-/** A ref inside a message: address, type's key, kinds, name. */
+/** A serialized ref. */
 export type RefData = readonly [
   node: number,
   id: number,
@@ -37,18 +47,22 @@ export type RefData = readonly [
   name: string | null,
 ];
 
-/** The program's own node, which keeps what there is one of in a system: names, offers, dead letters, the compute pool. */
+/**
+ * The index of the main node, which runs on the application's thread. It keeps the names, offers, dead letters and
+ * compute pool.
+ */
 export const HOME = 0;
 
-/** Ids are 32 bits on the wire; 0 is none. */
+/** The largest actor id. Ids are 32 bits on the wire, and 0 means none. */
 export const ID_MAX = 0xffff_fffe;
-/** In the place of an actor's id: it is the node itself. */
+/** Used instead of an actor id to mean the node itself, or a sender that is not an actor. */
 export const NOBODY = 0;
 
-/** Who sent a frame, as a packed address; undefined: nobody that is an actor. */
+/** Packs a sender's address into one number. Returns undefined if the sender is not an actor. */
 export const packedSender = (node: number, id: number): number | undefined =>
   id === NOBODY ? undefined : node * 2 ** 32 + id;
 
+/** Returns whether a value is a non-negative safe integer. */
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 export const isId = (value: unknown): value is number => isCount(value) && value > 0 && value <= ID_MAX;
 export const isAddress = (value: unknown): value is Address =>

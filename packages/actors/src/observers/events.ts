@@ -1,4 +1,4 @@
-/** What happens in a system, for people and programs that watch it. */
+/** The events that `system.onEvent` reports. */
 
 import type { Milliseconds } from '../host.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
@@ -7,14 +7,20 @@ import type { ActorRef, Ref } from '../ref.ts';
 type Of<R> =
   | { readonly type: 'started'; readonly actor: R }
   | { readonly type: 'stopped'; readonly actor: R; readonly reason: StopReason }
-  /** A handler, a hook or (`in: 'supervision'`) too many restarts have failed it; or (`in: 'restart'`) it could not start again. */
+  /**
+   * An actor failed. `in` names the handler or hook, or is `'supervision'` (restart limit exceeded) or `'restart'`
+   * (restart failed).
+   */
   | { readonly type: 'failed'; readonly actor: R; readonly error: unknown; readonly in: string }
   | { readonly type: 'restarted'; readonly actor: R; readonly reason: StopReason }
-  /** A supervisor ends with all its children, as its `autoShutdown` says: this significant one has ended by itself. */
+  /** A supervisor is shutting down because a significant child stopped. See `autoShutdown`. */
   | { readonly type: 'auto-shutdown'; readonly actor: R; readonly child: R; readonly reason: StopReason }
-  /** It did not stop in time: what it still does is dropped. */
+  /** An actor did not stop in time. Messages that its handler still sends are dropped. */
   | { readonly type: 'revoked'; readonly actor: R }
-  /** `busy`: so many messages, of which the last is named, kept their node busy. `elapsed`: an async handler took so long. */
+  /**
+   * `busy`: a batch of `messages`, ending with `handler`, blocked the node. `elapsed`: an async handler was slow to
+   * settle.
+   */
   | {
       readonly type: 'slow';
       readonly actor: R;
@@ -23,14 +29,14 @@ type Of<R> =
       readonly measured: 'busy' | 'elapsed';
       readonly handler: string;
     }
-  /** Asks wait for one another in a ring. */
+  /** Actors are deadlocked, each waiting for a reply from the next. */
   | { readonly type: 'deadlock'; readonly path: readonly string[] }
-  /** A node is being ended, for this reason, and a native call on it has not returned yet. */
+  /** A node is being terminated, but its thread is still in a native call. */
   | { readonly type: 'node-lingers'; readonly node: string; readonly reason: string }
   | { readonly type: 'node-up'; readonly node: string }
   /**
-   * `restarts`: it will be started again, after `delay` milliseconds; otherwise it stays down. `lost`: messages of which
-   * nothing but this count is left.
+   * A node exited. If `restarts` is true, it restarts after `delay` milliseconds. `lost` is the number of messages that
+   * were lost with it.
    */
   | {
       readonly type: 'node-down';
@@ -42,5 +48,8 @@ type Of<R> =
     };
 
 export type KernelEvent = Of<ActorRef>;
-/** `started` and `stopped` of single actors are told on their own node only. */
+/**
+ * An event about an actor or a node, as reported by `system.onEvent`. `started` and `stopped` are reported only for
+ * actors on the main node.
+ */
 export type SystemEvent = Of<Ref<unknown>> & { readonly node: string };

@@ -1,8 +1,8 @@
-/** Loggers made of one function, for whoever forwards records or keeps them. */
+/** A helper for building loggers that forward or capture records. */
 
 import type { Logger, LogLevel } from '../host.ts';
 
-/** @param at gives what logs at a level; it is called once for each */
+/** Creates a `Logger`. @param at Returns the log function for a level. It is called once per level. */
 export function loggerOf(at: (level: LogLevel) => Logger[LogLevel]): Logger {
   return {
     trace: at('trace'),

@@ -1,4 +1,4 @@
-/** Those who watch what happens on a node, and what is logged of its actors. */
+/** A node's event listeners, and the loggers of its actors. */
 
 import type { Cell } from '../cell.ts';
 import type { Logger, Milliseconds } from '../host.ts';
@@ -32,27 +32,27 @@ export class Observers {
       try {
         observer(event);
       } catch (error) {
-        this.kernel.host.log.error({ err: error }, 'an observer of events threw');
+        this.kernel.host.log.error({ err: error }, 'an event listener threw');
       }
     }
   }
 
-  /** Tells the home node of an event here. */
+  /** Forwards an event to the main node. */
   report(event: KernelEvent): void {
     if (this.kernel.isUp(HOME)) this.kernel.departures.control(HOME, { op: 'event', event });
   }
 
-  /** @param handler the kind of the message; of several only the last is known */
+  /** Reports a slow message or handler. @param handler the message kind, or that of the last message in a batch */
   slow(cell: Cell, milliseconds: Milliseconds, messages: number, measured: 'busy' | 'elapsed', handler: string): void {
     const { stats, host } = this.kernel;
     (stats[Stat.SlowMessages] as number)++;
     const fields = { milliseconds, messages, measured, handler };
-    const text = measured === 'busy' ? 'a slow message: it kept its node busy' : 'a slow handler: it kept its actor';
+    const text = measured === 'busy' ? 'a slow message blocked its node' : 'a slow handler blocked its actor';
     host.log.warn({ actor: cell.toString(), ...fields, milliseconds: Math.round(milliseconds) }, text);
     this.tell({ type: 'slow', actor: cell.ref, ...fields });
   }
 
-  /** A logger that names the actor. */
+  /** Returns a logger that adds the actor's name to each record. */
   logOf(cell: Cell): Logger {
     const { log } = this.kernel.host;
     const actor = cell.toString();

@@ -1,12 +1,13 @@
-/** What a program listens to, until it no longer wants to. */
+/** Cancellable subscriptions. */
 
 import { mustBeObject, mustBeSignal, mustHaveOnly } from '../option.ts';
 
-/** Ends what it was given for: by a call, by `using`, or by the signal that was given. Ending twice does nothing. */
+/** Cancels a subscription when it is called or disposed with `using`. Cancelling again has no effect. */
 export type Subscription = (() => void) & Disposable;
 
+/** Options of methods that register a listener. */
 export interface SubscriptionOptions {
-  /** Ends it when it aborts; where it has, nothing begins. */
+  /** Cancels the subscription when it aborts. If it has already aborted, the listener is never registered. */
   readonly signal?: AbortSignal;
 }
 
@@ -25,15 +26,15 @@ export function subscription(begin: () => () => void, options: SubscriptionOptio
     end = undefined;
     ending?.();
   };
-  // What begins may call back at once, and be told then that this was enough.
+  // `begin` may have called the listener synchronously, and the listener may have aborted the signal.
   if (signal?.aborted) once();
   else signal?.addEventListener('abort', once);
   return Object.assign(once, { [Symbol.dispose]: once });
 }
 
 /**
- * Whom to tell of something: those who listen as it happens, but for whom has left before its turn. Who comes meanwhile hears of what
- * comes next: one that ends and begins anew each time would be told of the same for ever.
+ * Yields the listeners registered when the iteration starts, except those removed before their turn. Listeners added
+ * meanwhile are skipped, or one that resubscribes on every call would be called forever.
  */
 export function* listening<T>(listeners: ReadonlySet<T>): Iterable<T> {
   for (const listener of [...listeners]) if (listeners.has(listener)) yield listener;

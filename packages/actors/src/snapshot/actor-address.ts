@@ -1,12 +1,17 @@
-/** Where an actor was: what stands in a snapshot for a ref, which would mean an actor of the running system. */
+/** The representation of refs in a snapshot. */
 
+/**
+ * Identifies an actor in a snapshot. Snapshots contain addresses instead of refs, because a ref belongs to a running
+ * system. Convert one to a ref with `system.actorAt`.
+ */
 export class ActorAddress {
-  /** The name of its node. */
+  /** The name of the actor's node. */
   readonly node: string;
+  /** The actor's id, which is unique on its node. */
   readonly id: number;
-  /** The key of its definition. */
+  /** The key (`url#name`) of the actor's definition. */
   readonly definition: string;
-  /** Its name, if it was known. */
+  /** The actor's name, if it has one and it was known. */
   readonly name: string | undefined;
 
   constructor(node: string, id: number, definition: string, name: string | undefined) {
@@ -16,7 +21,7 @@ export class ActorAddress {
     this.name = name;
   }
 
-  /** As refs are shown: `n2/Counter#17`, or `n2/counter` where it has a name. */
+  /** Formats the address like a ref: `n2/Counter#17`, or `n2/counter` for a named actor. */
   toString(): string {
     return actorText(this);
   }

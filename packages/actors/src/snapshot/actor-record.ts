@@ -1,11 +1,14 @@
-/** An actor as it is now, with refs and payloads that are still its own: to be encoded at once, which is what copies it. */
+/**
+ * Builds the snapshot record of an actor. A record refers to the live state and payloads, so it must be encoded, and
+ * thereby copied, before the actor runs again.
+ */
 
-import { type ActorTimer, Beat } from '../actor-timers.ts';
+import { type ActorTimer, TimerMessage } from '../actor-timers.ts';
 import { type ActorType, Signal } from '../actor-type.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
 import { Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell.ts';
-import type { CellMore } from '../cell-more.ts';
+import type { CellExtras } from '../cell-extras.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Held } from '../mailbox/held.ts';
 import type { MessageQueue } from '../mailbox/message-queue.ts';
@@ -23,7 +26,7 @@ import type {
   TimerSnapshot,
 } from './system-snapshot.ts';
 
-/** With refs where a snapshot has addresses. */
+/** The live form of a snapshot type, which has refs instead of addresses. */
 type Live<T> = { readonly [K in keyof T]: unknown };
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 type Lists =
@@ -38,12 +41,12 @@ type Lists =
   | 'topics'
   | 'watches'
   | 'asks';
-/** Its definition is a number, and what is missing is what it is for most: no list, no name, no failure, the usual policy. */
+/** A compact `ActorSnapshot`. The definition is a number, and fields are omitted if they have their usual values. */
 export type ActorRecord = Pick<Live<ActorSnapshot>, 'id' | 'definition' | 'parent' | 'argument' | 'state'> &
   Partial<Omit<Live<ActorSnapshot>, Lists> & { readonly [K in Lists]: unknown[] }>;
 export type FlightRecord = Live<MessageInFlight> & { readonly channel: number };
 
-/** The record of an actor that somebody else has made a snapshot of. */
+/** Converts an `ActorSnapshot` back to a compact record. */
 export function sparse(actor: ActorSnapshot, definition: number, usual: ChildPolicy): ActorRecord {
   const { node: _, id, definition: _key, parent, argument, state, policy, hasFailed, ...rest } = actor;
   const isLeftOut = (value: unknown): boolean => value === undefined || (Array.isArray(value) && value.length === 0);
@@ -62,15 +65,18 @@ export function sparse(actor: ActorSnapshot, definition: number, usual: ChildPol
 
 const NONE = [] as const;
 
-/** By their numbers in `Signal`. A step of a stream is a function: its actor counts as suspended. */
+/**
+ * The signal names, indexed by `Signal`. A stream step is a function and cannot be recorded, so its actor counts as
+ * suspended.
+ */
 const SIGNALS = ['restarted', 'started', 'down', 'exit', undefined, 'resume', 'step'] as const;
 
 export const signalOf = (signal: SignalSnapshot['signal']): number => SIGNALS.indexOf(signal);
 
 /**
- * What most actors have none of is left out.
+ * Returns an actor's record, omitting empty fields.
  *
- * @param waiting messages of its mailbox that belong to it: the first ones
+ * @param waiting the number of messages at the front of the mailbox that belong to the snapshot
  */
 export function recordOf(cell: Cell, definition: number, waiting: number, numbers: AskNumbers): ActorRecord {
   const { kernel, type, more, ref, flags, argument, state, policy, mailbox } = cell;
@@ -110,7 +116,7 @@ function addWaiting(record: Writable<ActorRecord>, cell: Cell, most: number, num
   }
 }
 
-function addMore(record: Writable<ActorRecord>, cell: Cell, more: CellMore, numbers: AskNumbers): void {
+function addMore(record: Writable<ActorRecord>, cell: Cell, more: CellExtras, numbers: AskNumbers): void {
   const { kernel, type } = cell;
   const { behaviour, stash, timers, links, ends } = more;
   if (behaviour !== undefined) record.behaviours = behaviour;
@@ -147,7 +153,7 @@ function messageOf(
   return { kind: name, payload, sender, wants: 'an answer', ask: numbers.of(question) };
 }
 
-/** A tell or an ask that is on its way to an actor of this node. */
+/** Returns the record of a tell or an ask that is in flight to a local actor. */
 export function messageInFlight(
   kernel: Kernel,
   to: ActorRef,
@@ -165,9 +171,9 @@ export function messageInFlight(
 
 const isQuestion = (origin: Origin): origin is Question =>
   typeof origin === 'object' && !(origin instanceof Cell) && 'settled' in origin;
-/** Timed out or cancelled, so that no handler will begin it; or what a timer told, which may yet be cancelled: it tells it again. */
+/** Whether to omit a queued message: a settled ask, or a timer's message, which the restored timer sends again. */
 const isPassedOver = (origin: Origin): boolean =>
-  origin instanceof Beat ? origin.isWaiting : isQuestion(origin) && origin.settled;
+  origin instanceof TimerMessage ? origin.isWaiting : isQuestion(origin) && origin.settled;
 
 function stashed(kernel: Kernel, type: ActorType, stash: MessageQueue, numbers: AskNumbers): Live<MessageSnapshot>[] {
   const messages: Live<MessageSnapshot>[] = [];
@@ -203,19 +209,19 @@ function parentOf({ parent, kernel }: Cell): ActorRef | undefined {
 export function whySuspended(cell: Cell): SuspendedActor['why'] | undefined {
   const { flags, more, ctx, kernel } = cell;
   if ((flags & (Flag.Stopping | Flag.Leaving)) !== 0) return 'it stops';
-  // A `resume` goes on for a handler that awaits, and for no stream.
+  // Check streams first, because `resume` can continue a handler but not a stream.
   if (more?.streams !== undefined && more.streams.size > 0) return 'it streams';
   if ((flags & Flag.Suspended) !== 0) {
     if (isEndingStream(cell)) return 'it streams';
-    // Nor for what other handlers had left open.
+    // Nor can it continue work that other handlers left pending.
     return ctx?.hasLeftOpen ? 'it did not await' : 'it awaits';
   }
-  // What an incarnation that has failed left open leads to nothing.
+  // Work left pending by a failed incarnation has no effect.
   if (ctx === undefined || ctx.revoked) return undefined;
   return ctx.isWaiting || kernel.probes.openAsks(cell).length > 0 ? 'it did not await' : undefined;
 }
 
-/** Of a stream that nobody reads any more the `finally` awaits. */
+/** Whether the actor is suspended in the `finally` block of a cancelled stream. */
 const isEndingStream = ({ ctx, type }: Cell): boolean =>
   ctx?.suspended !== undefined && (ctx.suspended.kind & KIND_MASK) === type.signals + Signal.Step;
 

@@ -1,9 +1,9 @@
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import type { ActorSnapshot } from './system-snapshot.ts';
 
-/** Of an actor with nothing but what is said of it. */
+/** Creates an `ActorSnapshot` with defaults for the fields that are not given. */
 export const actorSnapshot = (
-  said: Pick<ActorSnapshot, 'node' | 'id' | 'definition'> & Partial<ActorSnapshot>,
+  given: Pick<ActorSnapshot, 'node' | 'id' | 'definition'> & Partial<ActorSnapshot>,
 ): ActorSnapshot => ({
   name: undefined,
   parent: undefined,
@@ -26,5 +26,5 @@ export const actorSnapshot = (
   serving: undefined,
   asks: [],
   core: undefined,
-  ...said,
+  ...given,
 });

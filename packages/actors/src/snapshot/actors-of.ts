@@ -1,7 +1,10 @@
 import { Cell } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
 
-/** All actors of the node, the system's own root left out: those that stay, though some may start or end while it is read. */
+/**
+ * Yields the node's actors, except the root. Actors may start and stop during the iteration, and all that remain are
+ * yielded.
+ */
 export function* actorsOf(kernel: Kernel): Generator<Cell, undefined, undefined> {
   const levels = [kernel.guests.back()];
   const ofRoot = kernel.root.cell?.more?.children;

@@ -1,10 +1,13 @@
-/** Asks in what a node records: by a number each, the same at whoever asked, at whoever is asked, and on the way between them. */
+/**
+ * Numbers the asks in a snapshot, so that the caller's record, the target's record and messages in flight refer to an
+ * ask by the same number.
+ */
 
 import { type PendingAsk, RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
 import type { Kernel } from '../kernel.ts';
 
-/** Above all correlations: asks within a node have none. */
+/** Local asks have no correlation id, so they are numbered above all correlation ids. */
 const LOCAL = 2 ** 32;
 
 export class AskNumbers {
@@ -17,12 +20,12 @@ export class AskNumbers {
     this.nodes = nodes.count;
   }
 
-  /** Numbers are given anew. */
+  /** Restarts the numbering. */
   reset(): void {
     this.local.clear();
   }
 
-  /** Of an ask between two nodes, by the one that asked. */
+  /** Returns the number of a remote ask, from the caller's node and the correlation id. */
   between(node: number, correlation: number): number {
     return correlation * this.nodes + node;
   }

@@ -1,4 +1,4 @@
-/** Whether a value is a snapshot, before anything is done with it: it may come from a file, or from another program. */
+/** Validates snapshots, which may come from a file or from another program. */
 
 import { actorError } from '../errors.ts';
 import { isCount, isId } from '../nodes/wire.ts';
@@ -8,13 +8,13 @@ import { isPiece } from './record-writer.ts';
 import type { RecordedSnapshot } from './recorded-snapshot.ts';
 import { SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
 
-/** What is wrong, and where below the value that was looked at. */
+/** A validation failure, with its path relative to the checked value. */
 interface Wrong {
   path: string;
   readonly expected: string;
   readonly got: string;
 }
-/** Nothing is made for what is sound: there may be very many. */
+/** Allocates nothing for valid values, since a snapshot may have very many. */
 type Check = (value: unknown) => Wrong | undefined;
 
 const is =
@@ -23,9 +23,9 @@ const is =
     holds(value) ? undefined : { path: '', expected, got: described(value) };
 const text = is('a string', (value) => typeof value === 'string');
 const flag = is('true or false', (value) => typeof value === 'boolean');
-const id = is('an id of an actor', isId);
-const count = is('a whole number from 0 up', isCount);
-const measure = is('a number from 0 up', (value) => typeof value === 'number' && value >= 0);
+const id = is('an actor id', isId);
+const count = is('a non-negative integer', isCount);
+const measure = is('a non-negative number', (value) => typeof value === 'number' && value >= 0);
 const period = is('a number above 0', (value) => typeof value === 'number' && value > 0);
 const address = is('an ActorAddress', (value) => value instanceof ActorAddress);
 const oneOf = (...known: readonly unknown[]): Check => is(known.join(' or '), (value) => known.includes(value));
@@ -71,7 +71,7 @@ const isSignal = (value: unknown): boolean => typeof value === 'object' && value
 const policy = fields({
   restart: oneOf('permanent', 'transient', 'temporary'),
   shutdown: is(
-    'a number from 0 up, infinity or kill',
+    'a non-negative number, infinity or kill',
     (value) => value === 'infinity' || value === 'kill' || (typeof value === 'number' && value >= 0),
   ),
   significant: flag,
@@ -190,14 +190,14 @@ const snapshot = fields({
   suspended: list(fields({ actor: text, node: text, id, why })),
 });
 
-/** @throws TROUPE_SNAPSHOT_INVALID */
+/** Validates the encoded form of a snapshot, without decoding its records. @throws TROUPE_SNAPSHOT_INVALID */
 export function mustBeRecorded(value: unknown): RecordedSnapshot {
   mustBeOne(value);
   must('snapshot', recorded, value);
   return value as RecordedSnapshot;
 }
 
-/** @throws TROUPE_SNAPSHOT_INVALID */
+/** Validates a snapshot, including all its actors and messages. @throws TROUPE_SNAPSHOT_INVALID */
 export function mustBeSnapshot(value: unknown): SystemSnapshot {
   mustBeOne(value);
   must('snapshot', snapshot, value);
@@ -214,27 +214,27 @@ export function mustBeSnapshot(value: unknown): SystemSnapshot {
     const { mailbox, stash, timers, topics, watches } = actor;
     for (const { kind } of [...mailbox, ...stash, ...timers, ...topics, ...watches])
       if (!kinds.has(kind)) throw invalid(`the kinds in ${path}`, `handlers of ${definition}`, described(kind));
-    if (ids.has(`${node}/${number}`)) throw invalid(`${path}.id`, 'an id of its own', String(number));
+    if (ids.has(`${node}/${number}`)) throw invalid(`${path}.id`, 'a unique id', String(number));
     ids.add(`${node}/${number}`);
     if (name === undefined) continue;
-    if (names.has(name)) throw invalid(`${path}.name`, 'a name of its own', described(name));
+    if (names.has(name)) throw invalid(`${path}.name`, 'a unique name', described(name));
     names.add(name);
   }
   return value as SystemSnapshot;
 }
 
-/** Of what a node has recorded. @throws TROUPE_SNAPSHOT_INVALID */
+/** Validates an actor that a node recorded. @throws TROUPE_SNAPSHOT_INVALID */
 export const checkActor = (value: unknown, path: string): void => must(path, actor, value);
 export const checkInFlight = (value: unknown, path: string): void => must(path, inFlight, value);
 
 function mustBeOne(value: unknown): void {
   const { kind, version } = (value ?? {}) as { readonly kind?: unknown; readonly version?: unknown };
   if (kind !== 'system-snapshot')
-    throw invalid('the snapshot', 'what system.snapshot() or decodeSnapshot gave', described(value));
+    throw invalid('the snapshot', 'a result of system.snapshot() or decodeSnapshot', described(value));
   if (version !== SYSTEM_SNAPSHOT_VERSION)
     throw invalid(
       'the version of the snapshot',
-      `${SYSTEM_SNAPSHOT_VERSION}, as this version of Troupe makes it`,
+      `${SYSTEM_SNAPSHOT_VERSION}, which this version of Troupe writes`,
       described(version),
     );
 }

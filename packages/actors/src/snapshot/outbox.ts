@@ -1,6 +1,6 @@
 /**
- * What this node has to say to those who take snapshots. One that does not read it yet is told later, in its order: of a snapshot
- * nothing may be missing.
+ * Sends this node's snapshot messages to the initiators. A snapshot must be complete, so messages for a busy node are
+ * retried in order rather than dropped.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -8,19 +8,22 @@ import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { SnapshotMessage } from './snapshot-control.ts';
 
-/** Until the next try. */
+/** The delay between attempts. */
 const RETRY: Milliseconds = 10;
-/** Snapshots of which something waits, each within its own bytes. Those beyond are given up here: their time runs out. */
+/**
+ * The most snapshots with queued messages, each within its own size limit. Further ones are abandoned here and time out
+ * at the initiator.
+ */
 const WAITING_MAX = 16;
 
-interface Unsaid {
+interface Unsent {
   readonly node: number;
   readonly messages: SnapshotMessage[];
 }
 
 export class Outbox {
   private readonly kernel: Kernel;
-  private readonly waiting = new Map<string, Unsaid>();
+  private readonly waiting = new Map<string, Unsent>();
   private isArmed = false;
 
   constructor(kernel: Kernel) {
@@ -28,18 +31,18 @@ export class Outbox {
   }
 
   say(node: number, message: SnapshotMessage): void {
-    const unsaid = this.waiting.get(message.id);
-    if (unsaid !== undefined) unsaid.messages.push(message);
-    else if (!this.isSaid(node, message)) this.keep(node, message);
+    const unsent = this.waiting.get(message.id);
+    if (unsent !== undefined) unsent.messages.push(message);
+    else if (!this.trySend(node, message)) this.keep(node, message);
   }
 
-  /** Nobody wants to hear of it any more. */
+  /** Discards the queued messages of a snapshot. */
   forget(id: string): void {
     this.waiting.delete(id);
   }
 
   private keep(node: number, message: SnapshotMessage): void {
-    // What came after it would say that the whole is malformed.
+    // Abandon the whole snapshot. If only this message were dropped, the later ones would make it look malformed.
     if (this.waiting.size >= WAITING_MAX) return this.kernel.snapshots.end(message.id);
     this.waiting.set(message.id, { node, messages: [message] });
     this.tryLater();
@@ -51,16 +54,16 @@ export class Outbox {
     this.kernel.timers.after(RETRY, () => {
       this.isArmed = false;
       for (const [id, { node, messages }] of this.waiting) {
-        const unsaid = messages.findIndex((message) => !this.isSaid(node, message));
-        if (unsaid < 0) this.waiting.delete(id);
-        else messages.splice(0, unsaid);
+        const unsent = messages.findIndex((message) => !this.trySend(node, message));
+        if (unsent < 0) this.waiting.delete(id);
+        else messages.splice(0, unsent);
       }
       this.tryLater();
     });
   }
 
-  /** Or its node has ended, and the snapshot with it. */
-  private isSaid(node: number, message: SnapshotMessage): boolean {
+  /** Tries to send a message. Also returns true if the node has exited, which ends the snapshot. */
+  private trySend(node: number, message: SnapshotMessage): boolean {
     if (!this.kernel.isUp(node)) return true;
     try {
       this.kernel.departures.control(node, message);

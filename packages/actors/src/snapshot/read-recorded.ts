@@ -1,4 +1,7 @@
-/** What a snapshot's bytes say. They are another thread's word, or a file's: whatever they are, they end in a value or in an error. */
+/**
+ * Decodes the contents of a snapshot. The bytes come from another thread or a file, so any input must yield either a
+ * valid value or an error.
+ */
 
 import { DATA, HOME, isCount } from '../nodes/wire.ts';
 import { ActorAddress, actorText } from './actor-address.ts';
@@ -27,7 +30,7 @@ export function readContents(recorded: RecordedSnapshot): Contents {
     try {
       reader.read(node);
     } catch (cause) {
-      throw invalid(`what ${node.name} recorded`, 'records of actors and messages', 'something else', cause);
+      throw invalid(`the data recorded by ${node.name}`, 'records of actors and messages', 'something else', cause);
     }
   }
   return reader.contents();
@@ -115,7 +118,8 @@ class Reader {
     if (channel === undefined) {
       const { names, nodes } = this.recorded;
       const from = isCount(number) ? names[senderOf(number)] : undefined;
-      if (from === undefined || !nodes.some(({ name }) => name === from)) throw new TypeError('a channel from no node');
+      if (from === undefined || !nodes.some(({ name }) => name === from))
+        throw new TypeError('a channel from an unknown node');
       channel = { from, to: node, lane: laneIn(number) === DATA ? 'messages' : 'answers', messages: [] };
       this.channels.set(key, channel);
     }

@@ -1,4 +1,4 @@
-/** Records out of the pieces that a `RecordWriter` made, in the order of their ends. */
+/** Decodes the pieces that a `RecordWriter` produced. Records are yielded in the order in which they were completed. */
 
 import { Decoder, type ReferenceHook } from '@troupe/codec';
 import type { Piece, RecordPart } from './record-writer.ts';
@@ -31,7 +31,7 @@ function isPart(record: unknown): record is RecordPart {
   if (typeof record !== 'object' || record === null || !('part' in record)) return false;
   const { part } = record;
   if (part === undefined || part instanceof ArrayBuffer) return true;
-  throw new TypeError('a part of no bytes');
+  throw new TypeError('a record part that is not an ArrayBuffer');
 }
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {

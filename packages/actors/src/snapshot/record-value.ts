@@ -1,7 +1,4 @@
-/**
- * Records of a snapshot that a program has made itself, of another say, or may have changed: for those that nodes have recorded
- * there are some.
- */
+/** Converts a snapshot back to its encoded form, including one that the application has built or modified. */
 
 import type { ValueInspector } from '@troupe/codec';
 import { UNKNOWN } from '../nodes/ref-table.ts';
@@ -16,12 +13,17 @@ import { isAsRecorded, originOf, type RecordedNode, type RecordedSnapshot, snaps
 import { channelOf } from './snapshot-control.ts';
 import type { SystemSnapshot } from './system-snapshot.ts';
 
-/** @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED */
+/**
+ * Returns the encoded form of a snapshot. It reuses the recorded bytes unless the contents have been accessed and so
+ * may have changed.
+ *
+ * @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED
+ */
 export function recordedOf(snapshot: SystemSnapshot, inspector: ValueInspector): RecordedSnapshot {
   const origin = originOf(snapshot);
   if (origin !== undefined && isAsRecorded(snapshot)) return origin;
   const checked = mustBeSnapshot(snapshot);
-  // States may have refs to actors of nodes that had ended, which only the origin names.
+  // States may contain refs to nodes that had exited. Only the original recording lists those nodes.
   return recordValue(checked, origin?.names ?? checked.nodes.map(({ name }) => name), inspector);
 }
 
@@ -49,9 +51,9 @@ function recordValue(snapshot: SystemSnapshot, names: readonly string[], inspect
 }
 
 /**
- * The same with definitions that stand elsewhere now: their modules have moved, or it is restored on another machine.
+ * Returns a copy of a snapshot with new module URLs, for when modules have moved or it is restored on another machine.
  *
- * @param moved the URL of a module now, for each that was
+ * @param moved Maps each old module URL to the new one.
  * @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED, TROUPE_OPTION_INVALID
  */
 export function relocated(
@@ -60,13 +62,13 @@ export function relocated(
   inspector: ValueInspector,
 ): SystemSnapshot {
   if (typeof moved !== 'function')
-    throw optionInvalid('moved', 'a function from the URL of a module to another', moved);
+    throw optionInvalid('moved', 'a function that maps old module URLs to new ones', moved);
   const recorded = recordedOf(snapshot, inspector);
   const keyNow = (key: string): string => {
     if (key === UNKNOWN.key) return key;
     const at = key.lastIndexOf('#');
     const url: unknown = moved(key.slice(0, at));
-    if (typeof url !== 'string') throw optionInvalid(`what moved gives for ${key.slice(0, at)}`, 'a URL', url);
+    if (typeof url !== 'string') throw optionInvalid(`the result of moved for ${key.slice(0, at)}`, 'a URL', url);
     return url + key.slice(at);
   };
   const nodes = recorded.nodes.map((node): RecordedNode => {

@@ -1,38 +1,41 @@
 /**
- * Encodes records, one after the other, into pieces that are sent as they fill. One that is longer than a piece goes in parts, each
- * a record among others, and can be written step by step.
+ * Encodes records into pieces, and sends each piece when it is full. A record that does not fit in a piece is split
+ * into parts, which can be written incrementally and interleaved with other records.
  */
 
 import { Encoder, type ReferenceHook, type ValueInspector } from '@troupe/codec';
 
-/** Of one piece: so that it has room within a ring of the usual size, and need not go by a port. */
+/** The size of a piece. It fits in a ring buffer of the default size, so it need not go through a MessagePort. */
 const PIECE_BYTES = 24 * 1024;
-/** It is sent when there is no more room in it than this. */
+/** A piece is sent when it has no more than this many bytes free. */
 const REST_BYTES = 1024;
-/** Of one piece. */
+/** The most records in a piece. */
 const RECORDS_MAX = 2_048;
 
-/** So that two fill a piece, with their frames. */
+/** The size of a part. Two parts and their framing fill a piece. */
 const PART_BYTES = PIECE_BYTES / 2 - REST_BYTES / 2;
-/** What can be no longer: a text, an ArrayBuffer. */
+/** The size limit for values that cannot be split, such as a string or an ArrayBuffer. */
 const LEAF_BYTES_MAX = 2 ** 32;
 
-/** A part of the record that has this number; without bytes, its end. */
+/** A part of the split record with the number `of`. A part without bytes ends the record. */
 export interface RecordPart {
   readonly part: ArrayBuffer | undefined;
   readonly of: number;
 }
 
-/** Each step writes some more. */
+/** An incremental write. Each step writes one part. */
 export type Steps = Generator<void, void, undefined>;
 
-/** Records, each from one end to the next; pieces are read in their order. */
+/** Encoded records, with the end offset of each. Pieces must be read in order. */
 export interface Piece {
   readonly bytes: Uint8Array;
   readonly ends: Uint32Array;
 }
 
-/** On its way: of a view the codec first looks for properties that are no elements, which takes longer than to copy it. */
+/**
+ * A piece in transit. It uses plain buffers, because the codec checks a typed array for extra properties, which is
+ * slower than copying it.
+ */
 export interface SentPiece {
   readonly bytes: ArrayBuffer;
   readonly ends: ArrayBuffer;
@@ -41,14 +44,14 @@ export interface SentPiece {
 type SendPiece = (piece: Piece) => void;
 
 export class RecordWriter {
-  /** Bytes in all. */
+  /** The total number of bytes written. */
   written = 0;
   private readonly inspector: ValueInspector;
   private readonly references: ReferenceHook;
   private readonly encoder: Encoder;
-  /** Records that went in parts. */
+  /** The number of records that were split into parts. */
   private parted = 0;
-  /** Of those that are written whole: as many as there were at once. */
+  /** A pool of encoders for split records. */
   private readonly spare: Encoder[] = [];
   private send: SendPiece = () => {};
   private readonly buffer = new Uint8Array(PIECE_BYTES);
@@ -62,7 +65,9 @@ export class RecordWriter {
     this.encoder = new Encoder({ inspector, references, root: 'actor' });
   }
 
-  /** A stream of its own. What the encoder has learnt of shapes it keeps: to learn it anew takes longer than to write. */
+  /**
+   * Starts a new stream. The encoder keeps its cached object shapes, because rebuilding them takes longer than writing.
+   */
   begin(send: SendPiece): void {
     this.encoder.reset();
     this.send = send;
@@ -78,9 +83,11 @@ export class RecordWriter {
   }
 
   /**
-   * @param inParts however short it is
-   * @returns what writes it, where it goes in parts: until then nothing of it may change
-   * @throws TROUPE_VALUE_REFUSED, as the steps may
+   * Writes a record, incrementally if it is large.
+   *
+   * @param inParts whether to split the record even if it is small
+   * @returns the remaining steps if the record is split. The record must not change until they are done.
+   * @throws TROUPE_VALUE_REFUSED, which the steps may also throw
    */
   writeInSteps(record: object, inParts = false): Steps | undefined {
     if (!inParts && this.put(record)) return undefined;
@@ -97,7 +104,10 @@ export class RecordWriter {
     return true;
   }
 
-  /** Into this piece, or the next. @returns false where it is longer than half of one */
+  /**
+   * Writes a record to this piece or the next. @returns false if it does not fit, which can happen only if it exceeds
+   * half a piece
+   */
   private put(record: object): boolean {
     if (this.fits(record)) return true;
     if (this.at <= PIECE_BYTES / 2) return false;
@@ -128,20 +138,20 @@ export class RecordWriter {
   }
 }
 
-/** Of what was cut to size, as a writer's pieces are. */
+/** The piece's arrays must span their whole buffers, as those from a `RecordWriter` do. */
 export const sentPiece = ({ bytes, ends }: Piece): SentPiece => ({
   bytes: bytes.buffer as ArrayBuffer,
   ends: ends.buffer as ArrayBuffer,
 });
 
-/** Undefined where it is none, whoever says so. */
+/** Validates a piece from another node. Returns undefined if it is malformed. */
 export function receivedPiece({ bytes, ends }: { readonly bytes: unknown; readonly ends: unknown }): Piece | undefined {
   if (!(bytes instanceof ArrayBuffer && ends instanceof ArrayBuffer) || ends.byteLength % 4 !== 0) return undefined;
   const piece = { bytes: new Uint8Array(bytes), ends: new Uint32Array(ends) };
   return isPiece(piece) ? piece : undefined;
 }
 
-/** Whether it is pieces, whoever says so: none of its ends leads out of it, or back. */
+/** Whether untrusted data is a valid piece: its offsets increase strictly and end at its length. */
 export function isPiece({ bytes, ends }: { readonly bytes: unknown; readonly ends: unknown }): boolean {
   if (!(bytes instanceof Uint8Array && ends instanceof Uint32Array)) return false;
   let at = 0;

@@ -1,6 +1,7 @@
 /**
- * Refs in what a node records: as numbers, since what can be said to an actor would be longer than most states, and would come
- * again with every ref. A number tells the actor's id, its definition (told once, before its use) and its node.
+ * Encodes refs in snapshot records as numbers. The usual encoding lists all message kinds with every ref, which would
+ * be longer than most states. A number combines the actor's id, its node, and the number of its definition, which is
+ * sent once before its first use.
  */
 
 import type { ReferenceHook } from '@troupe/codec';
@@ -12,24 +13,27 @@ import type { ActorRef } from '../ref.ts';
 import { ActorAddress } from './actor-address.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
 
-/** Of definitions as many have room beside an id; what names others, or has a name, is a list. */
+/**
+ * The number of definitions that fit in the packed form. Refs with higher definition numbers, or with names, are
+ * arrays.
+ */
 const PLACES = 64;
 
 type Numbers = number | readonly [node: number, id: number, definition: number, name: string | null];
 
-/** @param nodes how many there are: the fewer, the shorter are the numbers */
+/** @param nodes the number of nodes. Fewer nodes give smaller numbers. */
 const numbersOf = (nodes: number, node: number, id: number, definition: number, name: string | undefined): Numbers =>
   name === undefined && definition < PLACES
     ? (id * PLACES + definition) * nodes + node
     : [node, id, definition, name ?? null];
 
-/** Where refs are still those of a node. */
+/** Encodes a node's live refs while it records a snapshot. */
 export class RecordedRefs implements ReferenceHook {
   private readonly refs: RefTable;
   private readonly nodes: number;
   private readonly numbers = new Map<Interface, number>();
   private fresh: DefinitionSnapshot[] = [];
-  /** Of one definition come many. */
+  /** Caches the last definition, since consecutive refs often share one. */
   private last: Interface | undefined = undefined;
   private lastNumber = 0;
 
@@ -38,7 +42,7 @@ export class RecordedRefs implements ReferenceHook {
     this.nodes = nodes.count;
   }
 
-  /** Numbers are given anew. */
+  /** Restarts the numbering. */
   reset(): void {
     this.numbers.clear();
     this.fresh = [];
@@ -60,10 +64,10 @@ export class RecordedRefs implements ReferenceHook {
   }
 
   decode(): never {
-    throw new TypeError('Expected no ref to come back.');
+    throw new TypeError('RecordedRefs cannot decode refs.');
   }
 
-  /** Of a definition. */
+  /** Returns the number of a definition, assigning one if necessary. */
   numberOf(of: Interface): number {
     if (of === this.last) return this.lastNumber;
     let number = this.numbers.get(of);
@@ -78,7 +82,7 @@ export class RecordedRefs implements ReferenceHook {
     return number;
   }
 
-  /** Those that were numbered since this was called last. */
+  /** Returns the definitions that were numbered since the last call. */
   takeFresh(): readonly DefinitionSnapshot[] {
     const { fresh } = this;
     this.fresh = [];
@@ -86,9 +90,9 @@ export class RecordedRefs implements ReferenceHook {
   }
 }
 
-/** Where they are addresses, and the definitions of all of them are known. */
+/** Encodes and decodes `ActorAddress` objects, given all nodes and definitions. */
 export class RecordedAddresses implements ReferenceHook {
-  /** By node: the highest id in all that was encoded. */
+  /** By node: the highest actor id that was encoded. */
   readonly lastIds: number[];
   private readonly nodes: readonly string[];
   private readonly definitions: readonly DefinitionSnapshot[];
@@ -108,9 +112,9 @@ export class RecordedAddresses implements ReferenceHook {
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
     const { node, definition } = value as ActorAddress;
-    if (!this.nodes.includes(node)) return [`an actor of node ${node}`, 'Name it among the snapshot’s nodes.'];
+    if (!this.nodes.includes(node)) return [`an actor of node ${node}`, 'Add the node to snapshot.nodes.'];
     if (this.numbers.has(definition)) return undefined;
-    return [`an actor of ${definition}`, 'Name it among the snapshot’s definitions.'];
+    return [`an actor of ${definition}`, 'Add the definition to snapshot.definitions.'];
   }
 
   encode(value: object): Numbers {
@@ -130,7 +134,7 @@ export class RecordedAddresses implements ReferenceHook {
   }
 }
 
-/** On a node that goes on from what was recorded, with the nodes and the definitions of all of it. */
+/** Decodes records to live refs on a node that is restoring a snapshot. */
 export class RestoredRefs implements ReferenceHook {
   private readonly refs: RefTable;
   private readonly interfaces: readonly Interface[];
@@ -147,7 +151,7 @@ export class RestoredRefs implements ReferenceHook {
   }
 
   encode(): never {
-    throw new TypeError('Expected no ref to be sent.');
+    throw new TypeError('RestoredRefs cannot encode refs.');
   }
 
   decode(data: unknown): ActorRef {
@@ -175,4 +179,4 @@ function readNumbers(
   throw noActor();
 }
 
-const noActor = (): TypeError => new TypeError('a ref of no actor');
+const noActor = (): TypeError => new TypeError('an invalid actor ref');

@@ -1,6 +1,6 @@
 /**
- * A snapshot as its nodes recorded it: in bytes, which are what is kept and written to files. What they say is read when
- * somebody looks, so a snapshot that is taken every second and never looked into costs little but its copying.
+ * A snapshot in the encoded form that the nodes recorded, which is also what is written to files. It is decoded lazily,
+ * so a snapshot that is never inspected costs little more than the copying.
  */
 
 import type { ChildPolicy } from '../supervision/policy.ts';
@@ -13,32 +13,35 @@ export interface RecordedSnapshot {
   readonly version: typeof SYSTEM_SNAPSHOT_VERSION;
   readonly id: string;
   readonly takenAt: number;
-  /** Of all nodes that there were, by index. */
+  /** The names of all nodes in the system, by index. */
   readonly names: readonly string[];
-  /** The id of the actor of the program's node that stands above all that the program starts. */
+  /** The id of the root actor on the main node. */
   readonly root: number;
-  /** Of each actor that has no other. */
+  /** The child policy of actors whose records have none. */
   readonly policy: ChildPolicy;
   readonly nodes: readonly RecordedNode[];
 }
 
 export interface RecordedNode extends NodeSnapshot {
-  /** By the numbers that its records use. */
+  /** Indexed by the definition numbers in the node's records. */
   readonly definitions: readonly DefinitionSnapshot[];
   readonly pieces: readonly Piece[];
 }
 
-/** Of those values that were made of what was recorded. */
+/** The encoded form from which each snapshot was created. */
 const origins = new WeakMap<SystemSnapshot, RecordedSnapshot>();
-/** Of these, the ones that somebody has looked into: what they hold is plain data, and may have been changed in place. */
+/** The snapshots whose contents have been accessed, and so may have been modified in place. */
 const lookedInto = new WeakSet<SystemSnapshot>();
 
-/** What it is that the value was made of; undefined where a program has made the value itself. */
+/** Returns the encoded form of a snapshot, or undefined if the application built the snapshot itself. */
 export const originOf = (snapshot: SystemSnapshot): RecordedSnapshot | undefined => origins.get(snapshot);
-/** Whether what it was made of says surely what it says. */
+/** Whether the snapshot is certain to still match its encoded form. */
 export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !lookedInto.has(snapshot);
 
-/** @throws (where it is looked into) TROUPE_SNAPSHOT_INVALID */
+/**
+ * Wraps an encoded snapshot in a `SystemSnapshot` that is decoded on first access. That access throws
+ * TROUPE_SNAPSHOT_INVALID if the data is malformed.
+ */
 export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
   const { kind, version, id, takenAt } = recorded;
   let read: Contents | undefined;

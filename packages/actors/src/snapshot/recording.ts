@@ -1,11 +1,12 @@
 /**
- * One node's part of one snapshot: its actors as they are at one instant, and what then still comes along its channels until
- * their markers say that it is all.
+ * One node's part of one snapshot: its actors as of one instant, and the messages that then arrive on each channel
+ * before that channel's marker.
  *
- * At the instant actors are only marked, all at once. Each is copied before anything of it changes, or else by a sweep in slices; and one whose
- * state is large step by step, while others run. So none waits for longer than its own state takes. One that is suspended is
- * copied before it is given what it waits for, where that is the runtime's to give; the others that are suspended are copied at
- * the instant itself (`resumptions.ts`).
+ * At the instant, all actors are only marked. Each is copied just before it changes, or else by an incremental sweep. A
+ * large state is copied in steps while other actors run, so an actor waits only for its own copy.
+ *
+ * A handler that is suspended on an ask or a sleep is copied before the runtime resumes it. Other suspended actors are
+ * copied at the instant itself (see `resumptions.ts`).
  *
  * @paper Chandy, Lamport: Distributed snapshots (TOCS 1985) §3.2
  */
@@ -24,18 +25,18 @@ import { RecordedRefs } from './recorded-refs.ts';
 import { Resumptions, waitsForRuntime } from './resumptions.ts';
 import { type AbortReason, channelOf, type Marker, type SnapshotMessage } from './snapshot-control.ts';
 
-/** Actors, and milliseconds, of one slice of the sweep. */
+/** The limits of one slice of the sweep, in actors and in milliseconds. */
 const SLICE_ACTORS = 256;
 const SLICE_MS = 0.5;
-/** Written between two looks at the clock: more than a dozen of the usual actors, or a single one. */
+/** The bytes written between two clock reads: over a dozen typical actors, or one large one. */
 const BYTES_PER_LOOK = 2_048;
-/** Milliseconds of each slice for those whose states are large: as long as others run between two of them. */
+/** The milliseconds per slice for copying large states. It equals the dispatcher's slice. */
 const COPY_MS = 1.5;
 
-/** Actors of one slice of taking the marks from them, where nobody wants their copies any more. */
+/** The number of actors unmarked per slice after a snapshot is aborted. */
 const SLICE_UNMARKED = 4_096;
 
-/** What a control frame has changed, or changes yet, for actors. */
+/** The control messages that affect actors, and so are recorded when in flight. */
 const KEPT: ReadonlySet<string> = new Set<ControlMessage['op']>([
   'spawn',
   'stop',
@@ -53,7 +54,7 @@ const KEPT: ReadonlySet<string> = new Set<ControlMessage['op']>([
   'stream-item',
 ]);
 
-/** Of one recording after the other. */
+/** Encoders and tables that successive recordings reuse. */
 export class RecordingTools {
   readonly refs: RecordedRefs;
   readonly out: RecordWriter;
@@ -66,7 +67,7 @@ export class RecordingTools {
   }
 }
 
-/** Of an actor that stands still until it is done. */
+/** An incremental copy. The actor does not run until it is complete. */
 interface Copy {
   readonly cell: Cell;
   readonly steps: Steps;
@@ -76,27 +77,27 @@ export interface RecordingEnds {
   say(recording: Recording, message: SnapshotMessage): void;
   refuse(recording: Recording, reason: AbortReason, of: string): void;
   done(recording: Recording): void;
-  /** It was given up, and no actor has its mark any more. */
+  /** Called when the recording is over and no actor has its mark any more. */
   unmarked(recording: Recording): void;
 }
 
 export class Recording {
   readonly id: string;
-  /** Its mark in the flags of cells. */
+  /** This recording's mark bit in the flags of cells. */
   readonly bit: number;
   readonly tools: RecordingTools;
   isOver = false;
   private readonly kernel: Kernel;
   readonly marker: Marker;
   private readonly ends: RecordingEnds;
-  /** Suspended, and not copied at the instant. */
+  /** The suspended actors that were not copied at the instant. */
   private suspended: Cell[] = [];
-  /** Gives those that may have its mark still; undefined once it has given all. */
+  /** Iterates over the actors that may still be marked. Undefined when it is exhausted. */
   private marked: Iterator<Cell, undefined> | undefined = undefined;
   private readonly copies: Copy[] = [];
-  /** Until all of these are copied. */
+  /** Watches the actors in `suspended` until all are copied. */
   private resumptions: Resumptions | undefined = undefined;
-  /** Channels whose markers have not come. */
+  /** The channels whose markers have not arrived. */
   readonly open = new Set<number>();
   private stamp: unknown = undefined;
   private pieces = 0;
@@ -117,10 +118,10 @@ export class Recording {
   }
 
   /**
-   * The instant: nothing runs meanwhile. What this node says next is after the cut, so the markers leave first: 1. n1 records,
-   * and sends 5 coins to n2; 2. its marker leaves; 3. n2 receives the coins before the marker: they would be in both states.
+   * Takes the instant synchronously, and sends the markers before any other message. A message that overtook the marker
+   * would be in both the sender's and the receiver's recorded state.
    *
-   * @param closed channels whose markers came first: nothing on them belongs to the cut
+   * @param closed the channels whose markers have already arrived, which are empty in the snapshot
    */
   begin(closed: ReadonlySet<number>): void {
     const { kernel, bit, marker } = this;
@@ -133,7 +134,7 @@ export class Recording {
       const { cell } = each;
       if (!marker.atOnce && waitsForRuntime(cell)) this.suspended.push(cell);
       else this.record(cell);
-      // It could not be copied: by now the others may have lost their marks.
+      // The copy failed and the recording was aborted, so the other actors may already be unmarked.
       if (this.isOver) return;
     }
     if (this.suspended.length > 0) this.resumptions = new Resumptions(kernel, bit, (cell) => this.early(cell));
@@ -146,22 +147,23 @@ export class Recording {
       try {
         kernel.departures.marker(node, marker);
       } catch (error) {
-        this.ends.refuse(this, 'timed out', `${kernel.nodeName(node)} does not read: ${String(error)}`);
+        this.ends.refuse(this, 'timed out', `${kernel.nodeName(node)} is not reading its messages: ${String(error)}`);
       }
     }
-    // After the markers: others learn this time from them, before their own instants.
+    // Read the stamp after sending the markers, because other nodes merge their timestamps before taking their own
+    // instants.
     this.stamp = kernel.causality?.clock.stamp;
     this.sweep();
   }
 
-  /** The channel's marker has come. @returns whether it had not before */
+  /** Closes a channel whose marker has arrived. @returns whether it was open */
   close(channel: number): boolean {
     if (!this.open.delete(channel)) return false;
     this.finish();
     return true;
   }
 
-  /** Copies an actor that is marked. */
+  /** Copies a marked actor. */
   record(cell: Cell): void {
     cell.flags ^= this.bit;
     if (this.isOver) return;
@@ -173,12 +175,14 @@ export class Recording {
       const definition = tools.refs.numberOf(cell.type.interface);
       const record = recordOf(cell, definition, kernel.snapshots.waitingFor(cell, bit), tools.asks);
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
-      // To make room for it, what came before was sent, and may have been too much: nobody would copy it to its end.
+      // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish
+      // the copy.
       if (this.isOver) return;
       if (steps !== undefined) {
         cell.flags |= Flag.Copying;
         this.copies.push({ cell, steps });
-        // What a suspended one waits for may resume it at any time, and of a core more goes on than its actor runs.
+        // Finish now if the state could change meanwhile: a suspended handler may resume, and a core does work outside
+        // its handlers.
         if (record.core !== undefined || whySuspended(cell) !== undefined) this.hurry(cell);
       }
     } catch (error) {
@@ -191,13 +195,13 @@ export class Recording {
     return this.copies.some((copy) => copy.cell === cell);
   }
 
-  /** Copies the rest of it, if there is any. */
+  /** Finishes an actor's incremental copy, if it has one. */
   hurry(cell: Cell): void {
     const copy = this.copies.find((copy) => copy.cell === cell);
     while (copy !== undefined && this.copies.includes(copy)) this.copyOn(copy);
   }
 
-  /** One step. */
+  /** Performs one step of an incremental copy. */
   private copyOn(copy: Copy): void {
     const { cell, steps } = copy;
     try {
@@ -205,13 +209,13 @@ export class Recording {
     } catch (error) {
       return this.refused(cell.toString(), error);
     }
-    // Its last piece may have been one too many.
+    // The last piece may have exceeded the size limit.
     if (this.isOver) return;
     this.copies.splice(this.copies.indexOf(copy), 1);
     this.kernel.snapshots.copied(cell);
   }
 
-  /** A frame has come along an open channel, and was taken. `asker` is who is answered, `asked` by whom. */
+  /** Records a frame that was accepted on an open channel. For a reply, `ask` is the ask that it answers. */
   came(
     from: number,
     type: number,
@@ -230,7 +234,7 @@ export class Recording {
     const channel = channelOf(from, lane);
     let message: FlightRecord;
     if (lane === DATA) {
-      // Markers are to nobody; whoever sends to what can be nobody's id is not believed.
+      // Skip markers, which have no target, and frames with an invalid target.
       if (!isId(target)) return;
       const to = refs.stranger(this.kernel.index, target);
       const wants =
@@ -270,7 +274,7 @@ export class Recording {
     this.mustFit();
   }
 
-  /** It is given up, or over: nothing of it is left. */
+  /** Releases the recording after it has completed or been aborted. */
   end(): void {
     this.isOver = true;
     this.stopWatching();
@@ -280,7 +284,7 @@ export class Recording {
     this.unmark();
   }
 
-  /** Of what had its mark at the instant, one that may have it still. */
+  /** Returns the next actor that may still be marked. */
   private next(): Cell | undefined {
     const cell = this.suspended.pop() ?? this.marked?.next().value;
     if (cell === undefined) this.marked = undefined;
@@ -289,7 +293,7 @@ export class Recording {
 
   private unmark(): void {
     const { kernel, bit } = this;
-    // Whoever is to stop must run.
+    // At shutdown, unmark all actors immediately so that they can stop.
     const most = kernel.snapshots.isClosed ? Number.POSITIVE_INFINITY : SLICE_UNMARKED;
     for (let looked = 0; looked < most; looked++) {
       const cell = this.next();
@@ -304,19 +308,25 @@ export class Recording {
     this.resumptions = undefined;
   }
 
-  /** The host goes on telling of segments until it has told of this one: also of what the end of this recording begins. */
+  /**
+   * Aborts because a handler resumed before its actor was copied. The host's hook may call this again while the
+   * recording ends.
+   */
   private early(cell: Cell): void {
     if (!this.isOver) this.ends.refuse(this, 'an actor went on before it was copied', cell.toString());
   }
 
-  /** A method, and no function of this recording alone: with that, what was compiled of it would be gone, too. */
+  /**
+   * Copies one slice of actors. It is a method rather than a closure, so that its optimized code outlives this
+   * recording.
+   */
   private sweep(): void {
     const { kernel, bit, tools } = this;
     if (this.isOver) return;
     const until = kernel.host.clock.now() + SLICE_MS;
     let looked = tools.out.written;
     const most = kernel.host.buggify?.('one actor a slice of a snapshot') ? 1 : SLICE_ACTORS;
-    // Those that nobody needs stand still for one copy at a time.
+    // Stop at the first incremental copy, so that the sweep pauses only one actor at a time.
     for (let swept = 0; swept < most && this.copies.length === 0 && !this.isOver; swept++) {
       const cell = this.next();
       if (cell === undefined) break;
@@ -333,7 +343,7 @@ export class Recording {
     else this.finish();
   }
 
-  /** One after the other; whoever needs more than a slice lets the others go first. */
+  /** Advances the incremental copies in order. One that uses up the slice moves to the back of the queue. */
   private copyInTurn(): void {
     const { clock, buggify } = this.kernel.host;
     const until = clock.now() + COPY_MS;
@@ -349,7 +359,7 @@ export class Recording {
   private finish(): void {
     if (this.isOver || this.marked !== undefined || this.copies.length > 0 || this.open.size > 0) return;
     this.tools.out.flush();
-    // There was no room to say that.
+    // Sending the last piece may have aborted the snapshot.
     if (this.isOver) return;
     const { lifecycle, root } = this.kernel;
     this.ends.say(this, {

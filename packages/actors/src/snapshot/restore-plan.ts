@@ -1,4 +1,4 @@
-/** What each node of a fresh system is told, so that a snapshot goes on in it. Pure: nothing is done here. */
+/** Computes what to send to each node of a fresh system to restore a snapshot. It has no side effects. */
 
 import type { Kernel } from '../kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
@@ -16,7 +16,7 @@ import {
   type SystemSnapshot,
 } from './system-snapshot.ts';
 
-/** What is known of an actor before any ref can be made: nodes by index. */
+/** The part of an actor that is needed before any refs exist. Nodes are given by index. */
 export interface Head {
   readonly id: number;
   readonly key: string;
@@ -28,28 +28,31 @@ export interface Head {
   readonly behaviours: readonly string[];
 }
 
-/** As the handler's `resume` is told, once there are refs. */
+/** An `InterruptedAsk` with an address instead of a ref. */
 type AskOfBefore = Omit<InterruptedAsk, 'target'> & { readonly target: ActorAddress };
 
-/** The rest of an actor. */
+/** The rest of an actor, which may contain refs. */
 export interface Body
   extends Omit<
     ActorSnapshot,
     'node' | 'definition' | 'name' | 'parent' | 'policy' | 'overflow' | 'suspended' | 'serving' | 'asks'
   > {
   readonly record: 'actor';
-  /** Who monitors it from other nodes, by their indexes: if it ends at once, they are told why. */
+  /**
+   * The remote actors that monitor this one. They are restored first, so that they get the real reason if it stops
+   * immediately.
+   */
   readonly watchers: readonly (readonly [node: number, id: number])[];
-  /** The word of that was on its way, and is sent again: it is not started anew, as others are that had failed. */
+  /** Its permanent stop was in flight and will be resent, so unlike other failed actors it is not restarted. */
   readonly hasEndedForGood: boolean;
-  /** Of its links, those to actors that are not restored. */
+  /** Its links to actors that are not restored. */
   readonly broken: readonly ActorAddress[];
   readonly interrupted:
     | { readonly serving: MessageSnapshot | SignalSnapshot; readonly asks: readonly AskOfBefore[] }
     | undefined;
 }
 
-/** A child that lives elsewhere, for its supervisor's node. */
+/** A remote child, as its supervisor's node needs it. */
 export interface ChildElsewhere {
   readonly record: 'child';
   readonly parent: number;
@@ -63,7 +66,7 @@ export interface ChildElsewhere {
   readonly offer: string | undefined;
 }
 
-/** What was on its way: sent again, by the node that had sent it. */
+/** A message that was in flight. Its original node sends it again. */
 export interface Resent {
   readonly record: 'resent';
   readonly to: number;
@@ -73,9 +76,9 @@ export interface Resent {
 export interface NodePlan {
   readonly node: number;
   readonly lastId: number;
-  /** Of its clock, when it was recorded; undefined without one. */
+  /** The node's clock stamp in the snapshot, or undefined if there was no clock. */
   readonly stamp: unknown;
-  /** The definitions that it loads. */
+  /** The keys of the definitions that the node loads. */
   readonly own: readonly string[];
   readonly heads: readonly Head[];
   readonly records: readonly (Body | ChildElsewhere | Resent)[];
@@ -83,16 +86,16 @@ export interface NodePlan {
 
 export interface RestorePlan {
   readonly nodes: readonly NodePlan[];
-  /** Those whose supervisor had ended: what would have ended them was on its way. */
+  /** The actors that are not restored because their supervisor had already stopped. */
   readonly orphans: readonly string[];
 }
 
-/** Who reads the stream is not there any more, nor who has ordered the start. */
+/** Control messages that are not resent, because the stream's reader or the caller of `spawn` no longer exists. */
 const UNWANTED: ReadonlySet<string> = new Set(['stream-item', 'spawn']);
 
 const keyOf = ({ node, id }: { readonly node: string; readonly id: number }): string => `${node}/${id}`;
 
-/** @param rootId of the actor that stands above all that the program starts */
+/** @param rootId the id of the new system's root actor */
 export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: SystemSnapshot): RestorePlan {
   const indexOf = (node: string): number => names.all.indexOf(node);
   const { actors, orphans } = withSupervisors(snapshot.actors);
@@ -101,9 +104,9 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
   const watchers = new SetsByKey<string, readonly [node: number, id: number]>();
   for (const { node, id, monitors } of actors)
     for (const target of monitors) if (target.node !== node) watchers.add(keyOf(target), [indexOf(node), id]);
-  const ended = endedForGood(snapshot);
+  const ended = endedPermanently(snapshot);
   const recorded = new Map(snapshot.nodes.map((node) => [node.name, node]));
-  // Also those that it has nothing of: one may have ended before, and states have refs to what was there.
+  // Include nodes that the snapshot lacks. Such a node may have exited earlier, and states may have refs to its actors.
   const nodes = names.all.map((name): NodePlan => {
     const { lastId = 0, stamp } = recorded.get(name) ?? {};
     const own = actors.filter(({ node }) => node === name);
@@ -178,8 +181,8 @@ function childOf(
   return { record: 'child', parent: above, node: indexOf(node), id, key, name, argument, policy, overflow, offer };
 }
 
-/** Actors by their keys: the word of their end for good was on its way, to their supervisor or from it. */
-function endedForGood({ actors, channels }: SystemSnapshot): ReadonlySet<string> {
+/** Returns the keys of the actors whose permanent stop was in flight, to or from their supervisor. */
+function endedPermanently({ actors, channels }: SystemSnapshot): ReadonlySet<string> {
   const policies = new Map(actors.map((actor) => [keyOf(actor), actor.policy]));
   const ended = new Set<string>();
   for (const { from, to, messages } of channels)
@@ -194,7 +197,7 @@ function endedForGood({ actors, channels }: SystemSnapshot): ReadonlySet<string>
   return ended;
 }
 
-/** Without those whose supervisor is not there, and all below them. */
+/** Separates out the actors whose supervisor is missing, and their descendants. */
 function withSupervisors(actors: readonly ActorSnapshot[]): {
   readonly actors: readonly ActorSnapshot[];
   readonly orphans: readonly ActorSnapshot[];
@@ -219,8 +222,8 @@ function withSupervisors(actors: readonly ActorSnapshot[]): {
 }
 
 /**
- * Asks that nobody has begun to answer, and that nobody will: those of handlers that were interrupted, whose `resume` may ask again;
- * and those whose cancellation was on its way.
+ * The unstarted asks that are withdrawn on restore: those of interrupted handlers, whose `resume` may ask again, and
+ * those whose cancellation was in flight.
  */
 class TakenBack {
   private readonly asks = new Set<number>();
@@ -243,7 +246,7 @@ class TakenBack {
     return ask === undefined || !this.asks.has(ask);
   }
 
-  /** What had become of those of an actor that was interrupted, in their order. */
+  /** Returns the progress of each of an interrupted actor's asks, in order. */
   asksOf({ asks }: ActorSnapshot): AskOfBefore[] {
     return asks.map(({ ask, target, kind }) => {
       const isAnswered = this.answers.has(ask);

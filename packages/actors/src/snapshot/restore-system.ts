@@ -1,7 +1,11 @@
 /**
- * Lets a fresh system go on from a snapshot. In three steps, each of which all nodes have taken before the next: 1. they load
- * and check what they will need; 2. they make their actors, which do not run yet; 3. what was on its way is sent again, and
- * then all of them go on. What fails in the first step has made nothing; whoever made the system ends it.
+ * Restores a snapshot into a fresh system. All nodes complete each phase before the next begins:
+ *
+ * 1. Load and validate the definitions.
+ * 2. Create the actors, paused.
+ * 3. Resend the messages that were in flight, and resume the actors.
+ *
+ * A failure in the first phase creates no actors. After any failure, the caller shuts the system down.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -20,7 +24,7 @@ import type { ActorSnapshot, SuspendedActor, SystemSnapshot } from './system-sna
 
 type WhyStuck = SuspendedActor['why'];
 
-/** Actors of one message. */
+/** The most actors per control message. */
 const HEADS = 1_024;
 
 /** @throws TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH */
@@ -30,26 +34,26 @@ function mustFit(snapshot: unknown, nodes: readonly string[]): SystemSnapshot {
   if (missing.length > 0)
     throw actorError(
       'TROUPE_SNAPSHOT_MISMATCH',
-      `Expected nodes of the names in the snapshot (${checked.nodes.map(({ name }) => name).join(', ')}), got ${nodes.join(', ')}: without ${missing.join(', ')}. Nothing was restored.`,
+      `The snapshot has the nodes ${checked.nodes.map(({ name }) => name).join(', ')}, but this system has ${nodes.join(', ')} and lacks ${missing.join(', ')}. Nothing was restored.`,
       { missing },
     );
   return checked;
 }
 
 /**
- * @param ready called when all actors are there, and none of them has gone on
+ * @param ready called when all actors exist and none has run yet
  * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED
  */
 export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready?: () => void): Promise<void> {
   const snapshot = mustFit(given, kernel.nodes.all);
   const root = kernel.root.cell;
-  // The program's refs know what can be said to whom, also where it has loaded no module.
+  // Register the interfaces, so that the application's refs work even if it has not loaded the modules.
   for (const { key, kinds, streams } of snapshot.definitions) Interface.of(key, kinds, streams);
   const plan: RestorePlan = restorePlan(kernel, root === undefined ? 0 : kernel.refs.exportId(root), snapshot);
   if (plan.orphans.length > 0)
     kernel.host.log.warn(
       { actors: plan.orphans },
-      'actors whose supervisor had ended when the snapshot was taken end, too',
+      'not restoring actors whose supervisor had stopped when the snapshot was taken',
     );
   const addresses = new RecordedAddresses(kernel.nodes.all, snapshot.definitions);
   await onAll(plan, (node) => prepare(kernel, snapshot, addresses, node));
@@ -81,7 +85,7 @@ async function prepare(
   const pieces: Piece[] = [];
   const writer = new RecordWriter(host.inspector, addresses);
   writer.begin((piece) => pieces.push(piece));
-  // So that no more of it is in memory than is on its way.
+  // Send each piece as soon as it is full, to limit memory use.
   for (const [at, record] of records.entries()) {
     writer.write(record);
     if (at === records.length - 1) writer.flush();
@@ -89,7 +93,7 @@ async function prepare(
   }
 }
 
-/** Of all that refuse, those that name suspended actors are told together. */
+/** Runs a phase on all nodes. Errors about suspended actors are merged into one. */
 async function onAll(plan: RestorePlan, act: (node: NodePlan) => Promise<unknown>): Promise<void> {
   const ends = await Promise.allSettled(plan.nodes.map(act));
   const errors = ends.flatMap((end) => (end.status === 'rejected' ? [end.reason as unknown] : []));
@@ -103,23 +107,25 @@ async function onAll(plan: RestorePlan, act: (node: NodePlan) => Promise<unknown
   );
 }
 
-const WHEN_IDLE = 'Take it with { whenIdle: true }.';
+const WHEN_IDLE = 'Take the snapshot with { whenIdle: true }.';
 const ADVICE: Readonly<Record<WhyStuck, readonly string[]>> = {
-  'it awaits': [WHEN_IDLE, 'Or give the definitions of those that await a resume.'],
-  'it did not await': [WHEN_IDLE, 'Let handlers await what they begin.'],
+  'it awaits': [WHEN_IDLE, 'Or define resume for actors that await.'],
+  'it did not await': [WHEN_IDLE, 'Await all work that handlers start.'],
   'it streams': [WHEN_IDLE],
   'it stops': [WHEN_IDLE],
-  'it has a storage of its own': ['The simulator has no disks: let it go on from groups that are in memory.'],
-  'its machine has no snapshot': ['Give the machines of cores a snapshot and a restore.'],
+  'it has a storage of its own': [
+    'The simulator has no disks, so it can restore only groups that are stored in memory.',
+  ],
+  'its machine has no snapshot': ['Define snapshot and restore for the state machine of each core.'],
 };
 
-/** @param why of each of the actors */
+/** @param why the reason for each actor */
 export function suspendedError(actors: readonly string[], why: readonly WhyStuck[]): Error {
   const all = actors.map((actor, at) => `${actor} (${why[at]})`).join(', ');
   const advice = new Set(why.flatMap((each) => ADVICE[each]));
   return actorError(
     'TROUPE_SNAPSHOT_SUSPENDED',
-    `Expected a snapshot of actors that can go on from it, got ${all}. ${[...advice].join(' ')} Nothing was restored.`,
+    `These actors cannot be restored from the snapshot: ${all}. ${[...advice].join(' ')} Nothing was restored.`,
     { actors: [...actors], why: [...why] },
   );
 }
@@ -130,7 +136,7 @@ export function refAt(kernel: Kernel, { node, id, definition, name }: ActorAddre
   const place = nodes.place(node);
   const of = Interface.find(definition);
   if (place !== index) return of === undefined ? refs.stranger(place, id) : refs.remote(place, id, of, name);
-  // In the system that the snapshot was taken of, ids are given out only once they are needed: here to all at once.
+  // In the original system, actors are exported lazily. Export them all now so that the id can be found.
   if (id > refs.allKnownTo) {
     for (const cell of actorsOf(kernel)) refs.exportId(cell);
     refs.allKnownTo = kernel.lifecycle.lastSerial;

@@ -1,6 +1,6 @@
 /**
- * One node's side of going on from a snapshot. Its actors are made, and stand still as if there were no room for what they
- * send, until all nodes have theirs; then what was on its way is sent again, ahead of all else, and they go on.
+ * One node's side of a restore. Its actors are created in the paused (`Blocked`) state until all nodes are ready. Then
+ * the messages that were in flight are resent, before any others, and the actors resume.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -32,7 +32,7 @@ import type { Body, ChildElsewhere, Head, Resent } from './restore-plan.ts';
 import { suspendedError } from './restore-system.ts';
 import type { DefinitionSnapshot, MessageSnapshot, SuspendedActor } from './system-snapshot.ts';
 
-/** Said of a failure that the snapshot found. */
+/** The restart reason for an actor that was in the failed state when the snapshot was taken. */
 const WHILE_RESTORED = { kind: 'error', error: undefined } as const;
 
 export class Restoring {
@@ -70,11 +70,11 @@ export class Restoring {
     this.mustBe(from, 'prepare');
     this.step = 'create';
     const { kernel, heads } = this;
-    // In the order of their first starts, so that supervisors stop them in the same.
+    // Keep the original start order, which determines the order in which supervisors stop their children.
     for (const head of heads) this.cells.set(head.id, this.make(head));
     for (const head of heads) this.attach(head);
     kernel.lifecycle.skipTo(lastId);
-    // Restored states may have refs to actors that had ended: these mean nobody, also in the next life of this node.
+    // Restored states may have refs to stopped actors. Reserve their ids, also for this node's later incarnations.
     kernel.refs.count(lastId);
     this.goOnFrom(stamp);
     this.decode();
@@ -87,24 +87,24 @@ export class Restoring {
     kernel.snapshots.holdOthers();
   }
 
-  /** What was on its way leaves before anything that is said from now on. */
+  /** Resends the messages that were in flight, before any new ones, and resumes the actors. */
   begin(from: number): void {
     this.mustBe(from, 'create');
     this.step = 'over';
     for (const { to, message } of this.resent) this.resend(to, message);
     for (const each of this.bodies) this.goOn(...each);
-    // Last: it may end others of them, which must have gone on by then.
+    // Break links last, because that may stop other actors, which must have resumed by then.
     for (const [{ ref }, { broken }] of this.bodies)
       for (const other of broken as unknown as ActorRef[]) this.kernel.links.exitFrom(other, ref.id, SHUTDOWN);
     this.bodies = [];
     this.resent = [];
     this.cells.clear();
-    this.kernel.snapshots.letOthersGoOn();
+    this.kernel.snapshots.releaseOthers();
   }
 
   private mustBe(from: number, step: Restoring['step']): void {
     if (from === HOME && this.step === step) return;
-    throw this.kernel.control.malformed(from, 'a step of a restore in its order');
+    throw this.kernel.control.malformed(from, 'the steps of a restore in order');
   }
 
   private async typeOf({ key, kinds, streams }: DefinitionSnapshot): Promise<ActorType> {
@@ -112,7 +112,7 @@ export class Restoring {
     const type = await findType(this.kernel, key, url).catch((cause: unknown) => {
       throw actorError(
         'TROUPE_SNAPSHOT_MISMATCH',
-        `Expected to find ${key}, as it was when the snapshot was taken, got the error below. If it has moved, say where it is now by relocateSnapshot. Nothing was restored. ${isTroupeError(cause) ? cause.message : String(cause)}`,
+        `The definition ${key} in the snapshot could not be loaded. If its module has moved, use relocateSnapshot. Nothing was restored. ${isTroupeError(cause) ? cause.message : String(cause)}`,
         { definition: key },
         cause,
       );
@@ -125,14 +125,14 @@ export class Restoring {
     const turned = isInOrder ? kinds.filter((_, at) => streams.includes(at) !== streamsNow.includes(at)) : [];
     if (isInOrder && turned.length === 0) return type;
     const differences = [
-      ...(lost.length > 0 ? [`it has no more [${lost.join(', ')}]`] : []),
+      ...(lost.length > 0 ? [`it no longer has [${lost.join(', ')}]`] : []),
       ...(added.length > 0 ? [`it also has [${added.join(', ')}]`] : []),
-      ...(isSame && !isInOrder ? [`they stand in another order, [${now.join(', ')}]`] : []),
-      ...(turned.length > 0 ? [`[${turned.join(', ')}] have become streams, or are none any more`] : []),
+      ...(isSame && !isInOrder ? [`they are in a different order, [${now.join(', ')}]`] : []),
+      ...(turned.length > 0 ? [`[${turned.join(', ')}] changed to or from a stream`] : []),
     ];
     throw actorError(
       'TROUPE_SNAPSHOT_MISMATCH',
-      `Expected ${key} to have the handlers [${kinds.join(', ')}] that it had in the snapshot, got another definition: ${differences.join('; ')}. Nothing was restored.`,
+      `The definition ${key} had the handlers [${kinds.join(', ')}] in the snapshot, but has changed: ${differences.join('; ')}. Nothing was restored.`,
       { definition: key, lost, added },
     );
   }
@@ -143,7 +143,7 @@ export class Restoring {
       if (lost.length === 0) continue;
       throw actorError(
         'TROUPE_SNAPSHOT_MISMATCH',
-        `Expected ${key} to have the behaviours [${behaviours.join(', ')}] that its actors had in the snapshot, got a definition without ${lost.join(', ')}. Nothing was restored.`,
+        `Actors of ${key} use the behaviours [${behaviours.join(', ')}] in the snapshot, but the definition no longer has ${lost.join(', ')}. Nothing was restored.`,
         { definition: key, lost, added: [] },
       );
     }
@@ -163,7 +163,7 @@ export class Restoring {
   }
 
   private whyStuck({ suspended, key }: Head): SuspendedActor['why'] | undefined {
-    // A simulator has no disks, and must not write to those of the world.
+    // The simulator, which is the only host with `buggify`, has no disks and must not write to real ones.
     if (suspended === 'it has a storage of its own' && this.kernel.host.buggify === undefined) return undefined;
     return suspended === 'it awaits' && this.types.get(key)?.spec.resume !== undefined ? undefined : suspended;
   }
@@ -174,7 +174,7 @@ export class Restoring {
     if (refusal === undefined) return;
     throw actorError(
       'TROUPE_SNAPSHOT_MISMATCH',
-      `Expected the clock of ${node} to go on from the time that it has in the snapshot, got ${refusal}: what happens now would be before what restored states know of. Set the clock of this machine right, or allow more by { clock: { kind: 'hybrid', offsetTicksMax } }. Nothing was restored.`,
+      `The clock of ${node} cannot continue from its time in the snapshot: ${refusal}. New events would be ordered before the restored states. Correct this machine's clock, or raise the limit with { clock: { kind: 'hybrid', offsetTicksMax } }. Nothing was restored.`,
       { node },
     );
   }
@@ -183,13 +183,13 @@ export class Restoring {
     const { kernel } = this;
     const type = this.types.get(key);
     if (type === undefined || id > ID_MAX || kernel.exported(id) !== undefined)
-      throw kernel.control.malformed(HOME, `an actor of a known definition and an id of its own (${key}, ${id})`);
+      throw kernel.control.malformed(HOME, `an actor with a known definition and a unique id (${key}, ${id})`);
     const mailbox: MailboxPolicy = overflow === undefined ? type.mailbox : { ...type.mailbox, ...overflow };
     const cell = new (cellClass(kernel))(kernel, type, undefined, name, mailbox, policy, id);
-    // It stands still until all are there.
+    // The actor is paused until all nodes have created their actors.
     cell.flags |= Flag.Blocked;
     kernel.refs.exportAs(cell, id);
-    // A program may have added it to those that its node had numbered.
+    // The application may have added this actor to the snapshot, with an id above the node's `lastId`.
     kernel.lifecycle.skipTo(id);
     (kernel.stats[Stat.Spawned] as number)++;
     return cell;
@@ -213,7 +213,7 @@ export class Restoring {
   }
 
   private decode(): void {
-    // Refs become those of this node: to actors that exist by now.
+    // Addresses decode to live refs, since all local actors exist by now.
     for (const each of recordsOf(this.pieces.splice(0), new RestoredRefs(this.kernel, this.interfaces))) {
       const record = each as Body | ChildElsewhere | Resent;
       if (record.record === 'resent') this.resent.push(record);
@@ -241,7 +241,7 @@ export class Restoring {
     });
   }
 
-  /** With what it had that needs nobody else. */
+  /** Restores the parts of an actor that do not depend on other actors running. */
   private fill(cell: Cell, body: Body): void {
     const { kernel, type } = cell;
     cell.argument = body.argument;
@@ -255,7 +255,8 @@ export class Restoring {
     for (const { signal, payload } of body.signals) if (signal !== 'step') cell.signal(signalOf(signal), payload);
     for (const message of body.mailbox)
       this.put(cell, message, (kind, payload, sender) => cell.enqueue(kind, payload, sender));
-    // Behind what waited with them: whatever they come back from may take its time.
+    // Queue core steps behind the mailbox. That is valid because the events that they report can take any amount of
+    // time.
     for (const { signal, payload } of body.signals) if (signal === 'step') cell.signalBehind(signalOf(signal), payload);
     if (body.stash.length > 0) {
       const stash = new MessageQueue();
@@ -276,14 +277,14 @@ export class Restoring {
     } catch (cause) {
       throw actorError(
         'TROUPE_SNAPSHOT_MISMATCH',
-        `Expected the core of ${cell}, and its machine, to go on from what the snapshot has of them, got an error: ${plainError(cause).message} Nothing was restored.`,
+        `The core of ${cell} or its state machine could not be restored from the snapshot: ${plainError(cause).message} Nothing was restored.`,
         { definition: cell.type.key },
         cause,
       );
     }
   }
 
-  /** Nobody waits any more for the answer to an ask, nor reads a stream. */
+  /** Restores an ask as a tell, and drops a stream request, because their callers no longer wait. */
   private put(
     cell: Cell,
     { kind, payload, sender, wants }: MessageSnapshot,
@@ -305,7 +306,7 @@ export class Restoring {
     if (message.type === 'control') {
       const { request, ...order } = message.message as ControlMessage & { readonly request?: number };
       if (request === undefined) return departures.control(node, order as ControlMessage);
-      // Nobody waits for its answer any more, but what takes a while, as a stop, is done for requests alone.
+      // The reply is not needed, but slow operations such as a stop are accepted only as requests.
       control.call(node, order as ControlMessage).catch(() => {});
       return;
     }
@@ -343,12 +344,13 @@ export class Restoring {
   }
 }
 
-/** Its incarnation had failed, and it waited for its supervisor; or its core goes on from what is on a disk. */
+/** Whether the actor restarts rather than resumes: it had failed, or its core reloads from a disk. */
 const beginsAgain = ({ hasFailed, core }: Body): boolean => hasFailed || core?.isInMemory === false;
 
 /**
- * As options, for when its node is restarted. Kinds whose rule is their definition's are not named: an option would stand in the
- * place of their key, too, and then messages with different keys would take the place of one another.
+ * Converts a recorded mailbox policy to spawn options, for use when the actor's node restarts. Kinds that use the
+ * definition's rule are omitted. An option would also override their `key`, and messages with different keys would then
+ * be coalesced.
  */
 function mailboxOf(
   { capacity, rules }: NonNullable<Head['overflow']>,

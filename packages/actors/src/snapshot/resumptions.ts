@@ -1,15 +1,15 @@
 /**
- * What resumes actors that are suspended while a snapshot has yet to copy them.
+ * Detects suspended handlers that resume before a snapshot has copied their actor.
  *
- * An answer and the end of a sleep are the runtime's to give, and pass `Cell.record` first. Of any other promise nobody is told
- * before it resumes a handler, but of the end of a segment the host tells. So one that waits for the runtime need not be copied at
- * the instant; and where something else has resumed it all the same, it is found: its snapshot is given up.
+ * The runtime calls `Cell.record` before it delivers a reply or ends a sleep, so an actor that waits for one of those
+ * need not be copied at the instant. Any other promise can resume a handler without notice, but the host reports it
+ * afterwards. The snapshot attempt is then aborted.
  */
 
 import { type Cell, Flag } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
 
-/** Does it wait for what the runtime gives, and perhaps for something else? */
+/** Whether the handler is waiting for an ask or a sleep, possibly among other things. */
 export function waitsForRuntime(cell: Cell): boolean {
   const { ctx, kernel } = cell;
   return ctx?.suspended?.isCarried === true && (ctx.sleeps > 0 || kernel.probes.openAsks(cell).length > 0);
@@ -20,8 +20,8 @@ export class Resumptions {
   private readonly unwatch: () => void;
 
   /**
-   * @param bit the mark of those that are not copied
-   * @param onEarly told of one that has gone on before it was
+   * @param bit the mark of the actors that have not been copied
+   * @param onEarly called for an actor that resumed before it was copied
    */
   constructor(kernel: Kernel, bit: number, onEarly: (cell: Cell) => void) {
     this.kernel = kernel;
@@ -40,10 +40,10 @@ export class Resumptions {
     this.unwatch = kernel.host.scope.watch(begins, ran);
   }
 
-  /** The suspended actor whose segment runs, or is about to. */
+  /** The suspended actor whose code is running or about to run. */
   get running(): Cell | undefined {
     const run = this.kernel.current.run();
-    // What a handler that has ended left running is not its actor's any more.
+    // Work left running by a finished handler does not count.
     if (run === undefined || run.of.revoked || !run.isAwaited) return undefined;
     return (run.of.cell.flags & Flag.Suspended) === 0 ? undefined : run.of.cell;
   }

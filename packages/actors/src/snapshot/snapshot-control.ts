@@ -1,90 +1,94 @@
-/** What the nodes say to one another while a snapshot is taken. Its initiator is the node on which it was asked for. */
+/** The control messages of snapshots and restores. A snapshot's initiator is the node on which it was requested. */
 
 import type { Lane } from '../nodes/wire.ts';
 import type { Piece, SentPiece } from './record-writer.ts';
 import type { Head } from './restore-plan.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
 
-/** A lane by which node it comes from. */
+/** Numbers an inbound channel by its sending node and its lane. */
 export const channelOf = (from: number, lane: Lane): number => 2 * from + lane;
 export const laneIn = (channel: number): number => channel % 2;
 export const senderOf = (channel: number): number => (channel - laneIn(channel)) / 2;
 
 export type SnapshotMessage =
-  /** Along both lanes to each other node: what was sent before it on that lane belongs to the cut. */
+  /** Sent on both lanes to every other node. Everything sent before it on a lane belongs to the snapshot. */
   | {
       readonly op: 'snapshot-marker';
       readonly id: string;
       readonly initiator: number;
-      /** Who takes part: all nodes that are up. */
+      /** The participating nodes: all that are up. */
       readonly nodes: readonly number[];
-      /** How much a node may record. */
+      /** The most bytes that a node may record. */
       readonly bytesMax: number;
-      /** Not where an actor is suspended. */
+      /** Abort if any actor is suspended. */
       readonly onlyIdle: boolean;
-      /** All that are suspended are copied at the instant: in an attempt before, one went on too early. */
+      /** Copy all suspended actors at the instant, because one resumed too early in a previous attempt. */
       readonly atOnce: boolean;
     }
-  /** To the initiator: records, in one stream of the codec. */
+  /** To the initiator: a piece of the node's stream of records. */
   | {
       readonly op: 'snapshot-part';
       readonly id: string;
-      /** Those that records name by number, in the order of their numbers; told once. */
+      /** The definitions that were numbered since the previous piece, in order. */
       readonly definitions: readonly DefinitionSnapshot[];
       readonly piece: SentPiece;
     }
   | {
       readonly op: 'snapshot-done';
       readonly id: string;
-      /** How many there were. */
+      /** The number of pieces sent. */
       readonly pieces: number;
       readonly lastId: number;
       readonly root: number;
       readonly stamp: unknown;
     }
-  /** To the initiator: this snapshot can't be. `of` is an actor, a node, or what else it is about. */
+  /** To the initiator: the node cannot complete the snapshot. `of` names the actor, node or limit concerned. */
   | { readonly op: 'snapshot-refused'; readonly id: string; readonly why: AbortReason; readonly of: string }
-  /** Of the initiator: it is given up. */
+  /** From the initiator: the snapshot was aborted. */
   | { readonly op: 'snapshot-over'; readonly id: string };
 
 export type Marker = Extract<SnapshotMessage, { readonly op: 'snapshot-marker' }>;
 
+/**
+ * The advice for each abort reason. The keys are sent between nodes and appear as `data.reason`, so they must not
+ * change.
+ */
 export const ABORTS = {
-  'a node ended': 'Take another when it is up again: await system.whenUp(node).',
-  'a node came up': 'Take another now.',
-  'a node is starting its actors again': 'Allow more by { timeout }.',
+  'a node ended': 'Try again when the node is up: await system.whenUp(node).',
+  'a node came up': 'Try again.',
+  'a node is starting its actors again': 'Raise the timeout option.',
   'timed out':
-    'Allow more by { timeout }, or look at what keeps its nodes: a full mailbox holds up the marker behind it.',
-  'an actor went on before it was copied': 'Take another now.',
-  'an actor is suspended': 'Allow more by { timeout }, or do without whenIdle.',
-  'more bytes than allowed': 'Allow more by { maxBytes }.',
-  'more snapshots at once than a node takes': 'Await some before the next.',
-  'a value that can’t be copied': 'Keep to data in states, arguments and messages.',
+    'Raise the timeout option, or find out what delays the nodes. A full mailbox blocks the marker behind it.',
+  'an actor went on before it was copied': 'Try again.',
+  'an actor is suspended': 'Raise the timeout option, or do not use whenIdle.',
+  'more bytes than allowed': 'Raise the maxBytes option.',
+  'more snapshots at once than a node takes': 'Wait for other snapshots to finish.',
+  'a value that can’t be copied': 'Use only serializable data in states, arguments and messages.',
   'what is malformed':
-    'The nodes have loaded different versions of something, or one of them is broken: its log has more.',
-  cancelled: 'The signal that was given has aborted.',
-  'the end of the system': 'Take it before.',
+    'The nodes have loaded different versions of a module, or one of them is faulty. See the log for details.',
+  cancelled: 'Its signal was aborted.',
+  'the end of the system': 'Take the snapshot before stopping the system.',
 } as const;
 export type AbortReason = keyof typeof ABORTS;
 
-/** Characters of an id, and of what a refusal is about. */
+/** The most characters in a snapshot id or an `of` field. */
 const TEXT_MAX = 1_000;
 export const isShortText = (value: unknown): value is string => typeof value === 'string' && value.length <= TEXT_MAX;
 export const isAbortReason = (value: unknown): value is AbortReason =>
   typeof value === 'string' && Object.hasOwn(ABORTS, value);
 
-/** From the home node, to let a fresh system go on from a snapshot: see `restore-system.ts`. */
+/** Sent by the main node to restore a snapshot. See `restore-system.ts`. */
 export type RestoreMessage =
   | {
       readonly op: 'restore-part';
-      /** Those of all actors, by the numbers that records use; told once, first. */
+      /** All definitions, indexed by the numbers that records use. Sent only in the first message. */
       readonly definitions: readonly DefinitionSnapshot[];
-      /** Those of this node's own actors and their children: they are loaded, and must be what they were. */
+      /** The definitions of this node's actors and their children. They are loaded and must be unchanged. */
       readonly own: readonly string[];
       readonly heads: readonly Head[];
       readonly piece: Piece | undefined;
     }
   | { readonly op: 'restore-create'; readonly lastId: number; readonly stamp: unknown }
   | { readonly op: 'restore-begin' }
-  /** It is given up: actors end, and wait for their children on other nodes. */
+  /** The restore was aborted. Unblock the lanes, because stopping actors wait for their remote children. */
   | { readonly op: 'restore-over' };

@@ -1,11 +1,11 @@
 /**
- * All snapshots that a node has a part in. A marker is the first that it hears of one: then it records itself, once what runs
- * in microtasks has come to rest, and until then takes nothing that lies behind the marker.
+ * Coordinates all snapshots that a node takes part in.
  *
- * 1. n2 answers an ask of n1, and then its marker comes. 2. n1 takes both in one turn, and records itself. 3. The handler that
- * awaits the answer goes on in a microtask. The answer would be in no channel and in no state: so 2 waits for 3.
+ * A node learns of a snapshot from its first marker. It records itself after pending microtasks have run, and until
+ * then accepts nothing behind the marker. The delay is needed because a reply and a marker may arrive in the same turn.
+ * If the node recorded itself before the awaiting handler resumed, the reply would be in neither a channel nor a state.
  *
- * Markers and refusals are another thread's word: checked where they come in, bounded here, and counted where they mean nothing.
+ * Messages from other nodes are validated on arrival, bounded here, and counted if they are unexpected.
  */
 
 import { besideMark } from '../causal/postmark.ts';
@@ -21,10 +21,10 @@ import { Recording, type RecordingEnds, RecordingTools } from './recording.ts';
 import { type AbortReason, channelOf, type Marker, type SnapshotMessage } from './snapshot-control.ts';
 import type { Taking } from './taking.ts';
 
-/** Ids of snapshots that are over, kept so that what comes late begins nothing. */
+/** The number of finished snapshot ids that are remembered, so that a late marker does not start one again. */
 const ENDED_MAX = 256;
 
-/** A marker has come, and the instant is near. */
+/** A snapshot whose first marker has arrived and whose instant is pending. */
 interface Due {
   readonly marker: Marker;
   readonly closed: Set<number>;
@@ -32,31 +32,34 @@ interface Due {
 
 export class Snapshots {
   readonly takings = new Map<string, Taking>();
-  /** What ends the pauses between two attempts of one. */
+  /** Functions that end the delays between attempts. */
   readonly pauses = new Set<() => void>();
   isClosed = false;
   private readonly kernel: Kernel;
-  /** How arrivals take what comes when no snapshot is taken. */
+  /** The original methods of `Arrivals`, which are used directly when no snapshot is in progress. */
   private readonly taker: Arrivals;
   private readonly recordings = new Map<string, Recording>();
   private readonly due = new Map<string, Due>();
-  /** Whose marks some actors have: recordings, and such as were given up. */
+  /** The recordings whose marks are still on some actors, including aborted ones. */
   private readonly marking = new Set<Recording>();
   private readonly ended = new Set<string>();
   private readonly outbox: Outbox;
-  /** Channels that a cut may have to do with, or that wait for an instant. */
+  /** The channels that are being recorded or held. */
   private readonly watched = new Set<number>();
-  /** Of nodes that may go on from a snapshot before this one does. */
+  /** The channels from nodes that may finish a restore before this node does. */
   private readonly ahead = new Set<number>();
-  /** Whose next segment has not begun. */
+  /** The actor that `recordBefore` is recording, whose code has not resumed yet. */
   inTime: Cell | undefined = undefined;
   private number = 0;
-  /** Of recordings that are over: as many as there were at once. */
+  /** A pool of tools from finished recordings. */
   private readonly tools: RecordingTools[] = [];
-  /** What goes on when an instant is over. */
+  /** Callbacks that resume held lanes after an instant. */
   private held: (() => void)[] = [];
   private readonly ends: RecordingEnds;
-  /** How many messages waited for an actor at the instants since which something has come to it; not there: none. */
+  /**
+   * For marked actors that have received messages since the instant: their mailbox depth at the instant. Absent means
+   * 0.
+   */
   private readonly waited = new Map<Cell, number>();
 
   constructor(kernel: Kernel) {
@@ -71,18 +74,18 @@ export class Snapshots {
     };
   }
 
-  /** Of the snapshots that this node takes: none twice, also not in its next life. */
+  /** Returns the number for a snapshot that this node initiates. It never repeats, even after the node restarts. */
   nextNumber(): number {
     const { index, host } = this.kernel;
     return (this.number = Math.max(this.number + 1, index === HOME ? 0 : Math.floor(host.clock.now())));
   }
 
   /**
-   * The actor is about to change: whoever has marked it takes it as it is. It goes on, if that was what it waited for; one with a
-   * large state when that is copied.
+   * Copies an actor for every snapshot that has marked it, because it is about to change. The actor can then run, or
+   * when its copy is complete if its state is large.
    */
   record(cell: Cell): void {
-    // One that has stopped, or is the root, is in no snapshot.
+    // Stopped actors and the root are not part of a snapshot.
     if ((cell.flags & Flag.Stopped) === 0 && cell.parent !== undefined)
       for (const recording of this.recordings.values()) if ((cell.marks & recording.bit) !== 0) recording.record(cell);
     cell.flags = (cell.flags & ~(MARKS | LATER)) | this.kernel.marks;
@@ -90,19 +93,19 @@ export class Snapshots {
     cell.wake();
   }
 
-  /** What is left to copy of the actor is copied now. */
+  /** Finishes all incremental copies of an actor. */
   hurry(cell: Cell): void {
     for (const recording of [...this.recordings.values()]) recording.hurry(cell);
   }
 
-  /** One has copied all of it: it goes on, if no other copies it still. */
+  /** Called when one recording has copied an actor. The actor resumes unless another is still copying it. */
   copied(cell: Cell): void {
     for (const recording of this.recordings.values()) if (recording.isCopying(cell)) return;
     cell.flags &= ~Flag.Copying;
     cell.wake();
   }
 
-  /** A segment of its is about to run, in its scope already. */
+  /** Records an actor whose handler is about to resume and is already in its async scope. */
   recordBefore(cell: Cell): void {
     this.inTime = cell;
     this.record(cell);
@@ -110,9 +113,11 @@ export class Snapshots {
   }
 
   /**
-   * Something comes to an actor that is marked: whoever sends it, or takes it in, need not wait until that is copied.
+   * Notes that a message for a marked actor is later than the snapshot, so that the sender need not wait for the actor
+   * to be copied.
    *
-   * @returns false where the actor is to be recorded first, since something had come to it before the last instant
+   * @returns false if the actor must be recorded first, because it has received a message between two snapshots'
+   * instants
    */
   comesLater(cell: Cell): boolean {
     const marks = cell.marks << MARKS_MAX;
@@ -123,24 +128,24 @@ export class Snapshots {
     return true;
   }
 
-  /** How many messages waited for the actor at the instant of the snapshot that has this mark. */
+  /** Returns the actor's mailbox depth at the instant of the snapshot with this mark. */
   waitingFor(cell: Cell, bit: number): number {
     return (cell.flags & (bit << MARKS_MAX)) === 0 ? cell.depth : (this.waited.get(cell) ?? 0);
   }
 
-  /** The snapshot that has this mark was given up. */
+  /** Removes the mark of an aborted snapshot. */
   unmark(cell: Cell, bit: number): void {
     cell.flags = (cell.flags ^ bit) & ~(bit << MARKS_MAX);
     if ((cell.flags & LATER) === 0) this.waited.delete(cell);
   }
 
-  /** A marker, or the initiator's own wish to begin. */
+  /** Handles a marker, or the initiator's own request to start. */
   onMarker(from: number, lane: Lane, marker: Marker): void {
     const { id } = marker;
     const channel = channelOf(from, lane);
     const recording = this.recordings.get(id);
     if (recording !== undefined) {
-      if (!recording.close(channel)) this.refuse(from, 'a second marker of one channel');
+      if (!recording.close(channel)) this.refuse(from, 'a second marker on one channel');
       return this.watch();
     }
     if (this.ended.has(id)) return;
@@ -149,12 +154,12 @@ export class Snapshots {
     this.watch();
   }
 
-  /** A marker that came among messages. */
+  /** Handles a marker that arrived on the data lane. */
   onDataMarker(from: number, payload: unknown): void {
     const marker = payload as Marker | null;
     const isMarker = typeof payload === 'object' && marker?.op === 'snapshot-marker';
     if (isMarker && wrongField(marker as never, from) === undefined) this.onMarker(from, DATA, marker as Marker);
-    else this.refuse(from, 'what is told to a node and is no marker');
+    else this.refuse(from, 'a tell to the node that is not a marker');
   }
 
   onPart(from: number, part: MessageOf<'snapshot-part'>): void {
@@ -173,12 +178,12 @@ export class Snapshots {
     this.takings.get(id)?.abort(why, of, from);
   }
 
-  /** It is given up, or is none. */
+  /** Handles the initiator's notice that a snapshot was aborted or does not exist. */
   onOver(from: number, id: string): void {
     const isTheirs = id.startsWith(`${this.kernel.nodeName(from)}/`);
     if (this.markerOf(id)?.initiator === from) this.end(id);
     else if (isTheirs) this.forget(id);
-    else return this.refuse(from, 'an end of a snapshot by who did not begin it');
+    else return this.refuse(from, 'a snapshot abort from a node that did not initiate it');
     this.outbox.forget(id);
   }
 
@@ -193,7 +198,7 @@ export class Snapshots {
     for (const taking of [...this.takings.values()]) taking.abort('a node came up', this.kernel.nodeName(node), node);
   }
 
-  /** The system ends, or this node: what is to stop need not be copied first. */
+  /** Aborts all snapshots when the system or this node stops, so that actors need not be copied before they stop. */
   close(): void {
     this.isClosed = true;
     for (const taking of [...this.takings.values()]) taking.abort('the end of the system', '', this.kernel.index);
@@ -202,7 +207,7 @@ export class Snapshots {
     for (const end of [...this.pauses]) end();
   }
 
-  /** Frames of that node wait for an instant. */
+  /** Whether frames from that node are being held until an instant or a restore. */
   holdsUp(from: number): boolean {
     return LANES.some((lane) => this.isHeld(channelOf(from, lane)));
   }
@@ -212,9 +217,11 @@ export class Snapshots {
   }
 
   /**
-   * This node is about to go on from a snapshot. What others say that do so earlier waits: 1. n1 goes on, and an actor there ends;
-   * 2. n2 hears of it, and one that is linked to it fails, and is started again; 3. n2 goes on: the new incarnation would have the
-   * timers of the old. Home goes on before it hears of any that does, and tells others so before all else.
+   * Holds frames from other workers until this node has resumed from a restore. Otherwise an exit signal from a node
+   * that resumed earlier could restart a local actor, and the new incarnation would then be given the old one's timers.
+   *
+   * The main node needs no hold: it resumes before it hears from any other node, and tells the others to resume before
+   * it sends anything else.
    */
   holdOthers(): void {
     const { index, nodes } = this.kernel;
@@ -224,14 +231,14 @@ export class Snapshots {
     this.watch();
   }
 
-  letOthersGoOn(): void {
+  releaseOthers(): void {
     if (this.ahead.size === 0) return;
     this.ahead.clear();
     this.watch();
     this.release();
   }
 
-  /** Of this node, or of one that the initiator knows: to have no part of it any more. */
+  /** Ends this node's part in a snapshot. */
   end(id: string): void {
     this.forget(id);
     const recording = this.recordings.get(id);
@@ -244,7 +251,7 @@ export class Snapshots {
     this.watch();
   }
 
-  /** What comes late for it begins nothing. */
+  /** Remembers a snapshot as finished, so that late messages for it are ignored. */
   private forget(id: string): void {
     this.ended.delete(id);
     this.ended.add(id);
@@ -308,7 +315,7 @@ export class Snapshots {
     return false;
   }
 
-  /** While something on its way may belong to a cut, or must not come before an instant, arrivals are looked at: only then. */
+  /** Intercepts inbound frames only while some channel is being recorded or held. */
   private watch(): void {
     const { arrivals } = this.kernel;
     const { watched } = this;
@@ -340,7 +347,8 @@ export class Snapshots {
     if (this.isHeld(channel)) return Verdict.Leave;
     const isAnswer = type === FrameType.Reply || type === FrameType.Failure;
     const ask = isAnswer ? departures.pending.get(correlation) : undefined;
-    // Its cancel came first, and may be in no channel: who goes on from here would handle it for nobody.
+    // Do not record an ask whose cancellation overtook it. The cancellation may be in no channel, so a restore would
+    // run the ask.
     const isCancelled = type === FrameType.Ask && arrivals.isCancelled(from, correlation);
     const verdict = take.call(arrivals, from, type, kind, target, sender, correlation, deadline, payload, extra);
     if (verdict === Verdict.Leave || isCancelled) return verdict;
@@ -371,16 +379,16 @@ export class Snapshots {
     else if (message.op === 'snapshot-refused') this.onRefused(index, message);
   }
 
-  /** This node can't go on with it. */
+  /** Abandons a snapshot and reports the reason to its initiator. */
   private object({ id, initiator }: Marker, reason: AbortReason, of: string): void {
     this.end(id);
     this.outbox.forget(id);
     this.say(initiator, { op: 'snapshot-refused', id, why: reason, of: of.slice(0, 1_000) });
   }
 
-  /** What was given up, and is recorded on: whoever does it is told. */
+  /** Handles data for a snapshot that is not in progress, and tells the sender to stop recording. */
   private unknown(from: number, id: string): void {
-    if (!this.ended.has(id)) this.refuse(from, 'a part of no snapshot that is taken');
+    if (!this.ended.has(id)) this.refuse(from, 'a part of an unknown snapshot');
     if (from !== this.kernel.index && this.kernel.isUp(from))
       this.kernel.departures.control(from, { op: 'snapshot-over', id });
   }

@@ -1,9 +1,8 @@
 /**
- * What a snapshot of a system of actors is, as a value: plain data and `ActorAddress`es in the place of refs. It can be looked
- * into, checked, encoded, restored, and opened in the simulator.
+ * The types of a system snapshot.
  *
- * The algorithm's process is the node: all actors of one are recorded as they were at one instant. Two channels lead from each
- * node to each other: one carries messages, one answers and what kernels say to one another.
+ * In Chandy and Lamport's terms, each node is a process: all its actors are recorded as of one instant. There are two
+ * channels from each node to each other node, one for messages and one for replies and control messages.
  */
 
 import type { CoreShape } from '@troupe/protocol';
@@ -13,55 +12,81 @@ import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { ActorAddress } from './actor-address.ts';
 
-/** Raised whenever the form changes. */
+/** The version of the snapshot format. It increases whenever the format changes. */
 export const SYSTEM_SNAPSHOT_VERSION = 7;
 
+/**
+ * A consistent snapshot of a whole system, as returned by `system.snapshot()`. It is plain data, with an `ActorAddress`
+ * in place of each ref. It can be inspected, encoded, restored, or opened in the simulator.
+ *
+ * `definitions`, `actors`, `channels` and `suspended` are decoded on first access, which throws TROUPE_SNAPSHOT_INVALID
+ * if the data is malformed.
+ */
 export interface SystemSnapshot {
+  /** Identifies the value as a system snapshot. */
   readonly kind: 'system-snapshot';
+  /** The format version. */
   readonly version: typeof SYSTEM_SNAPSHOT_VERSION;
+  /** The name of the initiating node and a number, such as `main/1`. */
   readonly id: string;
-  /** When it was asked for: wall-clock milliseconds since 1970. */
+  /** When the snapshot was requested, in milliseconds since the Unix epoch. */
   readonly takenAt: number;
-  /** In the order of their indexes; the program's own is the first. */
+  /** The nodes that were up, in index order. The main node is first. */
   readonly nodes: readonly NodeSnapshot[];
+  /** The definitions of all recorded actors and refs. */
   readonly definitions: readonly DefinitionSnapshot[];
+  /** All actors, ordered by node and id. */
   readonly actors: readonly ActorSnapshot[];
-  /** Those on which something was under way. */
+  /** The channels between nodes that had messages in flight. */
   readonly channels: readonly ChannelOfNodes[];
-  /** Of `actors`, those that can't be gone on with unless their definitions say how. */
+  /** The actors that cannot simply be resumed, each with the reason. */
   readonly suspended: readonly SuspendedActor[];
 }
 
+/** A node in a snapshot. */
 export interface NodeSnapshot {
+  /** The name of the node. */
   readonly name: string;
-  /** The last number that it had given to an actor. */
+  /** The last actor id that the node had assigned. */
   readonly lastId: number;
   /**
-   * When it was recorded, by the system's clock; undefined without one. Where that is a vector, `isConsistentCut` of
-   * `new Map(nodes.map(({ name, stamp }) => [name, stamp]))` says whether nobody has seen more of a node than it had done.
+   * The node's stamp at the instant when it was recorded, or undefined if the system has no clock. With a vector clock,
+   * `isConsistentCut(new Map(nodes.map(({ name, stamp }) => [name, stamp])))` verifies that the snapshot is consistent.
    */
   readonly stamp: unknown;
 }
 
+/**
+ * A definition in a snapshot. To restore the snapshot, the definition must still have the same handlers in the same
+ * order.
+ */
 export interface DefinitionSnapshot {
-  /** `url#name`. */
+  /** The definition's key, `url#name`. */
   readonly key: string;
+  /** The names of its handlers, in order. */
   readonly kinds: readonly string[];
-  /** Which of these are declared as streams. */
+  /** The indexes in `kinds` of the handlers that are async generators. */
   readonly streams: readonly number[];
 }
 
+/** An actor that cannot simply be resumed from a snapshot. */
 export interface SuspendedActor {
-  /** As in `n2/Counter#17`. */
+  /** The actor's display name, such as `n2/Counter#17`. */
   readonly actor: string;
+  /** The name of its node. */
   readonly node: string;
+  /** Its id on that node. */
   readonly id: number;
   /**
-   * - `it awaits`: a handler does. - `it did not await`: its handlers have ended and left something open, as an ask, a sleep,
-   * a start, or a stream that it reads: what follows that is in no state. - `it streams`: a stream that it produces is open.
-   * - `it stops`: it was told to, and has not ended yet. - `it has a storage of its own`: it runs a core whose records are on a disk,
-   * say, which no snapshot has. A system goes on from there with what is on the disk by then; the simulator can't. - `its machine has no
-   * snapshot`, nor `restore`: that of its core. These two are so also in a snapshot taken `whenIdle`.
+   * - `it awaits`: a handler was suspended. The actor can be restored if its definition has `resume`.
+   * - `it did not await`: a finished handler had left an ask, a sleep, a spawn or a stream read pending.
+   * - `it streams`: the actor was producing a stream.
+   * - `it stops`: the actor was stopping.
+   * - `it has a storage of its own`: the actor runs a core with a custom storage, such as a disk, which is not part of
+   * the snapshot. A restored system uses the storage's current contents. The simulator cannot restore it.
+   * - `its machine has no snapshot`: the state machine of the actor's core lacks `snapshot` or `restore`.
+   *
+   * The last two reasons can also occur in a snapshot taken with `whenIdle`.
    */
   readonly why:
     | 'it awaits'
@@ -72,94 +97,125 @@ export interface SuspendedActor {
     | 'its machine has no snapshot';
 }
 
-/** A message in a mailbox. */
+/** A message in a snapshot. */
 export interface MessageSnapshot {
+  /** The message kind. */
   readonly kind: string;
+  /** The message payload. */
   readonly payload: unknown;
-  /** The actor that sent it, if one did. */
+  /** The sender, if it is an actor. */
   readonly sender: ActorAddress | undefined;
+  /** Whether the message is a tell (`nothing`), an ask (`an answer`) or a stream request (`a stream`). */
   readonly wants: 'nothing' | 'an answer' | 'a stream';
-  /** Which it is, where it wants an answer: that of the `asks` of whoever asked. */
+  /** For an ask: its number, which matches an entry in the caller's `asks`. */
   readonly ask?: number;
 }
 
-/** What an actor is told of itself or of others, ahead of its mailbox. */
+/** A queued signal or hook call in a snapshot. */
 export interface SignalSnapshot {
   /**
-   * `resume`: its system was restored, and it was to go on from where a snapshot had found it. `step`: what came back to the core that
-   * it runs, from a timer or its machine; behind its mailbox.
+   * The hook or signal handler to call. `resume` is left from an earlier restore. `step` is an event for the actor's
+   * core, such as a timeout, and is restored behind the mailbox rather than ahead of it.
    */
   readonly signal: 'restarted' | 'started' | 'down' | 'exit' | 'resume' | 'step';
+  /** The argument of the hook or signal handler. */
   readonly payload: unknown;
 }
 
+/** An actor's timer in a snapshot. */
 export interface TimerSnapshot {
+  /** The timer's name. */
   readonly name: string;
-  /** How long until it fires; 0 also where what it told has not been handled. Milliseconds. */
+  /** The milliseconds until the timer fires. It is 0 if the timer has fired and its message has not been handled. */
   readonly left: Milliseconds;
+  /** The period in milliseconds, or undefined for a one-shot timer. */
   readonly period: Milliseconds | undefined;
+  /** The kind of the message that the timer sends. */
   readonly kind: string;
+  /** The payload of that message. */
   readonly payload: unknown;
 }
 
+/** A pending ask in a snapshot, as recorded for its caller. */
 export interface AskSnapshot {
-  /** Unique in the snapshot: what was asked has it, and the answer. */
+  /** A number that is unique in the snapshot. The ask's message and its reply have the same number. */
   readonly ask: number;
+  /** The actor that was asked. */
   readonly target: ActorAddress;
+  /** The message kind. */
   readonly kind: string;
-  /** How long until it falls due; undefined: never. Milliseconds. */
+  /** The milliseconds until the ask times out, or undefined if it has no deadline. */
   readonly left: Milliseconds | undefined;
 }
 
+/** An actor in a snapshot. */
 export interface ActorSnapshot {
+  /** The name of its node. */
   readonly node: string;
+  /** Its id on that node. */
   readonly id: number;
+  /** The name given to `spawn`, if any. */
   readonly name: string | undefined;
-  /** The key of its definition. */
+  /** The key (`url#name`) of its definition. */
   readonly definition: string;
-  /** Undefined: the program started it. */
+  /** Its supervisor, or undefined for a top-level actor. */
   readonly parent: ActorAddress | undefined;
+  /** The argument given to `spawn`. */
   readonly argument: unknown;
+  /** Its state. */
   readonly state: unknown;
-  /** Its incarnation had failed, and it waited to be started again: it has no state. */
+  /** Whether it had failed and was waiting to be restarted. If so, it has no state. */
   readonly hasFailed: boolean;
-  /** The names of those that it became, the one in force last. */
+  /** Its stack of behaviours. The last one is active. */
   readonly behaviours: readonly string[];
+  /** Its queued signals and hook calls. */
   readonly signals: readonly SignalSnapshot[];
-  /** Oldest first. */
+  /** Its queued messages, oldest first. */
   readonly mailbox: readonly MessageSnapshot[];
+  /** Its stashed messages, oldest first. */
   readonly stash: readonly MessageSnapshot[];
+  /** Its active timers. */
   readonly timers: readonly TimerSnapshot[];
+  /** The actors that it is linked to. */
   readonly links: readonly ActorAddress[];
+  /** The actors that it monitors. */
   readonly monitors: readonly ActorAddress[];
+  /** The receptionist keys that it is registered for. */
   readonly offers: readonly string[];
+  /** Its topic subscriptions, each with the message kind that it receives. */
   readonly topics: readonly { readonly topic: string; readonly kind: string }[];
-  /** What others offer themselves by, of which it is told: its incarnation's, so after a restore it is told anew. */
+  /** Its receptionist watches. After a restore, each sends the current list again. */
   readonly watches: readonly { readonly key: string; readonly kind: string }[];
+  /** Its `restart`, `shutdown`, `significant` and `backoff` options. */
   readonly policy: ChildPolicy;
-  /** Where it differs from that of its definition: a rule for each kind. */
+  /** Its mailbox capacity and the overflow rule for each kind, if `spawn` overrode those of the definition. */
   readonly overflow: { readonly capacity: number; readonly rules: readonly OverflowRule[] } | undefined;
+  /** Why it cannot simply be resumed, if it cannot. */
   readonly suspended: SuspendedActor['why'] | undefined;
-  /** What the handler that awaits handles. */
+  /** The message that its suspended handler was handling. */
   readonly serving: MessageSnapshot | SignalSnapshot | undefined;
-  /** What it has asked and not been answered. */
+  /** Its pending asks. */
   readonly asks: readonly AskSnapshot[];
-  /** Of one that runs a core: what is set, owed and written, besides its state. */
+  /** If it runs a core: the core's timers, pending work and durable records. */
   readonly core: CoreRecord<CoreShape> | undefined;
 }
 
-/** One of the two channels of an ordered pair of nodes. */
+/** One of the two channels from one node to another. */
 export interface ChannelOfNodes {
+  /** The name of the sending node. */
   readonly from: string;
+  /** The name of the receiving node. */
   readonly to: string;
+  /** `messages` carries tells and asks. `answers` carries replies and control messages. */
   readonly lane: 'messages' | 'answers';
-  /** Sent before the sender's instant and received after the receiver's, in the order of their coming. */
+  /** The messages sent before the sender was recorded and received after the receiver was, in order of arrival. */
   readonly messages: readonly MessageInFlight[];
 }
 
+/** A message that was in flight between two nodes. */
 export type MessageInFlight =
   | ({ readonly type: 'message'; readonly to: ActorAddress } & MessageSnapshot)
-  /** The answer to what `to` asked `from`. */
+  /** The reply or error that `from` sent for an ask made by `to`. */
   | {
       readonly type: 'answer' | 'failure';
       readonly from: ActorAddress;
@@ -168,12 +224,12 @@ export type MessageInFlight =
       readonly value: unknown;
       readonly ask: number;
     }
-  /** Whoever asked waits no longer. */
+  /** The cancellation of an ask. */
   | { readonly type: 'cancellation'; readonly ask: number }
-  /** What one kernel told another: of a start, a stop, a link, a monitor, an offer, a topic. */
+  /** A control message between nodes, such as a spawn, stop, link, monitor, offer or published payload. */
   | { readonly type: 'control'; readonly op: string; readonly message: unknown };
 
-/** Every message to an actor that had not begun: in mailboxes, put aside, and between nodes. */
+/** Yields every message in a snapshot whose handler had not started: queued, stashed or in flight. */
 export function* messagesNotBegun(snapshot: SystemSnapshot): Iterable<MessageSnapshot> {
   for (const { mailbox, stash } of snapshot.actors) {
     yield* mailbox;

@@ -1,4 +1,4 @@
-/** `system.snapshot()`, and that of an actor's context: one attempt, or as many as it takes where what is in the way passes by itself. */
+/** Implements `system.snapshot()` and `ctx.snapshot()`. An attempt that fails for a temporary reason is retried. */
 
 import { isTroupeError } from '@troupe/protocol';
 import type { Milliseconds } from '../host.ts';
@@ -9,36 +9,51 @@ import type { AbortReason, Marker } from './snapshot-control.ts';
 import type { SystemSnapshot } from './system-snapshot.ts';
 import { snapshotAborted, Taking } from './taking.ts';
 
+/** Options of `system.snapshot` and `ctx.snapshot`. */
 export interface SnapshotOptions {
-  /** Milliseconds, default 10,000. */
+  /**
+   * The time limit in milliseconds.
+   *
+   * @default 10000
+   */
   readonly timeout?: Milliseconds;
+  /** Cancels the snapshot, which then rejects with TROUPE_SNAPSHOT_ABORTED. */
   readonly signal?: AbortSignal;
   /**
-   * Waits for a moment when no actor is suspended, at most as long as `timeout`: no handler awaits anything, or has left open what it
-   * began, and no stream of an actor is open. Default false.
+   * Retries, until `timeout`, to find a moment when no handler is suspended, no unawaited work is pending and no stream
+   * is open.
+   *
+   * @default false
    */
   readonly whenIdle?: boolean;
-  /** Bytes of all that is recorded. Default 268,435,456. */
+  /**
+   * The size limit of the snapshot in bytes.
+   *
+   * @default 268435456 (256 MiB)
+   */
   readonly maxBytes?: number;
 }
 
 const SNAPSHOT_DEFAULTS = { timeout: 10_000, whenIdle: false, maxBytes: 1 << 28 } as const;
 const KNOWN = ['timeout', 'signal', 'whenIdle', 'maxBytes'];
-/** What passes by itself: a taker waits and tries again. */
-const PASSING: ReadonlySet<unknown> = new Set<AbortReason>([
+/** The abort reasons that are temporary, so that the snapshot is retried. */
+const TEMPORARY: ReadonlySet<unknown> = new Set<AbortReason>([
   'an actor is suspended',
   'a node is starting its actors again',
 ]);
-/** So does this, for who tries again: a marker may overtake the word that the attempts before it are over. */
-const PASSING_AGAIN: ReadonlySet<unknown> = new Set<unknown>([
-  ...PASSING,
+/**
+ * On a retry, this reason is temporary too, because the new marker may overtake the notice that earlier attempts are
+ * over.
+ */
+const TEMPORARY_AGAIN: ReadonlySet<unknown> = new Set<unknown>([
+  ...TEMPORARY,
   'more snapshots at once than a node takes' satisfies AbortReason,
 ]);
-/** How long it waits: twice as long each time. */
-const PASSING_WAIT = { first: 1, most: 50 } as const;
+/** The delay between attempts in milliseconds. It doubles each time. */
+const TEMPORARY_WAIT = { first: 1, most: 50 } as const;
 
 /**
- * @param usual the signal that ends it where the options have none
+ * @param usual the signal to use if the options have none
  * @throws (rejects) TROUPE_SNAPSHOT_ABORTED, TROUPE_OPTION_INVALID
  */
 export async function takeSnapshot(
@@ -51,28 +66,31 @@ export async function takeSnapshot(
   const { timeout, whenIdle, maxBytes } = { ...SNAPSHOT_DEFAULTS, ...options };
   const until = kernel.timers.now() + timeout;
   let atOnce = false;
-  let passing = PASSING;
-  for (let wait: number = PASSING_WAIT.first; ; wait = Math.min(2 * wait, PASSING_WAIT.most)) {
+  let temporary = TEMPORARY;
+  for (let wait: number = TEMPORARY_WAIT.first; ; wait = Math.min(2 * wait, TEMPORARY_WAIT.most)) {
     try {
       return await attempt(kernel, until, { onlyIdle: whenIdle, atOnce, bytesMax: maxBytes }, signal);
     } catch (error) {
       const why = isTroupeError(error, 'TROUPE_SNAPSHOT_ABORTED') ? error.data['reason'] : undefined;
       if (why === 'an actor went on before it was copied' && !atOnce) {
         atOnce = true;
-        passing = PASSING_AGAIN;
+        temporary = TEMPORARY_AGAIN;
         continue;
       }
-      if (!passing.has(why) || kernel.timers.now() + wait >= until || signal?.aborted) throw error;
+      if (!temporary.has(why) || kernel.timers.now() + wait >= until || signal?.aborted) throw error;
     }
-    passing = PASSING_AGAIN;
+    temporary = TEMPORARY_AGAIN;
     await pause(kernel, wait, signal);
   }
 }
 
-/** Until the next attempt. The signal, or the end of the system, ends it early: and then that attempt at once. */
+/**
+ * Waits before the next attempt. It ends early if the signal aborts or the system stops, and that attempt then fails
+ * immediately.
+ */
 function pause({ timers, snapshots }: Kernel, wait: Milliseconds, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
-    // Soon no timer fires any more.
+    // Timers are about to be closed.
     if (snapshots.isClosed) return resolve();
     const end = (): void => {
       timers.cancel(timer);
@@ -122,7 +140,7 @@ async function attempt(
 }
 
 function check(options: SnapshotOptions): void {
-  mustBeObject('what a snapshot is given', options);
+  mustBeObject('the options argument of snapshot', options);
   mustHaveOnly('a snapshot', options, KNOWN);
   const { timeout, signal, whenIdle, maxBytes } = options;
   if (timeout !== undefined && !(typeof timeout === 'number' && timeout >= 0))

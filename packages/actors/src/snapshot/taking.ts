@@ -1,4 +1,4 @@
-/** The initiator's side of one snapshot: it gathers what all nodes record, as it is. */
+/** The initiator's side of one snapshot: collects the records of all nodes without decoding them. */
 
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
@@ -11,7 +11,7 @@ import { snapshotOf } from './recorded-snapshot.ts';
 import { ABORTS, type AbortReason } from './snapshot-control.ts';
 import { type DefinitionSnapshot, SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
 
-/** What one node has sent so far. */
+/** The data received from one node so far. */
 interface Part {
   readonly name: string;
   readonly definitions: DefinitionSnapshot[];
@@ -32,7 +32,7 @@ export class Taking {
   private readonly ends: TakingEnds;
   private readonly takenAt: number;
   private readonly parts = new Map<number, Part>();
-  /** The id of the actor that stands above all that the program starts: home's word. */
+  /** The id of the root actor, as reported by the main node. */
   private root = 0;
   private bytes = 0;
   private isOver = false;
@@ -53,7 +53,10 @@ export class Taking {
       });
   }
 
-  /** It is another thread's word: kept within bounds, and looked into when somebody reads it. */
+  /**
+   * Stores a piece from a node. Only its size and framing are checked here, and its records are validated when they are
+   * read.
+   */
   onPart(from: number, { definitions, piece: sent }: MessageOf<'snapshot-part'>): void {
     const part = this.parts.get(from);
     const piece = receivedPiece(sent);
@@ -81,7 +84,7 @@ export class Taking {
     this.ends.resolve(this.value());
   }
 
-  /** @param node who says it, or whom it is about */
+  /** @param node the node that reported the problem or caused it */
   abort(reason: AbortReason, of: string, node: number, cause?: unknown): void {
     if (this.isOver) return;
     this.over();
@@ -125,7 +128,7 @@ export function snapshotAborted(
   const node = data['node'] === undefined ? '' : `, on ${String(data['node'])}`;
   return actorError(
     'TROUPE_SNAPSHOT_ABORTED',
-    `Expected a snapshot of all nodes, got ${reason}${where}${node}. ${ABORTS[reason]}`,
+    `The snapshot was aborted. Reason: ${reason}${where}${node}. ${ABORTS[reason]}`,
     { reason, of, ...data },
     cause,
   );

@@ -1,8 +1,9 @@
 /**
- * The request for a stream of a kind that is not declared as one: what its handler returns says whether it is.
+ * Opens a stream on a handler that is not declared as one.
  *
- * A function that is an async generator is seen to be one when it is defined. One that returns an async iterable, or was
- * compiled to a target before ES2018, is not: so whoever reads from it says with the ask that a stream is meant.
+ * An async generator function is recognized when it is defined. A function that returns an async iterable, or a
+ * generator compiled for a target before ES2018, is not. So the reader marks its ask as opening a stream, and the
+ * handler's return value decides.
  */
 
 import type { PendingAsk } from '../ask/pending-ask.ts';
@@ -15,7 +16,7 @@ import type { Address } from '../nodes/wire.ts';
 import type { ActorRef, AskOptions } from '../ref.ts';
 import type { Producer } from './source.ts';
 
-/** In the place of the chain of askers. */
+/** Sent with such an ask instead of the plain chain of callers. */
 interface OpensStream {
   readonly opens: readonly Address[];
 }
@@ -23,7 +24,7 @@ interface OpensStream {
 export const opensStream = (extra: unknown): extra is OpensStream =>
   typeof extra === 'object' && extra !== null && Object.hasOwn(extra, 'opens');
 
-/** The options of such an ask. */
+/** The options object that marks such an ask, by identity. */
 export const OPENS: AskOptions = {};
 
 export class Opening implements Question {
@@ -85,7 +86,7 @@ export class Opening implements Question {
   }
 }
 
-/** What can't even be looked at, such as a proxy whose traps throw, is none. */
+/** Returns false for a value that throws when inspected, such as a revoked proxy. */
 export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
   if (typeof value !== 'object' || value === null) return false;
   try {
@@ -95,13 +96,13 @@ export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown>
   }
 }
 
-/** For who asked for an answer where there is a stream. It is closed before it has begun. */
+/** Closes a stream that was returned to an `ask`, and returns the error for the caller. */
 export function streamAsked(cell: Cell, kind: number, stream: AsyncIterable<unknown>): Error {
   discard(cell.kernel, stream);
   const name = cell.type.interface.kinds[kind] ?? 'signal';
   return actorError(
     'TROUPE_UNKNOWN_HANDLER',
-    `Expected an answer of '${name}' of ${cell}, got an async iterable, which is a stream: use ref.stream.${name}.`,
+    `The handler '${name}' of ${cell} returned an async iterable, which is a stream: use ref.stream.${name}.`,
     { definition: cell.type.key, kind: name },
   );
 }
@@ -110,12 +111,15 @@ function noStream(cell: Cell, kind: number, value: unknown): Error {
   const name = cell.type.interface.kinds[kind] ?? 'signal';
   return actorError(
     'TROUPE_UNKNOWN_HANDLER',
-    `Expected '${name}' of ${cell} to return an async iterable, got ${value === null ? 'null' : typeof value}: it is no stream. Use ref.ask.${name} or ref.tell.${name}; a stream is best declared as \`async *${name}\`.`,
+    `The handler '${name}' of ${cell} is not a stream: it returned ${value === null ? 'null' : typeof value} instead of an async iterable. Use ref.ask.${name} or ref.tell.${name}, or declare it as \`async *${name}\`.`,
     { definition: cell.type.key, kind: name },
   );
 }
 
-/** A generator that is told to return before it has begun runs nothing, and so tells nobody; an iterable may hold something already. */
+/**
+ * Closes the iterable directly if it was never read. A generator that is closed before it starts runs no code, and the
+ * iterable may already hold resources.
+ */
 function producerOf(iterable: AsyncIterable<unknown>): Producer {
   let generator: AsyncGenerator<unknown> | undefined;
   return {
@@ -125,17 +129,17 @@ function producerOf(iterable: AsyncIterable<unknown>): Producer {
 }
 
 function discard(kernel: Kernel, iterable: AsyncIterable<unknown>): void {
-  closeUnread(iterable).catch((error) => kernel.host.log.error({ err: error }, 'the end of a stream failed'));
+  closeUnread(iterable).catch((error) => kernel.host.log.error({ err: error }, 'closing a stream failed'));
 }
 
 async function closeUnread(iterable: AsyncIterable<unknown>): Promise<IteratorResult<unknown>> {
-  // The iterator of a stream of Node's is such a generator itself.
+  // The iterator of a Node.js stream is itself such a generator, so dispose the stream instead.
   if ('pipe' in iterable && Symbol.asyncDispose in iterable) await (iterable as AsyncDisposable)[Symbol.asyncDispose]();
   else await iterable[Symbol.asyncIterator]().return?.();
   return { done: true, value: undefined };
 }
 
-/** Other iterables may lack `return`, or give what is no promise; V8's own generators do not. */
+/** Normalizes an iterable, which may lack `return` or return values that are not promises. */
 async function* generatorOf(iterable: AsyncIterable<unknown>): AsyncGenerator<unknown> {
   yield* iterable;
 }

@@ -1,10 +1,13 @@
 /**
- * The consuming side of a stream: an async iterator that gives credit as it is read, so that the actor never runs far ahead.
+ * The consuming side of a stream: an async iterator that grants credit as it is read, which limits how far the producer
+ * runs ahead.
  *
- * It ends, and its producer with it, when whoever reads says so (a `break`, `return()`, `await using`, the signal), when the
- * incarnation that opened it ends, when nobody waits any more for the answer that it was opened for, or when it was not read for
- * `idle`. One that is dropped without a word ends when the garbage collector finds that, where the host tells: so what the kernel
- * knows is the reader, and what the program holds is an iterator of it.
+ * The stream and its producer end when:
+ * - the consumer leaves with `break`, `return()`, `await using` or its signal;
+ * - the incarnation that opened the stream ends, or the ask that it was opened for is cancelled;
+ * - the stream is not read for `idle` milliseconds;
+ * - the iterator is garbage collected, if the host reports that. For this reason the kernel holds only the reader, and
+ * the application holds a separate iterator.
  */
 
 import { share } from '@troupe/codec';
@@ -19,17 +22,17 @@ import type { Timer } from '../timers.ts';
 import { OPENS } from './opening.ts';
 import type { StreamSource } from './source.ts';
 
-/** Items on their way or waiting here. */
+/** The default number of items that may be in flight or buffered. */
 const CREDIT = 64;
 
 interface Waiting {
   readonly resolve: (result: IteratorResult<unknown>) => void;
   readonly reject: (error: unknown) => void;
-  /** Whoever waits for an item has not dropped the stream, though nobody else may hold it. */
+  /** Keeps the iterator from being garbage collected while a read is pending. */
   readonly iterator: StreamIterator;
 }
 
-/** What a program holds of a stream. */
+/** The object that the application holds. */
 export class StreamIterator implements AsyncIterableIterator<unknown>, AsyncDisposable {
   private readonly reader: StreamReader;
 
@@ -73,9 +76,9 @@ export class StreamReader {
   private readonly idle: Milliseconds | undefined;
   private idleTimer: Timer | undefined = undefined;
   private lastRead: Milliseconds = 0;
-  /** The incarnation that opened it: its failure is that one's, where nobody awaits the next item. */
+  /** The incarnation that opened the stream. An unhandled stream error is attributed to it. */
   private opener: Context | undefined = undefined;
-  /** Takes it off what ends with the incarnation that opened it. */
+  /** Unregisters the stream from that incarnation. */
   private disown: (() => void) | undefined = undefined;
   private readonly onAbort = () => {
     this.giveUp(this.signal?.reason ?? actorError('TROUPE_ASK_CANCELLED', 'The stream was cancelled by its signal.'));
@@ -85,7 +88,7 @@ export class StreamReader {
     this.kernel = ref.kernel;
     this.ref = ref;
     this.kind = kind;
-    // Sent at the first read: until then the caller could change it.
+    // Copy the payload now, because it is sent on the first read and the caller could change it before then.
     const isHere = ref.nodeIndex === this.kernel.index;
     this.payload = isHere ? this.kernel.copy(payload, 'payload') : this.kernel.copyToSend(payload, 'payload');
     if (options !== undefined) checkOptions(options);
@@ -101,7 +104,7 @@ export class StreamReader {
   next(iterator: StreamIterator): Promise<IteratorResult<unknown>> {
     if (!this.isOpening && !this.isOver) this.open();
     if (this.idle !== undefined) this.lastRead = this.kernel.timers.now();
-    // Nobody listens to the signal once the end has come, which may be long before the last item is read.
+    // The abort listener is removed when the producer finishes, but buffered items may be read much later.
     if (this.isOver && this.items.length > 0 && this.signal?.aborted) {
       this.items.length = 0;
       this.error = this.signal.reason;
@@ -123,7 +126,7 @@ export class StreamReader {
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** @internal From another node, which has credit for so many and no more. */
+  /** @internal Accepts an item from another node, unless it exceeds the credit. */
   arrived(value: unknown): void {
     if (this.isOver) return;
     if (this.items.length < this.credit) return this.item(value);
@@ -142,12 +145,12 @@ export class StreamReader {
     }
   }
 
-  /** Nobody can read it any more. */
+  /** Called when the iterator has been garbage collected. */
   drop(): void {
     if (this.isOver) return;
     this.kernel.host.log.warn(
       { actor: this.ref.toString(), stream: this.ref.interface.kinds[this.kind] },
-      'a stream was dropped before its end; call return() on it, or read it by for await',
+      'a stream was garbage collected before it ended; call return() on it, or read it with for await',
     );
     this.giveUp(undefined);
   }
@@ -166,7 +169,7 @@ export class StreamReader {
     for (const waiter of this.waiting.splice(0)) void this.closed().then(waiter.resolve, waiter.reject);
   }
 
-  /** An error is told once; after it the iterator is at its end. */
+  /** Rejects with the error once. After that, the iterator is done. */
   private closed(): Promise<IteratorResult<unknown>> {
     const error = this.error;
     this.error = undefined;
@@ -185,20 +188,24 @@ export class StreamReader {
     this.kernel.asks.askFor(
       this.ref,
       this.kind,
-      // A copy of its own already.
+      // The payload is already a copy.
       share(this.payload),
       isDeclared ? undefined : OPENS,
       (stream) => this.opened(stream),
-      // A promise later: where whoever reads is told to stop, that is the reason, and not the end of this ask with it.
+      // Wait one microtask. If the reading actor is stopping, that should be the error, rather than the cancellation of
+      // this ask.
       (error) => void Promise.resolve().then(() => this.end(error)),
     );
   }
 
-  /** Known at once, and not a promise later: the end of the stream, of its actor or its node may come right behind this. */
+  /**
+   * Called synchronously with the reply, because the end of the stream, its actor or its node may be reported right
+   * after it.
+   */
   private opened(stream: unknown): void {
     const { control, refusals, streams } = this.kernel;
     const { node, nodeIndex } = this.ref;
-    // It is another node's word. Of two readers of one number the first would never hear of its end.
+    // Validate the id from the other node. If two readers shared an id, the first would never see its stream end.
     if (!isCount(stream) || stream === 0 || streams.reader(nodeIndex, stream) !== undefined) {
       refusals.add('an answer', { from: node, why: 'no number of a new stream' });
       return this.end(control.malformed(nodeIndex, 'the number of a new stream'));
@@ -209,7 +216,10 @@ export class StreamReader {
     this.give(this.credit);
   }
 
-  /** Half of the credit at a time: fewer notices, and the actor is never out of it while the reader keeps up. */
+  /**
+   * Grants credit in batches of half the total. That needs fewer messages, and the producer never runs out while the
+   * reader keeps up.
+   */
   private replenish(): void {
     if (++this.read < Math.max(1, this.credit >> 1)) return;
     const read = this.read;
@@ -223,14 +233,14 @@ export class StreamReader {
       this.kernel.departures.control(this.ref.nodeIndex, { op: 'stream-credit', stream: this.stream, credit });
   }
 
-  /** Ends it on both sides. */
+  /** Cancels the producer and ends the reader. */
   private giveUp(error: unknown): void {
     this.cancel();
     this.items.length = 0;
     this.end(error);
   }
 
-  /** One timer for as long as it is idle, not one for each item. */
+  /** Uses one timer per idle period rather than one per item. */
   private watchIdle(idle: Milliseconds, since: Milliseconds): void {
     this.idleTimer = this.kernel.timers.set(since + idle, () => {
       if (this.waiting.length > 0) this.lastRead = this.kernel.timers.now();
@@ -238,7 +248,7 @@ export class StreamReader {
       this.giveUp(
         actorError(
           'TROUPE_STREAM_CLOSED',
-          `Expected the stream of ${this.ref} to be read at least every ${idle} ms, as its option idle says.`,
+          `The stream of ${this.ref} was closed because it was not read for ${idle} ms. Read it more often, or raise its idle option.`,
           { actor: this.ref.toString(), idle },
         ),
       );
@@ -261,6 +271,6 @@ const NAMES: { readonly [K in keyof Required<StreamOptions>]: true } = { credit:
 
 /** @throws TROUPE_OPTION_INVALID */
 function checkOptions(options: StreamOptions): void {
-  mustBeObject('what follows the payload of a stream', options);
+  mustBeObject('the options argument of a stream', options);
   mustHaveOnly('a stream', options, Object.keys(NAMES));
 }

@@ -1,8 +1,9 @@
 /**
- * The producing side of a stream: an async generator of an actor, taken one step at a time while the consumer has given credit.
+ * The producing side of a stream: runs an actor's async generator one step at a time while the consumer has granted
+ * credit.
  *
- * A step, from a resumption to the next yield, is a message of the actor like any other: between two steps it serves others.
- * To the context of a step the stream is what an ask is to that of a handler, but for a deadline.
+ * Each step, up to the next `yield`, is queued like a message, so the actor handles other messages between steps.
+ * During a step, the stream plays the role of the current ask, without a deadline.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -18,15 +19,15 @@ import type { Stepping } from '../lifecycle/incarnation.ts';
 import type { ActorRef } from '../ref.ts';
 import { Stat } from '../stats.ts';
 
-/** Where the items go: a reader on this node, or another node. */
+/** The destination of the items: a local reader or another node. */
 export interface StreamSink {
   item(value: unknown): void;
   end(error: unknown): void;
-  /** The consumer's node; undefined: this one. */
+  /** The consumer's node, or undefined for this node. */
   readonly node: number | undefined;
 }
 
-/** Where they come from. */
+/** The source of the items. */
 export type Producer = Pick<AsyncGenerator<unknown>, 'next' | 'return'>;
 
 export class StreamSource implements Stepping {
@@ -41,13 +42,13 @@ export class StreamSource implements Stepping {
   readonly chain = [];
   serving: Context | undefined = undefined;
   private readonly asked: Question;
-  /** Of the signal that its steps have used, if they have. */
+  /** Controls the signal that the steps share, if any step has used it. */
   private controller: AbortController | undefined = undefined;
   private credit = 0;
   private isRead = false;
   private isStepping = false;
   private isOver = false;
-  /** The generator was told to return. */
+  /** `return` has been called on the generator. */
   private isClosed = false;
   private readonly stepBound = () => this.step();
 
@@ -59,7 +60,7 @@ export class StreamSource implements Stepping {
     this.generator = generator;
     this.id = id;
     this.sink = sink;
-    // Parameters were bound by the call already: `{ signal }` among them is the stream's too.
+    // The generator's parameters are already bound, so a destructured `{ signal }` must become the stream's signal.
     this.controller = ctx.endStep();
     (cell.extra.streams ??= new Set()).add(this);
     (this.kernel.stats[Stat.Streams] as number)++;
@@ -73,7 +74,10 @@ export class StreamSource implements Stepping {
     return this.kernel.current.senderOf(undefined, this.asked);
   }
 
-  /** Is it the answer to this ask of another node, which gives credit as soon as it has it, and has given none? */
+  /**
+   * Whether this remote ask opened the stream and no credit has arrived. A reader grants credit as soon as it receives
+   * the reply.
+   */
   isUnread(node: number, correlation: number): boolean {
     const { asked } = this;
     return !this.isRead && asked instanceof RemoteQuestion && asked.node === node && asked.correlation === correlation;
@@ -83,7 +87,7 @@ export class StreamSource implements Stepping {
     return (this.controller ??= new AbortController());
   }
 
-  /** Items are its answers: there is no other. */
+  /** A stream has no reply other than its items. */
   reply(): void {}
   fail(): void {}
 
@@ -93,16 +97,16 @@ export class StreamSource implements Stepping {
     this.schedule();
   }
 
-  /** The consumer wants no more: the generator's `finally` runs as a step of the actor. */
+  /** Called when the consumer leaves. The generator's `finally` block runs as a step of the actor. */
   cancel(): void {
     if (this.isOver) return;
     this.isOver = true;
     this.kernel.streams.closed(this);
-    this.abort('TROUPE_ASK_CANCELLED', 'is no longer read');
+    this.abort('TROUPE_ASK_CANCELLED', 'was closed by its reader');
     if (!this.ctx.revoked && (this.cell.flags & (Flag.Stopped | Flag.Failed)) === 0) this.enqueue(() => this.close());
   }
 
-  /** The incarnation that produced it is ending. Resolves when the generator's `finally` has run. */
+  /** Called when the producing incarnation is ending. Resolves when the generator's `finally` block has run. */
   actorEnded(): Promise<void> {
     if (!this.isOver) {
       this.finish();
@@ -116,7 +120,7 @@ export class StreamSource implements Stepping {
     return this.close();
   }
 
-  /** Tells the step that is under way, or whoever kept the signal of one before. */
+  /** Aborts the running step, or the signal that an earlier step obtained. */
   private abort(code: 'TROUPE_ASK_CANCELLED' | 'TROUPE_STOPPED', why: string): void {
     const { serving, controller } = this;
     if (serving === undefined && controller === undefined) return;
@@ -166,8 +170,8 @@ export class StreamSource implements Stepping {
         this.serving = undefined;
         if (!this.isOver) {
           this.finish();
-          // Without an error it would have ended in order.
-          this.sink.end(error ?? new Error('it failed with nothing'));
+          // An undefined error would look like a normal end.
+          this.sink.end(error ?? new Error('The stream handler threw null or undefined.'));
         }
         throw error;
       },
@@ -175,8 +179,8 @@ export class StreamSource implements Stepping {
   }
 
   /**
-   * An item that can't be sent ends the stream on both sides, with the reason. Where that is a reader with more credit than its
-   * node has read, the actor has not failed.
+   * Sends an item. If that fails, the stream ends on both sides with the error. The actor fails too, unless the cause
+   * is that the reader's node is not keeping up with the credit it granted.
    */
   private send(value: unknown): void {
     try {
@@ -197,7 +201,7 @@ export class StreamSource implements Stepping {
       this,
       () => this.generator.return(undefined),
       () => {},
-      (error) => this.kernel.host.log.error({ actor: this.cell.toString(), err: error }, 'the end of a stream failed'),
+      (error) => this.kernel.host.log.error({ actor: this.cell.toString(), err: error }, 'closing a stream failed'),
     );
   }
 

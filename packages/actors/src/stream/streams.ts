@@ -1,4 +1,4 @@
-/** A node's open streams: those that its actors produce, and those that are read here from other nodes. */
+/** A node's open streams: those that its actors produce, and those that are read on it. */
 
 import { RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
@@ -13,7 +13,7 @@ import { type Producer, type StreamSink, StreamSource } from './source.ts';
 export class Streams {
   private readonly kernel: Kernel;
   private readonly sources = new Map<number, StreamSource>();
-  /** By node and stream. */
+  /** By the producer's node and the stream id. */
   private readonly readers = new Map<string, StreamReader>();
   private serial = 0;
 
@@ -21,38 +21,31 @@ export class Streams {
     this.kernel = kernel;
   }
 
-  /** A stream handler was called. @returns the stream's id, the answer to the one who asked for it */
+  /** Registers the stream that a handler returned. @returns the stream id, which is the reply to the opening ask */
   open(cell: Cell, ctx: Context, question: Question | undefined, generator: Producer): number {
     if (question === undefined)
-      throw actorError(
-        'TROUPE_UNKNOWN_HANDLER',
-        `Expected a stream of ${cell} to be opened by ref.stream, got a tell.`,
-      );
+      throw actorError('TROUPE_UNKNOWN_HANDLER', `Cannot tell a streaming handler of ${cell}. Use ref.stream instead.`);
     const id = ++this.serial;
     const sink = question instanceof RemoteQuestion ? this.remoteSink(question.node, id) : this.localSink(id);
     this.sources.set(id, new StreamSource(cell, ctx, question, generator, id, sink));
     return id;
   }
 
-  /** One that is read on the node `by`; undefined: on this one. */
+  /** Returns a stream only if its reader is on node `by` (undefined for this node). */
   source(id: number, by?: number): StreamSource | undefined {
     const source = this.sources.get(id);
     return source?.sink.node === by ? source : undefined;
   }
 
   /**
-   * Ends a stream that nobody will read: 1. n1 asks for it; 2. n2 opens it, and answers; 3. n1, which has not heard of that,
-   * cancels the ask; 4. the answer comes, for nobody. Or for a reader after all, whose ask had timed out and waited to hear why: that
-   * one is told.
+   * Closes a stream whose opening ask was cancelled while the reply was in flight. The reader may still accept that
+   * reply if its ask timed out and is waiting for the timeout description, so it is also sent an error.
    */
   cancelUnread(node: number, correlation: number): void {
     const source = this.sources.values().find((each) => each.isUnread(node, correlation));
     source?.cancel();
     source?.sink.end(
-      actorError(
-        'TROUPE_ASK_TIMEOUT',
-        'Expected a stream to be opened in time, got it too late. Allow more by askTimeout.',
-      ),
+      actorError('TROUPE_ASK_TIMEOUT', 'Opening the stream timed out. Raise askTimeout to allow more time.'),
     );
   }
 
@@ -79,10 +72,10 @@ export class Streams {
     }
   }
 
-  /** The system has ended, and another node has not said so of these. */
+  /** Ends the remaining readers when the system stops. */
   close(): void {
     for (const reader of [...this.readers.values()])
-      reader.end(actorError('TROUPE_STREAM_CLOSED', 'The stream ended because its system did.'));
+      reader.end(actorError('TROUPE_STREAM_CLOSED', 'The stream ended because the system stopped.'));
   }
 
   private localSink(id: number): StreamSink {

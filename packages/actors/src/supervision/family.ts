@@ -1,4 +1,4 @@
-/** The tree: who is whose child, in start order. Children may live on other nodes. */
+/** The supervision tree. Children are kept in start order and may run on other nodes. */
 
 import type { Cell } from '../cell.ts';
 import type { Link } from '../chain.ts';
@@ -9,22 +9,25 @@ import type { SupervisedChild } from './supervisor-core.ts';
 
 export type Parent = Cell | RemoteParent;
 
-/** Of a start: anything can be thrown, also nothing. */
+/** A failed start. The error is wrapped because any value can be thrown, including undefined. */
 export interface Failure {
   readonly error: unknown;
 }
 
-/** A child as its supervisor handles it, wherever it lives. */
+/** A local or remote child, as its supervisor sees it. */
 export interface Child extends SupervisedChild, Link<Child> {
   readonly ref: ActorRef;
-  /** Ends the incarnation, to be revived or discarded; at once where it has ended by itself. */
+  /**
+   * Ends the current incarnation, so that the child can be revived or discarded. Calls `done` immediately if it has
+   * already ended.
+   */
   halt(reason: StopReason, done: () => void): void;
-  /** Starts the next incarnation of one that has ended. */
+  /** Starts a new incarnation of a child that has ended. */
   revive(reason: StopReason, done: (failure?: Failure) => void): void;
-  /** Stops it for good. */
+  /** Stops the child permanently. */
   discard(reason: StopReason, done: () => void): void;
-  /** It has ended and was not revived yet. */
+  /** Whether the incarnation has ended and the child has not been revived yet. */
   readonly hasEnded: boolean;
-  /** Whether its node is on its way up; `then` is called when it is up, or stays down. */
+  /** Whether the child's node is restarting. If so, `then` is called when the node is up or has been given up. */
   awaitsNode(then: () => void): boolean;
 }

@@ -1,7 +1,7 @@
 /**
- * Links. One ties two incarnations: when the first of them ends, the other is told, or ends too.
+ * Links between incarnations. When one ends, the other is notified or ends too.
  *
- * After OTP: when a node ends, whoever is linked to an actor there is told at once, whether or not it will be restarted.
+ * As in OTP, when a node exits, the links to its actors break immediately, even if the node will be restarted.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -16,8 +16,8 @@ import type { ActorRef } from '../ref.ts';
 
 export class Links {
   private readonly kernel: Kernel;
-  /** By actors elsewhere: this node's that are linked to them. */
-  private readonly abroad = new SetsByKey<ActorRef, Cell>();
+  /** For each remote actor, the local actors that are linked to it. */
+  private readonly remote = new SetsByKey<ActorRef, Cell>();
   private readonly quota: NodeQuota;
 
   constructor(kernel: Kernel) {
@@ -37,7 +37,7 @@ export class Links {
     else if (other.cell === undefined) {
       const { nodeIndex: node, id } = other;
       if (!this.kernel.isUp(node)) return this.exit(cell, other, this.kernel.nodes.endOf(node));
-      if (this.abroad.add(other, cell)) this.quota.add(node);
+      if (this.remote.add(other, cell)) this.quota.add(node);
       this.kernel.refs.exportId(cell);
       this.kernel.departures.tie(node, { op: 'link', from: cell.ref, id });
     } else if ((other.cell.flags & Flag.Stopped) !== 0) this.exit(cell, other, KILLED);
@@ -47,16 +47,16 @@ export class Links {
     }
   }
 
-  /** As it was in a snapshot: the other side is restored likewise. */
+  /** Restores one side of a link from a snapshot. The other side restores its own. */
   restored(cell: Cell, other: ActorRef): void {
     (cell.extra.links ??= new Set()).add(other);
-    if (other.cell === undefined && this.abroad.add(other, cell)) this.quota.add(other.nodeIndex);
+    if (other.cell === undefined && this.remote.add(other, cell)) this.quota.add(other.nodeIndex);
   }
 
   unlink(cell: Cell, other: ActorRef): void {
     cell.more?.links?.delete(other);
     if (other.cell === undefined) {
-      this.unlinkAbroad(other, cell);
+      this.unlinkRemote(other, cell);
       if (!other.isAbsent && this.kernel.isUp(other.nodeIndex))
         this.kernel.departures.control(other.nodeIndex, { op: 'unlink', from: cell.ref, id: other.id });
     } else {
@@ -77,7 +77,7 @@ export class Links {
         id: from.id,
         reason: KILLED,
       });
-    if (!this.abroad.has(from, cell)) {
+    if (!this.remote.has(from, cell)) {
       try {
         this.quota.take(from.nodeIndex);
       } catch (error) {
@@ -87,7 +87,7 @@ export class Links {
     }
     cell.record();
     (cell.extra.links ??= new Set()).add(from);
-    this.abroad.add(from, cell);
+    this.remote.add(from, cell);
   }
 
   unlinkFrom(from: ActorRef, id: number): void {
@@ -95,17 +95,17 @@ export class Links {
     const cell = this.kernel.exported(id);
     cell?.record();
     cell?.more?.links?.delete(from);
-    if (cell !== undefined) this.unlinkAbroad(from, cell);
+    if (cell !== undefined) this.unlinkRemote(from, cell);
   }
 
   exitFrom(from: ActorRef, id: number, reason: StopReason): void {
     const cell = this.kernel.exported(id);
     if (cell === undefined) return;
-    this.unlinkAbroad(from, cell);
+    this.unlinkRemote(from, cell);
     this.exit(cell, from, reason);
   }
 
-  /** A failed or stopped incarnation: its links break, and the linked are told. */
+  /** Breaks the links of an incarnation that failed or stopped, and notifies the linked actors. */
   incarnationEnded(cell: Cell, reason: StopReason): void {
     const links = cell.more?.links;
     if (links === undefined || cell.more === undefined) return;
@@ -113,7 +113,7 @@ export class Links {
     for (const other of links) {
       if (other.cell !== undefined) this.exit(other.cell, cell.ref, reason);
       else {
-        this.unlinkAbroad(other, cell);
+        this.unlinkRemote(other, cell);
         if (!other.isAbsent && this.kernel.isUp(other.nodeIndex))
           this.kernel.departures.control(other.nodeIndex, { op: 'exit', from: cell.ref, id: other.id, reason });
       }
@@ -123,26 +123,26 @@ export class Links {
   onNodeDown(node: number): void {
     this.quota.clear(node);
     const reason = this.kernel.nodes.endOf(node);
-    for (const ref of this.abroad.keys())
-      if (ref.nodeIndex === node) for (const cell of this.abroad.take(ref)) this.exit(cell, ref, reason);
+    for (const ref of this.remote.keys())
+      if (ref.nodeIndex === node) for (const cell of this.remote.take(ref)) this.exit(cell, ref, reason);
   }
 
-  private unlinkAbroad(other: ActorRef, cell: Cell): void {
-    if (this.abroad.delete(other, cell)) this.quota.give(other.nodeIndex);
+  private unlinkRemote(other: ActorRef, cell: Cell): void {
+    if (this.remote.delete(other, cell)) this.quota.give(other.nodeIndex);
   }
 
   private exit(cell: Cell, from: ActorRef, reason: StopReason): void {
     cell.record();
-    // Between two incarnations there is nobody to tell: the next has made no such link.
+    // Ignore the exit between incarnations, because the next incarnation has not made this link.
     if (cell.more?.links?.delete(from) !== true || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
     if (cell.type.spec.signals?.exit !== undefined) cell.signal(Signal.Exit, { ref: from, reason });
     else if (reason.kind === 'shutdown') this.kernel.lifecycle.stopItself(cell, SHUTDOWN);
     else if (reason.kind !== 'normal') {
-      // The cause is what ended the first of them: chains of links as long as they may be make no chain of causes.
+      // Use the original error as the cause, so that a long chain of links does not produce a long chain of causes.
       const cause = isTroupeError(reason.error, 'TROUPE_LINKED_EXIT') ? reason.error.cause : reason.error;
       const error = actorError(
         'TROUPE_LINKED_EXIT',
-        `${cell} is linked to ${from}, which ended (${reason.kind}). Give it a signals.exit handler if it should go on.`,
+        `${cell} failed because it is linked to ${from}, which ended (${reason.kind}). Define signals.exit to handle this instead.`,
         { from: from.toString() },
         cause,
       );

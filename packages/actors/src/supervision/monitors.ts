@@ -1,7 +1,7 @@
 /**
- * Monitors. One waits for the stop of its target, and ends with the incarnation that set it.
+ * Monitors. A monitor reports when its target stops, and is removed when the incarnation that set it ends.
  *
- * After OTP: when a node ends, whoever monitors an actor there is told at once, whether or not it will be restarted.
+ * As in OTP, when a node exits, the monitors on its actors fire immediately, even if the node will be restarted.
  */
 
 import { Signal } from '../actor-type.ts';
@@ -15,10 +15,10 @@ import type { ActorRef } from '../ref.ts';
 
 export class Monitors {
   private readonly kernel: Kernel;
-  /** What each of this node's actors monitors. */
+  /** The targets that each local actor monitors. */
   private readonly monitored = new SetsByKey<Cell, ActorRef>();
-  /** By their targets elsewhere: this node's actors that monitor them. */
-  private readonly abroad = new SetsByKey<ActorRef, Cell>();
+  /** For each remote target, the local actors that monitor it. */
+  private readonly remote = new SetsByKey<ActorRef, Cell>();
   private readonly quota: NodeQuota;
 
   constructor(kernel: Kernel) {
@@ -41,7 +41,7 @@ export class Monitors {
     else if (target.cell === undefined) {
       const { nodeIndex: node, id } = target;
       if (!this.kernel.isUp(node)) return this.tellDown(watcher, target, this.kernel.nodes.endOf(node));
-      this.abroad.add(target, watcher);
+      this.remote.add(target, watcher);
       this.kernel.departures.tie(node, { op: 'monitor', watcher: this.kernel.refs.exportId(watcher), id });
     } else if ((target.cell.flags & Flag.Stopped) !== 0) this.tellDown(watcher, target, NORMAL);
     else
@@ -54,7 +54,7 @@ export class Monitors {
   demonitor(watcher: Cell, target: ActorRef): void {
     this.monitored.delete(watcher, target);
     if (target.cell === undefined) {
-      this.abroad.delete(target, watcher);
+      this.remote.delete(target, watcher);
       if (!target.isAbsent && this.kernel.isUp(target.nodeIndex))
         this.kernel.departures.control(target.nodeIndex, {
           op: 'demonitor',
@@ -64,7 +64,7 @@ export class Monitors {
     } else target.cell.more?.watchers?.delete(`${watcher.kernel.index}/${watcher.serial}`);
   }
 
-  /** Another node's actor monitors one of this node. */
+  /** Adds a monitor from a remote actor to a local one. */
   monitorFrom(node: number, watcher: number, id: number): void {
     const cell = this.kernel.exported(id);
     let counts = false;
@@ -101,14 +101,14 @@ export class Monitors {
     if (this.kernel.exported(id)?.more?.watchers?.delete(`${from(node)}${watcher}`)) this.quota.give(node);
   }
 
-  /** The notice for `monitor`, from another node. */
+  /** Handles another node's notification that a monitored actor has stopped. */
   downFrom(watcher: number, target: ActorRef, reason: StopReason): void {
     if (watcher === NOBODY) return this.kernel.followed.onStopped(target);
     const cell = this.kernel.exported(watcher);
-    if (cell !== undefined && this.abroad.delete(target, cell)) this.tellDown(cell, target, reason);
+    if (cell !== undefined && this.remote.delete(target, cell)) this.tellDown(cell, target, reason);
   }
 
-  /** What it monitored is let go of. */
+  /** Removes the monitors that the incarnation set. */
   incarnationEnded(cell: Cell): void {
     for (const target of this.monitored.of(cell)) this.demonitor(cell, target);
   }
@@ -118,18 +118,18 @@ export class Monitors {
     if (watchers !== undefined) for (const tellDown of watchers.values()) tellDown(reason);
   }
 
-  /** A ref abroad that will not come back. */
+  /** Notifies the local monitors of a remote actor that is gone. */
   refIsDead(ref: ActorRef, reason: StopReason): void {
-    for (const watcher of this.abroad.take(ref)) this.tellDown(watcher, ref, reason);
+    for (const watcher of this.remote.take(ref)) this.tellDown(watcher, ref, reason);
   }
 
   onNodeDown(node: number): void {
     this.quota.clear(node);
-    // Nobody else takes back what its actors have set here, and their next lives set their own.
+    // Remove the monitors set by that node's actors. Their next incarnations set their own.
     for (const { more } of this.kernel.refs.allExported())
       for (const key of more?.watchers?.keys() ?? []) if (key.startsWith(from(node))) more?.watchers?.delete(key);
     const reason = this.kernel.nodes.endOf(node);
-    for (const ref of this.abroad.keys()) if (ref.nodeIndex === node) this.refIsDead(ref, reason);
+    for (const ref of this.remote.keys()) if (ref.nodeIndex === node) this.refIsDead(ref, reason);
   }
 
   private tellDown(watcher: Cell, ref: ActorRef, reason: StopReason): void {
@@ -138,7 +138,7 @@ export class Monitors {
     if (watcher.type.spec.signals?.down === undefined) {
       this.kernel.host.log.warn(
         { actor: watcher.toString(), of: ref.toString() },
-        'a monitored actor stopped, and its monitor has no signals.down handler',
+        'a monitored actor stopped, but the monitoring actor has no signals.down handler',
       );
       return;
     }
@@ -146,5 +146,5 @@ export class Monitors {
   }
 }
 
-/** How the keys of watchers begin that are actors of another node. */
+/** The prefix of the `watchers` keys for actors on another node. */
 const from = (node: number): string => `${node}/x`;

@@ -1,48 +1,116 @@
-/** The words of supervision, with their defaults. The specification is OTP's `supervisor`. */
+/** Supervision options and their defaults, modelled on OTP's `supervisor`. */
 
 import type { Milliseconds } from '../host.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 
-/** - `one-for-one`: the failed child alone. - `one-for-all`: all children. - `rest-for-one`: it, and those started after it. */
+/**
+ * Which children a supervisor restarts when one of them fails.
+ *
+ * - `one-for-one`: only the failed child.
+ * - `one-for-all`: all children.
+ * - `rest-for-one`: the failed child and those started after it.
+ */
 export type Strategy = 'one-for-one' | 'one-for-all' | 'rest-for-one';
-/** - `permanent`: always restarted. - `transient`: only after an abnormal end. - `temporary`: never. */
+/**
+ * When a child is restarted. A child that is stopped with `stop(ref)` is never restarted.
+ *
+ * - `permanent`: whenever it ends, even if it stops itself.
+ * - `transient`: only if it fails or is killed.
+ * - `temporary`: never.
+ */
 export type RestartType = 'permanent' | 'transient' | 'temporary';
-/** Ends the supervisor when a significant child (`any`), or the last one (`all`), ends by itself. */
+/**
+ * Whether a supervisor shuts down when its `significant` children end by themselves and are not restarted.
+ *
+ * - `never`: it keeps running.
+ * - `any-significant`: it shuts down when any of them ends.
+ * - `all-significant`: it shuts down when the last of them ends.
+ */
 export type AutoShutdown = 'never' | 'any-significant' | 'all-significant';
 
+/** How an actor, or the system, supervises its children. */
 export interface SupervisionOptions {
-  /** Default `one-for-one`. */
+  /**
+   * Which children to restart when one fails.
+   *
+   * @default 'one-for-one'
+   */
   readonly strategy?: Strategy;
-  /** More restarts than this within `period` end the supervisor itself. Default 1, as OTP's. */
+  /**
+   * The most restarts allowed within `period`. One more fails the supervisor with TROUPE_RESTART_INTENSITY.
+   *
+   * @default 1 for an actor, 10 for the system
+   */
   readonly intensity?: number;
-  /** Milliseconds. Default 5,000. */
+  /**
+   * The window in which restarts are counted, in milliseconds.
+   *
+   * @default 5000
+   */
   readonly period?: Milliseconds;
-  /** Default `never`. */
+  /**
+   * Whether the supervisor shuts down when its `significant` children end.
+   *
+   * @default 'never'
+   */
   readonly autoShutdown?: AutoShutdown;
 }
 
+/** Exponential backoff between restarts. */
 export interface BackoffOptions {
-  /** The delay of the first restart. Milliseconds, default 0: at once. */
+  /**
+   * The delay before the first restart, in milliseconds. With 0, restarts are never delayed.
+   *
+   * @default 0
+   */
   readonly min?: Milliseconds;
-  /** Default 30,000, or `min` where that is longer. */
+  /**
+   * The longest delay, in milliseconds.
+   *
+   * @default 30000, or `min` if that is greater
+   */
   readonly max?: Milliseconds;
-  /** How much longer each next one waits. Default 2. */
+  /**
+   * The factor by which the delay grows with each consecutive restart.
+   *
+   * @default 2
+   */
   readonly factor?: number;
-  /** The part of the delay that is drawn at random, 0 to 1. Default 0.2. */
+  /**
+   * The largest fraction, from 0 to 1, by which each delay is randomly shortened.
+   *
+   * @default 0.2
+   */
   readonly jitter?: number;
 }
 
+/** The options of `spawn` that control how the new actor is supervised. */
 export interface ChildOptions {
-  /** Default `transient`. */
+  /**
+   * When the actor is restarted.
+   *
+   * @default 'transient'
+   */
   readonly restart?: RestartType;
-  /** How long it may take to stop: milliseconds, `infinity`, or `kill` at once. Default 5,000. */
+  /**
+   * How many milliseconds the actor may take to stop before it is killed. `'infinity'` waits without a limit. `'kill'`
+   * ends the actor immediately, without running its `stopped` hook.
+   *
+   * @default 5000
+   */
   readonly shutdown?: Milliseconds | 'infinity' | 'kill';
-  /** Its own end may end the supervisor, see `autoShutdown`. Not with `permanent`. Default false. */
+  /**
+   * Whether this actor counts for its supervisor's `autoShutdown`. A `permanent` actor cannot be significant.
+   *
+   * @default false
+   */
   readonly significant?: boolean;
+  /** Delays restarts. By default, an actor restarts immediately. */
   readonly backoff?: BackoffOptions;
 }
 
 export type SupervisionPolicy = Required<SupervisionOptions>;
+/** Backoff options with all defaults filled in. */
 export type Backoff = Required<BackoffOptions>;
 export type ChildPolicy = Required<ChildOptions> & { readonly backoff: Backoff };
 
@@ -85,7 +153,7 @@ export function supervisionPolicy(options: SupervisionOptions = {}): Supervision
 export function childPolicy(options: ChildOptions | undefined): ChildPolicy {
   if (options === undefined) return CHILD_DEFAULTS;
   const { restart, shutdown, significant, backoff } = options;
-  // Most spawns name a node or a name and nothing else: they share one policy.
+  // Most spawns set none of these options, so they share one policy object.
   if (restart === undefined && shutdown === undefined && significant === undefined && backoff === undefined)
     return CHILD_DEFAULTS;
   const policy = {
@@ -103,11 +171,15 @@ export function childPolicy(options: ChildOptions | undefined): ChildPolicy {
     throw optionInvalid('shutdown', "milliseconds, 'infinity' or 'kill'", policy.shutdown);
   }
   if (policy.significant && policy.restart === 'permanent')
-    throw optionInvalid('significant', 'false for a permanent child, which never ends by itself', true);
+    throw optionInvalid(
+      'false for a permanent child, which is always restarted',
+      'false for a permanent child, which never ends by itself',
+      true,
+    );
   return policy;
 }
 
-/** @throws TROUPE_OPTION_INVALID */
+/** Validates backoff options and fills in the defaults. @throws TROUPE_OPTION_INVALID */
 export function backoffPolicy(
   options: BackoffOptions | undefined,
   defaults = BACKOFF_DEFAULTS,

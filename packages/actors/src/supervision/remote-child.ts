@@ -1,7 +1,7 @@
 /**
- * Supervision across nodes: the supervisor's side of a child that lives elsewhere, and the child's side of such a supervisor.
+ * Supervision across nodes: the supervisor's proxy for a remote child, and the child's proxy for a remote supervisor.
  *
- * After its node has ended, a child is started again on the restarted node under its old id, so that refs to it work again.
+ * After its node restarts, a child is started again with its old id, so existing refs keep working.
  */
 
 import { isTroupeError } from '@troupe/protocol';
@@ -15,7 +15,7 @@ import type { Timer } from '../timers.ts';
 import type { Child, Failure } from './family.ts';
 import type { ChildPolicy } from './policy.ts';
 
-/** For so long the node of a child that is stopped may be silent. */
+/** How long the node of a stopping child may be unresponsive. */
 const SILENCE_MAX: Milliseconds = 5_000;
 
 export class RemoteChild implements Child {
@@ -29,20 +29,26 @@ export class RemoteChild implements Child {
   previous: Child | undefined = undefined;
   next: Child | undefined = undefined;
   hasEnded = false;
-  /** Its node ended: a restart is a new start there. Set by `RemoteChildren`, which counts them. */
+  /**
+   * The child's node exited, so a restart must spawn it again there. Set by `RemoteChildren`, which tracks such
+   * children.
+   */
   isLost = false;
-  /** Now, or ever before. */
+  /** Whether `isLost` has ever been true. */
   wasLost = false;
-  /** Its stop was ordered on this node, and its own has neither refused that nor said that it is gone. */
+  /** This node requested a stop, and the child's node has neither rejected nor confirmed it. */
   isDiscarded = false;
-  /** It was stopped for good, for this reason. */
+  /** Set to the reason once the child is stopped permanently. */
   private discarded: StopReason | undefined = undefined;
   private isReviving = false;
-  /** Its new start has been ordered on its restarted node, which has not answered yet. */
+  /** A spawn request was sent to the restarted node, which has not replied yet. */
   private isOrdered = false;
-  /** Whoever stops it meanwhile waits until it has started there, and has been stopped: it has its name, and what it opens. */
+  /**
+   * Callers that stopped the child during that spawn. They wait until it has started and stopped again, since it holds
+   * its name and resources until then.
+   */
   private readonly whenGone: (() => void)[] = [];
-  /** The next incarnation ended before the news of its start had come: 1. it starts, 2. fails, 3. its end is told, 4. its start. */
+  /** Set if the new incarnation's end was reported before the reply that confirms its start. */
   private endedEarly: StopReason | undefined = undefined;
 
   constructor(parent: Cell, ref: ActorRef, order: MessageOf<'spawn'>) {
@@ -54,9 +60,10 @@ export class RemoteChild implements Child {
   }
 
   /**
-   * Without a time limit, unlike a stop for good: its group is started again behind it. 1. Its node hangs; 2. after a while its
-   * siblings are started; 3. the node goes on, and with it the old incarnation, among younger siblings. As in OTP, what waits
-   * for a node ends when the node is taken for dead: by its watchdog, or by `system.kill`.
+   * Unlike `discard`, this has no time limit, because the child's group restarts afterwards. If it gave up on a hung
+   * node and the node then recovered, the old incarnation would run alongside restarted siblings.
+   *
+   * As in OTP, the wait ends when the node is declared dead, by its watchdog or by `system.kill`.
    */
   halt(reason: StopReason, done: () => void): void {
     if (this.hasEnded) return done();
@@ -71,7 +78,7 @@ export class RemoteChild implements Child {
       this.kernel.monitors.refIsDead(this.ref, reason);
       if (!this.isOrdered) return done();
     }
-    // Its node will be told to end all that it has, at once.
+    // The drain has timed out, and the node is about to be told to kill all its actors.
     if (this.kernel.lifecycle.isTimeOver) return done();
     const { leaving } = this.kernel.remoteChildren;
     leaving.add(this.parent, this.ref);
@@ -84,10 +91,10 @@ export class RemoteChild implements Child {
   }
 
   /**
-   * Its stop takes as long as its own shutdown time and those of its children allow, which its node sees to. But a node that hangs
-   * answers nothing: whoever stops its actors does not wait for that for ever.
+   * Waits for a stop only while the child's node responds. That node enforces the shutdown times of the child and its
+   * descendants, but a hung node would never reply.
    *
-   * @returns what is to be called when it is gone: `done` is called then, or once its node is silent
+   * @returns a function to call when the child has stopped. `done` runs then, or when the node becomes unresponsive.
    */
   private whileItsNodeAnswers(done: () => void): () => void {
     const { kernel, ref } = this;
@@ -98,7 +105,7 @@ export class RemoteChild implements Child {
     const node = ref.nodeIndex;
     let isOver = false;
     let isHeard = !silent.has(node);
-    // Of a node that is known to be silent not every child is waited for anew.
+    // If the node is already known to be unresponsive, do not wait again for each child.
     let until = timers.now() + (isHeard ? SILENCE_MAX : 0);
     let timer: Timer | undefined;
     const once = (): void => {
@@ -150,12 +157,12 @@ export class RemoteChild implements Child {
         : { op: 'child-revive', id: this.ref.id, reason };
       this.isOrdered = this.isLost;
       await kernel.control.call(node, message);
-      // The answer may be its node's last word.
+      // The node may have exited just after it replied.
       if (life !== kernel.nodes.life(node)) throw kernel.control.nodeDown(node);
-      // Its restarted node has told of a start only.
+      // The restarted node reports only a `started` event.
       if (this.isLost) kernel.observers.tell({ type: 'restarted', actor: this.ref, reason });
       kernel.remoteChildren.found(this);
-      // Stopped while it started.
+      // The child may have been stopped while it was starting.
       if (this.discarded === undefined) this.hasEnded = false;
       else this.request({ op: 'child-discard', id: this.ref.id, reason: this.discarded }, () => this.tellGone());
       this.isReviving = false;
@@ -173,11 +180,11 @@ export class RemoteChild implements Child {
         this.isOrdered = false;
         this.tellGone();
         if (this.discarded !== undefined) return done();
-        // No supervisor can do anything about either: it goes on without this child.
-        if (kernel.nodes.isGone(node)) return this.giveUp('its node stays down', error, () => done());
+        // The supervisor cannot fix either of these cases, so it continues without this child.
+        if (kernel.nodes.isGone(node)) return this.giveUp('its node is permanently down', error, () => done());
         if (this.isLost && isTroupeError(error, 'TROUPE_NAME_TAKEN'))
-          return this.giveUp('another has taken its name while its node was down', error, () => done());
-        // The node ended once more before it had answered: its next restart brings the next try.
+          return this.giveUp('another actor took its name while its node was down', error, () => done());
+        // If the node exited again before it replied, retry after its next restart.
         if (!kernel.isUp(node) || life !== kernel.nodes.life(node)) this.revive(reason, done);
         else done({ error });
       });
@@ -188,11 +195,11 @@ export class RemoteChild implements Child {
   }
 
   private giveUp(why: string, error: unknown, done: () => void): void {
-    this.kernel.host.log.error({ actor: this.ref.toString(), err: error }, `an actor is given up: ${why}`);
+    this.kernel.host.log.error({ actor: this.ref.toString(), err: error }, `cannot restart an actor: ${why}`);
     this.discard({ kind: 'killed', error }, done);
   }
 
-  /** @returns whether its supervisor is to be told now */
+  /** Records that the incarnation ended. @returns whether to notify the supervisor now */
   ended(reason: StopReason): boolean {
     if (this.isReviving) this.endedEarly = reason;
     if (this.hasEnded) return false;
@@ -204,14 +211,14 @@ export class RemoteChild implements Child {
     this.kernel.control.call(this.ref.nodeIndex, message).then(done, (error) => {
       this.kernel.host.log.warn(
         { actor: this.ref.toString(), err: error, op: message.op },
-        'a child on another node did not answer',
+        'a child on another node did not respond',
       );
       done();
     });
   }
 }
 
-/** A supervisor on another node, as its child's node sees it. */
+/** A supervisor on another node, as seen from the child's node. */
 export class RemoteParent {
   private readonly kernel: Kernel;
   readonly node: number;

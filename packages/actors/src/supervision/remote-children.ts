@@ -1,4 +1,4 @@
-/** The supervisors' side of all children that live on other nodes: their starts, their ends, and their nodes' ends. */
+/** The supervisor's side of remote children: spawning them, and handling their failures and those of their nodes. */
 
 import type { ActorType } from '../actor-type.ts';
 import type { Cell } from '../cell.ts';
@@ -18,29 +18,33 @@ import type { ActorRef, OwnedRef } from '../ref.ts';
 import type { ChildPolicy } from './policy.ts';
 import { RemoteChild } from './remote-child.ts';
 
-/** Ends kept for spawns under way: of more, the oldest are let go of. */
+/** The most entries in `early`. The oldest is evicted. */
 const EARLY_MAX = 1_024;
 
-/** Restarts ordered on one node and not answered yet, well below the requests that a node takes: more wait for their turn. */
+/** The most restart requests in flight to one node, well below its request limit. Further restarts are queued. */
 const RESTARTS_OPEN_MAX = 16_384;
 
-/** All children of this node's actors that live on other nodes. */
+/** All remote children of this node's actors. */
 export class RemoteChildren {
   private readonly kernel: Kernel;
   private readonly byNode = new Map<number, Map<number, RemoteChild>>();
-  /** By node: those that ended with it, and were neither started again nor given up. */
+  /** By node: children that were lost when it exited, and have been neither restarted nor given up. */
   private readonly lost = new SetsByKey<number, RemoteChild>();
-  /** By supervisor: those that it has no more, but whose stop is under way. They have their names still. */
+  /** By supervisor: removed children that are still stopping, and so still hold their names. */
   readonly leaving = new SetsByKey<Cell, ActorRef>();
-  /** Nodes that were asked whether they still answer, long ago, and have not. */
+  /** Nodes that have not replied to a liveness check in time. */
   readonly silent = new Set<number>();
   private readonly onNoneLost: { readonly node: number; readonly resolve: () => void }[] = [];
-  /** By node: how many restarts have their turn, and those that wait for it. */
+  /** By node: the number of restarts in flight, and the queued ones. */
   private readonly restarts: { open: number; readonly waiting: Queue<() => void> }[] = [];
   private spawning = 0;
-  /** By node and the name that it is to have: who has ordered a start that is under way, and when that is over. */
+  /**
+   * Named spawns in progress, by node and name: the incarnation that requested each, and a promise of its completion.
+   */
   private readonly named = new Map<string, { readonly by: Context | undefined; readonly over: Promise<void> }>();
-  /** Ends that arrived while spawns were under way: perhaps before the one that they belong to had returned here. */
+  /**
+   * End notifications for unknown children, received during a spawn. They may have overtaken the reply to that spawn.
+   */
   private readonly early = new Map<string, { readonly isGone: boolean; readonly reason: StopReason }>();
 
   constructor(kernel: Kernel) {
@@ -82,12 +86,13 @@ export class RemoteChildren {
       try {
         mustStillRun(parent, ctx);
       } catch (error) {
-        // 1. The order is sent; 2. the supervisor is told to end; 3. the child starts, and has its name; 4. the next incarnation
-        // starts it again, and must not meet it. An end that still waits for a handler has yet to stop the children: this one too.
+        // The supervisor was told to stop while the child was starting. The child must be stopped, or its name would
+        // clash when the next incarnation spawns it again. If the supervisor is still waiting for a handler, it has not
+        // stopped its children yet, so adopting the child is enough.
         if (parent.isBusy && ctx?.revoked === false) this.adopt(parent, node, id, type, order, life);
         else if (life === kernel.nodes.life(node)) {
           kernel.names.forgo(kernel.refs.remote(node, id, type.interface, order.name));
-          // Where its node ends, so does the child.
+          // If the call fails, the node has exited and the child is gone anyway.
           kernel.control.call(node, { op: 'child-discard', id, reason: SHUTDOWN }).catch(() => {});
         }
         throw error;
@@ -100,7 +105,7 @@ export class RemoteChildren {
     }
   }
 
-  /** @returns what is to be called when that start is over */
+  /** @returns a function to call when the spawn has finished */
   private noteNamed(key: string, by: Context | undefined): () => void {
     const { promise: over, resolve } = Promise.withResolvers<void>();
     this.named.set(key, { by, over });
@@ -110,14 +115,17 @@ export class RemoteChildren {
     };
   }
 
-  /** The supervisor's turn, while the node is up: one that is down holds up nothing else. @returns what gives the turn back */
+  /**
+   * Takes the supervisor's turn once the node is up, so that a node that is down blocks nothing else. @returns a
+   * function that releases the turn
+   */
   private async turnOn(node: number, parent: Cell, ctx: Context | undefined, named?: string): Promise<() => void> {
     for (;;) {
       await this.kernel.nodes.whenUp(node);
       mustStillRun(parent, ctx);
       const end = await this.kernel.supervisorOf(parent).turn();
-      // 1. A start is ordered; 2. its incarnation ends without waiting for it; 3. the next orders it again, and would meet that
-      // child, whose name is given up only when its start is answered. One on another node is not waited for: that node may hang.
+      // An earlier incarnation may have left a spawn with the same name in flight. That name is released only when the
+      // spawn is answered, so wait for it. A spawn on a different node is not awaited, because that node may be hung.
       const earlier = named === undefined ? undefined : this.named.get(named);
       if (earlier?.by?.revoked) await earlier.over;
       if (this.kernel.isUp(node)) return end;
@@ -125,7 +133,7 @@ export class RemoteChildren {
     }
   }
 
-  /** The actor has started, in that life of its node; or it is there as it was in a snapshot. */
+  /** Registers a child that started in incarnation `life` of its node, or that was restored from a snapshot. */
   adopt(
     parent: Cell,
     node: number,
@@ -146,7 +154,7 @@ export class RemoteChildren {
     this.early.delete(`${node}/${id}`);
     if (early?.isGone) this.onChildGone(node, id, early.reason);
     else if (early !== undefined) this.onChildEnded(node, id, early.reason);
-    // The answer may have been its node's last word, and that node's end was told before this child was known.
+    // The node exited just after it replied, and its exit was handled before this child was registered.
     else if (life !== kernel.nodes.life(node)) {
       this.lose(child);
       child.hasEnded = true;
@@ -155,7 +163,10 @@ export class RemoteChildren {
     return ref;
   }
 
-  /** Orders a restart, now or in its turn: a node that comes back may have had more children than it takes requests. */
+  /**
+   * Runs a restart request, or queues it. A restarted node may have had more children than it accepts concurrent
+   * requests.
+   */
   inTurn(node: number, order: () => Promise<void>): Promise<void> {
     const restarts = (this.restarts[node] ??= { open: 0, waiting: new Queue() });
     return new Promise((resolve, reject) => {
@@ -172,10 +183,10 @@ export class RemoteChildren {
     });
   }
 
-  /** Whether a node answers at all; after so long without a word, and until one comes, it is among the `silent`. */
-  async answers(node: number, patience: Milliseconds): Promise<boolean> {
+  /** Checks whether a node responds. If the reply is late, the node is in `silent` until it arrives. */
+  async answers(node: number, timeout: Milliseconds): Promise<boolean> {
     const { timers, control } = this.kernel;
-    const timer = timers.after(patience, () => this.silent.add(node));
+    const timer = timers.after(timeout, () => this.silent.add(node));
     const answers = await control.call(node, { op: 'answer-me' }).then(
       () => true,
       () => false,
@@ -185,14 +196,14 @@ export class RemoteChildren {
     return answers;
   }
 
-  /** A child that was lost is started again. */
+  /** Records that a lost child has been restarted. */
   found(child: RemoteChild): void {
     if (!child.isLost) return;
     child.isLost = false;
     this.settle(child);
   }
 
-  /** Resolves when all children that ended with an earlier life of the node have been started again, or given up. */
+  /** Resolves when all children lost with an earlier incarnation of the node have been restarted or given up. */
   async startedAgain(node: number): Promise<void> {
     if (this.lost.of(node).size === 0) return;
     await new Promise<void>((resolve) => this.onNoneLost.push({ node, resolve }));
@@ -205,7 +216,8 @@ export class RemoteChildren {
   forget(child: RemoteChild): void {
     child.parent.more?.children?.remove(child);
     this.byNode.get(child.ref.nodeIndex)?.delete(child.ref.id);
-    // Not when it was started again: that word could reach home after the next end of its node, and be taken to be about that.
+    // Clear this here rather than on restart. That message could reach the main node after the node's next exit, and be
+    // misapplied.
     if (child.wasLost) this.kernel.names.setAwaited(child.ref, false);
     this.settle(child);
   }
@@ -230,7 +242,7 @@ export class RemoteChildren {
     if (child?.ended(reason)) this.kernel.supervisorOf(child.parent).onEnd(child, reason);
   }
 
-  /** It was stopped for good, by someone's order there. */
+  /** Handles a child that was stopped permanently on its own node. */
   onChildGone(node: number, id: number, reason: StopReason): void {
     const child = this.find(node, id);
     if (child === undefined) this.arrivedEarly(node, id, { isGone: true, reason });
@@ -247,7 +259,7 @@ export class RemoteChildren {
     const byParent = new Map<Cell, RemoteChild[]>();
     for (const child of this.byNode.get(node)?.values() ?? []) {
       this.lose(child);
-      // Its stop was under way: its node's end is its own. Started again, it would only be stopped again, and may end its node by that.
+      // The child was being stopped, so treat it as stopped. Restarting it only to stop it might crash the node again.
       if (child.isDiscarded) child.discard(SHUTDOWN, () => {});
       if (child.hasEnded || child.isDiscarded) continue;
       child.hasEnded = true;
@@ -259,13 +271,13 @@ export class RemoteChildren {
   }
 }
 
-/** A mailbox's coalescing keys are functions: they can't cross threads, and belong in the definition. */
+/** Rejects coalescing `key` functions, which cannot cross threads and must be in the definition. */
 function withoutFunctions(mailbox: SpawnOptions['mailbox']): SpawnOptions['mailbox'] {
   for (const [kind, options] of Object.entries(mailbox?.kinds ?? {})) {
     if (options?.key !== undefined) {
       throw actorError(
         'TROUPE_OPTION_INVALID',
-        `Expected mailbox.kinds.${kind}.key in the definition, got it in the options of a spawn on another node: functions can't cross threads.`,
+        `Cannot pass mailbox.kinds.${kind}.key to a spawn on another node, because functions cannot cross threads. Put it in the definition.`,
       );
     }
   }

@@ -1,4 +1,4 @@
-/** The actor at the top of a node's tree, whose end is the system's. */
+/** The root of the supervision tree. When it stops, the system stops. */
 
 import type { ActorType } from '../actor-type.ts';
 import { Cell } from '../cell.ts';
@@ -6,7 +6,7 @@ import type { Kernel } from '../kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { ChildPolicy } from './policy.ts';
 
-/** Nobody restarts it, and it waits for its children. */
+/** The root is never restarted, and waits for its children without a time limit. */
 const POLICY: ChildPolicy = {
   restart: 'temporary',
   shutdown: 'infinity',
@@ -16,7 +16,7 @@ const POLICY: ChildPolicy = {
 
 export class Root {
   private readonly kernel: Kernel;
-  /** Undefined on nodes that no program runs on. */
+  /** Undefined on worker nodes. */
   cell: Cell | undefined = undefined;
   private onEnded: ((reason: StopReason) => void) | undefined = undefined;
 
@@ -35,7 +35,7 @@ export class Root {
     return this.cell !== undefined && this.onEnded === undefined;
   }
 
-  /** Tells of it once. */
+  /** Calls the `onEnded` callback, at most once. */
   ended(reason: StopReason): void {
     const { onEnded } = this;
     this.onEnded = undefined;

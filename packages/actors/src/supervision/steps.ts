@@ -1,8 +1,6 @@
 /**
- * Runs what follows from one end after the other: what an actor's end brings about is the end of others, as many as there
- * are, one below the other or linked in a row, and each would stand on the stack of the one before.
- *
- * All of it is done when the first call returns, as if it were recursive; but for what waits for something else.
+ * A trampoline for shutdown steps. Stopping one actor can stop arbitrarily many nested or linked actors, which would
+ * overflow the stack if done recursively. All synchronous steps have run by the time the outermost `run` returns.
  */
 export class Steps {
   private waiting: (() => void)[] = [];
@@ -25,7 +23,7 @@ export class Steps {
       }
     }
     this.isRunning = false;
-    // Whoever was being served fails for the first; no step is left out for it.
+    // Rethrow the first error only after all steps have run.
     if (errors.length > 0) throw errors[0];
   }
 }

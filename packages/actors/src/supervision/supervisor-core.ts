@@ -1,26 +1,30 @@
 /**
- * A supervisor's decisions, as a pure core: given its children in start order and the end of one, what stops and what starts.
+ * A supervisor's decisions as pure functions: given the children in start order and the child that ended, which to stop
+ * and which to start. Modelled on OTP's `supervisor` (`restart/2`, `add_restart/1`).
  *
- * After OTP's `supervisor` (`restart/2`, `add_restart/1`). It knows no actors and no clock; whoever drives it carries
- * its plans out, in order, and reports a start that failed as one more end of that child.
+ * This module uses no actors and no clock. The caller executes each plan in order, and reports a failed start as
+ * another end of that child.
  */
 
 import type { Choose, Milliseconds } from '../host.ts';
 import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
 import type { Backoff, ChildPolicy, SupervisionPolicy } from './policy.ts';
 
-/** A child as the core sees it. The driver owns the list and keeps it in start order. */
+/** The fields of a child that decisions depend on. */
 export interface SupervisedChild {
   readonly policy: ChildPolicy;
-  /** Restarts in a row, for the backoff. */
+  /** The number of consecutive restarts, for the backoff. */
   attempts: number;
-  /** When it was last started. */
+  /** When the child was last started. */
   startedAt: Milliseconds;
-  /** It is being stopped for good, by order. */
+  /** The child was told to stop permanently. */
   readonly isDiscarded: boolean;
 }
 
-/** Stop `stop` in the order given, forget `forget`, then after `delay` start `start` in the order given. */
+/**
+ * Stop the children in `stop`, remove those in `forget`, wait for `delay`, and start those in `start`, each in the
+ * order given.
+ */
 export interface Restart<C> {
   readonly do: 'restart';
   readonly stop: readonly C[];
@@ -30,23 +34,23 @@ export interface Restart<C> {
 }
 
 export type Plan<C> =
-  /** The child is forgotten; nothing else happens. */
+  /** Remove the child and do nothing else. */
   | { readonly do: 'forget' }
   | Restart<C>
-  /** Stop all, then end with this reason: the intensity is exceeded. */
+  /** The restart limit is exceeded: stop all children and fail the supervisor. */
   | { readonly do: 'escalate'; readonly restarts: number }
-  /** Stop all, then end in order: a significant child has ended by itself. */
+  /** A significant child has ended: stop all children and shut the supervisor down. */
   | { readonly do: 'shutdown' };
 
 export interface SupervisorState {
   readonly policy: SupervisionPolicy;
-  /** Times of the restarts within the period, oldest first; at most intensity + 1. */
+  /** The times of the restarts within the period, oldest first. There are at most `intensity + 1`. */
   restarts: Milliseconds[];
 }
 
 export const supervisorState = (policy: SupervisionPolicy): SupervisorState => ({ policy, restarts: [] });
 
-/** Decides what a child's end means. `children` is in start order and holds the child. */
+/** Decides what to do when a child ends. `children` is in start order and includes the child. */
 export function onChildEnd<C extends SupervisedChild>(
   state: SupervisorState,
   children: readonly C[],
@@ -62,13 +66,13 @@ export function onChildEnd<C extends SupervisedChild>(
   return restartOf(affected(state.policy.strategy, children, child), delay, child);
 }
 
-/** @param ended the one that ended by itself, if one did */
+/** Plans the restart of a group. @param ended the child whose end caused it, if any */
 export function restartOf<C extends SupervisedChild>(group: readonly C[], delay: Milliseconds, ended?: C): Restart<C> {
   const others = group.filter((other) => other !== ended);
   return {
     do: 'restart',
     stop: others.toReversed(),
-    // OTP: a temporary child is never restarted, not even when a sibling's end stops it.
+    // As in OTP, a temporary child is never restarted, even if it was stopped because of a sibling.
     forget: others.filter((other) => other.policy.restart === 'temporary'),
     start: group.filter((other) => other === ended || other.policy.restart !== 'temporary'),
     delay,
@@ -92,7 +96,7 @@ function affected<C>(strategy: SupervisionPolicy['strategy'], children: readonly
   return strategy === 'one-for-all' ? children : children.slice(children.indexOf(child));
 }
 
-/** Counts a restart. False when that makes more than `intensity` within `period`. */
+/** Counts a restart. Returns false if there are now more than `intensity` within `period`. */
 export function addRestart(state: SupervisorState, now: Milliseconds): boolean {
   const { intensity, period } = state.policy;
   state.restarts = state.restarts.filter((at) => now - at <= period);
@@ -103,9 +107,9 @@ export function addRestart(state: SupervisorState, now: Milliseconds): boolean {
 /** Resolution of the random part of a delay. */
 const JITTER_STEPS = 1_000;
 
-/** Exponential, with jitter that only shortens: `max` is a true bound. `attempt` counts from 1. */
+/** Returns an exponential delay. Jitter only shortens it, so `max` is never exceeded. `attempt` starts at 1. */
 export function backoffDelay(backoff: Backoff, attempt: number, choose: Choose): Milliseconds {
-  // The power grows to Infinity, and none of that is NaN.
+  // The power can reach Infinity, and 0 * Infinity is NaN.
   if (backoff.min === 0) return 0;
   const full = Math.min(backoff.max, backoff.min * backoff.factor ** (attempt - 1));
   if (backoff.jitter === 0) return full;

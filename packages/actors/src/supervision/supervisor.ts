@@ -1,7 +1,6 @@
 /**
- * Carries out a supervisor's decisions: stops in reverse start order, starts in start order, one plan after the other.
- *
- * Decisions are made by the pure core beside it; children may live on other nodes.
+ * Executes the plans of `supervisor-core.ts` one at a time. Children stop in reverse start order and start in start
+ * order. They may run on other nodes.
  */
 
 import type { Cell } from '../cell.ts';
@@ -22,21 +21,24 @@ import {
   supervisorState,
 } from './supervisor-core.ts';
 
-/** What has its turn calls back when it is done. */
+/** An exclusive operation of the supervisor. It calls `done` when it has finished. */
 type Turn = (done: () => void) => void;
 
 export class Supervisor {
   private readonly kernel: Kernel;
   private readonly cell: Cell;
   readonly state: SupervisorState;
-  /** What becomes of one child concerns others: one thing is done at a time, be it a plan or a start, as in OTP. */
+  /** Whether one child's end can affect the others. If so, plans and spawns run one at a time, as in OTP. */
   private readonly takesTurns: boolean;
   private waiting: Turn[] = [];
-  /** Something is under way that concerns all children: a start must wait. */
+  /** An exclusive operation is in progress, so a spawn must wait. */
   isBusy = false;
-  /** Why children have ended whose ends wait for their turn. */
+  /** The stop reasons of children whose ends are waiting to be handled. */
   private readonly reasons = new Map<Child, StopReason>();
-  /** Children of a group that wait for their start, and until when for their backoff. Their ends are dealt with. */
+  /**
+   * Children of a group that are waiting to restart, with the time at which their backoff expires. Their ends have been
+   * handled.
+   */
   private readonly resting = new WeakMap<Child, Milliseconds>();
 
   constructor(cell: Cell, policy: SupervisionPolicy = cell.type.supervision) {
@@ -46,10 +48,10 @@ export class Supervisor {
     this.takesTurns = policy.strategy !== 'one-for-one' || policy.autoShutdown !== 'never';
   }
 
-  /** A child's incarnation has ended, and not by this supervisor's order. */
+  /** Handles a child whose incarnation ended without this supervisor requesting it. */
   onEnd(child: Child, reason: StopReason): void {
     if (!this.takesTurns) return this.decide(child, reason, () => {});
-    // 1. It ends, and that waits; 2. the plan under way starts it again; 3. it ends once more: only the last end counts.
+    // While this end is queued, the current plan may restart the child and it may end again. Only the last end counts.
     this.reasons.set(child, reason);
     this.inTurn((done) => {
       const last = this.reasons.get(child);
@@ -59,30 +61,34 @@ export class Supervisor {
     });
   }
 
-  /** A node has ended, and with it these children: one event, however many they are; the node's own supervisor counts it. */
+  /**
+   * Handles children that were lost with their node. This counts as one restart for a group, and as none under
+   * `one-for-one`.
+   */
   onNodeEnd(ended: readonly Child[], reason: StopReason): void {
     const { strategy } = this.state.policy;
     for (const child of ended) if (!mustRestart(child.policy, reason)) this.onEnd(child, reason);
     for (const child of ended) {
       if (!mustRestart(child.policy, reason)) continue;
-      // The first restarts its group, and finds the others done; where it is stopped before its turn, the next does.
+      // The first child restarts the group, and the others find nothing to do. If it is stopped before its turn, the
+      // next one does it.
       if (strategy !== 'one-for-one') this.onEnd(child, reason);
       else this.startAlone(child, reason);
     }
   }
 
   /**
-   * The turn of a start: 1. a child's spawn is under way; 2. its elder ends, and all are restarted, but for this one, which
-   * nobody knows yet; 3. it starts, and works on with an elder that is younger.
+   * Takes the supervisor's turn for a spawn. Otherwise a group restart during the spawn would miss the new child, which
+   * would then run alongside restarted older siblings.
    *
-   * @returns what gives the turn back
+   * @returns a function that releases the turn
    */
   turn(): Promise<() => void> {
     if (!this.takesTurns) return Promise.resolve(() => {});
     return new Promise((resolve) => this.inTurn(resolve));
   }
 
-  /** The incarnation ends: there is nothing left to decide, and starts that wait find that out. */
+  /** Called when the supervisor's incarnation ends. Runs the queued operations, which then find that it has ended. */
   over(): void {
     for (const act of this.waiting.splice(0)) act(() => {});
   }
@@ -96,7 +102,7 @@ export class Supervisor {
     this.next();
   }
 
-  /** In a loop: of thousands of ends that wait, each may be dealt with at once. */
+  /** Runs queued operations in a loop rather than recursively, because thousands may complete synchronously. */
   private next(): void {
     while (!this.isBusy) {
       const act = this.waiting.shift();
@@ -112,7 +118,7 @@ export class Supervisor {
   }
 
   private decide(child: Child, reason: StopReason, done: () => void): void {
-    // A plan that touched all siblings may have revived it already, and an order may have stopped it for good.
+    // By now, a group restart may have revived the child, or it may have been stopped permanently.
     if (this.isOver) child.discard(reason, () => {});
     else if (child.hasEnded && !this.resting.has(child) && this.cell.more?.children?.has(child))
       return this.plan(child, reason, done);
@@ -160,8 +166,8 @@ export class Supervisor {
   }
 
   /**
-   * Starts those who need not wait, up to the first that has to: for its backoff, or for its node. They wait outside of their
-   * supervisor's turn, for that may take long: as in OTP, which serves others between two tries.
+   * Starts the group's children up to the first that must wait for its backoff or its node. The rest wait without
+   * holding the supervisor's turn, so that it can do other work between attempts, as in OTP.
    */
   private startGroup(
     group: readonly Child[],
@@ -181,7 +187,7 @@ export class Supervisor {
     this.start(ready, child, reason, done);
   }
 
-  /** @returns whether it must; then `wake` is called later, to look again */
+  /** @returns whether the child must wait. If so, `wake` is called when it is time to check again. */
   private mustRest(child: Child, wake: () => void): boolean {
     const { timers } = this.kernel;
     const until = this.resting.get(child) as Milliseconds;
@@ -190,7 +196,10 @@ export class Supervisor {
     return true;
   }
 
-  /** As in OTP, who was started meanwhile is started again with its group: nobody works on with a younger elder. */
+  /**
+   * Continues a delayed group restart. As in OTP, children spawned meanwhile restart too, so that start order is
+   * preserved.
+   */
   private wakeGroup(child: Child, reason: StopReason): void {
     this.inTurn((done) => {
       const children = this.cell.more?.children?.toArray() ?? [];
@@ -201,7 +210,7 @@ export class Supervisor {
     });
   }
 
-  /** `failed` is the one that ended by itself, for this reason. */
+  /** Restarts children in order. `failed` is the child whose end, for `reason`, caused the restart. */
   private start(children: readonly Child[], failed: Child, reason: StopReason, done: () => void): void {
     const revive = (child: Child, next: () => void): void => {
       if (this.isOver || !child.hasEnded) return next();
@@ -215,16 +224,16 @@ export class Supervisor {
   }
 
   /**
-   * A start that fails is one more end of that child, in the same turn. Only the next turn of the event loop deals with it:
-   * one that fails again and again, as often as the intensity allows, does not keep its node from all else.
+   * Treats a failed start as another end of that child, without releasing the supervisor's turn. It waits for the next
+   * turn of the event loop, so that repeated failures do not block the node.
    */
   private startFailed(child: Child, error: unknown, goOn: () => void, done: () => void): void {
     this.kernel.host.turns.later(() => {
-      // The supervisor may have been restarted meanwhile: the child went with its last incarnation.
+      // The supervisor was restarted in the meantime, and its old children were stopped.
       if (this.cell.more?.supervisor !== this) return;
-      // Stopped for good meanwhile: those after it are to start all the same.
+      // The child was stopped permanently in the meantime. Its later siblings must still start.
       if (!this.cell.more.children?.has(child)) return goOn();
-      // Nobody else is told: it may be tried again for long before the intensity is exceeded, if ever.
+      // Report every failure, because retries may continue for a long time without exceeding the restart limit.
       if (!this.isOver) this.kernel.lifecycle.tellFailure(child.ref, error, 'restart');
       this.decide(child, { kind: 'error', error }, done);
     });
@@ -234,7 +243,7 @@ export class Supervisor {
     const { intensity, period } = this.state.policy;
     const error = actorError(
       'TROUPE_RESTART_INTENSITY',
-      `Expected at most ${intensity} restarts in ${period} ms under ${this.cell}, got ${restarts}; the last child to end was ${child.ref} (${reason.kind}). Mend the cause, or allow more by supervision: { intensity, period }.`,
+      `${this.cell} exceeded its restart limit: ${restarts} restarts in ${period} ms, with ${intensity} allowed. The last child to end was ${child.ref} (${reason.kind}). Fix the cause, or raise the limit with supervision: { intensity, period }.`,
       { supervisor: this.cell.toString(), child: child.ref.toString(), restarts, intensity, period },
       reason.error,
     );
@@ -243,15 +252,15 @@ export class Supervisor {
   }
 }
 
-/** Stops all children for good, the last started first. */
+/** Stops all children permanently, in reverse start order. */
 export function discardAll(children: readonly Child[], steps: Steps, done: () => void): void {
   const discard = (child: Child, next: () => void): void => child.discard(SHUTDOWN, next);
   inOrder(children.toReversed(), discard, done, (goOn) => steps.run(goOn));
 }
 
 /**
- * Does something to each, one after the other: to thousands in a loop, where it is done at once. `resume` goes on after what
- * was not.
+ * Applies `act` to each child in sequence. Synchronous completions are handled in a loop, and `resume` continues after
+ * an asynchronous one.
  */
 function inOrder(
   children: readonly Child[],

@@ -1,8 +1,4 @@
-/**
- * A probe stands in for an actor: it speaks the same protocol, records every message, and answers only as the test says.
- *
- * A test reads messages in their order: `expect` takes the next, `fish` the next that matches, `expectNone` wants none.
- */
+/** Test probes: actors that record their messages so that a test can assert on them. */
 
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { ActorType } from '../actor-type.ts';
@@ -24,37 +20,58 @@ type AnyFunction = (...args: any) => any;
 type PayloadIn<P, K extends keyof P> = P[K] extends AnyFunction ? Parameters<P[K]>[0] : unknown;
 type ReplyIn<P, K extends keyof P> = P[K] extends AnyFunction ? Awaited<ReturnType<P[K]>> : unknown;
 
-/** A value that the payload must equal, deeply; or a function that says whether it does. */
+/** Matches a payload: either a value that must be deeply equal to it, or a predicate. */
 export type Match<T> = T | ((payload: T) => boolean);
 
+/** A message that a probe has received. */
 export interface Received<P, K extends keyof P = keyof P> {
+  /** The message kind. */
   readonly kind: K;
+  /** The message payload. */
   readonly payload: PayloadIn<P, K>;
-  /** Who sent it, if it was an actor. */
+  /** The sender, if it is an actor. */
   readonly sender: Ref<unknown> | undefined;
-  /** It is an ask, and waits for `reply` or `fail`. */
+  /** Whether the message is an ask. An ask stays pending until `reply` or `fail` is called. */
   readonly isAsk: boolean;
-  /** Answers an ask. @throws TROUPE_PROBE_UNMET where it is none */
+  /** Resolves the ask with a value. @throws TROUPE_PROBE_UNMET if the message is not an ask. */
   reply(value: ReplyIn<P, K>): void;
-  /** Rejects an ask. @throws TROUPE_PROBE_UNMET where it is none */
+  /** Rejects the ask with an error. @throws TROUPE_PROBE_UNMET if the message is not an ask. */
   fail(error: unknown): void;
 }
 
+/** Options of a probe's `expect`, `fish` and `expectNone`. */
 export interface WaitOptions {
-  /** How far the clock may be moved to get it. Virtual milliseconds, default 0: only what comes before the next timer. */
+  /**
+   * How many milliseconds the virtual clock may advance while waiting for a message.
+   *
+   * @default 0
+   */
   readonly within?: Milliseconds;
 }
 
-/** Messages that a probe keeps unread. */
+/** The most unread messages that a probe keeps. */
 const UNREAD_MAX = 100_000;
 
 const probes = new WeakMap<object, Probe<unknown>>();
 const types = new Map<Interface, ActorType>();
 
+/**
+ * A test double for an actor. It accepts the protocol P, records every message, and replies only when the test tells it
+ * to. Create one with `system.probe(definition)`.
+ *
+ * @example
+ * ```ts
+ * await using system = testSystem();
+ * const probe = await system.probe(Counter);
+ * const count = probe.ref.ask.get();
+ * (await probe.expect('get')).reply(42);
+ * console.log(await count); // 42
+ * ```
+ */
 export class Probe<P> {
   private readonly world: VirtualHost;
   private readonly unread: Received<P>[] = [];
-  /** Give it to the actor under test. */
+  /** The probe's ref. Pass it to the actor under test. */
   readonly ref: OwnedRef<P>;
 
   private constructor(world: VirtualHost, ref: OwnedRef<P>) {
@@ -75,12 +92,16 @@ export class Probe<P> {
     return probe;
   }
 
-  /** Messages that no expectation has taken yet, oldest first. */
+  /** The messages that no expectation has consumed yet, oldest first. */
   get messages(): readonly Received<P>[] {
     return this.unread;
   }
 
-  /** The next message, which must be of this kind and match. @throws (rejects) TROUPE_PROBE_UNMET */
+  /**
+   * Consumes and returns the next message.
+   *
+   * @throws (rejects) TROUPE_PROBE_UNMET if no message arrives, or if the next one has another kind or does not match.
+   */
   async expect<K extends keyof P & string>(
     kind: K,
     match?: Match<PayloadIn<P, K>>,
@@ -93,7 +114,11 @@ export class Probe<P> {
     return next as unknown as Received<P, K>;
   }
 
-  /** The next message of this kind that matches; those before it are dropped. @throws (rejects) TROUPE_PROBE_UNMET */
+  /**
+   * Discards messages until one has this kind and matches, and returns it.
+   *
+   * @throws (rejects) TROUPE_PROBE_UNMET if no such message arrives.
+   */
   async fish<K extends keyof P & string>(
     kind: K,
     match?: Match<PayloadIn<P, K>>,
@@ -111,7 +136,11 @@ export class Probe<P> {
     }
   }
 
-  /** There is no unread message, and none comes within the time. @throws (rejects) TROUPE_PROBE_UNMET */
+  /**
+   * Asserts that there is no unread message and that none arrives within `options.within`.
+   *
+   * @throws (rejects) TROUPE_PROBE_UNMET
+   */
   async expectNone(options?: WaitOptions): Promise<void> {
     await this.wait(options, () => this.unread.length > 0);
     const next = this.unread[0];
@@ -123,10 +152,11 @@ export class Probe<P> {
     if (this.unread.length >= UNREAD_MAX)
       throw this.unmet(`at most ${UNREAD_MAX} unread messages`, `one more, '${kind}'`);
     const question = isStream ? undefined : ctx.question;
-    // Put aside, an ask stays open while the probe takes the next message. Those that are answered stay there, too: so no bound.
+    // Stashing keeps the ask pending while the probe takes further messages. Answered asks stay there too, so the stash
+    // is unbounded.
     if (question !== undefined) stash(ctx.cell, Number.POSITIVE_INFINITY);
     const answered = (): Question => {
-      if (question === undefined) throw this.unmet(`'${kind}' to be an ask`, 'a tell, which has no answer');
+      if (question === undefined) throw this.unmet(`'${kind}' to be an ask`, 'a tell, which takes no reply');
       return question;
     };
     this.unread.push({
@@ -159,11 +189,11 @@ export class Probe<P> {
 
   private whatMayCome(): string {
     const left = this.world.nextAlarm - this.world.clock.now();
-    return Number.isFinite(left) ? ` The next timer is due in ${left} ms: advance, or give { within }.` : '';
+    return Number.isFinite(left) ? ` The next timer is due in ${left} ms: call advance(), or pass { within }.` : '';
   }
 }
 
-/** A definition with the same kinds, whose handlers record. */
+/** Creates a definition with the same message kinds, whose handlers record their messages. */
 function probeType(of: Interface, serial: number): ActorType {
   const on: Record<string, (...args: never[]) => unknown> = {};
   for (const [index, kind] of of.kinds.entries()) {
@@ -187,7 +217,9 @@ function fits(received: Received<never>, kind: string, match: unknown): boolean 
 }
 
 const describe = (kind: string, match: unknown): string =>
-  match === undefined ? `'${kind}'` : `'${kind}' with ${typeof match === 'function' ? 'what matches' : text(match)}`;
+  match === undefined
+    ? `'${kind}'`
+    : `'${kind}' with ${typeof match === 'function' ? 'a matching payload' : text(match)}`;
 
 const shown = (received: Received<never>): string => `'${String(received.kind)}' with ${text(received.payload)}`;
 

@@ -1,9 +1,4 @@
-/**
- * A system for tests: inline, under virtual time, with seeded randomness, logs that can be read, and probes.
- *
- * Nothing passes by itself but messages: timers, sleeps, deadlines and backoffs wait for `advance`.
- * Ending the system moves the clock as far as orderly stops need it.
- */
+/** A single-node system for tests, with virtual time and seeded randomness. */
 
 import { type CausalityOptions, SystemCausality } from '../causal/system-causality.ts';
 import type { Definition } from '../definition.ts';
@@ -17,11 +12,22 @@ import { SYSTEM_DEFAULTS, System, type SystemOptions } from '../system.ts';
 import { Probe } from './probe.ts';
 import { type LogEntry, VirtualHost } from './virtual-host.ts';
 
+/** Options of `testSystem`. */
 export interface TestSystemOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
-  /** What `ctx.random()`, `ctx.choose()` and jitter are drawn from. An integer, default 1. */
+  /**
+   * An integer seed for `ctx.random()`, `ctx.choose()` and backoff jitter.
+   *
+   * @default 1
+   */
   readonly seed?: number;
 }
 
+/**
+ * A system with virtual time, seeded randomness, captured logs and probes. Create one with `testSystem`.
+ *
+ * Messages are delivered as usual, but timers, sleeps, ask timeouts and backoffs wait for `advance`. Disposing the
+ * system advances the clock as far as needed to stop all actors in order.
+ */
 export class TestSystem extends System {
   private readonly world: VirtualHost;
 
@@ -46,27 +52,31 @@ export class TestSystem extends System {
     this.world = world;
   }
 
-  /** Virtual milliseconds, from 1,000,000 on; what `ctx.now()` reads. */
+  /** The virtual time in milliseconds, as returned by `ctx.now()`. It starts at 1,000,000. */
   get now(): Milliseconds {
     return this.world.clock.now();
   }
 
-  /** What was logged, oldest first. */
+  /** The last 10,000 log entries, oldest first. */
   get logs(): readonly LogEntry[] {
     return this.world.logs;
   }
 
-  /** Resolves when nothing more happens before the clock moves. Real I/O of handlers is not waited for. */
+  /**
+   * Resolves when nothing more can happen without advancing the clock. It does not wait for real I/O in handlers.
+   *
+   * @throws (rejects) TROUPE_TEST_RESTLESS if actors keep sending messages forever.
+   */
   settle(): Promise<void> {
     return this.world.settle();
   }
 
-  /** Moves the clock by so many milliseconds: each timer on the way fires at its time. */
+  /** Advances the virtual clock by `by` milliseconds, firing each timer at its due time. */
   advance(by: Milliseconds): Promise<void> {
     return this.world.advance(by);
   }
 
-  /** An actor that stands in for one of the definition: it records what it is told and asked. */
+  /** Starts a probe: an actor that accepts the definition's messages and records them instead of handling them. */
   async probe<A extends readonly [argument?: unknown], S, P>(definition: Definition<A, S, P>): Promise<Probe<P>> {
     return Probe.start(this, this.world, definition as never) as Promise<Probe<P>>;
   }
@@ -81,14 +91,26 @@ export class TestSystem extends System {
     if (!isOver) {
       throw actorError(
         'TROUPE_TEST_RESTLESS',
-        "Expected all actors to stop, got one whose handler does not end and whose shutdown is 'infinity'.",
+        "Cannot stop the test system: an actor's handler never finishes, and its shutdown option is 'infinity'.",
       );
     }
     await ending;
   }
 }
 
-/** Starts a system for a test: `await using system = testSystem();` */
+/**
+ * Creates a single-node system for a test, with virtual time and seeded randomness.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ * @example
+ * ```ts
+ * await using system = testSystem({ seed: 7 });
+ * const counter = await system.spawn(Counter, 0);
+ * counter.tell.add(1);
+ * await system.advance(60_000); // Fires a minute's worth of timers without waiting.
+ * console.log(await counter.ask.get());
+ * ```
+ */
 export function testSystem(options: TestSystemOptions = {}): TestSystem {
   const known = ['seed', 'clock', 'trace', ...Object.keys(SYSTEM_DEFAULTS), ...Object.keys(KERNEL_DEFAULTS)];
   mustHaveOnly('testSystem', options, known);

@@ -1,8 +1,8 @@
 /**
- * A host under virtual time: one node in the calling thread, whose clock moves only when a test moves it.
+ * A deterministic host with one node on the calling thread. Its clock moves only when the test advances it, and its
+ * randomness comes from a seed.
  *
- * Messages are handled in microtasks as on other hosts, so `await ref.ask.get()` works without moving the clock.
- * Randomness comes from a seed. Equal programs with equal seeds run alike.
+ * Messages are handled in microtasks, as on other hosts, so `await ref.ask.get()` works without advancing the clock.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -15,23 +15,32 @@ import { nowhere } from '../one-node.ts';
 import { watchSegments } from '../segments.ts';
 import { uniform } from '../uniform.ts';
 
+/** A log record captured by a test system. */
 export interface LogEntry {
+  /** The log level. */
   readonly level: LogLevel;
+  /** The structured fields, such as `actor` and `err`. */
   readonly fields: Readonly<Record<string, unknown>>;
+  /** The log message. */
   readonly text: string | undefined;
 }
 
-/** Where virtual time begins. Not at 0, which stands for "no deadline". */
+/** The initial virtual time. It is not 0, because 0 means "no deadline". */
 const START: Milliseconds = 1_000_000;
 /** 2024-01-01T00:00:00Z, for wall clocks. */
 const EPOCH: Milliseconds = 1_704_067_200_000;
-/** Messages that a system may take to come to rest. */
+/** The most messages that `settle` handles before it gives up. */
 const MESSAGES_MAX = 2_000_000;
-/** And rounds of the event loop: who awaits room takes one for each mailbox that it fills, however small. */
+/**
+ * The most event loop rounds that `settle` waits. A sender that awaits `ref.room()` needs one each time it fills a
+ * mailbox.
+ */
 const ROUNDS_MAX = 50_000;
-/** Timers that may follow one another without the clock moving: real time would pass meanwhile, and this does not. */
+/**
+ * The most consecutive timers that may fire without the clock advancing. A zero-delay loop would otherwise never end.
+ */
 const STEPS_IN_PLACE_MAX = 50_000;
-/** Log entries kept; older ones are let go. */
+/** The most log entries kept. Older entries are dropped. */
 const LOGS_MAX = 10_000;
 
 class VirtualAlarm implements Alarm {
@@ -99,37 +108,40 @@ export class VirtualHost implements Host {
     return import(url);
   }
 
-  /** When the next timer is due; infinite where there is none. */
+  /** The due time of the next timer, or Infinity if there is none. */
   get nextAlarm(): Milliseconds {
     return this.alarms.reduce((least, alarm) => Math.min(least, alarm.at), Number.POSITIVE_INFINITY);
   }
 
-  /** Resolves when no message can be handled before the clock moves. @throws (rejects) TROUPE_TEST_RESTLESS */
+  /** Resolves when no message can be handled without advancing the clock. @throws (rejects) TROUPE_TEST_RESTLESS */
   async settle(): Promise<void> {
     const first = this.messages;
     for (let rounds = 0; rounds < ROUNDS_MAX && this.messages - first < MESSAGES_MAX; rounds++) {
       const before = this.turnsTaken;
-      // Whatever microtasks there are, and those that they make, are done within one round.
+      // One round runs all pending microtasks, including those that they queue.
       await this.round();
       if (this.turnsTaken === before && this.turnsWaiting === 0) return;
     }
     throw actorError(
       'TROUPE_TEST_RESTLESS',
-      `Expected the system to come to rest, got messages without end (${this.messages - first} so far). Let actors that send to one another for ever wait for a timer in between.`,
+      `The system did not become idle after ${this.messages - first} messages. If actors exchange messages forever, make them wait for a timer in between.`,
     );
   }
 
-  /** Moves the clock to the next timer, if that is due by `until`, and lets the system come to rest. @throws (rejects) TROUPE_TEST_RESTLESS */
+  /**
+   * Advances the clock to the next timer, if it is due by `until`, and then settles. @throws (rejects)
+   * TROUPE_TEST_RESTLESS
+   */
   async step(until: Milliseconds): Promise<boolean> {
     const at = this.nextAlarm;
-    // Who waits without end waits for what is still to come.
+    // Even if `until` is infinite, the clock must not advance to Infinity.
     if (at > until || at === Number.POSITIVE_INFINITY) return false;
     this.stepsInPlace = at > this.time ? 0 : this.stepsInPlace + 1;
     if (this.stepsInPlace > STEPS_IN_PLACE_MAX) {
       this.stepsInPlace = 0;
       throw actorError(
         'TROUPE_TEST_RESTLESS',
-        `Expected the clock to move, got ${STEPS_IN_PLACE_MAX} timers without delay, one after the other. Let what sleeps in a loop, or sets a timer again and again, wait for 1 ms or more.`,
+        `The virtual clock cannot advance: ${STEPS_IN_PLACE_MAX} timers fired in a row without any delay. Use a delay of at least 1 ms in loops that sleep or set timers.`,
       );
     }
     this.time = Math.max(this.time, at);
@@ -142,14 +154,14 @@ export class VirtualHost implements Host {
     return true;
   }
 
-  /** Moves the clock, from timer to timer; without end, to the last of them. */
+  /** Advances the clock from timer to timer. If `by` is Infinity, it stops at the last timer. */
   async advance(by: Milliseconds): Promise<void> {
     if (typeof by !== 'number' || !(by >= 0))
       throw actorError('TROUPE_OPTION_INVALID', `Expected 0 ms or more to advance by, got ${by}.`);
     const until = this.time + by;
     await this.settle();
     while (await this.step(until));
-    // Another may have moved it further meanwhile.
+    // A concurrent call may already have advanced the clock further.
     if (until !== Number.POSITIVE_INFINITY) this.time = Math.max(this.time, until);
   }
 
@@ -176,7 +188,7 @@ class EventLoop {
     this.channel.port1.on('message', () => {
       const waiting = this.waiting;
       this.waiting = [];
-      // Alive only while somebody waits: a system under test leaves nothing behind.
+      // Keep the process alive only while a caller is waiting.
       this.channel.port1.unref();
       for (const resolve of waiting) resolve();
     });
@@ -193,7 +205,7 @@ class EventLoop {
   }
 }
 
-/** A small generator (mulberry32). */
+/** A small seeded generator (mulberry32). */
 function seeded(seed: number): Choose {
   let state = seed >>> 0;
   return uniform(() => {

@@ -1,4 +1,4 @@
-/** What few actors have: kept apart, so that a million of the others fit. */
+/** Rarely used actor fields, allocated lazily to keep `Cell` small. */
 
 import type { ActorTimer } from './actor-timers.ts';
 import type { Cell } from './cell.ts';
@@ -12,7 +12,7 @@ import type { StreamSource } from './stream/source.ts';
 import type { Child } from './supervision/family.ts';
 import type { Supervisor } from './supervision/supervisor.ts';
 
-export class CellMore {
+export class CellExtras {
   children: Chain<Child> | undefined = undefined;
   supervisor: Supervisor | undefined = undefined;
   attempts = 0;
@@ -21,38 +21,41 @@ export class CellMore {
   stash: MessageQueue | undefined = undefined;
   behaviour: string[] | undefined = undefined;
   links: Set<ActorRef> | undefined = undefined;
-  /** Who is told when this actor stops. */
+  /** Callbacks of the monitors on this actor, called when it stops. */
   watchers: Map<string, (reason: StopReason) => void> | undefined = undefined;
   timers: Map<string, ActorTimer> | undefined = undefined;
   /** Senders that wait for room in this mailbox. */
   waiters: Set<Cell> | undefined = undefined;
   blockedOn: Cell | undefined = undefined;
-  /** The node on the way to which it waits for room. */
+  /** The node whose outbound buffer this actor is waiting for. */
   blockedOnNode: number | undefined = undefined;
-  /** Handlers that are not paused, since it was let go on; and how many messages had begun when the last of them was counted. */
+  /**
+   * After a backpressure deadlock is broken: how many more handlers may send without being paused, and the value of
+   * `Stat.Begun` when the last such handler was counted.
+   */
   spared = 0;
   sparedAt = 0;
-  /** Messages from other nodes taken beyond the capacity, and their bytes. */
+  /** The number and total size of messages from other nodes that were accepted beyond the mailbox capacity. */
   overdraft = 0;
   overdraftBytes = 0;
-  /** Of a mailbox that is full, by kind: what new messages may take the place of. */
+  /** While the mailbox is full: for each kind, the index used to find the message to coalesce with. */
   lastByKey: Map<number, LastByKey> | undefined = undefined;
-  /** Called once when there is room. */
+  /** Called once when the mailbox has free capacity. */
   room: Set<() => void> | undefined = undefined;
-  /** Called when the segment that runs now, or the handler that is suspended, has ended. */
+  /** Called when the running or suspended handler finishes. */
   idle: (() => void)[] | undefined = undefined;
   /** Called once when the actor has stopped. */
   ends: Set<() => void> | undefined = undefined;
-  /** While the incarnation is ending: who is told when it has. */
+  /** Set while the incarnation is ending. The callbacks run when it has ended. */
   ending: (() => void)[] | undefined = undefined;
-  /** How much of its time to shut down it has used. */
+  /** How much of the `shutdown` time has been used. */
   endingTook: Milliseconds = 0;
-  /** It is being stopped for good, by order. */
+  /** The actor was told to stop permanently. */
   isDiscarded = false;
-  /** What it failed by, until it is started again: who waits for it is told. */
+  /** The message of the last failure, kept until the restart. It appears in ask timeout errors. */
   failure: string | undefined = undefined;
   /** Streams that this incarnation produces. */
   streams: Set<StreamSource> | undefined = undefined;
-  /** Steps of streams that wait in the mailbox. */
+  /** The number of stream steps in the mailbox. */
   steps = 0;
 }

@@ -1,18 +1,23 @@
-/** An ask's failure shows both sides: where the handler failed, and who asked. */
+/** Adds the caller's side of a failed ask to the error's stack, which otherwise shows only where the handler failed. */
 
 import type { PendingAsk } from './pending-ask.ts';
 
-/** An error that a module makes once, and throws again and again, gets no more lines then: each who asks would add one. */
+/**
+ * Longer stacks are not extended. An error object that is thrown repeatedly would otherwise gain a line for every
+ * caller.
+ */
 const STACK_LENGTH_MAX = 16_384;
 
-/** Adds to the error's stack who asked whom for what. Never throws; what is no error stays as it is. */
-export function withBothSides(error: unknown, ask: PendingAsk): unknown {
+/**
+ * Appends the message kind, target and caller to the error's stack. Other values are returned unchanged. Never throws.
+ */
+export function withCallerInStack(error: unknown, ask: PendingAsk): unknown {
   if (!(error instanceof Error)) return error;
   const asker = ask.asker === undefined ? `${ask.kernel.name}, outside actors` : ask.asker.toString();
   const note = `\n    in answer to '${ask.kindName}', asked of ${ask.target} by ${asker}`;
   try {
     const { stack } = error;
-    // One error may reject several asks on its way up; each adds its line once.
+    // One error may reject a chain of asks. Add each line only once.
     if (typeof stack === 'string' && stack.length < STACK_LENGTH_MAX && !stack.includes(note))
       error.stack = stack + note;
   } catch {
