@@ -2,6 +2,7 @@
  * The strategies by which a router picks a routee. They are deterministic, except that `Random` draws from the host.
  */
 
+import { hashKey, rendezvousScorer } from '@troupe/hash-ring';
 import type { Choose } from '../host.ts';
 
 /** The properties of a routee that strategies use. */
@@ -67,11 +68,11 @@ export class ConsistentHash implements Picker {
   private readonly hashes = new WeakMap<Candidate, number>();
 
   pick<C extends Candidate>(candidates: readonly C[], key = ''): C {
-    const hashed = hash(key);
+    const score = rendezvousScorer(key);
     let best = candidates[0] as C;
     let bestWeight = -1;
     for (const candidate of candidates) {
-      const weight = mix(hashed ^ this.hashOf(candidate));
+      const weight = score(this.hashOf(candidate));
       // Break the rare ties by identity, so that the result does not depend on the order of the list.
       if (weight > bestWeight || (weight === bestWeight && candidate.identity < best.identity))
         [best, bestWeight] = [candidate, weight];
@@ -81,22 +82,7 @@ export class ConsistentHash implements Picker {
 
   private hashOf(candidate: Candidate): number {
     let hashed = this.hashes.get(candidate);
-    if (hashed === undefined) this.hashes.set(candidate, (hashed = mix(hash(candidate.identity))));
+    if (hashed === undefined) this.hashes.set(candidate, (hashed = hashKey(candidate.identity)));
     return hashed;
   }
-}
-
-/** FNV-1a over UTF-16 units, 32 bits. */
-function hash(text: string): number {
-  let hashed = 0x811c9dc5;
-  for (let i = 0; i < text.length; i++) hashed = Math.imul(hashed ^ text.charCodeAt(i), 0x01000193);
-  return hashed >>> 0;
-}
-
-/** The MurmurHash3 finalizer, which mixes every input bit into every output bit. */
-function mix(value: number): number {
-  let mixed = value;
-  mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b);
-  mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);
-  return (mixed ^ (mixed >>> 16)) >>> 0;
 }
