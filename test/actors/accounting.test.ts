@@ -3,13 +3,13 @@ import { Flood, Mortal, Tally } from './fixtures/tally.ts';
 import { onEveryHost } from './hosts.ts';
 
 onEveryHost('accounting', { supervision: { intensity: 1_000_000 } }, (stage) => {
-  it('every message was handled once or is a dead letter with its reason, while actors fail, stop and are held up', async () => {
+  it('every message is handled once or becomes a dead letter with a reason, while actors fail, stop and pause', async () => {
     const tally = await stage.system.spawn(Tally, undefined, { node: 'main' });
     const mortals = await Promise.all(
       Array.from({ length: 24 }, (_, n) =>
         stage.system.spawn(Mortal, tally, {
           node: n % 2 === 0 ? stage.here : stage.there,
-          // Some end for good on their way; the others are always there again.
+          // Some actors stop permanently during the test. The others are always restarted.
           restart: n < 6 ? 'transient' : 'permanent',
         }),
       ),

@@ -1,4 +1,4 @@
-/** What users of other actor systems try, and what nobody should: a node outlives it, and says what happened. */
+/** Unusual and abusive uses of actors. The node must survive them and report what happened. */
 
 import { describe, expect, it } from 'vitest';
 import { Knave, type KnaveRef, Mover, ODDITIES, type Oddity } from './fixtures/knave.ts';
@@ -15,21 +15,21 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
 
   describe('a handler that', () => {
     for (const what of Object.keys(ODDITIES) as Oddity[])
-      it(`throws or answers ${what} fails its actor at most, which goes on`, async () => {
+      it(`throws or returns ${what} affects only its own actor, which keeps working`, async () => {
         const knave = await spawn(stage.there);
         const other = await spawn(stage.there);
         for (const ask of [knave.ask.throwOdd, knave.ask.throwOddLater])
           await expect(Promise.allSettled([ask.call(knave.ask, what)])).resolves.toMatchObject([
             { status: 'rejected' },
           ]);
-        // Whoever asked hears of it at once.
+        // The caller is notified immediately rather than timing out.
         expect(await codeOf(knave.ask.answerOdd(what))).not.toBe('TROUPE_ASK_TIMEOUT');
         expect(await knave.ask.ping()).toBe('pong');
         expect(await other.ask.ping()).toBe('pong');
         expect(stage.events.filter(({ type }) => type === 'node-down')).toEqual([]);
       });
 
-    it('answers a thenable of another make is awaited, whatever that does', async () => {
+    it('returns a foreign thenable is awaited, however the thenable behaves', async () => {
       const knave = await spawn(stage.there);
       expect(await knave.ask.answerThenable('resolves')).toBe('resolved');
       expect(await knave.ask.answerThenable('settles twice')).toBe('resolved');
@@ -37,7 +37,7 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(await knave.ask.ping()).toBe('pong');
     });
 
-    it('awaits the stop of its own supervisor does so until it is told to stop itself', async () => {
+    it('awaits the stop of its own supervisor waits only until it is told to stop itself', async () => {
       const parent = await spawn(stage.here);
       const child = await parent.ask.child({ node: stage.there, shutdown: 600_000 });
       expect(await codeOf(child.ask.stopParent(parent))).toBe('answered');
@@ -55,7 +55,7 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
       return all;
     };
 
-    it('on one node ends as one, however long it is; the cause that each is told is the first', async () => {
+    it('on one node fails as a whole, however long it is, with the first error as the cause', async () => {
       const all = await ring([stage.there], 5_000);
       const stopped = stage.count('stopped');
       all[0]?.tell.throwOdd('a frozen error');
@@ -66,7 +66,7 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
         expect(error).toMatchObject({ code: 'TROUPE_LINKED_EXIT', cause: { message: 'frozen' } });
     });
 
-    it('across nodes as well', async () => {
+    it('across nodes fails as a whole', async () => {
       const all = await ring([stage.here, stage.there], 400);
       const stopped = stage.count('stopped');
       all[0]?.tell.throwOdd('a frozen error');
@@ -74,7 +74,7 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
     });
   });
 
-  it('a family of any depth is stopped to its last grandchild', async () => {
+  it('a supervision tree of any depth is stopped completely', async () => {
     const eldest = await spawn(stage.there);
     const [spawned, stopped] = [stage.count('spawned'), stage.count('stopped')];
     await eldest.ask.grow(10_000);
@@ -83,7 +83,7 @@ onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(stage.count('stopped')).toBe(stopped + 10_001);
   });
 
-  it('a name can be taken by whoever saw its actor stop, on whatever node', async () => {
+  it('a name can be reused by an actor on any node that saw its owner stop', async () => {
     for (let n = 0; n < 20; n++) {
       const first = await spawn(stage.there, { name: 'throne' });
       const mover = await stage.system.spawn(Mover, undefined, { node: stage.here });

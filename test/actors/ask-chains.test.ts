@@ -6,11 +6,11 @@ import { Caller, type CallerRef, Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
 
 onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
-  describe('a time-out', () => {
-    it('says how many messages waited, and that a handler was running; and is counted', async () => {
+  describe('a timeout', () => {
+    it('reports the mailbox depth and the running handler, and is counted', async () => {
       const before = stage.count('asksTimedOut');
       let asked = 0;
-      // Where the other node has no time to say it, the time-out does not wait for that.
+      // Retry, because the timeout does not wait for the description if the other node is busy.
       await stage.until(async () => {
         const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
         worker.tell.nap(60_000);
@@ -21,7 +21,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
         await stage.system.stop(worker);
         expect(error).toMatchObject({ code: 'TROUPE_ASK_TIMEOUT', data: { kind: 'sum' } });
         expect(error).toMatchObject({
-          message: expect.stringMatching(/'sum' from .*: 3 messages wait in its mailbox, and a handler is running/),
+          message: expect.stringMatching(/'sum' to .*: 3 messages are queued in its mailbox, and a handler is running/),
           data: { depth: 3, isRunning: true },
         });
         return true;
@@ -29,7 +29,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(stage.count('asksTimedOut')).toBe(before + asked);
     });
 
-    it('aborts the signal of the handler that was working on the answer; the actor goes on', async () => {
+    it('aborts the signal of the handler, and the actor keeps running', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       worker.tell.add(4);
       await expect(worker.ask.waitForAbort(undefined, { timeout: 1_500 })).rejects.toMatchObject({
@@ -39,7 +39,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(await worker.ask.sum()).toBe(4);
     });
 
-    it('in a sleep of the handler ends the handler, and is no failure of the actor', async () => {
+    it('ends a sleeping handler without failing the actor', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       worker.tell.add(4);
       await expect(worker.ask.nap(60_000, { timeout: 30 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
@@ -47,7 +47,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    it('while the message still waited is the end of it: no handler runs for it', async () => {
+    it('of a queued ask means that no handler runs for it', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const nap = new AbortController();
       const napping = expect(worker.ask.nap(60_000, { signal: nap.signal })).rejects.toThrow();
@@ -60,7 +60,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
   });
 
   describe('an AbortSignal', () => {
-    it('cancels the ask at once, and reaches the handler', async () => {
+    it('cancels the ask immediately, and aborts the handler', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const controller = new AbortController();
       const answer = worker.ask.waitForAbort(undefined, { signal: controller.signal });
@@ -74,7 +74,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(await stage.lines(2)).toEqual(['begun', 'aborted: TROUPE_ASK_CANCELLED']);
     });
 
-    it('reaches also an ask that is still on its way', async () => {
+    it('also cancels an ask that is still in flight', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       for (let n = 0; n < 100; n++) {
         const controller = new AbortController();
@@ -85,7 +85,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       }
     });
 
-    it('ends with it what handlers on the way had asked in turn, each of which is free at once, and fails nobody', async () => {
+    it('also cancels nested asks, freeing each actor immediately and failing none', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.there });
       const first = await stage.system.spawn(Caller, undefined, { node: stage.here });
@@ -105,7 +105,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    it('that was aborted before refuses the ask without sending it', async () => {
+    it('that has already aborted rejects the ask without sending it', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       await expect(worker.ask.note('never', { signal: AbortSignal.abort() })).rejects.toMatchObject({
         code: 'TROUPE_ASK_CANCELLED',
@@ -114,7 +114,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(await stage.lines(1)).toEqual(['only this']);
     });
 
-    it('aborted after the answer changes nothing', async () => {
+    it('that aborts after the reply has no effect', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const controller = new AbortController();
       expect(await worker.ask.echo(1, { signal: controller.signal })).toBe(1);
@@ -124,7 +124,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
   });
 
   describe('a deadline', () => {
-    it('passes on to nested asks, however long their own time-out', async () => {
+    it('is inherited by nested asks, however long their own timeout', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       const left = await caller.ask.askDeadline({ to: worker, timeout: 60_000 }, { timeout: 10_000 });
@@ -135,7 +135,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       );
     });
 
-    it('ends a nested ask together with the one being answered, and fails nobody', async () => {
+    it('ends a nested ask together with its parent, and fails no actor', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       caller.tell.keep(worker);
@@ -147,9 +147,9 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    describe('that its asker is late to notice', () => {
+    describe('that the caller notices late', () => {
       const timeout = 1_000;
-      /** Keeps the program's thread, once the handler has begun, until the time is over. */
+      /** Once the handler has started, blocks the main thread until the deadline has passed. */
       const oversleep = async (): Promise<void> => {
         await stage.lines(1);
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, timeout + 100);
@@ -157,7 +157,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       const overdue = () => stage.system.spawn(Overdue, stage.journal, { node: stage.there });
       const worker = () => stage.system.spawn(Worker, undefined, { node: stage.there });
 
-      it('does not end what the handler has asked for after it, to clean up', async () => {
+      it('does not cancel cleanup asks that the handler makes afterwards', async () => {
         const [of, slow, by] = [await overdue(), await worker(), await worker()];
         const asked = of.ask.cleanUp({ slow, by }, { timeout }).catch(() => {});
         await oversleep();
@@ -165,14 +165,14 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
         expect(await stage.lines(2)).toEqual(['begun', 'slept']);
       });
 
-      it('is a time-out, and not what a handler gives that has broken off for its signal', async () => {
+      it('produces a timeout rather than the partial result of the aborted handler', async () => {
         const [of, other] = [await overdue(), await worker()];
         const asked = of.ask.poll(other, { timeout }).catch(({ code }: { code: string }) => code);
         await oversleep();
         expect(await asked).toBe('TROUPE_ASK_TIMEOUT');
       });
 
-      it('makes no circle of what cleans up, where it is asked of the asker', async () => {
+      it('does not make a cleanup ask to the caller count as a cycle', async () => {
         const impatient = await stage.system.spawn(Impatient, undefined, { node: 'main' });
         impatient.tell.begin({ of: await overdue(), slow: await worker(), timeout });
         await oversleep();
@@ -180,19 +180,19 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       });
     });
 
-    it('is none for what is told', async () => {
+    it('is undefined for an ask without a timeout', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       expect(await worker.ask.deadline(undefined, { timeout: Number.POSITIVE_INFINITY })).toBeUndefined();
     });
   });
 
-  describe('a circle', () => {
-    it('of an actor that asks itself is refused at once', async () => {
+  describe('a cycle', () => {
+    it('of an actor that asks itself is rejected immediately', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       await expect(worker.ask.askItself()).rejects.toMatchObject({ code: 'TROUPE_ASK_CYCLE' });
     });
 
-    it('through other actors is refused at once, with the path', async () => {
+    it('through other actors is rejected immediately, with the path', async () => {
       const [a, b, c] = await Promise.all(
         [stage.here, stage.there, stage.here].map((node) => stage.system.spawn(Caller, undefined, { node })),
       );
@@ -203,14 +203,14 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect((error as { data: { path: string[] } }).data.path).toHaveLength(4);
     });
 
-    it('of an actor that stops, and a child that asks it before it ends, is refused at once', async () => {
+    it('of a stopping actor and a child that asks it while stopping is rejected immediately', async () => {
       const parent = await stage.system.spawn(Abandoning, stage.journal, { node: stage.there });
       await parent.ask.ask();
       await stage.system.stop(parent);
       expect(await stage.lines(1)).toEqual(['TROUPE_ASK_CYCLE']);
     });
 
-    it('is none where the way back is another actor', async () => {
+    it('is not reported for a chain of distinct actors', async () => {
       const [a, b, c] = await Promise.all(
         [stage.here, stage.there, stage.here].map((node) => stage.system.spawn(Caller, undefined, { node })),
       );
@@ -219,10 +219,10 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
   });
 
   describe('a deadlock', () => {
-    it('of asks that cross is found, told and broken', async () => {
+    it('of two actors asking each other is detected, reported and broken', async () => {
       const a = await stage.system.spawn(Caller, undefined, { node: stage.here, restart: 'temporary' });
       const b = await stage.system.spawn(Caller, undefined, { node: stage.there, restart: 'temporary' });
-      // Neither goes on before both are at it.
+      // Neither continues until both handlers have started.
       const door = await stage.system.spawn(Door, stage.journal, { node: stage.here });
       await door.ask.close();
       const crossing = Promise.allSettled([a.ask.cross({ other: b, door }), b.ask.cross({ other: a, door })]);
@@ -237,7 +237,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       await stage.lines(2);
     });
 
-    it('is broken by an ask that is then not handled, wherever it waited', async () => {
+    it('is broken by failing an ask, which is then not handled', async () => {
       const a = await stage.system.spawn(Caller, undefined, { node: stage.here });
       const b = await stage.system.spawn(Caller, undefined, { node: stage.there });
       const door = await stage.system.spawn(Door, stage.journal, { node: stage.here });
@@ -250,10 +250,10 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       await stage.lines(2);
     });
 
-    it('is none where the first of a chain has given up', async () => {
+    it('is not reported if the first caller in the chain has given up', async () => {
       const tardy = (node: string) => stage.system.spawn(Tardy, stage.journal, { node });
       const [first, second, third] = [await tardy(stage.here), await tardy(stage.here), await tardy(stage.there)];
-      // Again where its time was over before the second had begun.
+      // Retry if the first ask timed out before the second handler had started.
       await stage.until(async () => {
         await first.ask.begin({ first, second, third });
         await second.ask.plain();
@@ -262,7 +262,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect(await stage.lines(1)).toContain('plain');
     });
 
-    it('is looked for along each actor once, however many ways lead through those that wait', async () => {
+    it('search visits each actor once, however many paths lead through it', async () => {
       const caller = (node: string) => stage.system.spawn(Caller, undefined, { node });
       const layers = await Promise.all(
         Array.from({ length: 40 }, () => Promise.all([stage.here, stage.there].map(caller))),
@@ -271,7 +271,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       const controller = new AbortController();
       const { signal } = controller;
       const asked = expect(first.ask.fanOut(layers, { signal, timeout: 120_000 })).rejects.toThrow();
-      // Those that wait are looked for when they have waited for a while, and again.
+      // Wait through several deadlock scans.
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.here });
       for (let n = 0; n < 10; n++) await worker.ask.nap(100);
       expect(stage.events.filter(({ type }) => type === 'deadlock')).toEqual([]);

@@ -9,7 +9,7 @@ import { onEveryHost } from './hosts.ts';
 const invalid = expect.objectContaining({ code: 'TROUPE_DEFINITION_INVALID' });
 
 onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
-  it('a definition made in a function is not found on another node, and the error says what to do', async () => {
+  it('a definition created in a function is not found on another node, and the error says what to do', async () => {
     const definition = makeDefinition(`Made${stage.here}`);
     const spawning = stage.system.spawn(definition, undefined, { node: stage.there });
     if (stage.isThreaded)
@@ -21,27 +21,27 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     else expect(await (await spawning).ask.ping()).toBe('pong');
   });
 
-  it('a module that can’t be loaded on another node says why, and what to do', async () => {
+  it('a module that cannot be loaded on another node is reported with the cause and the remedy', async () => {
     (globalThis as { mayLoad?: boolean }).mayLoad = true;
     const { Unloadable } = await import('./fixtures/broken-module.ts');
     const spawning = stage.system.spawn(Unloadable, undefined, { node: stage.there });
     if (stage.isThreaded)
       await expect(spawning).rejects.toMatchObject({
         code: 'TROUPE_MODULE_LOAD',
-        message: expect.stringContaining('this module can not be loaded here. Mend the module'),
+        message: expect.stringContaining('this module can not be loaded here. Fix the module'),
         cause: { message: 'this module can not be loaded here' },
       });
     else expect(await (await spawning).ask.ping()).toBe('pong');
   });
 
-  it('what is no definition is refused', async () => {
+  it('spawn rejects a value that is not a definition', async () => {
     for (const definition of [null, {}, Worker.name, () => {}])
       await expect(stage.system.spawn(definition as never)).rejects.toMatchObject({
         code: 'TROUPE_DEFINITION_INVALID',
       });
   });
 
-  it('an unknown node is refused, with those that exist', async () => {
+  it('an unknown node is rejected, and the error lists the existing nodes', async () => {
     await expect(stage.system.spawn(Worker, undefined, { node: 'nowhere' })).rejects.toMatchObject({
       code: 'TROUPE_NODE_UNKNOWN',
       message: expect.stringContaining('main'),
@@ -49,14 +49,14 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     await expect(stage.system.whenUp(undefined as never)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
   });
 
-  it('an argument that can’t be sent is refused, with the path', async () => {
+  it('an argument that cannot be sent is rejected, with the path', async () => {
     await expect(stage.system.spawn(Worker, { tell: () => {} } as never, { node: stage.there })).rejects.toMatchObject({
       code: 'TROUPE_VALUE_REFUSED',
       message: expect.stringContaining('argument.tell'),
     });
   });
 
-  it('a ref of another system is refused, with the path: its address means another actor here', async () => {
+  it('a ref from another system is rejected, with the path', async () => {
     await using other = await createSystem({ nodes: stage.isThreaded ? 1 : 'inline', logLevel: 'fatal' });
     const stranger = await other.spawn(Worker);
     const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
@@ -67,7 +67,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(await worker.ask.items()).toEqual([]);
   });
 
-  it('what is no ref is refused wherever one is wanted, and stops nobody', async () => {
+  it('a value that is not a ref is rejected wherever a ref is required, and no actor is stopped', async () => {
     const refused = { code: 'TROUPE_OPTION_INVALID', message: expect.stringContaining('to be a ref') };
     const clumsy = await stage.system.spawn(Clumsy, undefined, { node: 'main' });
     for (const wrong of [undefined, null, 5, 'counter', {}, []]) {
@@ -84,7 +84,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(stage.events.filter(({ type }) => type === 'failed' || type === 'stopped')).toEqual([]);
   });
 
-  it('a listener that is no function is refused', () => {
+  it('a listener that is not a function is rejected', () => {
     const { system } = stage;
     for (const listen of [
       () => system.onEvent(5 as never),
@@ -99,7 +99,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(listen).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
   });
 
-  it('wrong options of a spawn are refused', async () => {
+  it('invalid spawn options are rejected', async () => {
     const wrong = [
       null,
       'n1',
@@ -120,7 +120,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     await expect(stage.system.drain(Number.NaN)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
   });
 
-  it('what can’t be sent is told with the same path on every node', async () => {
+  it('a value that cannot be sent is reported with the same path on every node', async () => {
     const worker = await stage.system.spawn(Unsendable, undefined, { node: stage.there });
     const path = (of: Promise<unknown>) => of.catch((error: { data?: { path?: string } }) => error.data?.path);
     expect(await path(worker.ask.deep())).toBe('reply.a[1].b');
@@ -128,7 +128,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(await path(worker.ask.take({ a: [() => {}] }))).toBe('payload.a[0]');
   });
 
-  it('an init that throws, or is async, is refused, with the cause', async () => {
+  it('an init that throws or returns a promise rejects the spawn, with the cause', async () => {
     await expect(stage.system.spawn(Throwing, undefined, { node: 'main' })).rejects.toMatchObject({
       code: 'TROUPE_INIT_FAILED',
       cause: { message: 'no state' },
@@ -139,7 +139,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     });
   });
 
-  it('what is no ref is refused where it is linked or monitored, and other actors of the node never hear of it', async () => {
+  it('linking to or monitoring a value that is not a ref is rejected without affecting other actors', async () => {
     const given = { node: stage.here, restart: 'permanent' } as const;
     const [careless, other] = [
       await stage.system.spawn(Careless, undefined, given),
@@ -152,7 +152,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     expect([await careless.ask.ping(), await other.ask.ping()]).toEqual(['pong', 'pong']);
   });
 
-  it('a time that is no number is refused, and the other timers of the node go on', async () => {
+  it('a delay that is not a number is rejected, and the other timers of the node keep firing', async () => {
     const careless = await stage.system.spawn(Careless, undefined, { node: stage.there, restart: 'permanent' });
     const refused = { code: 'TROUPE_OPTION_INVALID' };
     for (const delay of [Number.NaN, 'x', '5', undefined]) {
@@ -163,7 +163,7 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
     for (const delay of [1, 0, -1]) expect(await careless.ask.call({ method: 'sleep', args: [delay] })).toBeUndefined();
   });
 
-  it('a watcher that throws is no matter of those that it watches', async () => {
+  it('a watcher that throws does not affect the watched actors', async () => {
     const seen: number[] = [];
     using _ = stage.system.watch('careless', (refs) => {
       seen.push(refs.length);
@@ -181,7 +181,7 @@ const Clumsy = defineActor(import.meta, 'Clumsy', {
   init: () => ({}),
   on: {
     none: () => {},
-    /** Does it, and says what came of it. */
+    /** Performs the operation and returns its outcome. */
     async use(_state, { what, wrong }: { what: keyof typeof DEEDS; wrong: unknown }, ctx) {
       try {
         await DEEDS[what](ctx, wrong as never);
@@ -223,14 +223,14 @@ const Throwing = defineActor(import.meta, 'Throwing', {
 const Async = defineActor(import.meta, 'Async', { init: () => Promise.reject(new Error('too late')), on: {} });
 
 describe('a definition', () => {
-  it('of a name that its module has already is refused', () => {
+  it('with a duplicate name in its module is rejected', () => {
     defineActor(import.meta, 'Twice', { init: () => ({}), on: {} });
     expect(() => defineActor(import.meta, 'Twice', { init: () => ({}), on: {} })).toThrow(
       expect.objectContaining({ code: 'TROUPE_DEFINITION_DUPLICATE' }),
     );
   });
 
-  it('that is not of the expected form is refused, with what was expected', () => {
+  it('that is malformed is rejected, and the error states what was expected', () => {
     const init = () => ({});
     const wrong: readonly (readonly [unknown, unknown, unknown])[] = [
       [{}, 'A', { init, on: {} }],
@@ -260,7 +260,7 @@ describe('a system', () => {
   it.each([
     ['inline', throwing()],
     [1, throwing()],
-  ] as const)('on %s whose logger throws goes on, and says so once', async (nodes, logger) => {
+  ] as const)('on %s keeps running if its logger throws, and warns once', async (nodes, logger) => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
     await using system = await createSystem({ nodes, logger: logger as Logger, handleSigterm: false });
     const careless = await system.spawn(Careless);
@@ -271,7 +271,7 @@ describe('a system', () => {
     warned.mockRestore();
   });
 
-  it.each(['inline', 1] as const)('on %s takes an option that is undefined as one that is not given', async (nodes) => {
+  it.each(['inline', 1] as const)('on %s treats an undefined option as omitted', async (nodes) => {
     const none = undefined as never;
     const given = { askTimeout: none, slowMessage: none, drainTimeout: none, supervision: { intensity: none } };
     await using system = await createSystem({ ...given, nodes, handleSigterm: false });
@@ -283,7 +283,7 @@ describe('a system', () => {
     });
   });
 
-  it('with wrong options is refused', async () => {
+  it('with invalid options is rejected', async () => {
     const refused = { code: 'TROUPE_OPTION_INVALID' };
     const timers = () => process.getActiveResourcesInfo().filter((resource) => resource === 'Timeout').length;
     const before = timers();
@@ -317,7 +317,7 @@ describe('a system', () => {
       { nodes: [{ name: 'n1', resourceLimits: { maxHeap: 5 } }] },
     ])
       await expect(createSystem(options as never), JSON.stringify(options)).rejects.toMatchObject(refused);
-    // Nothing of them keeps the process alive.
+    // The rejected systems leave no timers that keep the process alive.
     expect(timers()).toBe(before);
   });
 });

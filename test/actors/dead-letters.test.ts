@@ -10,7 +10,7 @@ onEveryHost('dead letters', {}, (stage) => {
   const letters = () => stage.system.deadLetters;
 
   describe('a dead letter', () => {
-    it('says for whom it was, what, from whom, when and why', async () => {
+    it('has its target, kind, payload, sender, time and reason', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: 'main' });
       const caller = await stage.system.spawn(Caller, undefined, { node: 'main' });
       await stage.system.stop(worker);
@@ -21,7 +21,7 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(Math.abs(Date.now() - (letter?.at ?? 0))).toBeLessThan(60_000);
     });
 
-    it('is told to subscribers, one of which may throw, until they unsubscribe', async () => {
+    it('is passed to subscribers until they unsubscribe, even if one throws', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: 'main' });
       await stage.system.stop(worker);
       const heard: DeadLetter[] = [];
@@ -37,7 +37,7 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(heard.map(({ payload }) => payload)).toEqual([1]);
     });
 
-    it('that a listener makes is told to all after the one that made it, and without end only to a bound', async () => {
+    it('caused by a listener is passed to all listeners after the current one, up to a limit', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: 'main' });
       await stage.system.stop(worker);
       const heard: string[] = [];
@@ -55,7 +55,7 @@ onEveryHost('dead letters', {}, (stage) => {
       last = Number.POSITIVE_INFINITY;
       worker.tell.add(0);
       expect(heard.at(-1)).toBe('second 1000');
-      // All that were made are listed; others are told as before.
+      // All of them are listed, and later letters reach the listeners as usual.
       expect(letters().list().at(-1)?.payload).toBe(1_001);
       worker.tell.add(-1);
       expect(heard.at(-1)).toBe('second -1');
@@ -71,7 +71,7 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(stage.count('deadLetters')).toBe(all + 10);
     });
 
-    it('is kept among the last thousand', async () => {
+    it('is listed while it is among the newest thousand', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: 'main' });
       await stage.system.stop(worker);
       for (let n = 0; n < 1_100; n++) worker.tell.add(n);
@@ -83,7 +83,7 @@ onEveryHost('dead letters', {}, (stage) => {
   });
 
   describe('replaying', () => {
-    it('tells again what was shared, and can not be copied', async () => {
+    it('resends a shared payload that cannot be copied', async () => {
       const gone = await stage.system.spawn(Worker, undefined, { node: 'main' });
       const next = await stage.system.spawn(Worker, undefined, { node: 'main' });
       const item = { n: 5, later: () => 6 };
@@ -94,17 +94,20 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(stage.count('deadOverflow')).toBe(before);
     });
 
-    it.runIf(stage.isThreaded)('to another node lists as malformed what was shared, and can not be sent', async () => {
-      const gone = await stage.system.spawn(Worker, undefined, { node: 'main' });
-      const next = await stage.system.spawn(Worker, undefined, { node: stage.there });
-      const item = { later: () => 6 };
-      await stage.system.stop(gone);
-      gone.tell.put(share(item));
-      letters().replay(({ payload }) => payload === item, next);
-      expect(letters().list().at(-1)).toMatchObject({ payload: item, reason: 'malformed' });
-    });
+    it.runIf(stage.isThreaded)(
+      'a shared payload that cannot be sent to another node lists it as malformed',
+      async () => {
+        const gone = await stage.system.spawn(Worker, undefined, { node: 'main' });
+        const next = await stage.system.spawn(Worker, undefined, { node: stage.there });
+        const item = { later: () => 6 };
+        await stage.system.stop(gone);
+        gone.tell.put(share(item));
+        letters().replay(({ payload }) => payload === item, next);
+        expect(letters().list().at(-1)).toMatchObject({ payload: item, reason: 'malformed' });
+      },
+    );
 
-    it('sends chosen letters again, to another actor, and takes them off the list', async () => {
+    it('sends the selected letters to another actor and removes them from the list', async () => {
       letters().replay();
       const [old, next] = [
         await stage.system.spawn(Worker, undefined, { node: 'main' }),
@@ -122,7 +125,7 @@ onEveryHost('dead letters', {}, (stage) => {
       ).toEqual(['b']);
     });
 
-    it('to an actor that has no handler for them leaves them as they are', async () => {
+    it('to an actor without a matching handler leaves the letters in the list', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: 'main' });
       await stage.system.stop(worker);
       worker.tell.put('x');
@@ -132,7 +135,7 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(letters().replay(mine)).toBe(1);
     });
 
-    it('to an actor that is still dead brings them back', async () => {
+    it('to an actor that is still stopped produces new dead letters', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: 'main' });
       await stage.system.stop(worker);
       worker.tell.put('x');
@@ -142,13 +145,13 @@ onEveryHost('dead letters', {}, (stage) => {
     });
   });
 
-  describe('of whatever node', () => {
-    it('a dead letter is listed, with its node and its sender, when the stop that made it has resolved', async () => {
+  describe('on any node', () => {
+    it('a dead letter is listed, with its node and sender, by the time the stop that caused it resolves', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       worker.tell.waitForAbort();
       await stage.lines(1);
-      // What died unbegun in earlier cases counts too.
+      // Messages that earlier tests left unhandled are counted too.
       const waiting = () => stage.count('enqueued') - stage.count('begun');
       const before = waiting();
       for (let n = 0; n < 3; n++) await caller.ask.tellOne({ to: worker, item: { n } });
@@ -162,7 +165,7 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(letter?.sender).toBe(caller);
     });
 
-    it('is told to subscribers, and replayed', async () => {
+    it('a dead letter is passed to subscribers and can be replayed', async () => {
       const [old, next] = [
         await stage.system.spawn(Worker, undefined, { node: stage.there }),
         await stage.system.spawn(Worker, undefined, { node: stage.here }),
@@ -184,7 +187,7 @@ onEveryHost('dead letters', {}, (stage) => {
       ).toEqual([]);
     });
 
-    it('the newest thousand are kept, and the others counted', async () => {
+    it('the newest thousand are kept, and the others are counted', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.there });
       await stage.system.stop(worker);
@@ -199,7 +202,7 @@ onEveryHost('dead letters', {}, (stage) => {
       expect(letters().unlisted).toBeLessThanOrEqual(stage.isThreaded ? 4_000 : 0);
     });
 
-    it('with a payload that may not leave its thread is counted, and the others are listed', async () => {
+    it('a letter whose payload cannot leave its thread is only counted, and the others are listed', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.there });
       await stage.system.stop(worker);
@@ -210,7 +213,7 @@ onEveryHost('dead letters', {}, (stage) => {
     });
   });
 
-  it('the messages in the mailbox of an actor that stops become dead letters, all of them', async () => {
+  it('all messages in the mailbox of a stopping actor become dead letters', async () => {
     const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
     const before = stage.count('deadStopped');
     worker.tell.waitForAbort();
@@ -224,11 +227,11 @@ onEveryHost('dead letters', {}, (stage) => {
 });
 
 onEveryHost('large dead letters', {}, (stage) => {
-  it('are kept as long as they are not too much together: the newest; the others are counted', async () => {
+  it('are kept up to a total size, newest first, and the rest are counted', async () => {
     const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
     await stage.system.stop(worker);
     const stopped = stage.count('deadStopped');
-    // About 2 MiB each, as characters are counted; 64 MiB are listed.
+    // Each is estimated at about 2 MiB, and the list holds 64 MiB.
     const large = 40;
     for (let n = 0; n < large; n++) worker.tell.put(`${n}${'x'.repeat(2 ** 20)}`);
     await stage.until(() => stage.count('deadStopped') === stopped + large);
@@ -236,7 +239,7 @@ onEveryHost('large dead letters', {}, (stage) => {
     await stage.until(() => `${listed().at(-1)?.payload}`.startsWith(`${large - 1}x`));
     expect(listed().length).toBeLessThanOrEqual(32);
     expect(listed().length).toBeGreaterThan(1);
-    // Those that are gone take no part any more.
+    // Evicted letters are not replayed.
     stage.system.deadLetters.replay(
       ({ target }) => target === worker,
       await stage.system.spawn(Worker, undefined, { node: 'main' }),
@@ -245,7 +248,7 @@ onEveryHost('large dead letters', {}, (stage) => {
   });
 });
 
-it('what is told to a node that is down is checked and copied as ever, and so replayed as it was told', async () => {
+it('a tell to a node that is down is still validated and copied, so it is replayed as it was sent', async () => {
   await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0 }], logger: SILENT });
   const gone = await system.spawn(Worker, undefined, { node: 'n1' });
   const next = await system.spawn(Worker, undefined, { node: 'main' });
@@ -259,7 +262,7 @@ it('what is told to a node that is down is checked and copied as ever, and so re
 });
 
 it.each(['none', 'unbegun'] as const)(
-  'a letter to a node that stays down has its sender, with redeliver: %s',
+  'a dead letter to a permanently down node has its sender, with redeliver: %s',
   async (redeliver) => {
     await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0, redeliver }, 'n2'], logger: SILENT });
     const journal = await system.spawn(Journal, undefined, { node: 'main' });

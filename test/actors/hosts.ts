@@ -1,8 +1,8 @@
 /**
- * The behaviour of actors is one, whatever host they run on: each suite runs on every host of the list below.
+ * Runs a test suite on every host, since actors must behave the same on all of them.
  *
- * A stage is one system for one suite, with two places to put actors, and a journal in which actors write what they do.
- * When the suite is over, the system must be quiet with every message accounted for, and leave nothing behind.
+ * A stage is the system of one suite, with two nodes for placing actors and a journal that actors write to. When the
+ * suite ends, the system must be idle, with every message accounted for and nothing leaked.
  */
 
 import { loggerOf } from '@troupe/actors';
@@ -13,41 +13,41 @@ import { Journal } from './fixtures/journal.ts';
 interface TestHost {
   readonly name: string;
   readonly nodes: NonNullable<CreateOptions['nodes']>;
-  /** Names of two nodes; the same one where there is only one. */
+  /** The names of two nodes. They are equal if the host has only one. */
   readonly places: readonly [string, string];
 }
 
 const HOSTS: readonly TestHost[] = [
   { name: 'inline', nodes: 'inline', places: ['main', 'main'] },
-  // None hangs; one that has much to do on a crowded machine would be taken for one that does.
+  // Disable the watchdog. No node hangs here, and a busy one on a loaded machine could be mistaken for hung.
   { name: 'threads', nodes: ['n1', 'n2'].map((name) => ({ name, hangTimeout: false as const })), places: ['n1', 'n2'] },
 ];
 
 export interface Stage {
   readonly system: System;
-  /** Actors on different nodes, where the host has more than one. */
+  /** Two different nodes, if the host has more than one. */
   readonly here: string;
   readonly there: string;
   readonly isThreaded: boolean;
-  /** Where actors write what they do, in the calling thread. Empty at the start of each test. */
+  /** A journal on the main thread. It is empty at the start of each test. */
   readonly journal: RefOf<typeof Journal>;
-  /** What the system told since the test began. */
+  /** The system events since the test began. */
   readonly events: SystemEvent[];
-  /** What was logged as a warning since the test began. */
+  /** The warnings logged since the test began. */
   readonly warnings: (string | undefined)[];
-  /** What the journal says, once it has so many lines. */
+  /** Waits until the journal has this many lines, and returns them. */
   lines(count: number): Promise<string[]>;
-  /** Waits until it holds. */
+  /** Waits until the condition holds. */
   until(holds: () => unknown): Promise<void>;
   /** A counter, summed over all nodes. */
   count(counter: keyof ReturnType<Counts>): number;
 }
 type Counts = () => NonNullable<ReturnType<ReturnType<System['counters']>['get']>>;
 
-/** A logger that keeps its mouth shut: suites make actors fail by the hundred. */
+/** A logger that discards everything, because the suites make hundreds of actors fail. */
 export const SILENT = loggerOf(() => () => {});
 
-/** Runs the suite on every host. `stage` gives the suite's system once its tests run. */
+/** Runs the suite on every host. The fields of `stage` are set by the time its tests run. */
 export function onEveryHost(title: string, options: CreateOptions, suite: (stage: Stage) => void): void {
   describe.each(HOSTS)(`${title}, $name`, (host) => {
     const stage = {
@@ -87,10 +87,10 @@ export function onEveryHost(title: string, options: CreateOptions, suite: (stage
   });
 }
 
-/** How long to wait for what must come. Nothing is expected to take so long, on a machine that others use too. */
+/** The timeout for expected events. It is generous, because the machine may be loaded. */
 const WAIT = { timeout: 120_000, interval: 5 };
 
-/** Every message that entered a mailbox has left it, on every node. */
+/** Checks that every message that entered a mailbox has left it, on every node. */
 async function expectQuiet(stage: Stage): Promise<void> {
   await vi.waitFor(() => {
     for (const [node, { enqueued, ended, signals, stashed }] of stage.system.counters())

@@ -1,20 +1,20 @@
-/** Actors that wait for one another, some for an answer and some for room. */
+/** Deadlocks between actors that wait for replies and for mailbox capacity. */
 
 import { describe, expect, it } from 'vitest';
 import { Knot, type KnotRef } from './fixtures/knot.ts';
 import { onEveryHost } from './hosts.ts';
 
-/** More than a mailbox, what a node takes beyond it, and a ring between nodes hold together. */
+/** More messages than a mailbox, the node's overflow allowance and a ring buffer hold together. */
 const FLOOD = 30_000;
-/** A ring that is not found would end with these. */
+/** An undetected deadlock would end with this timeout. */
 const PATIENT = { timeout: 60_000 };
 
-onEveryHost('knots', {}, (stage) => {
+onEveryHost('deadlocks', {}, (stage) => {
   const spawn = (node: string): Promise<KnotRef> => stage.system.spawn(Knot, undefined, { node });
   const broken = () => stage.count('blockCyclesBroken');
 
-  describe('of an actor that waits for room at one that waits for its answer', () => {
-    it('are undone: it goes on over the bound, and answers', async () => {
+  describe('of a paused sender whose receiver waits for its reply', () => {
+    it('are broken: the sender exceeds the capacity, and replies', async () => {
       const [sender, asker] = [await spawn(stage.here), await spawn(stage.there)];
       const before = broken();
       const answer = asker.ask.askAfter({ of: sender, milliseconds: 1_000 }, PATIENT);
@@ -24,9 +24,9 @@ onEveryHost('knots', {}, (stage) => {
       await stage.until(async () => (await asker.ask.taken(undefined, PATIENT)) === FLOOD);
     });
 
-    it('are undone also where others come between, and the answer waits behind other floods', async () => {
+    it('are broken even with actors in between, when the ask is queued behind other floods', async () => {
       const [first, second, third] = [await spawn(stage.here), await spawn(stage.there), await spawn(stage.here)];
-      // The third asks the second, which asks the first, which waits for room at the third.
+      // The third asks the second, which asks the first, which is paused by the third's mailbox.
       const answers = [
         third.ask.askAfter({ of: second, milliseconds: 200 }, PATIENT),
         second.ask.askAfter({ of: first, milliseconds: 200 }, PATIENT),
@@ -37,8 +37,8 @@ onEveryHost('knots', {}, (stage) => {
     });
   });
 
-  describe('of actors that all wait for room', () => {
-    it('are undone, whatever they send', async () => {
+  describe('of actors that are all paused by backpressure', () => {
+    it('are broken, whatever they send', async () => {
       const ring = [await spawn(stage.here), await spawn(stage.there), await spawn(stage.here)];
       for (const [at, knot] of ring.entries())
         knot.tell.flood({ to: ring[(at + 1) % ring.length] as KnotRef, count: FLOOD });
@@ -47,7 +47,7 @@ onEveryHost('knots', {}, (stage) => {
   });
 
   describe('of actors whose handlers all await room', () => {
-    it('are undone: one goes on without', async () => {
+    it('are broken: one continues without room', async () => {
       const ring = [await spawn(stage.here), await spawn(stage.there), await spawn(stage.here)];
       for (const [at, knot] of ring.entries())
         knot.tell.floodPolitely({ to: ring[(at + 1) % ring.length] as KnotRef, count: 10 });
@@ -55,8 +55,8 @@ onEveryHost('knots', {}, (stage) => {
     });
   });
 
-  describe('of an ask that does not get past the messages for one that waits for its asker', () => {
-    it('are undone: what is on the way is let through', async () => {
+  describe('of an ask stuck in a lane behind messages for an actor that waits for its caller', () => {
+    it('are broken: the blocked messages are let through', async () => {
       const [full, target] = [await spawn(stage.here), await spawn(stage.here)];
       const [asker, flood] = [await spawn(stage.there), await spawn(stage.there)];
       const answers = [
@@ -69,7 +69,7 @@ onEveryHost('knots', {}, (stage) => {
     });
   });
 
-  it('that are only asks are still told as deadlocks', async () => {
+  it('of asks alone are still reported', async () => {
     const [a, b] = [await spawn(stage.here), await spawn(stage.there)];
     const results = await Promise.allSettled([
       a.ask.askAfter({ of: b, milliseconds: 1_000 }, PATIENT),
@@ -80,7 +80,7 @@ onEveryHost('knots', {}, (stage) => {
     await stage.until(() => stage.events.some((event) => event.type === 'deadlock'));
   });
 
-  it('are none where an ask that was left open comes back to its asker, which waits for something else', async () => {
+  it('are not reported for an unawaited ask that leads back to its caller', async () => {
     for (const [one, other] of [
       [stage.here, stage.there],
       [stage.there, stage.here],
@@ -94,7 +94,7 @@ onEveryHost('knots', {}, (stage) => {
     expect(stage.events.filter(({ type }) => type === 'deadlock' || type === 'failed')).toEqual([]);
   });
 
-  it('that are only asks leave alone what an earlier handler has asked: it is answered once they are undone', async () => {
+  it('of asks alone do not fail the asks of an earlier handler, which are answered afterwards', async () => {
     for (const [one, other] of [
       [stage.here, stage.there],
       [stage.there, stage.here],
@@ -103,12 +103,12 @@ onEveryHost('knots', {}, (stage) => {
       const { journal } = stage;
       await journal.ask.clear();
       const results = [busy.ask.tryAfter({ of: passing, milliseconds: 500, journal }, PATIENT)];
-      // What another node asks could overtake this.
+      // Wait, because an ask from another node could overtake this one.
       await stage.lines(1);
       passing.tell.askInPassing(busy);
       results.push(passing.ask.tryAfter({ of: busy, milliseconds: 1, journal }, PATIENT));
       expect((await Promise.all(results)).toSorted()).toEqual(['TROUPE_ASK_DEADLOCK', 'answered']);
-      // What was left open is answered by now, or has failed.
+      // The unawaited ask has been answered or has failed by now.
       expect([await busy.ask.taken(), await passing.ask.taken()]).toEqual([0, 0]);
     }
     expect(stage.events.filter(({ type }) => type === 'failed')).toEqual([]);

@@ -1,4 +1,4 @@
-/** What an actor has left running, and what it does after its last answer. */
+/** Work that an actor does not await, and work that it does after its last reply. */
 import { describe, expect, it } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
 import { Court, Dozer, Hasty, Pacer, REFUSED, Rebuffed, Refuser, Steward, Suitor, Waiter } from './fixtures/steward.ts';
@@ -6,7 +6,7 @@ import { Streamer } from './fixtures/streamer.ts';
 import { Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
 
-/** Milliseconds within which a handler has begun, though the machine holds up its thread: an ask that is over before is not handled. */
+/** Enough milliseconds for a handler to start on a loaded machine. An ask that times out earlier is not handled. */
 const IN_TIME = 1_500;
 
 onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
@@ -16,10 +16,10 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     const steward = await stage.system.spawn(Steward, { worker, journal }, { node, ...options });
     return { worker, steward };
   };
-  /** Stewards of other tests may still write to that of the stage. */
+  /** Stewards from other tests may still write to the stage's journal. */
   const ownJournal = () => stage.system.spawn(Journal, undefined, { node: 'main' });
 
-  it('that is stopped may ask in its last hook, though the ask that it answered last is long due', async () => {
+  it('can ask in its stopped hook, although the deadline of its last ask has long passed', async () => {
     const { worker, steward } = await start();
     expect(await steward.ask.plain(undefined, { timeout: IN_TIME })).toBe('plain');
     await new Promise((resolve) => setTimeout(resolve, IN_TIME + 50));
@@ -27,19 +27,19 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(await worker.ask.sum()).toBe(100);
   });
 
-  it('may still ask, to clean up, once nobody waits any more for what it is to answer', async () => {
+  it('can still ask, to clean up, after its own ask has timed out', async () => {
     const { worker, steward } = await start();
     await expect(steward.ask.hold(60_000, { timeout: IN_TIME })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
     await stage.until(async () => (await worker.ask.sum()) === 1);
   });
 
-  it('is not taken for who asks, where what an earlier handler has left running does so while another awaits', async () => {
+  it('does not count as the caller when unawaited work asks while another handler is suspended', async () => {
     const { steward } = await start();
     steward.tell.hold(200);
     expect(await stage.lines(1)).toEqual(['plain']);
   });
 
-  it('whose mailbox’s key throws fails as little as who sends', async () => {
+  it('does not fail when its mailbox key function throws, and neither does the sender', async () => {
     const { worker, steward } = await start();
     steward.tell.hold(100);
     for (let n = 0; n < 4; n++) await steward.ask.price({ of: null as never }).catch(() => {});
@@ -48,7 +48,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(stage.events.filter(({ type }) => type === 'failed')).toEqual([]);
   });
 
-  it('sleeps on in what it has left running, where an ask that it answers meanwhile is cancelled', async () => {
+  it('keeps an unawaited sleep running when an unrelated ask is cancelled', async () => {
     const journal = await ownJournal();
     const pacer = await stage.system.spawn(Pacer, journal, { node: stage.there });
     const controller = new AbortController();
@@ -62,7 +62,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     await stage.system.stop(pacer);
   });
 
-  it('whose start is refused fails, and does not serve half started', async () => {
+  it('fails if its started hook is rejected, rather than running half initialized', async () => {
     const refuser = await stage.system.spawn(Refuser, undefined, { node: stage.there });
     const rebuffed = await stage.system.spawn(Rebuffed, refuser, { node: stage.here, restart: 'temporary' });
     await expect(rebuffed.ask.plain()).rejects.toThrow();
@@ -72,9 +72,9 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     );
   });
 
-  describe('that does not await what it begins', () => {
-    it('is started again outside of that: what its new init sets going is heard', async () => {
-      // On the program's own thread Node ends the program.
+  describe('that does not await its work', () => {
+    it('is restarted outside the scope of that work, so the work of its new init is not dropped', async () => {
+      // On the main thread, Node would exit on the unhandled rejection.
       if (!stage.isThreaded) return;
       const court = await stage.system.spawn(Court, undefined, { node: stage.here });
       const journal = await ownJournal();
@@ -86,8 +86,8 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(await journal.ask.lines()).toEqual(['is there', 'is there']);
     });
 
-    it('fails for that, and not its node with all others', async () => {
-      // On the program's own thread Node ends the program.
+    it('fails when that work fails, and its node keeps running', async () => {
+      // On the main thread, Node would exit on the unhandled rejection.
       if (!stage.isThreaded) return;
       const { steward } = await start({ restart: 'permanent' });
       const neighbour = await stage.system.spawn(Worker, undefined, { node: stage.here, name: 'neighbour' });
@@ -109,7 +109,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(await neighbour.ask.sum()).toBe(1);
     });
 
-    it('fails for what it is refused at once, also where its handler is no async function', async () => {
+    it('fails for a call that rejects immediately, even if its handler is not an async function', async () => {
       if (!stage.isThreaded) return;
       const { steward } = await start({ restart: 'permanent' });
       const told = () => stage.events.filter(({ type }) => type === 'failed' || type === 'node-down');
@@ -120,7 +120,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       }
     });
 
-    it('fails for that alone, also where others were refused with the very same error', async () => {
+    it('is the only one to fail, even if other actors were rejected with the same error object', async () => {
       if (!stage.isThreaded) return;
       const spawn = () => stage.system.spawn(Suitor, undefined, { node: stage.here, restart: 'permanent' });
       const [sender, forgetful, other] = [await spawn(), await spawn(), await spawn()];
@@ -133,7 +133,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(failed()).toEqual([`${forgetful}`, `${forgetful}`]);
     });
 
-    it('fails for an ask that times out, and not the actor whose wait has ended with it', async () => {
+    it('fails for an ask that times out, while the target whose handler was aborted does not', async () => {
       if (!stage.isThreaded) return;
       const spawn = () => stage.system.spawn(Waiter, undefined, { node: stage.here });
       const [forgetful, other] = [await spawn(), await spawn()];
@@ -143,7 +143,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(failed()).toEqual([`${forgetful}`]);
     });
 
-    it('fails for what its init has asked, and neither its node nor who has spawned it does', async () => {
+    it('fails for an ask made in its init, while its node and its spawner do not', async () => {
       if (!stage.isThreaded) return;
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const hasty = await stage.system.spawn(Hasty, worker, { node: stage.here, restart: 'temporary' });
@@ -152,23 +152,23 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(stage.events.filter(({ type }) => type === 'node-down')).toEqual([]);
     });
 
-    it('may stop while it reads a stream so, and its node goes on', async () => {
+    it('can stop during an unawaited stream read, and its node keeps running', async () => {
       if (!stage.isThreaded) return;
       const streamer = await stage.system.spawn(Streamer, undefined, { node: stage.there });
       const { steward } = await start();
       steward.tell.forgetStream(streamer);
       expect(await steward.ask.plain()).toBe('plain');
       await stage.system.stop(steward);
-      await stage.until(() => stage.warnings.includes('what an ended incarnation had left running failed'));
+      await stage.until(() => stage.warnings.includes('unawaited work failed after its incarnation ended'));
       expect(stage.events.filter(({ type }) => type === 'node-down')).toEqual([]);
     });
 
-    it('may stop, or fail, while it sleeps so, and its node goes on', async () => {
+    it('can stop or fail during an unawaited sleep, and its node keeps running', async () => {
       if (!stage.isThreaded) return;
       const dozer = await stage.system.spawn(Dozer, undefined, { node: stage.here });
       const down = () => stage.events.filter(({ type }) => type === 'node-down');
       const failed = () =>
-        stage.warnings.filter((text) => text === 'what an ended incarnation had left running failed').length;
+        stage.warnings.filter((text) => text === 'unawaited work failed after its incarnation ended').length;
       for (const [before, end] of [() => dozer.tell.crash(), () => stage.system.stop(dozer)].entries()) {
         dozer.tell.doze();
         expect(await dozer.ask.woken()).toBe(0);
@@ -178,7 +178,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       }
     });
 
-    it('fails for such a sleep that ends with the ask that it answers, and its node goes on', async () => {
+    it('fails when an unawaited sleep is aborted with its ask, and its node keeps running', async () => {
       if (!stage.isThreaded) return;
       const spawn = () => stage.system.spawn(Dozer, undefined, { node: stage.here });
       const [asker, dozer] = [await spawn(), await spawn()];
@@ -188,11 +188,11 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(ends().map((event) => (event.type === 'failed' ? `${event.actor}` : event.type))).toEqual([`${dozer}`]);
     });
 
-    it('may have been started again, or have stopped, when that fails: then nobody does', async () => {
+    it('does not fail if that work fails after it has restarted or stopped', async () => {
       if (!stage.isThreaded) return;
       const { steward } = await start({ restart: 'permanent' });
       const failed = () =>
-        stage.warnings.filter((text) => text === 'what an ended incarnation had left running failed').length;
+        stage.warnings.filter((text) => text === 'unawaited work failed after its incarnation ended').length;
       const restarted = () => stage.events.some(({ type }) => type === 'restarted');
       steward.tell.forgetAsk(500);
       steward.tell.forgetOwn();
@@ -206,7 +206,7 @@ onEveryHost('an actor', { supervision: { intensity: 1_000 } }, (stage) => {
     });
   });
 
-  it('that refuses many with one error does not have its stack grow with each who asks', async () => {
+  it('that rejects many callers with one error object does not grow its stack without limit', async () => {
     const refuser = await stage.system.spawn(Refuser, undefined, { node: stage.here });
     const sender = await stage.system.spawn(Suitor, undefined, { node: stage.here });
     await sender.ask.sendMany({ refuser, count: 1_000 }, { timeout: 60_000 });

@@ -21,7 +21,7 @@ onEveryHost('links and monitors', {}, (stage) => {
   });
 
   describe('a monitor', () => {
-    it('is told once when the other has stopped, with the reason', async () => {
+    it('is notified once, with the reason, when the target stops', async () => {
       const watching = await watcher();
       const [ends, crashes, isStoppedByOrder] = [await relative(), await relative(), await relative()];
       for (const target of [ends, crashes, isStoppedByOrder]) await watching.ask.monitor(target);
@@ -33,7 +33,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect((await stage.lines(3))[2]).toBe('w: down, shutdown');
     });
 
-    it('is told at once where the other has stopped before', async () => {
+    it('is notified immediately if the target has already stopped', async () => {
       const watching = await watcher();
       const gone = await relative();
       await stage.system.stop(gone);
@@ -41,7 +41,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['w: down, normal']);
     });
 
-    it('is told nothing of restarts', async () => {
+    it('is not notified of restarts', async () => {
       const watching = await watcher();
       const target = await relative('r', { restart: 'permanent' });
       await watching.ask.monitor(target);
@@ -51,7 +51,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['w: down, shutdown']);
     });
 
-    it('set twice is told once, and ended by demonitor', async () => {
+    it('that is set twice is notified once, and is removed by demonitor', async () => {
       const watching = await watcher();
       const [twice, never] = [await relative(), await relative()];
       for (let n = 0; n < 2; n++) await watching.ask.monitor(twice);
@@ -78,21 +78,21 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['w: down, shutdown']);
     });
 
-    it('without a handler for it harms nobody', async () => {
+    it('without a down handler has no effect on its actor', async () => {
       const [one, other] = [await relative(), await relative()];
       await one.ask.monitor(other);
       await stage.system.stop(other);
       expect(await one.ask.id()).toBe('r');
     });
 
-    it('is told ahead of the messages that wait', async () => {
+    it('is notified ahead of queued messages', async () => {
       const watching = await watcher();
       const target = await relative();
       await watching.ask.monitor(target);
       const busy = new AbortController();
       const begun = stage.count('begun');
       watching.ask.busy(60_000, { signal: busy.signal }).catch(() => {});
-      // Else it may be told before it is busy.
+      // Otherwise the signal might arrive before the actor is busy.
       await stage.until(() => stage.count('begun') > begun);
       watching.tell.note('the message');
       target.tell.end();
@@ -103,14 +103,14 @@ onEveryHost('links and monitors', {}, (stage) => {
   });
 
   describe('a link', () => {
-    it('ends both, whichever fails', async () => {
+    it('fails both actors when either fails', async () => {
       for (const fails of [0, 1] as const) {
         const pair = [await relative('a', { node: stage.here }), await relative('b')] as const;
         await pair[0].ask.link(pair[1]);
         await pair[1].ask.id();
         pair[fails].tell.crash();
         for (const one of pair) await stage.until(() => isStopped(one));
-        // Each node tells its events itself: in which order they come is chance.
+        // Each node reports its own events, so their order is not defined.
         const other = pair[1 - fails];
         const failure = () => stage.events.find((event) => event.type === 'failed' && event.actor === other);
         await stage.until(failure);
@@ -121,7 +121,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       }
     });
 
-    it('to one that is told to stop ends both in order: a handler that waits is told', async () => {
+    it('stops both actors in order when one is told to stop, and aborts a waiting handler', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, shutdown: 'infinity' });
       const other = await relative();
       await other.ask.link(worker as never);
@@ -133,7 +133,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       await expect(worker.ask.sum()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
     });
 
-    it("to one that is told to stop is an orderly end, too, of one whose shutdown is 'kill', and of whoever is linked to that", async () => {
+    it("passes an orderly stop through an actor whose shutdown is 'kill' to its own links", async () => {
       const watching = await watcher();
       const [told, tied] = [await relative('told'), await relative('tied', { shutdown: 'kill' })];
       await tied.ask.link(told);
@@ -143,7 +143,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect((await stage.lines(2)).toSorted()).toEqual(['w: down, shutdown', 'w: exit, shutdown']);
     });
 
-    it('is not followed by a normal end', async () => {
+    it('does not propagate a normal stop', async () => {
       const [a, b] = [await relative('a', { node: stage.here }), await relative('b')];
       await a.ask.link(b);
       b.tell.end();
@@ -151,7 +151,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await a.ask.id()).toBe('a');
     });
 
-    it('to an actor with a handler for exits is a signal to it, of every sort of end', async () => {
+    it('sends a signal for every kind of exit to an actor with an exit handler', async () => {
       const watching = await watcher();
       for (const [end, heard] of [
         ['crash', 'w: exit, error r crashed'],
@@ -166,7 +166,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await watching.ask.id()).toBe('w');
     });
 
-    it('of incarnations ends when one of them does, also by a restart', async () => {
+    it('ends with either incarnation, including on a restart', async () => {
       const watching = await watcher();
       const target = await relative('r', { restart: 'permanent' });
       await watching.ask.link(target);
@@ -179,7 +179,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await stage.journal.ask.lines()).toHaveLength(1);
     });
 
-    it('is ended by unlink, from either side', async () => {
+    it('is removed by unlink from either side', async () => {
       const watching = await watcher();
       const target = await relative();
       await target.ask.link(watching);
@@ -191,7 +191,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await stage.journal.ask.lines()).toEqual([]);
     });
 
-    it('to an actor that has stopped is a killed one', async () => {
+    it('to an actor that has already stopped reports it as killed', async () => {
       const watching = await watcher();
       const gone = await relative();
       await stage.system.stop(gone);
@@ -199,7 +199,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect((await stage.lines(1))[0]).toBe('w: exit, killed');
     });
 
-    it('to oneself is none', async () => {
+    it('to the actor itself has no effect', async () => {
       const watching = await watcher();
       await watching.ask.link(watching);
       expect(await watching.ask.id()).toBe('w');

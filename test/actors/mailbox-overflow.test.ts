@@ -3,19 +3,22 @@ import { Bounded, Bounded2, Sender, type SenderRef, Starter } from './fixtures/b
 import { onEveryHost } from './hosts.ts';
 
 onEveryHost('full mailboxes', {}, (stage) => {
-  /** Busy until it is let go on, in the calling thread's node, so that what is told is in the mailbox at once. */
+  /**
+   * Spawns an actor that is busy until it is released. It is on the main node, so tells reach its mailbox
+   * synchronously.
+   */
   const busy = async () => {
     const actor = await stage.system.spawn(Bounded, undefined, { node: 'main' });
     const begun = stage.count('begun');
     const work = new AbortController();
     actor.ask.busy(60_000, { signal: work.signal }).catch(() => {});
-    // Its handler runs: its mailbox is empty.
+    // Its handler is running, so its mailbox is empty.
     await stage.until(() => stage.count('begun') > begun);
     return { actor, letGo: () => work.abort() };
   };
 
   describe('of a kind whose rule is', () => {
-    it('block: refuse who is no actor, with the message in the error, until there is room', async () => {
+    it('block: throw to a sender that is not an actor, with the message in the error, until there is room', async () => {
       const { actor, letGo } = await busy();
       for (let n = 0; n < 4; n++) actor.tell.block(n);
       const full = expect.objectContaining({
@@ -30,7 +33,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual([0, 1, 2, 3, 5]);
     });
 
-    it('block: give room to no more than there is room for, of all who await it at once', async () => {
+    it('block: resume only as many concurrent room() callers as there are free slots', async () => {
       const { actor, letGo } = await busy();
       const numbers = Array.from({ length: 40 }, (_, n) => n);
       const told = numbers.map(async (n) => {
@@ -43,7 +46,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual(numbers);
     });
 
-    it('block: pause an actor that tells something in its init, at its start and when it is started again', async () => {
+    it('block: pause an actor that sends from its init, on its first start and on a restart', async () => {
       const { actor, letGo } = await busy();
       for (let n = 0; n < 4; n++) actor.tell.block(n);
       const starter = await stage.system.spawn(Starter, actor, { node: 'main', restart: 'permanent' });
@@ -53,7 +56,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual([0, 1, 2, 3, 5, 5]);
     });
 
-    it('drop-newest: keep those that waited', async () => {
+    it('drop-newest: keep the queued messages', async () => {
       const { actor, letGo } = await busy();
       const before = stage.count('deadOverflow');
       for (let n = 0; n < 7; n++) actor.tell.newest(n);
@@ -74,7 +77,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual([3, 4, 5, 6]);
     });
 
-    it('drop-oldest: tell who asked, and that the mailbox was full', async () => {
+    it('drop-oldest: reject an evicted ask with TROUPE_MAILBOX_FULL', async () => {
       const { actor, letGo } = await busy();
       const asked = Array.from({ length: 5 }, (_, n) => actor.ask.oldest(n));
       await expect(asked[0]).rejects.toMatchObject({ code: 'TROUPE_MAILBOX_FULL', data: { payload: 0, depth: 4 } });
@@ -82,7 +85,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       await Promise.all(asked.slice(1));
     });
 
-    it('drop-oldest: drop no message of a kind that must not be dropped', async () => {
+    it('drop-oldest: never evict a kind whose rule forbids dropping', async () => {
       const { actor, letGo } = await busy();
       for (let n = 0; n < 3; n++) actor.tell.block(n);
       actor.tell.newest(10);
@@ -98,7 +101,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await full.actor.ask.handled()).toEqual([0, 1, 2, 3]);
     });
 
-    it('fail: throw at who sends, also at an actor, which goes on', async () => {
+    it('fail: throw to the sender, including an actor, which keeps running', async () => {
       const { actor, letGo } = await busy();
       for (let n = 0; n < 4; n++) actor.tell.fail(n);
       expect(() => actor.tell.fail(4)).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
@@ -110,7 +113,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual([0, 1, 2, 3]);
     });
 
-    it('coalesce: replace what waits by its key, in its place', async () => {
+    it('coalesce: replace the queued message with the same key, at its position', async () => {
       const { actor, letGo } = await busy();
       const before = stage.count('deadCoalesced');
       for (const [key, n] of [
@@ -129,14 +132,14 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(stage.count('deadCoalesced') - before).toBe(3);
     });
 
-    it('coalesce: keep what a timer told in the place of another message, also where the timer is cancelled', async () => {
+    it('coalesce: keep a timer message that replaced another, even if the timer is cancelled', async () => {
       const actor = await stage.system.spawn(Bounded, undefined, { node: 'main' });
       await actor.ask.latestInTime({ key: 'a', n: 2 });
       await actor.room();
       expect(await actor.ask.handled()).toEqual(['a2', 'b1', 'c1', 'd1']);
     });
 
-    it('coalesce: said again at a spawn, go by the key of the definition', async () => {
+    it('coalesce: use the key of the definition if spawn repeats the rule', async () => {
       const mailbox = { kinds: { latest: { overflow: 'coalesce' } } } as const;
       const actor = await stage.system.spawn(Bounded, undefined, { node: 'main', mailbox });
       await actor.ask.latestInTime({ key: 'a', n: 2 });
@@ -144,7 +147,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await actor.ask.handled()).toEqual(['a2', 'b1', 'c1', 'd1']);
     });
 
-    it('coalesce: with no message of its key, drop the oldest', async () => {
+    it('coalesce: drop the oldest message if none has the same key', async () => {
       const { actor, letGo } = await busy();
       for (const key of ['a', 'b', 'c', 'd', 'e']) actor.tell.latest({ key, n: 1 });
       letGo();
@@ -153,8 +156,8 @@ onEveryHost('full mailboxes', {}, (stage) => {
     });
   });
 
-  describe('of an actor elsewhere', () => {
-    it('apply their rule on arrival: what is not taken is a dead letter there, and an ask is told', async () => {
+  describe('of a remote actor', () => {
+    it('apply their rule on arrival: a dropped tell is a dead letter there, and an ask rejects', async () => {
       const actor = await stage.system.spawn(Bounded, undefined, { node: stage.there });
       actor.tell.busy(200);
       const before = stage.count('deadOverflow');
@@ -175,7 +178,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       if (stage.isThreaded) expect(thrown).toBe(0);
     });
 
-    it('lose nothing where the rule is block, however fast the sender', async () => {
+    it('lose nothing under block, however fast the sender is', async () => {
       const actor = await stage.system.spawn(Bounded, undefined, { node: stage.there });
       const sender = await stage.system.spawn(Sender, stage.journal, { node: stage.here });
       actor.tell.busy(50);
@@ -194,7 +197,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
   });
 
   describe('and blocked senders', () => {
-    it('take no next message until there is room', async () => {
+    it('handle no further message until there is room', async () => {
       const { actor, letGo } = await busy();
       const sender = await stage.system.spawn(Sender, stage.journal, { node: 'main' });
       const blocked = stage.count('blocked');
@@ -204,11 +207,11 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await stage.journal.ask.lines()).toEqual([]);
       letGo();
       expect(await stage.lines(1)).toEqual(['after room']);
-      // It was let go on because the mailbox had emptied to half.
+      // The sender was resumed because the mailbox had drained to half.
       expect((await actor.ask.handled()).length).toBeGreaterThanOrEqual(3);
     });
 
-    it('go on when the actor that they wait for stops', async () => {
+    it('resume when the receiver stops', async () => {
       const { actor } = await busy();
       const sender = await stage.system.spawn(Sender, stage.journal, { node: 'main' });
       const [before, blocked] = [stage.count('deadStopped'), stage.count('blocked')];
@@ -220,7 +223,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(stage.count('deadStopped') - before).toBe(5);
     });
 
-    it('in a ring do not wait for one another for ever', async () => {
+    it('in a cycle do not deadlock', async () => {
       const nodes = ['main', 'main', 'main'];
       const ring = await Promise.all(nodes.map((node) => stage.system.spawn(Sender, stage.journal, { node })));
       const [a, b, c] = ring as SenderRef[];
@@ -232,7 +235,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       expect(await stage.journal.ask.lines()).toHaveLength(80);
     });
 
-    it('in a ring across nodes neither', async () => {
+    it('in a cycle across nodes do not deadlock', async () => {
       const nodes = [stage.here, stage.there, stage.here, stage.there];
       const ring = await Promise.all(nodes.map((node) => stage.system.spawn(Sender, stage.journal, { node })));
       const [first, ...rest] = ring as SenderRef[];
@@ -243,7 +246,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
     });
   });
 
-  it('of a size and a rule given at the spawn stand in for the definition’s', async () => {
+  it('use the capacity and rule given to spawn instead of the definition’s', async () => {
     const actor = await stage.system.spawn(Bounded2, undefined, {
       node: 'main',
       mailbox: { capacity: 2, overflow: 'drop-oldest', kinds: { take: { overflow: 'drop-newest' } } },
@@ -255,7 +258,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
     expect(await actor.ask.handled()).toEqual([0, 1]);
   });
 
-  it('are refused with a wrong capacity, rule or kind, and with a function that would have to cross threads', async () => {
+  it('reject an invalid capacity, rule or kind, and a key function that would have to cross threads', async () => {
     for (const mailbox of [{ capacity: 0 }, { overflow: 'explode' }, { kinds: { nothing: {} } }])
       await expect(
         stage.system.spawn(Bounded2, undefined, { node: 'main', mailbox: mailbox as never }),

@@ -1,4 +1,4 @@
-/** The mistakes of a first hour: what each error says must be enough to mend it. */
+/** Beginners' mistakes. Each error message must be enough to fix the mistake. */
 
 import { inspect } from 'node:util';
 import { createSystem, defineActor, defineTask, defineTopic } from 'troupe';
@@ -9,7 +9,7 @@ import { onEveryHost } from './hosts.ts';
 const init = () => ({});
 const Nothing = defineTask(import.meta, 'Nothing', () => {});
 
-/** What a definition, or a system, is refused with. */
+/** Returns the message of the error that `make` throws. */
 function refusal(make: () => unknown): string {
   try {
     make();
@@ -30,13 +30,13 @@ const start = (options: unknown): Promise<string> =>
   );
 
 describe('a definition', () => {
-  it('without import.meta says what stands in its place', () => {
+  it('without import.meta reports what was passed instead', () => {
     expect(define('Counter', { init, on: {} }, undefined)).toBe(
       'Expected import.meta as the first argument, with the url of the module, got url: undefined, in a definition.',
     );
   });
 
-  it('without a name, or without a body, says which argument is wrong', () => {
+  it('without a name or a spec reports which argument is wrong', () => {
     expect(define(import.meta, { init, on: {} }, undefined)).toMatch(/as the second argument, got an object/);
     expect(define(import.meta, '', { init, on: {} })).toMatch(/a non-empty string, .*got ''/);
     expect(define(import.meta, 'Mute', undefined)).toMatch(/an object with init and on .*got undefined/);
@@ -45,7 +45,7 @@ describe('a definition', () => {
   it.each([
     [
       { init, on: {}, mailbx: {} },
-      "a definition of init, on, behaviours, hooks, signals, mailbox, supervision, resume, got 'mailbx'",
+      "only the properties init, on, behaviours, hooks, signals, mailbox, supervision, resume, got 'mailbx'",
     ],
     [{ init, on: {}, restart: 'permanent' }, "got 'restart'"],
     [
@@ -60,13 +60,13 @@ describe('a definition', () => {
       { init, on: {}, supervision: { strtegy: 'one-for-all' } },
       "supervision to be among strategy, intensity, period, autoShutdown, got 'strtegy'",
     ],
-  ])('with a misspelt option names it, and those that exist: %o', (spec, message) => {
+  ])('with a misspelled option names it and lists the valid ones: %o', (spec, message) => {
     expect(define(import.meta, 'Misspelt', spec)).toContain(message);
   });
 
-  it('that awaits where nobody waits says where it may', () => {
+  it('with an async init says where to do asynchronous work', () => {
     expect(define(import.meta, 'Hasty', { init: async () => ({}), on: {} })).toContain(
-      'init to be synchronous, with what must be awaited in hooks.started, got an async function',
+      'init to be synchronous (do asynchronous work in hooks.started), got an async function',
     );
   });
 });
@@ -97,13 +97,13 @@ describe('createSystem', () => {
     [{ supervision: { period: '50' } }, 'supervision.period to be a positive number'],
     [{ nodes: [5] }, 'each entry of nodes that is not a name to be an object of options, got 5'],
     [{ nodes: [{}] }, 'the name of a node to be up to 64 letters'],
-  ])('with a misspelt or misplaced option names it, and what may be there: %o', async (options, message) => {
+  ])('with a misspelled or misplaced option names it and says what is allowed: %o', async (options, message) => {
     expect(await start(options)).toContain(message);
   });
 });
 
 onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
-  it('in a payload is reported with a stack that reaches the line that sent it', async () => {
+  it('in a payload is reported with a stack that includes the sending line', async () => {
     const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
     const sent = () => worker.tell.put({ to: [() => {}] });
     expect(sent).toThrow(
@@ -117,7 +117,7 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(Error.stackTraceLimit).toBe(stackTraceLimit);
   });
 
-  it('in the definition that is to be spawned says what came instead', async () => {
+  it('in the definition passed to spawn reports what was passed instead', async () => {
     const spawn = (definition: unknown) =>
       stage.system.spawn(definition as never).catch((error: Error) => error.message);
     expect(await spawn({})).toBe('Expected a definition made by defineActor, got an object.');
@@ -125,13 +125,13 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(await spawn(class {})).toMatch(/got a function/);
   });
 
-  it('in what is installed, so that Troupe is there twice, is told from one in a definition', async () => {
+  it('of loading Troupe twice is distinguished from an invalid definition', async () => {
     vi.resetModules();
     const other = await import('troupe');
     const actor = other.defineActor(import.meta, 'Other', { init, on: {} });
     const task = other.defineTask(import.meta, 'other', () => {});
     const { system } = stage;
-    const got = /got one of another copy of Troupe\. .*`npm ls troupe`/;
+    const got = /got one from another copy of Troupe\. .*`npm ls troupe`/;
     await expect(system.spawn(actor)).rejects.toThrow(got);
     await expect(system.compute(task)).rejects.toThrow(got);
   });
@@ -145,11 +145,11 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(() => defineTopic('')).toThrow("Expected a topic's name to be a non-empty string, got ''.");
   });
 
-  it('in the time that an answer takes says how to allow more, and whose time was over', async () => {
+  it('in an ask timeout says how to raise it, and which handler was running', async () => {
     const slow = await stage.system.spawn(Worker, undefined, { node: stage.there });
     const said =
-      /'nap' from .* in time, got none: .*a handler is running, 'nap'\. Allow more by ask\.nap\(payload, \{ timeout/;
-    // A node that others keep busy may not say in time what runs there.
+      /'nap' to .* timed out: .*a handler is running, 'nap'\. Raise the timeout with ask\.nap\(payload, \{ timeout/;
+    // Retry, because a busy node may not describe its actor in time.
     await stage.until(() => slow.ask.nap(60_000, { timeout: 20 }).catch(({ message }) => said.test(message)));
   });
 
@@ -168,7 +168,7 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
     for (const options of [5, null, 'fast'])
       await expect(worker.ask.sum(undefined, options as never)).rejects.toMatchObject({
         code: 'TROUPE_OPTION_INVALID',
-        message: expect.stringContaining('what follows the payload of an ask'),
+        message: expect.stringContaining('the options argument of an ask'),
       });
     expect(await worker.ask.sum(undefined, {})).toBe(0);
     expect(() => worker.stream.silent(undefined, { credits: 1 } as never)).toThrow(
@@ -200,16 +200,14 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
   });
 });
 
-it('a spawn that is not awaited before the system ends says so', async () => {
+it('a spawn that is not awaited before the system stops says so', async () => {
   const system = await createSystem({ nodes: 1, logLevel: 'fatal', handleSigterm: false });
   const spawning = system.spawn(Worker, undefined, { node: 'n1' }).catch((error: Error) => error.message);
   await system[Symbol.asyncDispose]();
-  expect(await spawning).toBe(
-    'Expected the system to run until an actor had started, got its end. spawn returns a promise of a ref: await it.',
-  );
+  expect(await spawning).toBe('The system stopped before the actor had started. Await the promise that spawn returns.');
 });
 
-it('what is printed to look at it is a line, and not all that is behind it', async () => {
+it('inspecting a system, a ref or a context prints one short line', async () => {
   const Shown = defineActor(import.meta, 'Shown', { init, on: { context: (_state, _none, ctx) => inspect(ctx) } });
   await using system = await createSystem({ logLevel: 'fatal', handleSigterm: false });
   const shown = await system.spawn(Shown, undefined, { name: 'shown' });

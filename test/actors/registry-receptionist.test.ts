@@ -8,7 +8,7 @@ onEveryHost('names and offers', {}, (stage) => {
   const spawn = (id: string, options = {}) => stage.system.spawn(Member, id, { node: stage.there, ...options });
 
   describe('a name', () => {
-    it('finds its actor from everywhere', async () => {
+    it('finds its actor from any node', async () => {
       const alice = await spawn('a', { name: 'alice' });
       const other = await spawn('b', { node: stage.here });
       expect(await stage.system.whereis('alice')).toBe(alice);
@@ -16,19 +16,19 @@ onEveryHost('names and offers', {}, (stage) => {
       expect(await other.ask.whereis('nobody')).toBeUndefined();
     });
 
-    it('finds its actor as soon as that has started, also where a third node keeps the names', async () => {
+    it('finds its actor as soon as it has started, even if a third node keeps the names', async () => {
       const parent = await spawn('a', { node: stage.here });
       const found = Array.from({ length: 30 }, (_, n) =>
         parent.ask.findsOwn({ name: `child ${n}`, node: stage.there }),
       );
-      // It hears of both at once.
+      // Keep the main node busy, so that it receives the binding and the lookup together.
       const busy = setInterval(() => {
         for (const until = performance.now() + 5; performance.now() < until; );
       });
       expect(new Set(await Promise.all(found).finally(() => clearInterval(busy)))).toEqual(new Set([true]));
     });
 
-    it('is unique in the system, whichever nodes ask for it, also at once', async () => {
+    it('is unique in the system, even if several nodes claim it concurrently', async () => {
       const results = await Promise.allSettled(
         [stage.here, stage.there, 'main', stage.here].map((node) => spawn('x', { node, name: 'only' })),
       );
@@ -38,7 +38,7 @@ onEveryHost('names and offers', {}, (stage) => {
           expect(result.reason).toMatchObject({ code: 'TROUPE_NAME_TAKEN', data: { name: 'only' } });
     });
 
-    it('is kept over restarts, and free again after the stop', async () => {
+    it('is kept across restarts, and released when the actor stops', async () => {
       const first = await spawn('a', { name: 'phoenix' });
       first.tell.crash();
       expect(await first.ask.id()).toBe('a');
@@ -49,7 +49,7 @@ onEveryHost('names and offers', {}, (stage) => {
       expect(await stage.system.whereis('phoenix')).toBe(second);
     });
 
-    it('is free again where the start failed', async () => {
+    it('is released if the start fails', async () => {
       await expect(stage.system.spawn(Member, (() => {}) as never, { name: 'ghost' })).rejects.toMatchObject({
         code: 'TROUPE_VALUE_REFUSED',
       });
@@ -62,7 +62,7 @@ onEveryHost('names and offers', {}, (stage) => {
     });
   });
 
-  it('an actor without a name is called the same wherever it is spoken of', async () => {
+  it('an unnamed actor has the same display name on every node', async () => {
     const workers = await Promise.all(
       [stage.there, stage.here, 'main'].map((node) => stage.system.spawn(Worker, undefined, { node })),
     );
@@ -74,7 +74,7 @@ onEveryHost('names and offers', {}, (stage) => {
   });
 
   describe('an offer', () => {
-    it('at the spawn, by the definition or by a key, lets the actor be found until it stops', async () => {
+    it('made by spawn, with the definition or a key, makes the actor findable until it stops', async () => {
       expect(await stage.system.find('shard')).toEqual([]);
       const [byKey, byType] = [await spawn('a', { offer: 'shard' }), await spawn('b', { offer: true })];
       await stage.until(async () => (await stage.system.find('shard')).length === 1);
@@ -88,7 +88,7 @@ onEveryHost('names and offers', {}, (stage) => {
       await stage.until(async () => (await stage.system.find(Member)).length === 0);
     });
 
-    it('by the actor itself does as well, and outlives its restarts', async () => {
+    it('made by the actor itself works too, and survives restarts', async () => {
       const member = await spawn('a');
       await member.ask.offer('pool');
       await member.ask.offer('pool');
@@ -100,7 +100,7 @@ onEveryHost('names and offers', {}, (stage) => {
       await stage.until(async () => (await stage.system.find('pool')).length === 0);
     });
 
-    it('is watched: at once, and at every change, until the watch ends', async () => {
+    it('is reported to a watcher immediately and on every change, until the watch ends', async () => {
       const seen: number[] = [];
       const end = stage.system.watch('watched', (refs: readonly Ref<unknown>[]) => seen.push(refs.length));
       expect(seen).toEqual([0]);
@@ -125,7 +125,7 @@ onEveryHost('names and offers', {}, (stage) => {
       expect(seen).toHaveLength(length);
     });
 
-    it('is told to all as it is in the end, where one who is told makes a change itself', async () => {
+    it('is reported to all watchers in its final state, even if a watcher changes it', async () => {
       const first = await spawn('a', { offer: 'changed', node: 'main' });
       using _stopping = stage.system.watch('changed', (refs) => {
         if (refs.length === 2) void stage.system.stop(first);
@@ -139,7 +139,7 @@ onEveryHost('names and offers', {}, (stage) => {
       expect(last).toBe(1);
     });
 
-    it('is watched by actors as messages', async () => {
+    it('is reported to watching actors as messages', async () => {
       const watcher = await spawn('w');
       await watcher.ask.report(stage.journal);
       await watcher.ask.watch('seen');
@@ -148,7 +148,7 @@ onEveryHost('names and offers', {}, (stage) => {
       await stage.system.stop(watcher);
     });
 
-    it('is watched no longer, on any node, when the watch has ended: by a call, its signal, or its actor’s incarnation', async () => {
+    it('is no longer watched on any node after unwatch, an abort or the end of the watching incarnation', async () => {
       const watched = () => stage.system.kernel.receptionist.watchedFromElsewhere;
       await stage.until(() => watched() === 0);
       const watcher = await spawn('w');
@@ -175,7 +175,7 @@ onEveryHost('names and offers', {}, (stage) => {
       expect(await stage.journal.ask.lines()).toHaveLength(lines + 1);
     });
 
-    it('of nothing is refused', async () => {
+    it('with an empty key is rejected', async () => {
       await expect(spawn('a', { offer: '' })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
       expect(() => stage.system.watch('', () => {})).toThrow(
         expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }),

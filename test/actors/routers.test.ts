@@ -13,33 +13,33 @@ const members = (stage: Stage, count: number, options = {}) =>
 
 onEveryHost('routers', {}, (stage) => {
   describe('a router', () => {
-    it('by round robin gives each its turn', async () => {
+    it('with round-robin uses each actor in turn', async () => {
       const router = stage.system.router(await members(stage, 3), 'round-robin');
       const ids: string[] = [];
       for (let n = 0; n < 6; n++) ids.push(await router.ask.id());
       expect(ids).toEqual(['m0', 'm1', 'm2', 'm0', 'm1', 'm2']);
     });
 
-    it('by random gives all some', async () => {
+    it('with random uses all actors', async () => {
       const router = stage.system.router(await members(stage, 3), 'random');
       const ids = await Promise.all(Array.from({ length: 200 }, () => router.ask.id()));
       expect(new Set(ids)).toEqual(new Set(['m0', 'm1', 'm2']));
     });
 
-    it('by smallest mailbox spares who is busy', async () => {
+    it('with smallest-mailbox avoids a busy actor', async () => {
       const [busy, idle] = await members(stage, 2);
       if (busy === undefined || idle === undefined) throw new Error('expected two members');
       busy.tell.slowly(60_000);
       for (let n = 0; n < 50; n++) busy.tell.handle('waiting');
       const router = stage.system.router([busy, idle], 'smallest-mailbox');
       const ask = () => router.ask.id(undefined, { timeout: 100 }).catch(() => 'nobody');
-      // What an actor elsewhere has waiting is known once its node was asked.
+      // The depth of a remote mailbox is known only after its node has been asked.
       await stage.until(async () => (await Promise.all([ask(), ask(), ask()])).every((id) => id === 'm1'));
       for (let n = 0; n < 10; n++) expect(await router.ask.id()).toBe('m1');
       await stage.system.stop(busy);
     });
 
-    it('by consistent hash sends equal keys to the same actor, from whatever node', async () => {
+    it('with consistent-hash sends equal keys to the same actor from any node', async () => {
       const all = await members(stage, 4, { offer: `hashed-${stage.here}` });
       const routing = { by: 'consistent-hash', key: (item: string) => item } as const;
       const router = stage.system.router(all, routing);
@@ -51,7 +51,7 @@ onEveryHost('routers', {}, (stage) => {
       expect(await Promise.all(keys.map((key) => reversed.ask.handle(key)))).toEqual(first);
     });
 
-    it('by broadcast tells all, and gives the first answer', async () => {
+    it('with broadcast tells all actors, and resolves an ask with the first reply', async () => {
       const all = await members(stage, 3);
       const router = stage.system.router(all, 'broadcast');
       router.tell.handle('everybody');
@@ -60,7 +60,7 @@ onEveryHost('routers', {}, (stage) => {
       expect(() => router.stream.items()).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
     });
 
-    it('by broadcast tells all, also where one has no room, and then throws', async () => {
+    it('with broadcast tells the other actors if one mailbox is full, and then throws', async () => {
       const all = await members(stage, 3, { mailbox: { capacity: 1 } });
       const full = all[0] as (typeof all)[0];
       full.tell.slowly(60_000);
@@ -74,18 +74,18 @@ onEveryHost('routers', {}, (stage) => {
       await stage.system.stop(full);
     });
 
-    it('by broadcast asks all, also where one does not know the kind', async () => {
+    it('with broadcast asks all actors, even if one has no such handler', async () => {
       const stranger = await stage.system.spawn(Worker, undefined, { node: stage.here });
       const [member] = await members(stage, 1);
       if (member === undefined) throw new Error('expected a member');
       const router = stage.system.router([member, stranger as never as typeof member], 'broadcast');
       expect(await router.ask.id()).toBe('m0');
-      // Nor is what the others answer left to itself.
+      // The other asks are still awaited.
       await expect(router.ask.slowly(60_000, { timeout: 20 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
       await stage.system.stop(member);
     });
 
-    it('by broadcast refuses the options of an ask that a ref refuses', async () => {
+    it('with broadcast validates ask options as a ref does', async () => {
       const router = stage.system.router(await members(stage, 1), 'broadcast');
       for (const options of [5_000, null, { signal: new AbortController() }])
         await expect(router.ask.id(undefined, options as never)).rejects.toMatchObject({
@@ -93,7 +93,7 @@ onEveryHost('routers', {}, (stage) => {
         });
     });
 
-    it('by broadcast fails as the last one does: who asked for an answer that is given up does not fail', async () => {
+    it('with broadcast rejects with the last error, so a calling actor whose ask is cancelled does not fail', async () => {
       const stranger = await stage.system.spawn(Worker, undefined, { node: stage.here });
       const asker = await stage.system.spawn(Member, 'asker', { node: stage.here });
       const all = [stranger as never, ...(await members(stage, 1))];
@@ -102,12 +102,12 @@ onEveryHost('routers', {}, (stage) => {
       expect(await asker.ask.handled()).toEqual(['kept']);
     });
 
-    it('opens a stream of one of its actors', async () => {
+    it('opens a stream on one of its actors', async () => {
       const router = stage.system.router(await members(stage, 1), 'round-robin');
       expect(await router.stream.items().next()).toEqual({ done: false, value: 'm0' });
     });
 
-    it('follows those that offer a definition or a key, as they come and go', async () => {
+    it('tracks the actors registered for a definition or a key', async () => {
       const router = stage.system.router<{ id(): string }>('followed', 'round-robin');
       await expect(router.ask.id()).rejects.toMatchObject({ code: 'TROUPE_NO_ROUTEE' });
       expect(() => router.tell.id()).toThrow(expect.objectContaining({ code: 'TROUPE_NO_ROUTEE' }));
@@ -123,7 +123,7 @@ onEveryHost('routers', {}, (stage) => {
       expect(router.routees).toHaveLength(1);
     });
 
-    it('over a list leaves out those that have stopped, until none is left', async () => {
+    it('over a list skips stopped actors until none is left', async () => {
       const [first, second] = await members(stage, 2);
       if (first === undefined || second === undefined) throw new Error('expected two members');
       const router = stage.system.router([first, second], 'round-robin');
@@ -138,7 +138,7 @@ onEveryHost('routers', {}, (stage) => {
       await stage.until(() => late.routees.length === 0);
     });
 
-    it('that is closed, or whose system ends, lets nobody wait for others', async () => {
+    it('rejects pending ready() calls when it is closed or its system stops', async () => {
       const system = await createSystem({ nodes: stage.isThreaded ? 1 : 'inline', logger: SILENT });
       const [closed, open] = [system.router('nobody', 'random'), system.router('nobody', 'random')];
       const waiting = expect(closed.ready()).rejects.toMatchObject({ code: 'TROUPE_NO_ROUTEE' });
@@ -151,20 +151,20 @@ onEveryHost('routers', {}, (stage) => {
       await expect(open.ready()).rejects.toMatchObject({ code: 'TROUPE_STOPPED' });
     });
 
-    it('is not ready for a count that is none', async () => {
+    it('rejects an invalid count in ready()', async () => {
       const router = stage.system.router('nobody', 'random');
       for (const count of [{ timeout: 100 }, 0, Number.NaN])
         await expect(router.ready(count as number)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
       router.close();
     });
 
-    it('can be an actor’s own', async () => {
+    it('can be created by an actor', async () => {
       await members(stage, 2, { offer: 'own' });
       const member = await stage.system.spawn(Member, 'asker', { node: stage.there });
       expect(['m0', 'm1']).toContain(await member.ask.routeOne({ key: 'own', item: 'x' }));
     });
 
-    it('says which kinds there are where one is unknown, and refuses an unknown routing', async () => {
+    it('rejects an unknown message kind and an unknown routing', async () => {
       const router = stage.system.router(await members(stage, 1), 'round-robin') as never as {
         tell: { fly(): void };
       };

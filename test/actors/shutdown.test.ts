@@ -6,9 +6,9 @@ import { Any, Leaf, OneForAll, OneForOne } from './fixtures/tree.ts';
 import { Caller, Spinner, Stuck, Worker } from './fixtures/worker.ts';
 import { onEveryHost, SILENT } from './hosts.ts';
 
-onEveryHost('late words', {}, (stage) => {
-  describe('of an incarnation that did not stop in time', () => {
-    it('are dropped and counted: neither its sends nor its reply arrive', async () => {
+onEveryHost('shutdown', {}, (stage) => {
+  describe('the messages of an incarnation that did not stop in time', () => {
+    it('are dropped and counted, including its reply', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there, shutdown: 20 });
       const answer = expect(worker.ask.hangThenSend(200)).rejects.toMatchObject({ code: 'TROUPE_ASK_LOST' });
       await stage.lines(1);
@@ -21,7 +21,7 @@ onEveryHost('late words', {}, (stage) => {
     });
   });
 
-  it('of a signal that did not end in time are no longer counted as one', async () => {
+  it('do not leave its unfinished hook in the signals gauge', async () => {
     const stuck = await stage.system.spawn(Stuck, stage.journal, { node: stage.there, shutdown: 20 });
     await stage.lines(1);
     expect(stage.count('signals')).toBe(1);
@@ -30,10 +30,10 @@ onEveryHost('late words', {}, (stage) => {
   });
 
   describe('a handler that is told to stop while it waits', () => {
-    // Its stop would never resolve if it went on waiting.
+    // With this option, `stop` would never resolve if the handler kept waiting.
     const patient = { shutdown: 'infinity' } as const;
 
-    it('for an answer waits no longer, and neither does who should answer; it may still ask to clean up', async () => {
+    it('for a reply is aborted along with the target handler, and can still ask to clean up', async () => {
       const other = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, ...patient });
       worker.tell.askUntilStopped(other);
@@ -48,7 +48,7 @@ onEveryHost('late words', {}, (stage) => {
       ]);
     });
 
-    it('for an answer, and is asked itself, tells who asked', async () => {
+    it('for a reply rejects its own caller', async () => {
       const other = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here, ...patient });
       const asked = caller.ask.passOn({ to: other });
@@ -57,11 +57,11 @@ onEveryHost('late words', {}, (stage) => {
         expect(asked).rejects.toMatchObject({ code: 'TROUPE_ASK_CANCELLED' }),
         stage.system.stop(caller),
       ]);
-      // The last word of who was asked: it would stand in the next test's journal.
+      // Wait for the target's last line, or it would appear in the next test's journal.
       await stage.lines(2);
     });
 
-    it('for a stream reads it no longer', async () => {
+    it('for a stream stops reading it', async () => {
       const other = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, ...patient });
       worker.tell.readUntilStopped(other);
@@ -70,7 +70,7 @@ onEveryHost('late words', {}, (stage) => {
       expect(await stage.lines(2)).toEqual(['reads', 'TROUPE_STOPPED']);
     });
 
-    it('and asks on, waits no longer than its time to shut down', async () => {
+    it('and keeps asking is limited to its shutdown time', async () => {
       const other = await stage.system.spawn(Worker, stage.journal, { node: stage.there, shutdown: 20 });
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, shutdown: 20 });
       const revoked = stage.count('revoked');
@@ -78,13 +78,13 @@ onEveryHost('late words', {}, (stage) => {
       await stage.lines(1);
       await stage.system.stop(worker);
       expect(await stage.lines(2)).toEqual(['asks', 'TROUPE_ASK_CANCELLED']);
-      // Its handler has ended, though nobody waited for that.
+      // The revoked handler has finished by now.
       await stage.until(() => stage.count('revoked') - revoked >= 1);
       await stage.system.stop(other);
     });
   });
 
-  it('stopping waits for the handler that runs, and aborts its signal', async () => {
+  it('stopping aborts the signal of the running handler and waits for it', async () => {
     const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
     const answer = worker.ask.waitForAbort();
     await stage.lines(1);
@@ -97,10 +97,10 @@ onEveryHost('late words', {}, (stage) => {
 describe.each([
   { name: 'inline', nodes: 'inline', node: 'main' },
   { name: 'threads', nodes: 2, node: 'n2' },
-] as const)('the end of a system, $name', ({ nodes, node }) => {
+] as const)('stopping a system, $name', ({ nodes, node }) => {
   const create = () => createSystem({ nodes, logger: SILENT, handleSigterm: false, drainTimeout: 10_000 });
 
-  it('leaves nobody waiting: what is asked of it, or of its actors, afterwards settles at once, and keeps no timer', async () => {
+  it('makes later calls to it or its actors settle immediately, without leaving timers', async () => {
     const system = await create();
     const worker = await system.spawn(Worker, undefined, { node });
     expect(await worker.ask.sum()).toBe(0);
@@ -112,16 +112,16 @@ describe.each([
     const stopped = { code: 'TROUPE_STOPPED' };
     await expect(worker.room()).rejects.toMatchObject(stopped);
     await expect(system.spawn(Worker)).rejects.toMatchObject(stopped);
-    // Inline it is known that the actor itself is no more.
+    // Inline, the caller can see that the actor itself has stopped.
     const ended = nodes === 'inline' ? { code: 'TROUPE_DEAD_REF' } : stopped;
     await expect(worker.ask.sum(undefined, { timeout: 60_000 })).rejects.toMatchObject(ended);
     if (nodes !== 'inline') await expect(system.whenUp(node)).rejects.toMatchObject(stopped);
-    // Those of the test's runner may have fired.
+    // The test runner's own timers may have fired.
     expect(timers()).toBeLessThanOrEqual(before);
     expect(system.nodes).toEqual(['main']);
   });
 
-  it('stops all actors in order, and refuses new ones', async () => {
+  it('stops all actors in order, and rejects new ones', async () => {
     const system = await create();
     const journal = await system.spawn(Journal, undefined, { node: 'main' });
     const said: string[] = [];
@@ -139,14 +139,14 @@ describe.each([
     expect(await system.whenEnded).toEqual({ kind: 'shutdown' });
   });
 
-  it('may be asked for twice, and by a block', async () => {
+  it('can be requested more than once', async () => {
     const system: System = await create();
     await Promise.all([system[Symbol.asyncDispose](), system[Symbol.asyncDispose]()]);
     await system.drain();
     expect((await system.whenEnded).kind).toBe('shutdown');
   });
 
-  it('by drain lets the mailboxes empty first, and takes no new actors meanwhile', async () => {
+  it('by drain empties the mailboxes first, and rejects new actors meanwhile', async () => {
     const system = await create();
     const journal = await system.spawn(Journal, undefined, { node: 'main' });
     const worker = await system.spawn(Worker, journal, { node });
@@ -161,7 +161,7 @@ describe.each([
     expect(counters.reduce((sum, counts) => sum + counts.deadLetters, 0)).toBe(0);
   });
 
-  it('by drain is bounded in time', async () => {
+  it('by drain is limited by the timeout', async () => {
     const system = await create();
     const worker = await system.spawn(Worker, undefined, { node, shutdown: 20 });
     worker.tell.hang();
@@ -170,7 +170,7 @@ describe.each([
     expect((await system.whenEnded).kind).toBe('shutdown');
   });
 
-  it('by a drain whose time is over leaves what waited as dead letters, and blames only who was late', async () => {
+  it('by a drain that times out turns queued messages into dead letters, and warns only about the late actor', async () => {
     const blamed: unknown[] = [];
     const warn = ({ actor }: { actor?: unknown }) => void (actor !== undefined && blamed.push(actor));
     const system = await createSystem({
@@ -189,7 +189,7 @@ describe.each([
     expect(blamed).toEqual([`${node}/late`]);
   });
 
-  it('ends a stream whose producer did not end in time', async () => {
+  it('ends a stream whose producer did not stop in time', async () => {
     const system = await create();
     const stream = (await system.spawn(Streamer, undefined, { node })).stream.hanging();
     await stream.next();
@@ -198,7 +198,7 @@ describe.each([
     await closed;
   });
 
-  it('by drain may take as long as it does', async () => {
+  it('by drain accepts an infinite timeout', async () => {
     const warn = vi.spyOn(process, 'emitWarning');
     const system = await create();
     const worker = await system.spawn(Worker, undefined, { node });
@@ -208,7 +208,7 @@ describe.each([
     warn.mockRestore();
   });
 
-  it('of an owned ref’s block ends its actor', async () => {
+  it('is not needed to stop an actor declared with await using', async () => {
     await using system = await create();
     let left: { ask: { sum(): Promise<number> } };
     {
@@ -226,7 +226,7 @@ const Untidy = defineActor(import.meta, 'Untidy', {
   on: {},
 });
 
-it('a system that is drained twice takes the lesser time', async () => {
+it('a system that is drained twice uses the shorter timeout', async () => {
   const system = await createSystem({ logger: SILENT, handleSigterm: false });
   for (let n = 0; n < 2; n++) await system.spawn(Untidy, undefined, { shutdown: 5_000 });
   const start = performance.now();
@@ -234,15 +234,18 @@ it('a system that is drained twice takes the lesser time', async () => {
   expect(performance.now() - start).toBeLessThan(4_000);
 });
 
-it.each(['actor', 'system'] as const)('draining bounds the stop of an %s that had begun, too', async (stopped) => {
-  const system = await createSystem({ logger: SILENT, handleSigterm: false });
-  const untidy = await system.spawn(Untidy, undefined, { shutdown: 'infinity' });
-  void (stopped === 'actor' ? system.stop(untidy) : system[Symbol.asyncDispose]());
-  await system.drain(50);
-  expect((await system.whenEnded).kind).toBe('shutdown');
-});
+it.each(['actor', 'system'] as const)(
+  'a drain also limits the time for a stop that had already begun (%s)',
+  async (stopped) => {
+    const system = await createSystem({ logger: SILENT, handleSigterm: false });
+    const untidy = await system.spawn(Untidy, undefined, { shutdown: 'infinity' });
+    void (stopped === 'actor' ? system.stop(untidy) : system[Symbol.asyncDispose]());
+    await system.drain(50);
+    expect((await system.whenEnded).kind).toBe('shutdown');
+  },
+);
 
-it('a drain ends an actor of the calling thread whose supervisor on another node has not come to it in time', async () => {
+it('a drain stops an actor on the main node that its remote supervisor has not stopped in time', async () => {
   const system = await createSystem({ nodes: 1, logger: SILENT, handleSigterm: false });
   const journal = await system.spawn(Journal, undefined, { node: 'main' });
   const top = await system.spawn(OneForOne, journal, { node: 'n1' });
@@ -254,7 +257,7 @@ it('a drain ends an actor of the calling thread whose supervisor on another node
   await expect(guest.ask.serve()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
 });
 
-it('a drain waits once for a node that hangs, and blames no actor of another', async () => {
+it('a drain waits only once for a hung node, and does not blame actors on other nodes', async () => {
   const blamed: unknown[] = [];
   const warn = ({ actor, of }: { actor?: unknown; of?: unknown }, text?: string) => {
     if (text?.endsWith('in time') === true) blamed.push(actor ?? of);
@@ -269,7 +272,7 @@ it('a drain waits once for a node that hangs, and blames no actor of another', a
   expect(system.counters().get('n2')?.stopped).toBe(1);
 });
 
-it.each([OneForAll, Any])('a system ends in order while $name waits for the node of a child', async (definition) => {
+it.each([OneForAll, Any])('a system stops in order while $name waits for the node of a child', async (definition) => {
   const system = await createSystem({ nodes: 1, logger: SILENT, handleSigterm: false });
   const journal = await system.spawn(Journal, undefined, { node: 'main' });
   const top = await system.spawn(definition, journal, { node: 'main' });
@@ -283,8 +286,8 @@ it.each([OneForAll, Any])('a system ends in order while $name waits for the node
   expect(unhandled).not.toHaveBeenCalled();
 });
 
-it('any number of systems listen to SIGTERM as one', async () => {
-  // Who listens as well is not ended by it.
+it('any number of systems share one SIGTERM listener', async () => {
+  // A listener of the application keeps SIGTERM from ending the process.
   const stay = () => {};
   process.on('SIGTERM', stay);
   onTestFinished(() => void process.off('SIGTERM', stay));

@@ -1,6 +1,7 @@
 /**
- * A system in the simulator is the system that runs on threads, also where nodes hang and end: each scenario is a plain function
- * of a system, and tells the same on both. Threads have rings, and the simulator lanes: what is said here binds the two.
+ * Checks that a simulated system behaves like one on threads, even when nodes hang and exit. Each scenario is a
+ * function of a system and must return the same result on both, which keeps the simulated lanes faithful to the real
+ * ring buffers.
  */
 
 import { type Counters, createSystem, defineTopic, move, type NodeOptions, type System } from 'troupe';
@@ -15,7 +16,7 @@ import { SILENT } from './hosts.ts';
 interface Stand {
   readonly system: System;
   sleep(milliseconds: number): Promise<void>;
-  /** The node's thread does nothing for so long. */
+  /** Blocks the node's thread for this long. */
   hang(node: string, milliseconds: number): Promise<void>;
 }
 type Scenario = (stand: Stand) => Promise<unknown>;
@@ -65,7 +66,7 @@ function same(title: string, redeliver: Redeliver, scenario: Scenario, expected:
   });
 }
 
-describe('a node that ends', () => {
+describe('a node that exits', () => {
   const comeAgain: Scenario = async ({ system, sleep }) => {
     const relay = await system.spawn(Relay, undefined, { node: 'n1' });
     relay.tell.nap(60_000);
@@ -77,8 +78,11 @@ describe('a node that ends', () => {
     await system.whenUp('n1');
     return [await relay.ask.kept(), sum(system, 'deadLostWithNode')];
   };
-  same('loses what it held', 'none', comeAgain, [[], 4]);
-  same('gets again what had not begun, but for what moved a buffer', 'unbegun', comeAgain, [['text', 'last'], 2]);
+  same('loses its queued messages', 'none', comeAgain, [[], 4]);
+  same('has unstarted messages redelivered, except those that moved a buffer', 'unbegun', comeAgain, [
+    ['text', 'last'],
+    2,
+  ]);
 
   const oftenKilled: Scenario = async ({ system }) => {
     const ends: unknown[] = [];
@@ -91,7 +95,7 @@ describe('a node that ends', () => {
     return [ends, await Promise.all(refused)];
   };
   const refused = ['TROUPE_NODE_DOWN', 'TROUPE_NODE_UNKNOWN'];
-  same('is back at once, five times', 'none', oftenKilled, [[0, 0, 0, 0, 0, 'stays down'], refused]);
+  same('restarts immediately, five times', 'none', oftenKilled, [[0, 0, 0, 0, 0, 'stays down'], refused]);
 
   const goneBefore: Scenario = async ({ system }) => {
     const scout = await system.spawn(Scout, undefined, { node: 'n2' });
@@ -102,7 +106,7 @@ describe('a node that ends', () => {
     return await scout.ask.tryOn('n1');
   };
   const gone = { node: 'n1', isGone: true, reason: 'it was killed by order of the program' };
-  same('for good is known as that to a node that is restarted later', 'none', goneBefore, gone, 2);
+  same('permanently is known as such to a node that restarts later', 'none', goneBefore, gone, 2);
 
   const lastWords: Scenario = async ({ system, sleep }) => {
     const keeper = await system.spawn(Relay, undefined, { node: 'main' });
@@ -111,11 +115,11 @@ describe('a node that ends', () => {
     while (sum(system, 'deadLostWithNode') < 2) await sleep(10);
     return [await keeper.ask.kept(), sum(system, 'deadLostWithNode')];
   };
-  same('takes along what the handler that ended it had said', 'unbegun', lastWords, [[], 2]);
+  same('loses the messages sent by the handler that crashed it', 'unbegun', lastWords, [[], 2]);
 });
 
 describe('a node that hangs', () => {
-  /** How often it held up who told it so many texts. */
+  /** Sends many strings to a hung node, and reports whether the sender was blocked and how many arrived. */
   const telling =
     (times: number, length: number): Scenario =>
     async ({ system, sleep, hang }) => {
@@ -123,13 +127,13 @@ describe('a node that hangs', () => {
       const relay = await system.spawn(Relay, undefined, { node: 'main' });
       await hang('n1', 1_500);
       relay.tell.passMany({ to: keeper, item: 'x'.repeat(length), times });
-      // The program is refused while the way is full.
+      // The application's asks are rejected while the lane is full.
       const kept = () => keeper.ask.kept(undefined, { timeout: 60_000 }).catch(() => []);
       while ((await kept()).length < times) await sleep(10);
       return [sum(system, 'blocked') > 0, times];
     };
-  same('holds up who tells it more than the way there takes', 'none', telling(20, 30_000), [true, 20]);
-  same('but not by what goes out of band', 'none', telling(20, 40_000), [false, 20]);
+  same('blocks a sender that exceeds the capacity of the lane', 'none', telling(20, 30_000), [true, 20]);
+  same('does not block a sender of large messages, which go out of band', 'none', telling(20, 40_000), [false, 20]);
 
   const flood: Scenario = async ({ system, hang }) => {
     const news = defineTopic<number>('news');
@@ -137,10 +141,10 @@ describe('a node that hangs', () => {
     for (let number = 0; number < 50_000; number++) system.publish(news, number);
     return sum(system, 'repliesDropped') > 0;
   };
-  same('misses news, of which only so much waits', 'none', flood, true);
+  same('misses published payloads beyond the backlog limit', 'none', flood, true);
 });
 
-it('a supervisor on another node is waited for as long as its children may take to stop', async () => {
+it('a remote supervisor is waited for as long as its children may take to stop', async () => {
   cleaned.length = 0;
   await simulated(async ({ system }) => {
     const house = await system.spawn(House, undefined, { node: 'n1', shutdown: 100 });
@@ -155,7 +159,7 @@ it.each([
   ['within its time', 5_000, 1],
   ['too late for it', 10, 0],
 ])(
-  'the name of a child that starts elsewhere while its supervisor ends, %s, is free for the next',
+  'a remote child that starts while its supervisor stops, %s, releases its name for the next',
   async (_when, shutdown, ended) => {
     cleaned.length = 0;
     const told = await simulated(async ({ system, sleep, hang }) => {
@@ -172,7 +176,7 @@ it.each([
   },
 );
 
-it('draining bounds a stop on another node that had begun, too', async () => {
+it('a drain also limits a stop that had already begun on another node', async () => {
   const first = await simulated(async ({ system, sleep }) => {
     const house = await system.spawn(House, undefined, { node: 'n1' });
     await house.ask.take();
@@ -183,7 +187,7 @@ it('draining bounds a stop on another node that had begun, too', async () => {
   expect(first).toBe('drained');
 });
 
-it('a restarted supervisor does not meet, under its name, a child whose start the last incarnation had ordered', async () => {
+it('a restarted supervisor can reuse the name of a child that its previous incarnation was spawning', async () => {
   const scenario: Scenario = async ({ system }) => {
     const supervisor = await system.spawn(Impatient, undefined, { node: 'main' });
     supervisor.tell.admitAndFail();
@@ -194,7 +198,7 @@ it('a restarted supervisor does not meet, under its name, a child whose start th
   expect([...told]).toEqual(['n1/tenant']);
 });
 
-it('the name of a child elsewhere that is being stopped is free once the node of a supervisor above has ended', async () => {
+it('the name of a stopping remote child is released when the node of an ancestor exits', async () => {
   const scenario: Scenario = async ({ system, sleep }) => {
     const estate = await system.spawn(Estate, undefined, { node: 'n2' });
     const first = await estate.ask.found();
@@ -208,7 +212,7 @@ it('the name of a child elsewhere that is being stopped is free once the node of
   expect(await simulated(scenario, 'none', 2)).toBe('started');
 });
 
-it('a child is found by its name all along, though its node ends again just after its restart', async () => {
+it('a child stays findable by name even if its node exits again just after a restart', async () => {
   const scenario =
     (wait: number): Scenario =>
     async ({ system, sleep }) => {
@@ -229,10 +233,10 @@ it('a child is found by its name all along, though its node ends again just afte
   expect([...told]).toEqual(['n1/tenant']);
 });
 
-it('no node comes up after its system has ended', async () => {
+it('no node comes up after its system has stopped', async () => {
   const ups = await simulated(async ({ system, sleep }) => {
     await system.kill('n1');
-    // A life that ends while it starts is followed by the next after a backoff.
+    // A node that exits while starting is restarted after a backoff.
     await sleep(1);
     await system.kill('n1');
     let count = 0;
@@ -244,7 +248,7 @@ it('no node comes up after its system has ended', async () => {
   expect(ups).toBe(0);
 });
 
-it('a node that is silent is waited for once, and not anew for each child on it', async () => {
+it('an unresponsive node is waited for once, not once per child', async () => {
   let took = 0;
   const simulation = defineActorSimulation({
     name: 'silent',
@@ -262,6 +266,6 @@ it('a node that is silent is waited for once, and not anew for each child on it'
     },
   });
   expect((await runActors(simulation, tameChooser)).violation).toBeUndefined();
-  // Simulated seconds: five until it is asked whether it answers, and five for that.
+  // Simulated seconds: five until the liveness check, and five for its reply.
   expect(took).toBe(10);
 });

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { Worker } from './fixtures/worker.ts';
 import { onEveryHost } from './hosts.ts';
 
-onEveryHost('what takes long', { slowMessage: 40, slowHandler: 80 }, (stage) => {
+onEveryHost('slow work', { slowMessage: 40, slowHandler: 80 }, (stage) => {
   const slow = () => stage.events.filter((event) => event.type === 'slow');
 
-  describe('is told, with the handler and what was measured,', () => {
-    it('where a message keeps its node busy', async () => {
+  describe('is reported with the handler and the measurement', () => {
+    it('if a message blocks its node', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       await worker.ask.burn(60);
-      // The machine may have held up others, too.
+      // Other handlers may also have been slow on a loaded machine.
       const told = () => slow().find((event) => event.handler === 'burn');
       await stage.until(told);
       expect(told()).toMatchObject({ handler: 'burn', measured: 'busy', node: stage.there });
@@ -17,12 +17,12 @@ onEveryHost('what takes long', { slowMessage: 40, slowHandler: 80 }, (stage) => 
       expect(told()?.milliseconds).toBeGreaterThan(40);
     });
 
-    it('where it does, and not for what the program did before it let them have their turn', async () => {
+    it('without counting the time that the application spent before the turn began', async () => {
       const here = await stage.system.spawn(Worker, undefined, { node: 'main' });
       const other = await stage.system.spawn(Worker, undefined, { node: 'main' });
       here.tell.burn(0);
       other.tell.burn(0);
-      // Longer than the machine holds up a thread, which is told, too.
+      // Longer than any scheduling delay, which would also be reported.
       const busy = 1_500;
       const until = performance.now() + busy;
       while (performance.now() < until);
@@ -30,9 +30,9 @@ onEveryHost('what takes long', { slowMessage: 40, slowHandler: 80 }, (stage) => 
       expect(slow().filter((event) => event.milliseconds >= busy)).toEqual([]);
     });
 
-    it('where an async handler takes long, though it only waits', async () => {
+    it('if an async handler takes long, even if it only waits', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
-      // A timer counts from the begin of its turn: where the machine has held that up, it is early.
+      // Retry. A timer counts from the start of its turn, so it fires early if the turn was delayed.
       await stage.until(async () => {
         await worker.ask.nap(100);
         return slow().some((event) => event.measured === 'elapsed');

@@ -7,7 +7,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
   const spawn = () => stage.system.spawn(Door, stage.journal, { node: stage.there });
 
   describe('a stashed message', () => {
-    it('is handled later, in its old order, before those that came meanwhile', async () => {
+    it('is handled later, in its original order, before newer messages', async () => {
       const door = await spawn();
       door.tell.close();
       for (const who of ['a', 'b', 'c']) door.tell.enter(who);
@@ -16,7 +16,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await stage.lines(4)).toEqual(['a enters', 'b enters', 'c enters', 'd enters']);
     });
 
-    it('is handled also where it is put back when no handler runs', async () => {
+    it('is handled if it is unstashed between handlers', async () => {
       const door = await spawn();
       door.tell.queueUp();
       door.tell.enter('a');
@@ -25,7 +25,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['a enters']);
     });
 
-    it('that is an ask stays open, and is answered in the end', async () => {
+    it('that is an ask stays pending, and is answered later', async () => {
       const door = await spawn();
       door.tell.close();
       const answers = [door.ask.enter('a'), door.ask.enter('b')];
@@ -34,7 +34,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await Promise.all(answers)).toEqual([1, 2]);
     });
 
-    it('that is an ask and timed out meanwhile is not handled', async () => {
+    it('that is an ask and has timed out is not handled', async () => {
       const door = await spawn();
       door.tell.close();
       await expect(door.ask.enter('late', { timeout: 20 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
@@ -42,14 +42,14 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await door.ask.enter('next')).toBe(1);
     });
 
-    it('is named by the error of an ask that timed out', async () => {
+    it('is mentioned in the error of an ask that timed out', async () => {
       const door = await stage.system.spawn(Door, stage.journal, { node: 'main' });
       await door.ask.close();
       await expect(door.ask.enter('late', { timeout: 200 })).rejects.toThrow('1 in its stash for ctx.unstashAll()');
       door.tell.open();
     });
 
-    it('can be put aside by an async handler', async () => {
+    it('can be stashed by an async handler', async () => {
       const door = await spawn();
       const answer = door.ask.stashLater('a');
       await door.ask.close();
@@ -66,7 +66,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await door.ask.behaviour()).toBeUndefined();
     });
 
-    it('of an actor that stops is a dead letter, and an ask is told', async () => {
+    it('becomes a dead letter when the actor stops, or rejects if it is an ask', async () => {
       const door = await spawn();
       door.tell.close();
       const answer = expect(door.ask.enter('a')).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
@@ -78,18 +78,18 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(stage.count('deadStopped') - before).toBe(1);
     });
 
-    it('can only be one that is being handled', async () => {
+    it('must be the message that is being handled', async () => {
       const door = await spawn();
       door.tell.stashTooLate();
       expect((await stage.lines(1))[0]).toBe('TROUPE_NOT_IN_HANDLER');
     });
 
-    it('is none where a stream takes a step: that is refused', async () => {
+    it('cannot be a step of a stream', async () => {
       const door = await stage.system.spawn(Door, stage.journal, { node: stage.there });
       await expect(door.stream.queue().next()).rejects.toMatchObject({ code: 'TROUPE_NOT_IN_HANDLER' });
     });
 
-    it('is none where a hook runs, when no message is handled: that is refused, and the next message handled', async () => {
+    it('cannot be stashed from a hook, and the next message is still handled', async () => {
       const order = { journal: stage.journal, deed: 'stash' } as const;
       const reborn = await stage.system.spawn(Reborn, order, { node: stage.there });
       reborn.tell.crash();
@@ -100,7 +100,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await stage.lines(3)).toEqual([...refused, refused[0]]);
     });
 
-    it('is one of ten thousand at most', async () => {
+    it('fails the actor if ten thousand are already stashed', async () => {
       const door = await spawn();
       door.tell.close();
       for (let n = 0; n <= 10_000; n++) {
@@ -117,7 +117,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
   });
 
   describe('a behaviour', () => {
-    it('stands in for the handlers that it names, from the next message on, until unbecome', async () => {
+    it('overrides the handlers that it names, from the next message until unbecome', async () => {
       const door = await spawn();
       expect(await door.ask.enter('a')).toBe(1);
       await door.ask.lock();
@@ -126,7 +126,7 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await door.ask.enter('c')).toBe(2);
     });
 
-    it('that is left brings back the one before', async () => {
+    it('gives way to the previous one on unbecome', async () => {
       const door = await spawn();
       await door.ask.lock();
       await door.ask.close();
@@ -138,14 +138,14 @@ onEveryHost('stash and behaviours', {}, (stage) => {
       expect(await door.ask.behaviour()).toBeUndefined();
     });
 
-    it('may change for ever: only the last 64 can be gone back to', async () => {
+    it('can change indefinitely, and the last 64 are remembered', async () => {
       const door = await spawn();
       await door.ask.flip(10_001);
       for (let back = 0; back < 64; back++) await door.ask.open();
       expect(await door.ask.behaviour()).toBeUndefined();
     });
 
-    it('that does not exist is refused, with those that do', async () => {
+    it('that does not exist is rejected, and the error lists the existing ones', async () => {
       const door = await spawn();
       await expect(door.ask.wrong()).rejects.toMatchObject({
         code: 'TROUPE_BEHAVIOUR_UNKNOWN',

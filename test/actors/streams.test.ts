@@ -16,7 +16,7 @@ async function collect<T>(stream: AsyncIterable<T>): Promise<T[]> {
   return items;
 }
 
-/** This thread reads nothing for so long. */
+/** Blocks this thread, so that it reads nothing for this long. */
 function holdUp(milliseconds: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds);
 }
@@ -25,14 +25,14 @@ onEveryHost('streams', {}, (stage) => {
   const spawn = () => stage.system.spawn(Streamer, stage.journal, { node: stage.there });
 
   describe('a stream', () => {
-    it('gives every item, in order, and ends', async () => {
+    it('yields every item in order, and ends', async () => {
       const streamer = await spawn();
       const items: number[] = [];
       for await (const item of streamer.stream.numbers(500)) items.push(item);
       expect(items).toEqual(Array.from({ length: 500 }, (_, n) => n));
     });
 
-    it('asks in its actor’s name, also after an await', async () => {
+    it('asks on behalf of its actor, even after an await', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.here });
       expect(await collect((await spawn()).stream.askedLater(worker))).toEqual([true]);
     });
@@ -42,7 +42,7 @@ onEveryHost('streams', {}, (stage) => {
       expect(items).toEqual([]);
     });
 
-    it('is read by an actor as by a program', async () => {
+    it('can be read by an actor', async () => {
       const reader = await stage.system.spawn(Reader, undefined, { node: stage.here });
       expect(await reader.ask.sum({ of: await spawn(), n: 200 })).toBe((199 * 200) / 2);
     });
@@ -57,7 +57,7 @@ onEveryHost('streams', {}, (stage) => {
       await stream.return?.();
     });
 
-    it('begins when it is first read, not before', async () => {
+    it('starts on the first read', async () => {
       const streamer = await spawn();
       const stream = streamer.stream.numbers(10);
       expect(await streamer.ask.made()).toBe(0);
@@ -65,7 +65,7 @@ onEveryHost('streams', {}, (stage) => {
       await stream.return?.();
     });
 
-    it('that was given up before it was read opens nothing, and leaves nothing with its signal', async () => {
+    it('that is closed before it is read opens nothing, and leaves no abort listener', async () => {
       const { signal } = new AbortController();
       const stream = (await spawn()).stream.numbers(10, { signal });
       await stream.return?.();
@@ -73,30 +73,33 @@ onEveryHost('streams', {}, (stage) => {
       expect(getEventListeners(signal, 'abort')).toEqual([]);
     });
 
-    it('leaves its actor free for other messages between two items', async () => {
+    it('lets its actor handle other messages between items', async () => {
       const streamer = await spawn();
       const reading = collect(streamer.stream.slowly(50));
       expect(await streamer.ask.made()).toBe(0);
       expect(await reading).toHaveLength(50);
     });
 
-    it.each(['block', 'drop-oldest'] as const)('takes no room in its actor’s mailbox (%s)', async (overflow) => {
-      const mailbox = { capacity: 1, overflow };
-      const streamer = await stage.system.spawn(Streamer, undefined, { node: stage.there, mailbox });
-      const streams = [1, 2, 3].map(() => streamer.stream.rarely(undefined, { credit: 1_000_000 }));
-      for (const stream of streams) await stream.next();
-      await streamer.room();
-      expect(await streamer.ask.made()).toBeGreaterThanOrEqual(3);
-      for (const stream of streams) await stream.return?.();
-    });
+    it.each(['block', 'drop-oldest'] as const)(
+      'does not count against its actor’s mailbox capacity (%s)',
+      async (overflow) => {
+        const mailbox = { capacity: 1, overflow };
+        const streamer = await stage.system.spawn(Streamer, undefined, { node: stage.there, mailbox });
+        const streams = [1, 2, 3].map(() => streamer.stream.rarely(undefined, { credit: 1_000_000 }));
+        for (const stream of streams) await stream.next();
+        await streamer.room();
+        expect(await streamer.ask.made()).toBeGreaterThanOrEqual(3);
+        for (const stream of streams) await stream.return?.();
+      },
+    );
 
-    it('several at a time of one actor do not mix', async () => {
+    it('is kept separate from other streams of the same actor', async () => {
       const streamer = await spawn();
       const both = await Promise.all([collect(streamer.stream.slowly(20)), collect(streamer.stream.slowly(30))]);
       expect(both).toEqual([20, 30].map((n) => Array.from({ length: n }, (_, i) => i)));
     });
 
-    it('refuses a credit that is no count above 0, and a signal that is none', async () => {
+    it('rejects an invalid credit or signal', async () => {
       const streamer = await spawn();
       const credits = [0, 1.5, -1, Number.MAX_VALUE].map((credit) => ({ credit }));
       for (const options of [...credits, { signal: new AbortController() as never }])
@@ -106,7 +109,7 @@ onEveryHost('streams', {}, (stage) => {
     });
   });
 
-  describe('a handler that is no async generator, and returns an async iterable,', () => {
+  describe('a handler that returns an async iterable without being an async generator', () => {
     const undeclared = () => stage.system.spawn(Undeclared, stage.journal, { node: stage.there });
 
     for (const kind of ['returned', 'compiled', 'bare', 'prepared'] as const) {
@@ -116,34 +119,34 @@ onEveryHost('streams', {}, (stage) => {
       });
     }
 
-    it('is one for actors too, and for refs that came in messages', async () => {
+    it('is also a stream for actors, and through refs received in messages', async () => {
       const reader = await stage.system.spawn(Reader, undefined, { node: stage.here });
       expect(await reader.ask.sumUndeclared({ of: await undeclared(), n: 200 })).toBe((199 * 200) / 2);
-      // Its last word: it would stand in the next test's journal.
+      // Wait for its last line, or it would appear in the next test's journal.
       await stage.lines(1);
     });
 
-    it('runs its finally when it is given up', async () => {
+    it('runs its finally block when the reader leaves', async () => {
       const actor = await undeclared();
       for await (const n of actor.stream.returned(1_000)) if (n === 3) break;
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
-    describe.each(['iterator', 'readable'] as const)('has it closed (%s)', (what) => {
-      it('where it is given up before its first item', async () => {
+    describe.each(['iterator', 'readable'] as const)('has its iterable closed (%s)', (what) => {
+      it('if the reader leaves before the first item', async () => {
         const stream = (await undeclared()).stream.holding(what);
         void stream.next();
         await stream.return?.();
         expect(await stage.lines(1)).toEqual(['closed']);
       });
 
-      it('where it is asked', async () => {
+      it('if it is called with ask', async () => {
         const asked = (await undeclared()) as never as { ask: { holding(what: string): Promise<unknown> } };
         await expect(asked.ask.holding(what)).rejects.toMatchObject({ code: 'TROUPE_UNKNOWN_HANDLER' });
         expect(await stage.lines(1)).toEqual(['closed']);
       });
 
-      it('where whoever opened it has stopped waiting', async () => {
+      it('if the reader has stopped waiting', async () => {
         const reader = await stage.system.spawn(Reader, undefined, { node: stage.here });
         reader.tell.readLate({ of: await undeclared(), what });
         await stage.lines(1);
@@ -160,7 +163,7 @@ onEveryHost('streams', {}, (stage) => {
       await expect(collect(stream)).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
     });
 
-    it('refuses to be asked, and its actor goes on', async () => {
+    it('rejects an ask, and its actor keeps running', async () => {
       const actor = await undeclared();
       const asked = actor as never as { ask: Record<'returned' | 'prepared', (n: number) => Promise<unknown>> };
       for (const kind of ['returned', 'prepared'] as const)
@@ -176,19 +179,19 @@ onEveryHost('streams', {}, (stage) => {
       await expect(collect(actor.stream.throws())).rejects.toMatchObject({ message: 'no stream' });
     });
 
-    it('and one that returns something else is no stream, and its actor goes on', async () => {
+    it('is required: any other return value rejects the read, and the actor keeps running', async () => {
       const actor = await undeclared();
       const read = (actor as never as { stream: { plain(): AsyncIterable<unknown> } }).stream.plain();
       await expect(collect(read)).rejects.toMatchObject({
         code: 'TROUPE_UNKNOWN_HANDLER',
-        message: expect.stringContaining('got number'),
+        message: expect.stringContaining('returned number'),
       });
       expect(await actor.ask.plain()).toBe(7);
     });
   });
 
-  describe('a stream that is given up', () => {
-    it('by a break runs the producer’s finally', async () => {
+  describe('a stream that is cancelled', () => {
+    it('by a break runs the producer’s finally block', async () => {
       const streamer = await spawn();
       for await (const item of streamer.stream.forever(undefined, { credit: 4 })) if (item >= 3) break;
       expect(await stage.lines(1)).toEqual(['finally']);
@@ -196,7 +199,7 @@ onEveryHost('streams', {}, (stage) => {
       expect(await streamer.ask.made()).toBe(made);
     });
 
-    it('by a signal rejects the reader with its reason, and runs the producer’s finally', async () => {
+    it('by a signal rejects the read with its reason, and runs the producer’s finally block', async () => {
       const streamer = await spawn();
       const controller = new AbortController();
       const reading = (async () => {
@@ -207,19 +210,19 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
-    it('by a signal gives no more items, also where all have come already', async () => {
+    it('by a signal yields no more items, even if all have already arrived', async () => {
       const streamer = await spawn();
       const controller = new AbortController();
       const stream = streamer.stream.numbers(3, { signal: controller.signal });
       await stream.next();
-      // Its steps take turns with those of the first, whose end comes before.
+      // This longer stream is interleaved with the first, so the first has finished when it ends.
       await collect(streamer.stream.numbers(10));
       controller.abort(new Error('enough'));
       await expect(stream.next()).rejects.toThrow('enough');
       expect(await stream.next()).toEqual({ done: true, value: undefined });
     });
 
-    it('by a signal that was aborted before opens nothing', async () => {
+    it('by a signal that has already aborted opens nothing', async () => {
       const streamer = await spawn();
       const stream = streamer.stream.numbers(3, { signal: AbortSignal.abort(new Error('before')) });
       await expect(stream.next()).rejects.toThrow('before');
@@ -228,7 +231,7 @@ onEveryHost('streams', {}, (stage) => {
   });
 
   describe('a step of a stream', () => {
-    it('that waits is ended by the reader’s going, and that is no failure', async () => {
+    it('that is waiting is aborted when the reader leaves, without failing the actor', async () => {
       const streamer = await spawn();
       for await (const _ of streamer.stream.stuck()) {
         await stage.lines(1);
@@ -239,17 +242,20 @@ onEveryHost('streams', {}, (stage) => {
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    it.each(['stuckLater', 'stuckAhead'] as const)('that has begun to wait after an await, too (%s)', async (kind) => {
-      const streamer = await spawn();
-      for await (const _ of streamer.stream[kind]()) {
-        await stage.lines(1);
-        break;
-      }
-      expect(await streamer.ask.made()).toBe(1);
-      expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
-    });
+    it.each(['stuckLater', 'stuckAhead'] as const)(
+      'that starts waiting after an await is also aborted (%s)',
+      async (kind) => {
+        const streamer = await spawn();
+        for await (const _ of streamer.stream[kind]()) {
+          await stage.lines(1);
+          break;
+        }
+        expect(await streamer.ask.made()).toBe(1);
+        expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
+      },
+    );
 
-    it('that waits for an answer too, and so is the one that was asked', async () => {
+    it('that is waiting for a reply is also aborted, along with the handler that it asked', async () => {
       const streamer = await spawn();
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here });
       for await (const _ of streamer.stream.stuckBehind(worker)) {
@@ -262,7 +268,7 @@ onEveryHost('streams', {}, (stage) => {
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    it('has the signal of the whole stream, which aborts when it ends early', async () => {
+    it('uses the signal of the whole stream, which aborts if the stream ends early', async () => {
       const streamer = await spawn();
       for await (const item of streamer.stream.signalled(undefined, { credit: 4 })) if (item >= 8) break;
       expect(await stage.lines(1)).toEqual(['aborted: TROUPE_ASK_CANCELLED']);
@@ -272,7 +278,7 @@ onEveryHost('streams', {}, (stage) => {
       expect((await stage.lines(2))[1]).toBe('aborted: TROUPE_STOPPED');
     });
 
-    it('knows who opened the stream, where that was an actor', async () => {
+    it('has the actor that opened the stream as its sender', async () => {
       const streamer = await spawn();
       for await (const sender of streamer.stream.sender()) {
         expect(sender).toBeUndefined();
@@ -285,8 +291,8 @@ onEveryHost('streams', {}, (stage) => {
     });
   });
 
-  describe('a stream that nobody reads on', () => {
-    it('because it was dropped is found by the garbage collector, said, and ended; one that is awaited is not dropped', async () => {
+  describe('a stream that is no longer read', () => {
+    it('is logged and ended when it is garbage collected, but not while a read is pending', async () => {
       const [dropped, awaited] = [await spawn(), await spawn()];
       const last = await (async () => {
         const stream = awaited.stream.slowly(1_000_000);
@@ -301,14 +307,14 @@ onEveryHost('streams', {}, (stage) => {
       const made = await dropped.ask.made();
       expect(await dropped.ask.made()).toBe(made);
       expect(last).toEqual({ done: false, value: 1 });
-      // The other has been dropped too, by now: its actor is free of it.
+      // The other stream is now unreachable too, so its actor is released.
       await stage.until(() => {
         collectGarbage();
-        return stage.warnings.filter((text) => text?.includes('dropped')).length === 2;
+        return stage.warnings.filter((text) => text?.includes('garbage collected')).length === 2;
       });
     });
 
-    it('ends with the block that uses it', async () => {
+    it('ends when its await using block exits', async () => {
       const streamer = await spawn();
       {
         await using stream = streamer.stream.forever();
@@ -317,7 +323,7 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
-    it('for longer than it may be idle ends, and says so at the next read', async () => {
+    it('ends after its idle timeout, and rejects the next read', async () => {
       const streamer = await spawn();
       const stream = streamer.stream.forever(undefined, { idle: 50 });
       for (let n = 0; n < 5; n++) await stream.next();
@@ -336,7 +342,7 @@ onEveryHost('streams', {}, (stage) => {
       );
     });
 
-    it('because the incarnation that opened it has ended, by a failure or by a stop, ends with that', async () => {
+    it('ends when the incarnation that opened it fails or stops', async () => {
       const streamer = await spawn();
       const reader = await stage.system.spawn(Reader, undefined, { node: stage.here });
       await reader.ask.begin(streamer);
@@ -347,7 +353,7 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(2)).toEqual(['finally', 'finally']);
     });
 
-    it('because its reader was told to stop before it was opened says so', async () => {
+    it('reports the stop if its reader is told to stop before it opens', async () => {
       const busy = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       busy.tell.waitForAbort();
       await stage.lines(1);
@@ -360,7 +366,7 @@ onEveryHost('streams', {}, (stage) => {
       await stage.lines(4);
     });
 
-    it('because its reader did not stop in time ends with it', async () => {
+    it('ends when its reader is revoked for not stopping in time', async () => {
       const streamer = await spawn();
       const reader = await stage.system.spawn(Reader, undefined, { node: stage.here, shutdown: 50 });
       reader.tell.readOn(streamer);
@@ -370,8 +376,8 @@ onEveryHost('streams', {}, (stage) => {
     });
   });
 
-  describe('a stream that breaks', () => {
-    it('by an error in the producer gives the items before it, then the error, then the end; and the actor fails', async () => {
+  describe('a stream that fails', () => {
+    it('with an error in the producer yields the earlier items, then the error, then ends, and the actor fails', async () => {
       const streamer = await spawn();
       const stream = streamer.stream.failing();
       expect(await stream.next()).toEqual({ done: false, value: 1 });
@@ -380,14 +386,14 @@ onEveryHost('streams', {}, (stage) => {
       await stage.until(() => stage.events.some((event) => event.type === 'restarted'));
     });
 
-    it('by a refusal gives it to the reader, and the actor goes on', async () => {
+    it('with a Refusal passes it to the reader, and the actor keeps running', async () => {
       const streamer = await spawn();
       await expect(collect(streamer.stream.refusing())).rejects.toMatchObject({ code: 'TROUPE_REFUSED' });
       expect(await streamer.ask.made()).toBe(0);
       expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
     });
 
-    it('by an item that can’t be sent says which, and the producer’s finally has the time to clean up', async () => {
+    it('on an item that cannot be sent rejects the read, and the producer’s finally block can clean up', async () => {
       const streamer = await spawn();
       await expect(collect(streamer.stream.unsendable())).rejects.toMatchObject({
         code: 'TROUPE_VALUE_REFUSED',
@@ -397,38 +403,41 @@ onEveryHost('streams', {}, (stage) => {
       expect(await stage.lines(1)).toEqual(['finally']);
     });
 
-    it.runIf(stage.isThreaded)('by a shared item that has had to wait, and can’t be sent, has no gap', async () => {
+    it.runIf(stage.isThreaded)('on a queued shared item that cannot be encoded skips no items', async () => {
       const streamer = await spawn();
       let read = 0;
       const reading = async () => {
-        // Meanwhile the way here fills.
+        // The lane to this node fills up in the meantime.
         for await (const _ of streamer.stream.sharedUnsendable(1_000, { credit: 2_000 })) if (read++ === 0) holdUp(300);
       };
       await expect(reading()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED', data: { path: 'item.text' } });
       expect(read).toBe(1_000);
     });
 
-    it.runIf(stage.isThreaded)('by an error that has had to wait, and can’t be sent, has its bones', async () => {
-      const streamer = await spawn();
-      const stream = streamer.stream.refusingUnsendable(1_000, { credit: 2_000 });
-      await stream.next();
-      // Meanwhile the way here fills.
-      holdUp(200);
-      const asked = streamer.ask.refuseUnsendable().catch((error: unknown) => error);
-      await Promise.resolve();
-      holdUp(200);
-      const bones = { code: 'TROUPE_REFUSED', message: 'no more', unsent: expect.stringContaining('why.what') };
-      expect(await asked).toMatchObject(bones);
-      await expect(collect(stream)).rejects.toMatchObject(bones);
-    });
+    it.runIf(stage.isThreaded)(
+      'with a queued error that cannot be encoded delivers its serializable fields',
+      async () => {
+        const streamer = await spawn();
+        const stream = streamer.stream.refusingUnsendable(1_000, { credit: 2_000 });
+        await stream.next();
+        // The lane to this node fills up in the meantime.
+        holdUp(200);
+        const asked = streamer.ask.refuseUnsendable().catch((error: unknown) => error);
+        await Promise.resolve();
+        holdUp(200);
+        const plain = { code: 'TROUPE_REFUSED', message: 'no more', unsent: expect.stringContaining('why.what') };
+        expect(await asked).toMatchObject(plain);
+        await expect(collect(stream)).rejects.toMatchObject(plain);
+      },
+    );
 
-    it('by nothing that was thrown is an error all the same, and not an end in order', async () => {
+    it('by throwing undefined rejects the read rather than ending normally', async () => {
       const stream = (await spawn()).stream.failingWithNothing();
       expect(await stream.next()).toEqual({ done: false, value: 1 });
-      await expect(stream.next()).rejects.toThrow('failed with nothing');
+      await expect(stream.next()).rejects.toThrow('threw null or undefined');
     });
 
-    it('because its actor failed or stopped ends with that', async () => {
+    it('because its actor failed or stopped rejects the read', async () => {
       for (const end of ['crash', 'stop'] as const) {
         const streamer = await spawn();
         const stream = streamer.stream.forever(undefined, { credit: 2 });
@@ -444,7 +453,7 @@ onEveryHost('streams', {}, (stage) => {
       await stage.until(async () => (await stage.journal.ask.lines()).length === 2);
     });
 
-    it('because its actor ended as soon as it was opened ends with that', async () => {
+    it('because its actor ended just after opening it rejects the read', async () => {
       for (const end of ['crash', 'leave'] as const) {
         const streamer = await spawn();
         await expect(streamer.stream.openedBefore(end).next()).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
@@ -453,7 +462,7 @@ onEveryHost('streams', {}, (stage) => {
       await expect(streamer.stream.openedAndLeft().next()).rejects.toMatchObject({ code: 'TROUPE_STREAM_CLOSED' });
     });
 
-    it('because there is no such actor rejects at the first read', async () => {
+    it('because the actor has stopped rejects the first read', async () => {
       const streamer = await spawn();
       await stage.system.stop(streamer);
       await expect(streamer.stream.numbers(1).next()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
@@ -461,8 +470,8 @@ onEveryHost('streams', {}, (stage) => {
   });
 });
 
-onEveryHost('a stream that is opened just after its time', { askTimeout: 1_000 }, (stage) => {
-  it('leaves its reader with an item or a time-out, and not waiting', async () => {
+onEveryHost('a stream that is opened just after its deadline', { askTimeout: 1_000 }, (stage) => {
+  it('gives its reader an item or a timeout, and never leaves it waiting', async () => {
     const stream = (await stage.system.spawn(Undeclared, stage.journal, { node: stage.there })).stream.overdue();
     const first = await stream.next().catch(({ code }: { code: string }) => code);
     expect([{ done: false, value: 0 }, 'TROUPE_ASK_TIMEOUT']).toContainEqual(first);

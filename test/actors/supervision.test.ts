@@ -5,7 +5,10 @@ import { House, Reborn } from './fixtures/reborn.ts';
 import { Any, Family, Leaf, type LeafRef, OneForAll, OneForOne, RestForOne, Strict } from './fixtures/tree.ts';
 import { onEveryHost } from './hosts.ts';
 
-/** The children are on another node than their supervisor. All on the same one: only messages from one node keep their order. */
+/**
+ * The children run on a different node from their supervisor. They share one node, because only messages from one node
+ * are ordered.
+ */
 onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
   const top = (definition: typeof OneForOne) =>
     stage.system.spawn(definition, stage.journal, { node: stage.here, restart: 'temporary' });
@@ -16,7 +19,10 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
     await stage.journal.ask.clear();
     return leaves;
   };
-  /** What the children said, in order, and what their supervisor did, whose node's messages may come before or after theirs. */
+  /**
+   * Returns the children's lines in order, and separately the supervisor's, which comes from another node and is not
+   * ordered with them.
+   */
   const ends = async (count: number): Promise<[children: string[], top: string | undefined]> => {
     const lines = await stage.lines(count);
     const isTop = (line: string) => line.startsWith('top');
@@ -24,7 +30,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
   };
 
   describe('a child that fails', () => {
-    it('is restarted alone under one-for-one, with a fresh state, under the same ref, with its mailbox', async () => {
+    it('is restarted alone under one-for-one, with a fresh state, the same ref and its mailbox', async () => {
       const leaves = await start(await top(OneForOne), 'abc');
       const b = leaves[1] as LeafRef;
       expect(await b.ask.serve()).toBe(1);
@@ -33,7 +39,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(await stage.lines(3)).toEqual(['b stops: error', 'b starts', 'b is back after: b crashed']);
     });
 
-    it('under one-for-all has all others stopped in reverse order, and started in order', async () => {
+    it('under one-for-all has its siblings stopped in reverse order, and all started in order', async () => {
       const [a] = await start(await top(OneForAll), 'abc');
       a?.tell.crash();
       const said = await stage.lines(9);
@@ -45,7 +51,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(said.filter((line) => line.endsWith('starts'))).toEqual(['a starts', 'b starts', 'c starts']);
     });
 
-    it('under one-for-all waits for all others to end before any starts, however long one takes', async () => {
+    it('under one-for-all waits for all siblings to stop before any starts, however long one takes', async () => {
       const [a, b] = await start(await top(OneForAll), 'ab');
       b?.tell.linger();
       await stage.lines(1);
@@ -60,7 +66,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       ]);
     });
 
-    it('under rest-for-one has those that were started after it restarted with it', async () => {
+    it('under rest-for-one is restarted with the children started after it', async () => {
       const leaves = await start(await top(RestForOne), 'abcd');
       leaves[1]?.tell.crash();
       const said = await stage.lines(9);
@@ -73,7 +79,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(await leaves[0]?.ask.serve()).toBe(1);
     });
 
-    it('and another that is spawned meanwhile: it is restarted with it, or starts after it', async () => {
+    it('has a concurrently spawned sibling either restarted with it or started after it', async () => {
       for (const definition of [OneForAll, RestForOne]) {
         const supervisor = await top(definition);
         for (let time = 0; time < 4; time++) {
@@ -93,7 +99,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       }
     });
 
-    it('more often than the intensity allows ends the supervisor, with its other children and the reason', async () => {
+    it('more often than the intensity allows fails the supervisor, which stops its other children', async () => {
       const strict = await top(Strict);
       const [a] = await start(strict, 'abc');
       a?.tell.crash();
@@ -106,19 +112,19 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       for (const leaf of [a]) await expect(leaf?.ask.serve()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
     });
 
-    it('is told in the stream of events: what failed, in which handler, and that it was restarted', async () => {
+    it('is reported in events, with the error, the handler and the restart', async () => {
       const [a] = await start(await top(OneForOne), 'a');
       a?.tell.crash();
       await stage.until(() => stage.events.some(({ type }) => type === 'restarted'));
       const failed = stage.events.find((event) => event.type === 'failed');
       expect(failed).toMatchObject({ in: 'crash', error: { message: 'a crashed' }, node: stage.there });
-      // By identity: all that a ref leads to would be compared, which takes its time.
+      // Compare by identity, because a deep comparison of refs is slow.
       expect(failed?.actor).toBe(a);
     });
   });
 
-  describe('a child that ends by itself', () => {
-    it('is forgotten where it is transient, and restarted where it is permanent', async () => {
+  describe('a child that stops itself', () => {
+    it('is removed if it is transient, and restarted if it is permanent', async () => {
       const supervisor = await top(OneForOne);
       const transient = await supervisor.ask.start({ id: 't', node: stage.there, options: { restart: 'transient' } });
       transient.tell.end();
@@ -143,7 +149,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       ]);
     });
 
-    it('and is significant ends the wait of a handler of its supervisor', async () => {
+    it('and is significant aborts a waiting handler of its supervisor', async () => {
       const supervisor = await stage.system.spawn(Any, stage.journal, { node: stage.here, shutdown: 'infinity' });
       const options = { restart: 'transient', significant: true } as const;
       const significant = await supervisor.ask.start({ id: 's', node: stage.there, options });
@@ -156,14 +162,14 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
   });
 
   describe('stopping', () => {
-    it('a supervisor stops its children first, the last started first', async () => {
+    it('a supervisor first stops its children in reverse start order', async () => {
       const supervisor = await top(OneForOne);
       await start(supervisor, 'abcd');
       await stage.system.stop(supervisor);
       expect(await ends(5)).toEqual([[...'dcba'].map((id) => `${id} stops: shutdown`), 'top stops: shutdown']);
     });
 
-    it('a child by order is for good', async () => {
+    it('a child explicitly is final', async () => {
       const supervisor = await top(OneForAll);
       const [a] = await start(supervisor, 'ab');
       if (a !== undefined) await stage.system.stop(a);
@@ -171,7 +177,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       expect(await stage.journal.ask.lines()).toEqual(['a stops: shutdown']);
     });
 
-    it('a child that hangs takes its shutdown time and no longer, and is told of as revoked', async () => {
+    it('a hung child takes exactly its shutdown time, and is reported as revoked', async () => {
       const supervisor = await top(OneForOne);
       const leaf = await supervisor.ask.start({ id: 'h', node: stage.there, options: { shutdown: 50 } });
       const lost = expect(leaf.ask.hang()).rejects.toMatchObject({ code: 'TROUPE_ASK_LOST' });
@@ -182,7 +188,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
     });
   });
 
-  it('a child that an incarnation spawned and did not wait for is not left to the next', async () => {
+  it('a child that an incarnation spawned without awaiting is not inherited by the next incarnation', async () => {
     for (const name of [undefined, 'left behind']) {
       const careless = await stage.system.spawn(Careless, undefined, { node: stage.here });
       const [spawned, stopped] = [stage.count('spawned'), stage.count('stopped')];
@@ -191,16 +197,16 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
         await expect(careless.ask.leaveChild(options)).rejects.toMatchObject({ message: 'crashed' });
         await stage.until(async () => (await careless.ask.children()) === 0);
       }
-      // Each was stopped that was started.
+      // Every actor that started has also stopped.
       await stage.until(() => stage.count('spawned') - spawned === stage.count('stopped') - stopped);
       if (name !== undefined) expect(await stage.system.whereis(name)).toBeUndefined();
     }
   });
 
-  describe('an actor that is back after a failure', () => {
+  describe('a restarted actor', () => {
     const alive = () => stage.count('spawned') - stage.count('stopped');
 
-    it('and fails in its restarted hook leaves nothing behind that this has begun', async () => {
+    it('that fails in its restarted hook leaves nothing that the hook started', async () => {
       const before = alive();
       const house = await stage.system.spawn(House, undefined, { node: stage.here, restart: 'temporary' });
       const order = { journal: stage.journal, deed: 'fail' } as const;
@@ -209,14 +215,14 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       await stage.until(() => alive() === before);
     });
 
-    it('handles messages once its restarted hook has ended, whatever that awaits', async () => {
+    it('handles messages only after its restarted hook has settled', async () => {
       const order = { journal: stage.journal, deed: 'rest' } as const;
       const reborn = await stage.system.spawn(Reborn, order, { node: stage.there });
       reborn.tell.crash();
       expect(await reborn.ask.isRested()).toBe(true);
     });
 
-    it('may stop itself at once', async () => {
+    it('can stop itself immediately', async () => {
       const order = { journal: stage.journal, deed: 'stop' } as const;
       const reborn = await stage.system.spawn(Reborn, order, { node: stage.there });
       const before = alive();
@@ -225,20 +231,20 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       await expect(reborn.ask.isRested()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
     });
 
-    it('and links to one that has stopped ends with it', async () => {
+    it('that links to a stopped actor fails', async () => {
       const house = await stage.system.spawn(House, undefined, { node: stage.here, restart: 'temporary' });
       const gone = await stage.system.spawn(House, undefined, { node: stage.there });
       await stage.system.stop(gone);
       const order = { journal: stage.journal, deed: 'link', to: gone } as const;
       (await house.ask.bear({ order, node: stage.there })).tell.crash();
       await stage.until(() => stage.events.some(isEscalation));
-      // Another node tells of these.
+      // These events come from another node.
       const ends = () => stage.events.filter((event) => event.type === 'failed' && event.in === 'link').length;
       await stage.until(() => ends() === 3);
     });
   });
 
-  it('a restarted hook that throws, be it undefined, or rejects, is one more end: its supervisor starts the actor again', async () => {
+  it('a restarted hook that throws (even undefined) or rejects is another failure, and the actor restarts again', async () => {
     const careless = await stage.system.spawn(Careless, undefined, { node: stage.there });
     for (let time = 0; time < 2; time++) {
       await expect(careless.ask.crash()).rejects.toMatchObject({ message: 'crashed' });
@@ -247,7 +253,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
     expect(stage.events.filter(({ type }) => type === 'node-down')).toEqual([]);
   });
 
-  it('children that a supervisor starts in its started hook are there again after its own restart', async () => {
+  it('children spawned in the started hook are recreated after the supervisor restarts', async () => {
     const family = await stage.system.spawn(Family, { journal: stage.journal, node: stage.there });
     expect(await family.ask.serve()).toEqual([1, 1]);
     expect(await family.ask.serve()).toEqual([2, 2]);
@@ -256,7 +262,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
     await stage.system.stop(family);
   });
 
-  it('a start that fails says why, and where', async () => {
+  it('a failed start rejects the spawn with the cause', async () => {
     await expect(
       stage.system.spawn(Leaf, { id: 'x', journal: 5 as never }, { node: stage.there }),
     ).rejects.toMatchObject({ code: 'TROUPE_INIT_FAILED', cause: { name: 'TypeError' } });

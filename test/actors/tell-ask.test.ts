@@ -14,7 +14,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(await to.ask.items()).toEqual(Array.from({ length: 5_000 }, (_, n) => n));
     });
 
-    it('keeps the order from outside actors, together with asks', async () => {
+    it('from outside actors is ordered with asks', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       for (let n = 1; n <= 100; n++) {
         worker.tell.add(1);
@@ -22,14 +22,14 @@ onEveryHost('tell and ask', {}, (stage) => {
       }
     });
 
-    it('gives every sender’s messages, one handler at a time, also where handlers await', async () => {
+    it('runs one handler at a time, even if handlers await', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       worker.tell.halves('a');
       worker.tell.halves('b');
       expect(await stage.lines(4)).toEqual(['a begins', 'a ends', 'b begins', 'b ends']);
     });
 
-    it('to an actor that has stopped is a dead letter, never an error', async () => {
+    it('to a stopped actor produces a dead letter rather than an error', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       await stage.system.stop(worker);
       const before = stage.count('deadStopped');
@@ -39,28 +39,28 @@ onEveryHost('tell and ask', {}, (stage) => {
   });
 
   describe('ask', () => {
-    it('gives what the handler returns, synchronous or not', async () => {
+    it('resolves with the result of a synchronous or async handler', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       expect(await worker.ask.echo({ a: [1, 2] })).toEqual({ a: [1, 2] });
       expect(await worker.ask.nap(1)).toBe('slept');
       expect(await worker.ask.add(1)).toBeUndefined();
     });
 
-    it('from actor to actor gives the answer, whatever nodes they are on', async () => {
+    it('works between actors on any nodes', async () => {
       const to = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const from = await stage.system.spawn(Caller, undefined, { node: stage.here });
-      // Awaited: what comes by way of a third node keeps no order with it.
+      // Await this, because a message that goes through a third node is not ordered with it.
       await to.ask.add(7);
       expect(await from.ask.askSum(to)).toBe(7);
     });
 
-    it('many at once gives each its own answer', async () => {
+    it('matches each of many concurrent asks with its own reply', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const answers = await Promise.all(Array.from({ length: 2_000 }, (_, n) => worker.ask.echo(n)));
       expect(answers).toEqual(Array.from({ length: 2_000 }, (_, n) => n));
     });
 
-    it('rejects with what the handler threw: class, message, code and cause; and its stack shows both sides', async () => {
+    it('rejects with the class, message, code and cause that the handler threw, and a stack that shows both sides', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       for (const kind of ['crash', 'crashLater'] as const) {
         const error = await worker.ask[kind]().catch((thrown: unknown) => thrown as Error & { code: string });
@@ -76,7 +76,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       }
     });
 
-    it('rejects with a refusal, after which the actor goes on as it was', async () => {
+    it('rejects with a Refusal, and the actor keeps its state', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       worker.tell.add(3);
       await expect(worker.ask.refuse()).rejects.toMatchObject({
@@ -88,19 +88,19 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(await worker.ask.sum()).toBe(3);
     });
 
-    it('of an actor that has stopped is refused', async () => {
+    it('rejects if the actor has stopped', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       await stage.system.stop(worker);
       await expect(worker.ask.sum()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
     });
 
-    it('has its time from when it was asked, however long its asker had computed before', async () => {
+    it('measures its timeout from the call, however long the calling handler had run', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       expect(await caller.ask.askAfter({ to: worker, busy: 1_600, timeout: 1_500 })).toBe('slept');
     });
 
-    it('that waits in the mailbox of an actor that stops is refused', async () => {
+    it('rejects if the actor stops while it is queued', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const running = worker.ask.waitForAbort();
       const waiting = expect(worker.ask.sum()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
@@ -109,7 +109,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       await Promise.all([running, waiting]);
     });
 
-    it('for an unknown kind says which there are', async () => {
+    it('of an unknown kind throws an error that lists the handlers', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const asks = worker.ask as unknown as Record<string, () => unknown>;
       expect(() => asks['subtract']?.()).toThrow(
@@ -117,7 +117,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       );
     });
 
-    it('refuses options that are wrong', async () => {
+    it('rejects invalid options', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       for (const options of [{ timeout: -1 }, { timeout: Number.NaN }, { timeout: '5' }, { signal: {} }])
         await expect(worker.ask.sum(undefined, options as never)).rejects.toMatchObject({
@@ -127,7 +127,7 @@ onEveryHost('tell and ask', {}, (stage) => {
   });
 
   describe('a payload', () => {
-    it('is a copy: what either side changes afterwards, the other does not see', async () => {
+    it('is copied, so neither side sees later changes by the other', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const item = { n: 1 };
       worker.tell.put(item);
@@ -137,7 +137,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(await worker.ask.items()).toEqual([{ n: 1 }, { n: 3 }]);
     });
 
-    it('that is shared is the very same within a thread, and a copy across threads', async () => {
+    it('that is shared is the same object within a thread, and a copy across threads', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const item = { n: 1 };
       worker.tell.spoil(share(item));
@@ -145,7 +145,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(item.n).toBe(stage.isThreaded ? 1 : 2);
     });
 
-    it('that can’t be sent is refused at the sender, with the path to the offending part', async () => {
+    it('that cannot be sent is rejected at the sender, with the path to the invalid part', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const refused = { code: 'TROUPE_VALUE_REFUSED', message: expect.stringContaining('payload.list[1].run') };
       const bad = { list: [1, { run: () => {} }] };
@@ -154,13 +154,13 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(await worker.ask.items()).toEqual([]);
     });
 
-    it('that an actor can’t send fails that actor, unless it catches', async () => {
+    it('that an actor cannot send fails that actor, unless it catches the error', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       await expect(worker.ask.unsendable()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED' });
       expect(await worker.ask.sum()).toBe(0);
     });
 
-    it('arrives equal, whatever data it is', async () => {
+    it('arrives equal for every supported type', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const cyclic: { self?: unknown } = {};
       cyclic.self = cyclic;
@@ -187,7 +187,7 @@ onEveryHost('tell and ask', {}, (stage) => {
   });
 
   describe('a ref', () => {
-    it('is the same object, however it came', async () => {
+    it('is the same object however it was obtained', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there, name: `same-${stage.here}` });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       caller.tell.keep(worker);
@@ -197,24 +197,24 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(await stage.system.whereis(`same-${stage.here}`)).toBe(worker);
     });
 
-    it('of the sender is there although it never left its node before', async () => {
+    it('to the sender is available even if it has never left its node', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const parent = await stage.system.spawn(Parent, undefined, { node: stage.here });
       const child = await parent.ask.tellByChild(worker);
       await stage.until(async () => (await worker.ask.items()).length === 1);
-      // All that the other node knows of it is its address.
+      // The other node knows only its address.
       const address = child.replace('Talker', stage.isThreaded ? 'unknown' : 'Talker');
       expect(await worker.ask.items()).toEqual([address]);
     });
 
-    it('of the sender is the sender’s, and none outside actors', async () => {
+    it('to the sender identifies the sending actor, and is undefined outside actors', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       expect(await caller.ask.askSender(worker)).toBe(true);
       expect(await worker.ask.sender()).toBeUndefined();
     });
 
-    it('of the sender is who listens, where a signal is aborted by another', async () => {
+    it('to the sender is the actor of an abort listener, not the actor that caused the abort', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       const [other, caller] = [
         await stage.system.spawn(Worker),
@@ -227,7 +227,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(await other.ask.items()).toEqual([`${worker}`, `${worker}`]);
     });
 
-    it('equals no other in an assertion, which sees nothing of the kernel through it', async () => {
+    it('is not deeply equal to another ref, and does not expose the kernel to assertions', async () => {
       for (const node of ['main', stage.there]) {
         const one = await stage.system.spawn(Worker, undefined, { node });
         const other = await stage.system.spawn(Worker, undefined, { node });
@@ -241,7 +241,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       }
     });
 
-    it('says where its actor is, and its name', async () => {
+    it('has the node and the name of its actor', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there, name: `named-${stage.here}` });
       expect([worker.node, worker.name, `${worker}`]).toEqual([
         stage.there,

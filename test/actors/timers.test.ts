@@ -20,7 +20,7 @@ onEveryHost('timers', {}, (stage) => {
     expect(await keeper.ask.cancel('beat')).toBe(false);
   });
 
-  it('of one name replace one another, and can be cancelled by it', async () => {
+  it('with the same name replace each other, and can be cancelled by name', async () => {
     const keeper = await spawn();
     await keeper.ask.named({ name: 'a', delay: 60_000, text: 'never' });
     await keeper.ask.named({ name: 'a', delay: 5, text: 'instead' });
@@ -30,11 +30,11 @@ onEveryHost('timers', {}, (stage) => {
     expect(await stage.lines(1)).toEqual(['instead']);
   });
 
-  it('that fired while their actor was busy are not heard once they are set anew, cancelled, or of a failed incarnation', async () => {
+  it('that fired while their actor was busy are not delivered after a reset, a cancellation or a failure', async () => {
     const keeper = await spawn();
     expect(await keeper.ask.late(false)).toBe(true);
     expect(await stage.lines(1)).toEqual(['new']);
-    // Nothing is left of what has been handled.
+    // A one-shot timer is gone after its message is handled.
     expect(await keeper.ask.cancel('once')).toBe(false);
     keeper.tell.late(true);
     await keeper.ask.later({ says: { 'of the next': 20 } });
@@ -44,7 +44,7 @@ onEveryHost('timers', {}, (stage) => {
   it('end with the incarnation that set them, and with the actor', async () => {
     const keeper = await spawn();
     keeper.tell.later({ says: { 'of a failed incarnation': 5 }, end: 'crash' });
-    // Set after the others, and for longer: they would have fired before it.
+    // This timer is set later and runs longer, so the others would have fired first.
     await keeper.ask.later({ says: { 'of the next': 20 } });
     expect(await stage.lines(1)).toEqual(['of the next']);
     const before = stage.count('deadLetters');
@@ -52,11 +52,11 @@ onEveryHost('timers', {}, (stage) => {
     await stage.system.stop(keeper);
     await (await spawn()).ask.later({ says: { end: 20 } });
     expect(await stage.lines(2)).toEqual(['of the next', 'end']);
-    // Not even as letters to the dead.
+    // They do not even produce dead letters.
     expect(stage.count('deadLetters')).toBe(before);
   });
 
-  it('never fill a mailbox beyond its bound by their beats: those are dead letters', async () => {
+  it('that repeat never overfill a mailbox: the excess becomes dead letters', async () => {
     const capacity = 10;
     const keeper = await stage.system.spawn(Timekeeper, stage.journal, { node: stage.there, mailbox: { capacity } });
     const before = stage.count('deadLetters');
@@ -66,11 +66,11 @@ onEveryHost('timers', {}, (stage) => {
     const letters = stage.system.deadLetters.list().filter(({ target }) => (target as unknown) === keeper);
     const of = (reason: string): number => letters.filter((letter) => letter.reason === reason).length;
     expect(of('overflow')).toBeGreaterThan(0);
-    // Those that waited ended with their timer.
+    // The queued messages were discarded with their timer.
     expect(of('stopped')).toBe(0);
   });
 
-  it('are refused with a wrong delay, a wrong period, or a kind that does not exist', async () => {
+  it('reject an invalid delay, period or message kind', async () => {
     for (const [what, code] of [
       ['delay', 'TROUPE_OPTION_INVALID'],
       ['period', 'TROUPE_OPTION_INVALID'],
@@ -79,7 +79,7 @@ onEveryHost('timers', {}, (stage) => {
       await expect((await spawn()).ask.wrong(what)).rejects.toMatchObject({ code });
   });
 
-  it('and the clock and the dice of a context are those of its host', async () => {
+  it('and the clock and random numbers of a context come from its host', async () => {
     const keeper = await spawn();
     const [first, random, die] = await keeper.ask.time();
     const [second] = await keeper.ask.time();

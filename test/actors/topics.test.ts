@@ -10,8 +10,8 @@ onEveryHost('topics', {}, (stage) => {
     return member;
   };
 
-  describe('what is published', () => {
-    it('reaches every subscriber on every node, each with a copy of its own', async () => {
+  describe('a published payload', () => {
+    it('reaches every subscriber on every node as a separate copy', async () => {
       const members = [
         await subscriber('a', stage.here),
         await subscriber('b', stage.there),
@@ -38,7 +38,7 @@ onEveryHost('topics', {}, (stage) => {
       for (const member of [from, to]) await stage.system.stop(member);
     });
 
-    it('by a listener comes after what that has heard, on every node', async () => {
+    it('from a listener follows the payload that triggered it, on every node', async () => {
       const to = await subscriber('a', stage.there);
       const end = stage.system.subscribe(NEWS, ({ title }) => {
         if (title === 'cause') stage.system.publish(NEWS, { title: 'effect' });
@@ -50,7 +50,7 @@ onEveryHost('topics', {}, (stage) => {
       await stage.system.stop(to);
     });
 
-    it('holds up its publisher where a mailbox of its node is full; that of another node misses it, as a dead letter', async () => {
+    it('pauses its publisher for a full local mailbox, and becomes a dead letter for a full remote one', async () => {
       const from = await stage.system.spawn(Member, 'a', { node: stage.here });
       const to = await stage.system.spawn(Member, 'b', { node: stage.there, mailbox: { capacity: 2 } });
       await to.ask.subscribe();
@@ -64,7 +64,7 @@ onEveryHost('topics', {}, (stage) => {
       await stage.system.stop(to);
     });
 
-    it('no longer reaches who has unsubscribed or stopped, and is no dead letter to them', async () => {
+    it('does not reach actors that have unsubscribed or stopped, and produces no dead letters for them', async () => {
       const [gone, stopped, stays] = [
         await subscriber('a', stage.there),
         await subscriber('b', stage.there),
@@ -80,7 +80,7 @@ onEveryHost('topics', {}, (stage) => {
       await stage.system.stop(stays);
     });
 
-    it('reaches a subscriber once, however often it has subscribed, also after a restart', async () => {
+    it('reaches a subscriber once, however often it subscribed, even after a restart', async () => {
       const member = await subscriber('a', stage.there);
       await member.ask.subscribe();
       member.tell.crash();
@@ -91,14 +91,14 @@ onEveryHost('topics', {}, (stage) => {
       await stage.system.stop(member);
     });
 
-    it('that can’t be sent is refused where it is published', () => {
+    it('that cannot be sent is rejected by publish', () => {
       expect(() => stage.system.publish(NEWS, { title: (() => {}) as never })).toThrow(
         expect.objectContaining({ code: 'TROUPE_VALUE_REFUSED' }),
       );
     });
   });
 
-  it('a listener that throws harms nobody', async () => {
+  it('a listener that throws does not affect other listeners', async () => {
     const heard: string[] = [];
     const ends = [
       stage.system.subscribe(NEWS, () => {
@@ -111,7 +111,7 @@ onEveryHost('topics', {}, (stage) => {
     for (const end of ends) end();
   });
 
-  it('a wrong name, or a kind that does not exist, is refused', async () => {
+  it('an invalid topic name or an unknown message kind is rejected', async () => {
     expect(() => defineTopic('')).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
     const member = await stage.system.spawn(Member, 'a', { node: stage.there });
     await expect(member.ask.subscribeWrongly()).rejects.toMatchObject({ code: 'TROUPE_UNKNOWN_HANDLER' });

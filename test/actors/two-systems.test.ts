@@ -1,11 +1,13 @@
-/** Systems of one program share its thread, and nothing else: to one, an actor of another is a program like any. */
+/**
+ * Systems in one program share only the main thread. To one system, an actor of another is ordinary application code.
+ */
 
 import { createSystem, defineActor } from 'troupe';
 import { expect, it } from 'vitest';
 import { Worker, type WorkerRef } from './fixtures/worker.ts';
 import { SILENT } from './hosts.ts';
 
-/** Refs can't be sent between systems, but variables are shared. */
+/** Refs cannot be sent between systems, but variables are shared. */
 let abroad: WorkerRef;
 const Traveller = defineActor(import.meta, 'Traveller', {
   init: () => ({}),
@@ -21,11 +23,11 @@ const Traveller = defineActor(import.meta, 'Traveller', {
 
 const start = (nodes: 'inline' | 1) => createSystem({ nodes, logger: SILENT, handleSigterm: false });
 
-it.each(['main', 'n1'])('an actor that speaks to one of another system, on %s, is nobody there', async (node) => {
+it.each(['main', 'n1'])('a message to an actor of another system, on %s, has no sender there', async (node) => {
   await using home = await start('inline');
   await using other = await start(1);
   const traveller = await home.spawn(Traveller);
-  // Its serial number is that of the traveller.
+  // This actor has the same serial number as the traveller.
   const native = await other.spawn(Worker, undefined, { node: 'main' });
   expect(`${native}`.split('#')[1]).toBe(`${traveller}`.split('#')[1]);
   abroad = await other.spawn(Worker, undefined, { node });

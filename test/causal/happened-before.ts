@@ -1,6 +1,6 @@
 /**
- * What happened before what in a history, told by nothing but the order of events on each node, and by which message was
- * received where: so that what clocks say can be held to it.
+ * Computes the happened-before relation of a trace from only the order of events on each node and the messages between
+ * nodes. Tests check clocks against it.
  */
 
 import type { SystemTrace, TraceEvent } from '@troupe/actors';
@@ -8,13 +8,13 @@ import type { Order } from 'troupe/clocks';
 
 export class HappenedBefore {
   readonly events: readonly TraceEvent[];
-  /** Messages between nodes whose sending and receipt are both in the history. */
+  /** The number of messages between nodes whose send and receipt are both in the trace. */
   readonly matched: number;
   private readonly words: number;
   private readonly pasts: Uint32Array[] = [];
 
   constructor({ events }: SystemTrace) {
-    // Nobody recorded a crash.
+    // A crash is not an event that the node recorded.
     this.events = events.filter(({ kind }) => kind !== 'crash');
     this.words = Math.ceil(this.events.length / 32);
     const latest = new Map<string, number>();
@@ -45,7 +45,7 @@ export class HappenedBefore {
     return (((this.pasts[f] as Uint32Array)[e >> 5] as number) & (1 << (e & 31))) !== 0;
   }
 
-  /** Every ordered pair of different events of which a clock says what did not happen; the first few. */
+  /** Returns the first few pairs of events for which a clock contradicts this relation. */
   contradictions(compare: (a: never, b: never) => Order, isExact: boolean): string[] {
     const wrong: string[] = [];
     const { events } = this;
@@ -60,7 +60,7 @@ export class HappenedBefore {
     return wrong;
   }
 
-  /** Pairs of which neither happened before the other. */
+  /** The number of concurrent pairs of events. */
   get concurrent(): number {
     let count = 0;
     for (let e = 0; e < this.events.length; e++)
@@ -68,11 +68,11 @@ export class HappenedBefore {
     return count;
   }
 
-  /** The first effect that stands before its cause. */
+  /** Describes the first event that is listed before its cause, if any. */
   get disorder(): string | undefined {
     for (const [f, event] of this.events.entries())
       for (let e = f + 1; e < this.events.length; e++)
-        if (this.has(e, f)) return `${textOf(event)} stands before ${textOf(this.events[e] as TraceEvent)}`;
+        if (this.has(e, f)) return `${textOf(event)} is listed before ${textOf(this.events[e] as TraceEvent)}`;
     return undefined;
   }
 }

@@ -1,4 +1,4 @@
-/** A node dies: what it did is told to its end, and its next life goes on from there. */
+/** When a node crashes, its trace is complete up to the crash, and its next incarnation continues its clock. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { createSystem, type System } from 'troupe';
@@ -24,8 +24,8 @@ async function deaths(system: System, count: number): Promise<void> {
   }
 }
 
-describe('the lives of a node', () => {
-  it('are one process in a vector, which never grows, and whose order is exactly that of events', async () => {
+describe('the incarnations of a node', () => {
+  it('share one entry in a vector clock, which orders their events exactly', async () => {
     await using system = await createSystem({
       nodes: 2,
       clock: 'vector',
@@ -48,7 +48,7 @@ describe('the lives of a node', () => {
       ['n1', 3, undefined],
       ['n2', 1, undefined],
     ]);
-    // What it did until its end is there, although nobody could ask it any more.
+    // The events of a killed incarnation are all still readable.
     for (const { node, life, recorded, dropped, refused } of trace.lives) {
       const own = trace.events.filter((event) => event.node === node && event.life === life && event.kind !== 'crash');
       expect(own).toHaveLength(recorded);
@@ -68,24 +68,27 @@ describe('the lives of a node', () => {
     }
   });
 
-  it.each(['lamport', 'hybrid'] as const)('never fall behind what others saw of an earlier one (%s)', async (clock) => {
-    await using system = await createSystem({ nodes: 2, clock, trace: true, logger: SILENT, handleSigterm: false });
-    await deaths(system, 2);
-    const { events } = system.trace();
-    const own = events.filter(({ node, kind }) => node === 'n1' && kind !== 'crash');
-    const readings = own.map(
-      ({ stamp }) => (stamp as { readonly time?: number; readonly l?: number }).time ?? (stamp as { l: number }).l,
-    );
-    for (const [index, { lamport, life }] of own.entries()) {
-      if (index === 0) continue;
-      expect(lamport).toBeGreaterThan(own[index - 1]?.lamport as number);
-      const isLater = life > (own[index - 1]?.life as number);
-      expect(readings[index]).toBeGreaterThanOrEqual((readings[index - 1] as number) + (isLater ? 1 : 0));
-    }
-    expect(own.at(-1)?.life).toBe(3);
-  });
+  it.each(['lamport', 'hybrid'] as const)(
+    'never have a clock behind that of an earlier incarnation (%s)',
+    async (clock) => {
+      await using system = await createSystem({ nodes: 2, clock, trace: true, logger: SILENT, handleSigterm: false });
+      await deaths(system, 2);
+      const { events } = system.trace();
+      const own = events.filter(({ node, kind }) => node === 'n1' && kind !== 'crash');
+      const readings = own.map(
+        ({ stamp }) => (stamp as { readonly time?: number; readonly l?: number }).time ?? (stamp as { l: number }).l,
+      );
+      for (const [index, { lamport, life }] of own.entries()) {
+        if (index === 0) continue;
+        expect(lamport).toBeGreaterThan(own[index - 1]?.lamport as number);
+        const isLater = life > (own[index - 1]?.life as number);
+        expect(readings[index]).toBeGreaterThanOrEqual((readings[index - 1] as number) + (isLater ? 1 : 0));
+      }
+      expect(own.at(-1)?.life).toBe(3);
+    },
+  );
 
-  it('of which only the last are kept, show in a diagram with the ends of all arrows that are known', async () => {
+  it('are drawn with every known arrow end, although only the last few are kept', async () => {
     await using system = await createSystem({
       nodes: [{ name: 'n1', restarts: 10 }, { name: 'n2' }],
       trace: { limit: 100 },

@@ -1,4 +1,4 @@
-/** e → f if and only if V(e) < V(f), over what real systems recorded; and what weaker clocks promise. */
+/** Checks on recorded traces that e → f if and only if V(e) < V(f), and checks the guarantees of weaker clocks. */
 
 import type { ClockOption } from '@troupe/actors';
 import { type CreateOptions, createSystem, type System } from 'troupe';
@@ -27,15 +27,15 @@ const HOSTS = [
 const QUIET = { logger: SILENT, handleSigterm: false } satisfies CreateOptions;
 
 /**
- * Each `say` makes two more, so their number is known, and with it when all is at rest: what is read while messages are on
- * their way has some receipts whose sendings it has not.
+ * Each `say` causes two more, so the total is known and the test can wait until all are handled. A trace read while
+ * messages are in flight would have receipts without their sends.
  */
 async function gossip(system: System, places: readonly string[], hops: number) {
   const spawn = (node = 'main') => system.spawn(Gossip, undefined, { node });
   const actors = await Promise.all(places.map((node) => spawn(node)));
-  // The one that fails is a stranger to the others: it would take its timers with it, and all that these were to say.
+  // The actor that fails is kept apart from the others, because its timers and their messages would be lost.
   const stranger = await spawn(places[1]);
-  // All have met before one of them hears of it by another.
+  // All actors must know each other before any receives gossip.
   await Promise.all(actors.map((actor) => actor.ask.meet(actors)));
   for (const actor of actors) actor.tell.say(hops);
   stranger.tell.refuse();
@@ -74,7 +74,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
     for (const kind of ['start', 'send', 'begin', 'end', 'spawn', 'timer', 'fail', 'restart'] as const)
       expect(kinds).toContain(kind);
     if (nodes === 'inline') return;
-    // A check that could not fail would find neither, and not miss what a receipt has taught.
+    // Show that the check can fail: stamps that ignore receipts must contradict the order.
     const deaf = trace.events.map((event, index) => {
       const before = trace.events.findLast(({ node }, at) => at < index && node === event.node);
       return event.kind === 'receive' ? { ...event, stamp: before?.stamp } : event;
@@ -107,7 +107,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
     expect(order.disorder).toBeUndefined();
     expect(trace.clock).toBeUndefined();
     expect(trace.events.every(({ stamp }) => stamp === undefined)).toBe(true);
-    // Each message that was handled was sent, and between nodes received: as itself.
+    // Each handled message has a send, and a receipt if it crossed nodes, with the same id.
     const ids = new Map<string, string[]>();
     for (const { kind, message } of trace.events)
       if (message !== undefined) ids.set(message.id, [...(ids.get(message.id) ?? []), kind]);
@@ -117,26 +117,26 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
     for (const way of ways) expect(way).toMatch(/^send( receive| start)?( begin( end)?)?$/);
   });
 
-  it('is bounded: of each node the last events are kept, and how many were dropped is told', async () => {
+  it('keeps the last events of each node, and reports how many were dropped', async () => {
     await using system = await createSystem({ ...QUIET, nodes, clock: 'vector', trace: { limit: 64 } });
     await gossip(system, places, 7);
     const trace = system.trace();
     const order = new HappenedBefore(trace);
-    // What was dropped hides causes, and makes none.
+    // Dropping events can hide causal relations, but never creates any.
     expect(order.contradictions(vectorClock.compare, false)).toEqual([]);
     expect(order.disorder).toBeUndefined();
     const [main] = trace.lives;
     expect(main?.recorded).toBeGreaterThan(200);
     for (const { node, recorded, dropped } of trace.lives) {
       const kept = trace.events.filter((event) => event.node === node).length;
-      // A node that records while it is read from writes over some.
+      // A node that records while it is being read overwrites some events.
       if (nodes === 'inline') expect(kept).toBe(64);
       else expect(kept).toBeLessThanOrEqual(64);
       expect(dropped).toBe(recorded - kept);
     }
   });
 
-  it('can be read by a handler: its own time, and that of the message', async () => {
+  it('is available to a handler as its own timestamp and that of its message', async () => {
     await using system = await createSystem({ ...QUIET, nodes, clock: 'vector' });
     const [, actor] = await gossip(system, places, 1);
     const first = (await actor?.ask.times()) as { readonly now: Vector; readonly sent: Vector };
@@ -148,7 +148,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
     expect(() => system.trace()).toThrow(expect.objectContaining({ code: 'TROUPE_TRACE_OFF' }));
   });
 
-  it('is nobody’s matter where neither a clock nor a trace was asked for', async () => {
+  it('is not tracked without the clock and trace options', async () => {
     await using system = await createSystem({ ...QUIET, nodes });
     const [, actor] = await gossip(system, places, 1);
     expect(await actor?.ask.times()).toEqual({ now: undefined, sent: undefined });
@@ -166,7 +166,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
     [{ trace: { limit: 5 } }, 'trace.limit'],
     [{ trace: 'yes' }, 'trace'],
     [{ traces: true }, 'traces'],
-  ])('refuses %o by name', async (options, name) => {
+  ])('rejects %o and names the option', async (options, name) => {
     await expect(createSystem({ ...QUIET, nodes, ...(options as CreateOptions) })).rejects.toMatchObject({
       code: 'TROUPE_OPTION_INVALID',
       message: expect.stringContaining(name),
@@ -174,7 +174,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   });
 });
 
-it('is surely known of two events, after a day too, where the second waited for as long as a bounded clock is unsure', async () => {
+it('a bounded clock orders two events if the second waits out the uncertainty, even after a day', async () => {
   await using system = testSystem({ clock: 'bounded' });
   const actor = await system.spawn(Gossip);
   const read = async () => (await actor.ask.times()).now as BoundedStamp;

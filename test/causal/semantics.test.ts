@@ -1,4 +1,4 @@
-/** What is promised of messages holds with a clock as without: those within a node are another kind of message inside. */
+/** Message guarantees must also hold with a clock, which changes how local messages are represented. */
 
 import { createSystem } from 'troupe';
 import { describe, expect, it } from 'vitest';
@@ -17,7 +17,7 @@ describe('with a clock and a trace, a full mailbox', () => {
     return { system, actor, letGo: () => work.abort() };
   };
 
-  it('refuses who is no actor, with the message in the error', async () => {
+  it('throws to a sender that is not an actor, with the message in the error', async () => {
     const { system, actor, letGo } = await start();
     await using _ = system;
     for (let n = 0; n < 4; n++) actor.tell.block(n);
@@ -28,7 +28,7 @@ describe('with a clock and a trace, a full mailbox', () => {
     expect(await actor.ask.handled()).toEqual([0, 1, 2, 3]);
   });
 
-  it('throws at an actor where the rule is to fail', async () => {
+  it('throws to an actor if the rule is fail', async () => {
     const { system, actor, letGo } = await start();
     await using _ = system;
     const journal = await system.spawn(Journal);
@@ -42,12 +42,12 @@ describe('with a clock and a trace, a full mailbox', () => {
     expect(await actor.ask.handled()).toEqual([0, 1, 2, 3]);
   });
 
-  it('drops by its rule, and the arrow of what came to nothing stays open', async () => {
+  it('drops messages by its rule, and traces them as sent but never begun', async () => {
     const { system, actor, letGo } = await start();
     await using _ = system;
     for (let n = 0; n < 6; n++) actor.tell.newest(n);
     letGo();
-    // There is room before all that waits has begun.
+    // `room()` resolves before all queued messages have been handled.
     await actor.room();
     expect(await actor.ask.handled()).toEqual([0, 1, 2, 3]);
     const letters = system.deadLetters.list().map(({ kind, payload, reason }) => ({ kind, payload, reason }));

@@ -1,4 +1,6 @@
-/** The same in the actor simulator: over seeds, with nodes that crash, hang and are slow, and with messages that come again. */
+/**
+ * The same checks in the actor simulator, over many seeds, with redelivery and nodes that crash, hang and run slowly.
+ */
 
 import type { System } from 'troupe';
 import { vectorClock } from 'troupe/clocks';
@@ -57,7 +59,7 @@ const simulation = defineActorSimulation<Seen>({
   },
 });
 
-it('e → f exactly where V(e) < V(f)', async () => {
+it('e → f if and only if V(e) < V(f)', async () => {
   const reached = new Set<string>();
   for (let seed = 0; seed < SEEDS; seed++) {
     const outcome = await runActors(simulation, new RandomChooser(seed));
@@ -67,7 +69,7 @@ it('e → f exactly where V(e) < V(f)', async () => {
   expect([...reached]).toEqual(expect.arrayContaining(['a node has another life', 'messages pass between nodes']));
 });
 
-it('a run with a clock and a trace is the same again', async () => {
+it('a run with a clock and a trace is deterministic', async () => {
   const once = await runActors(simulation, new RandomChooser(7));
   const again = await runActors(simulation, new RandomChooser(7));
   expect(again.hash).toBe(once.hash);

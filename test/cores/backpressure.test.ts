@@ -5,20 +5,20 @@ import { Sequenced, Speaker, Tally, TotalOrder, Uniform } from './fixtures/stack
 import { IDS, onEveryHost, stage } from './stage.ts';
 
 const WORDS = 5_000;
-/** A few words fill a ring. */
+/** Large enough that a few messages fill a ring buffer. */
 const SIZE = 512;
 const RING_BYTES = 32_768;
 
 onEveryHost((host) => {
-  describe('members that are asked for more than their links carry', () => {
+  describe('members that receive requests faster than their links can carry them', () => {
     it.each([
       { name: 'uniform', definition: Uniform, isTotal: false },
       { name: 'sequenced', definition: Sequenced, isTotal: true },
       { name: 'total-order', definition: TotalOrder, options: { periodTicks: 500 }, isTotal: true },
-    ])('take requests no faster, and lose nothing: $name broadcast', async ({ definition, options, isTotal }) => {
+    ])('apply backpressure and lose nothing: $name broadcast', async ({ definition, options, isTotal }) => {
       await using group = await stage(host, definition, options, { ringBytes: RING_BYTES, subscriber: Tally });
       const tally = group.recorder as never as RefOf<typeof Tally>;
-      // It is flooded too, and an ask from outside that finds a full mailbox is refused.
+      // The tally is flooded too, and an ask from the application is rejected if its mailbox is full.
       const read = async () => {
         await tally.room();
         return tally.ask.read();
@@ -43,7 +43,7 @@ onEveryHost((host) => {
         expect(status).toMatchObject({ lost: 0 });
         deferred += status.deferred;
       }
-      // Rings were full, and requests waited for them; in one thread there are no rings.
+      // Requests had to wait for full ring buffers. The inline host has none.
       if (host === 'threads') expect(deferred).toBeGreaterThan(0);
       for (const { deadOverflow } of group.system.counters().values()) expect(deadOverflow).toBe(0);
     });

@@ -19,25 +19,25 @@ import {
   TotalOrder,
   Uniform,
 } from './fixtures/stacks.ts';
-import { type AnyTower, IDS, type Id, onEveryHost, stage } from './stage.ts';
+import { type AnyStack, IDS, type Id, onEveryHost, stage } from './stage.ts';
 
-interface Tower {
+interface Stack {
   readonly name: string;
-  readonly definition: AnyTower;
+  readonly definition: AnyStack;
   readonly options?: object;
   readonly isFifo?: true;
   readonly isTotal?: true;
-  /** What a node delivers before it crashes, those that are left do. Without, only those that are left agree. */
+  /** The survivors also deliver whatever a crashed node delivered. Otherwise only the survivors must agree. */
   readonly isUniform?: true;
-  /** Those that are left agree, and go on, whoever crashes. */
+  /** The survivors agree and make progress whichever node crashes. */
   readonly survives?: true;
-  /** Messages among three members that one broadcast costs, its own copies included; where it is a fixed number. */
+  /** The number of messages per broadcast among three members, including those to the sender itself, if it is fixed. */
   readonly cost?: number;
 }
 
 const ELECTING = { periodTicks: 25 };
 
-const TOWERS: readonly Tower[] = [
+const STACKS: readonly Stack[] = [
   { name: 'best-effort', definition: BestEffort, cost: 3 },
   { name: 'reliable', definition: Reliable, survives: true, cost: 9 },
   { name: 'uniform', definition: Uniform, survives: true, isUniform: true, cost: 9 },
@@ -52,9 +52,9 @@ const WORDS = 200;
 const broadcast = (word: string) => ({ kind: 'broadcast', message: word }) as never;
 
 onEveryHost((host) => {
-  for (const { name, definition, options, isFifo, isTotal, isUniform, survives, cost } of TOWERS) {
+  for (const { name, definition, options, isFifo, isTotal, isUniform, survives, cost } of STACKS) {
     describe(`${name} broadcast`, () => {
-      it('delivers every word everywhere, once, in its order, for so many messages', async () => {
+      it('delivers every message everywhere, once and in the promised order, at the expected cost', async () => {
         await using group = await stage(host, definition, options);
         const said = new Set<string>();
         for (let word = 0; word < WORDS; word++) {
@@ -73,14 +73,14 @@ onEveryHost((host) => {
         if (cost !== undefined) expect(await group.sent()).toBe(cost * said.size);
         for (const id of IDS) {
           const { ignored, lost } = await group.member(id).ask.status();
-          // What is said about a round that has been decided comes too late, and there is always some.
+          // Some messages about a round always arrive after it has been decided.
           const reasons = [...ignored.keys()].filter((reason) => reason !== 'a message for a key that is retired');
           expect({ reasons, lost }).toEqual({ reasons: [], lost: 0 });
         }
       });
 
       if (survives) {
-        it.each(IDS)('goes on with those that are left when %s crashes, and they agree', async (victim) => {
+        it.each(IDS)('continues when %s crashes, and the survivors agree', async (victim) => {
           await using group = await stage(host, definition, options);
           const left = IDS.filter((id) => id !== victim);
           const said = new Set<string>();
@@ -89,13 +89,14 @@ onEveryHost((host) => {
             group.member(id).tell.request(broadcast(`${id}:${word}`));
           };
           for (let word = 0; word < WORDS; word++) for (const id of IDS) say(id, word);
-          // In the middle of it: some of its words are on their way, some not yet begun.
+          // Crash partway through, when some of its messages are in flight and some have not started.
           await until(async () => (await group.recorder.ask.count()) >= WORDS / 4);
           await group.crash(victim);
           for (let word = WORDS; word < 2 * WORDS; word++) for (const id of left) say(id, word);
           const due = [...said].filter((word) => !word.startsWith(victim));
           await until(async () => missing(await group.told<Delivered>(), left, due).length === 0);
-          // What comes last of the victim's is under way still, where there is no order: it comes or it does not, for both.
+          // Without ordering, the victim's last messages may still be in flight. Each must reach both survivors or
+          // neither.
           await until(async () => {
             const told = await group.told<Delivered>();
             return disagreement(told, left, isUniform ? IDS : left).length === 0;

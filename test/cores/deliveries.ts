@@ -1,16 +1,16 @@
-/** What members delivered, judged: each check gives the violations that it finds, as sentences. */
+/** Checks of broadcast deliveries. Each returns the violations that it finds, as sentences. */
 
 export interface Delivered {
   readonly from: string;
   readonly message: string;
 }
 
-/** By member, in order. A word names its origin and its number: `n1:7`. */
+/** The deliveries of each member, in order. A message contains its origin and its number, as in `n1:7`. */
 export type Deliveries = ReadonlyMap<string, readonly Delivered[]>;
 
 const words = (deliveries: Deliveries, id: string) => (deliveries.get(id) ?? []).map(({ message }) => message);
 
-/** Every word of `expected` at every one of `ids`. */
+/** Checks that every member in `ids` delivered every message in `expected`. */
 export const missing = (deliveries: Deliveries, ids: readonly string[], expected: Iterable<string>): string[] =>
   ids.flatMap((id) => {
     const got = new Set(words(deliveries, id));
@@ -30,11 +30,11 @@ export const created = (deliveries: Deliveries, broadcast: ReadonlySet<string>):
       .map(({ from, message }) => `${id} got ${message} from ${from}`),
   );
 
-/** What any of `witnesses` delivered, each of `ids` did. */
+/** Checks that every member in `ids` delivered whatever any of `witnesses` did. */
 export const disagreement = (deliveries: Deliveries, ids: readonly string[], witnesses: readonly string[]): string[] =>
   missing(deliveries, ids, new Set(witnesses.flatMap((id) => words(deliveries, id))));
 
-/** The words of each origin in their order, without a gap. */
+/** Checks that each origin's messages were delivered in order, without gaps. */
 export const outOfFifo = (deliveries: Deliveries): string[] =>
   [...deliveries].flatMap(([id, got]) => {
     const next = new Map<string, number>();
@@ -46,7 +46,7 @@ export const outOfFifo = (deliveries: Deliveries): string[] =>
     });
   });
 
-/** Of any two, one has delivered a prefix of what the other has. */
+/** Checks that for any two members, the deliveries of one are a prefix of the other's. */
 export const outOfTotalOrder = (deliveries: Deliveries): string[] => {
   const ids = [...deliveries.keys()];
   return ids.flatMap((one) =>

@@ -5,8 +5,8 @@ import { IDS, onEveryHost, stage } from './stage.ts';
 
 onEveryHost((host) => {
   describe('a perfect failure detector', () => {
-    it('detects a member that crashes, and nobody else, at both of those that are left', async () => {
-      // Threads share two cores with who knows what: the bound on delays that it counts on is a generous one.
+    it('reports only the crashed member, at both survivors', async () => {
+      // The detector assumes a bound on delays. Use a generous one, because the machine may be loaded.
       await using group = await stage(host, Detector, { periodTicks: 1_000 });
       await group.crash('n2');
       await until(async () => (await group.recorder.ask.count()) >= 2);
@@ -21,7 +21,7 @@ onEveryHost((host) => {
   });
 
   describe('leader detection', () => {
-    it('comes to trust the first member everywhere, and the next one once that has crashed', async () => {
+    it('eventually trusts the first member everywhere, and the next one after it crashes', async () => {
       await using group = await stage(host, Leadership, { periodTicks: 25 });
       const trusted = async (id: (typeof IDS)[number]) =>
         (await group.told<{ leader: string }>()).get(id)?.at(-1)?.leader;
@@ -31,7 +31,8 @@ onEveryHost((host) => {
       await group.crash('n1');
       await until(() => all(['n2', 'n3'], 'n2'));
       if (host === 'inline') return;
-      // Its node comes back, and it with it: to the others it has crashed, and does not take the lead again.
+      // The member restarts with its node, but the others still consider it crashed, and it does not become leader
+      // again.
       const survivors = async () => (await group.told<{ leader: string }>()).get('n2') ?? [];
       const before = (await survivors()).length;
       await until(async () => {

@@ -43,7 +43,7 @@ async function start(host: 'threads' | 'inline', definition: typeof MemoryLedger
   return { system, member, told, began, logged, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
 }
 
-it('a subscriber whose node is started again is told again; one that does not come back is told no more', async () => {
+it('a subscriber that restarts with its node stays subscribed, and one that does not is removed', async () => {
   await using system = await createSystem({ nodes: 2, logger: SILENT, handleSigterm: false });
   const stays = await system.spawn(Recorder, undefined, { node: 'n1' });
   const goes = await system.spawn(Recorder, undefined, { node: 'n1', restart: 'temporary' });
@@ -70,7 +70,7 @@ onEveryHost((host) => {
       ['memory', MemoryLedger],
       ['a file', FileLedger],
     ] as const)(
-      'answers, and sends, once its records are durable, and knows them after a failure: in %s',
+      'replies and sends only when its records are durable, and recovers them after a failure: in %s',
       async (_where, definition) => {
         await using ledger = await start(host, definition);
         const { member, began, told } = ledger;
@@ -82,12 +82,12 @@ onEveryHost((host) => {
         member.tell.request({ kind: 'fail' });
         await until(async () => (await began()).length === 2);
         expect((await began())[1]).toEqual([...before, ...entries]);
-        // And goes on.
+        // The restarted member keeps working.
         expect(await member.ask.request({ kind: 'enter', entry: 7 })).toEqual({ kind: 'entered', entry: 7 });
       },
     );
 
-    it('gathers what is persisted while the disk is at work, and closes its storage at the end', async () => {
+    it('batches records during a disk write, and closes its storage at the end', async () => {
       const file = join(folder, 'm1');
       const lines = (what: string) =>
         readFileSync(file, 'utf8')
@@ -108,8 +108,8 @@ onEveryHost((host) => {
   });
 });
 
-describe('when the node of a member ends', () => {
-  it('its records on disk are there in its next life, every one that it answered for', async () => {
+describe('when the node of a member exits', () => {
+  it('every acknowledged record on disk is there after the restart', async () => {
     await using ledger = await start('threads', FileLedger);
     const { system, member, began } = ledger;
     const before = (await began())[0] ?? [];
@@ -128,7 +128,7 @@ describe('when the node of a member ends', () => {
     expect(after.slice(before.length)).toEqual(expect.arrayContaining(answered));
   });
 
-  it('a member whose records were in its memory does not come back: it says so, and takes no part', async () => {
+  it('a member whose records were in memory reports the loss and does not participate', async () => {
     await using ledger = await start('threads', MemoryLedger);
     const { system, member, began, logged } = ledger;
     await member.ask.request({ kind: 'enter', entry: 1 });
@@ -136,11 +136,11 @@ describe('when the node of a member ends', () => {
     const refusal = async () =>
       member.ask.request({ kind: 'enter', entry: 2 }).catch((error: { code?: string; message?: string }) => error);
     await until(async () => ((await refusal()) as { code?: string }).code === 'TROUPE_REFUSED');
-    expect(await refusal()).toMatchObject({ message: expect.stringContaining('Expected the durable records of') });
+    expect(await refusal()).toMatchObject({ message: expect.stringContaining('The durable records of') });
     expect(await member.ask.status()).toMatchObject({ ready: false });
     expect(await began()).toHaveLength(1);
     expect(logged).toContain('TROUPE_CORE_STORAGE_LOST');
-    // Nor does its next incarnation there.
+    // Its next incarnation does not participate either.
     member.tell.subscribe('nobody' as never);
     await until(async () => logged.filter((code) => code === 'TROUPE_CORE_STORAGE_LOST').length === 2);
     expect(await refusal()).toMatchObject({ code: 'TROUPE_REFUSED' });

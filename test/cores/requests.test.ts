@@ -1,4 +1,7 @@
-/** What a member was asked in an earlier life answers nobody in the next, though messages and states still name it. */
+/**
+ * A request id from an earlier incarnation must not match a new request, even though messages and states still contain
+ * it.
+ */
 
 import { setTimeout } from 'node:timers/promises';
 import { createSystem, spawnGroup } from 'troupe';
@@ -17,11 +20,11 @@ async function pair(options: Pick<SnapshotOptions, 'restore'> = {}) {
 }
 type Pair = Awaited<ReturnType<typeof pair>>;
 
-/** Asks a, and waits until b has the question. */
+/** Asks a, and waits until b has received the forwarded request. */
 async function ask({ a, b }: Pair, word: string) {
   const held = async () => {
     for (;;) {
-      // Only then it has what it goes on from.
+      // The status has a state only once the member is ready.
       const { ready, state } = await b.ask.status();
       if (ready && state !== undefined) return state.core.held.length;
       await setTimeout(5);
@@ -40,15 +43,15 @@ async function expectItsOwnAnswer(group: Pair) {
 }
 
 it.each([
-  ['it has failed', async ({ a }: Pair) => a.tell.request({ kind: 'fail' })],
+  ['the member has failed', async ({ a }: Pair) => a.tell.request({ kind: 'fail' })],
   [
-    'its node has ended',
+    'its node has exited',
     async ({ system }: Pair) => {
       await system.kill('n1');
       await system.whenUp('n1');
     },
   ],
-])('where %s', async (_what, end) => {
+])('a stale reply does not answer a new request after %s', async (_what, end) => {
   await using group = await pair();
   const { answer } = await ask(group, 'old');
   await end(group);
@@ -56,7 +59,7 @@ it.each([
   await expectItsOwnAnswer(group);
 });
 
-it('where a fresh system goes on from a snapshot', async () => {
+it('a stale reply does not answer a new request after a restore from a snapshot', async () => {
   await using before = await pair();
   await ask(before, 'old');
   const reply = await before.b.ask.request({ kind: 'take-global-snapshot' });

@@ -1,4 +1,4 @@
-/** Global snapshots of a group under full load: money is neither made nor lost, whoever looks, and whenever. */
+/** Global snapshots of a group under full load must conserve the total amount of money. */
 
 import { createSystem, spawnGroup } from 'troupe';
 import {
@@ -17,12 +17,12 @@ type Snapshot = GlobalSnapshot<PurseState, Coin>;
 
 const IDS = ['n1', 'n2', 'n3', 'n4'];
 const COINS = 1_000;
-/** Of each member: coins on their way. */
+/** The number of coins in flight per member. */
 const MOVING = 200;
 const SNAPSHOTS = 40;
 const TIMEOUT = { timeout: 60_000 };
 
-/** A group on its nodes, with its system; from a snapshot, or anew. */
+/** Starts a system and a group, optionally from a snapshot. */
 async function purses(host: 'threads' | 'inline', definition: typeof Purse, restore?: Snapshot) {
   const nodes = host === 'inline' ? 'inline' : IDS.length;
   const system = await createSystem({ nodes, logger: SILENT, handleSigterm: false });
@@ -38,7 +38,9 @@ async function takenBy(member: Awaited<ReturnType<typeof purses>>['group'][numbe
   return (reply as SnapshotReply<PurseState, Coin> & { readonly snapshot: Snapshot }).snapshot;
 }
 
-/** Of each initiator, its snapshots: each takes one after the other, and the four of them at the same time. */
+/**
+ * Returns the snapshots of each initiator. Each takes its own in sequence, and the four initiators run concurrently.
+ */
 async function snapshotsOf(host: 'threads' | 'inline', definition: typeof Purse): Promise<Snapshot[][]> {
   await using running = await purses(host, definition);
   const { group } = running;
@@ -55,18 +57,18 @@ async function snapshotsOf(host: 'threads' | 'inline', definition: typeof Purse)
 const sum = ({ parts }: Snapshot, of: (state: PurseState) => number): number =>
   parts.reduce((total, { core }) => total + of(core.state), 0);
 const inPurses = (snapshot: Snapshot): number => sum(snapshot, ({ coins }) => coins);
-const underWay = (snapshot: Snapshot): number => messagesInFlight(snapshot).length;
+const inFlight = (snapshot: Snapshot): number => messagesInFlight(snapshot).length;
 const totalsOf = (snapshots: readonly Snapshot[]): Set<number> =>
-  new Set(snapshots.map((snapshot) => inPurses(snapshot) + underWay(snapshot)));
+  new Set(snapshots.map((snapshot) => inPurses(snapshot) + inFlight(snapshot)));
 
 onEveryHost((host) => {
-  it('conserve the total, while coins go round without a pause: snapshots of four initiators at once', async () => {
+  it('conserve the total while coins circulate, with four concurrent initiators', async () => {
     const taken = await snapshotsOf(host, Purse);
     const snapshots = taken.flat();
     expect(totalsOf(snapshots)).toEqual(new Set([IDS.length * COINS]));
     expect(new Set(snapshots.map(({ id }) => id)).size).toBe(IDS.length * SNAPSHOTS);
-    // It was a load: coins were under way, purses changed, and much went round from the first to the last.
-    expect(snapshots.filter((snapshot) => underWay(snapshot) > 0).length).toBeGreaterThan(snapshots.length / 2);
+    // Check that there really was load: coins were in flight, balances changed, and many coins moved.
+    expect(snapshots.filter((snapshot) => inFlight(snapshot) > 0).length).toBeGreaterThan(snapshots.length / 2);
     expect(new Set(snapshots.map(inPurses)).size).toBeGreaterThan(10);
     for (const own of taken) {
       const [first, last] = [own[0] as Snapshot, own.at(-1) as Snapshot];
@@ -75,8 +77,8 @@ onEveryHost((host) => {
     }
   });
 
-  it('are gone on from by a fresh group, with the coins that were under way', async () => {
-    const taken = (await snapshotsOf(host, Purse)).flat().find((snapshot) => underWay(snapshot) > 0) as Snapshot;
+  it('can be restored by a fresh group, including the coins in flight', async () => {
+    const taken = (await snapshotsOf(host, Purse)).flat().find((snapshot) => inFlight(snapshot) > 0) as Snapshot;
     const restore = decodeGlobalSnapshot<PurseState, Coin>(encodeSnapshot(taken));
     await using running = await purses(host, Purse, restore);
     const later = [await takenBy(running.group[0]), await takenBy(running.group[1]), await takenBy(running.group[2])];
@@ -84,7 +86,7 @@ onEveryHost((host) => {
     expect(sum(later[2] as Snapshot, ({ passed }) => passed)).toBeGreaterThan(sum(taken, ({ passed }) => passed));
   });
 
-  it('do not, where what is recorded goes on changing', async () => {
+  it('do not conserve the total if the recorded state is not copied', async () => {
     expect(totalsOf((await snapshotsOf(host, Aliased)).flat()).size).toBeGreaterThan(1);
   });
 });

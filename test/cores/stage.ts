@@ -1,6 +1,6 @@
 /**
- * One group of three members on every host: on worker threads, each on a node of its own, that can be killed; inline, all
- * in the calling thread, where a member is stopped instead. To the others both are a crash.
+ * A group of three members on every host. On threads, each member has its own node, and a crash kills the node. Inline,
+ * a crash stops the member.
  */
 
 import { type CoreDefinition, createSystem, type Ref, type RefOf, type System, spawnGroup } from 'troupe';
@@ -17,18 +17,18 @@ export interface Group extends AsyncDisposable {
   readonly system: System;
   readonly recorder: RefOf<typeof Recorder>;
   member(id: Id): Member;
-  /** The member is dead from here on, whatever it was doing. */
+  /** Crashes the member, whatever it is doing. */
   crash(id: Id): Promise<void>;
-  /** What each member has told so far. */
+  /** Returns each member's indications so far. */
   told<T>(): Promise<ReadonlyMap<Id, readonly T[]>>;
-  /** Messages of the core that its members have sent. */
+  /** Returns the number of protocol messages that the members have sent. */
   sent(): Promise<number>;
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: towers of different shapes; what they say is checked where they are judged.
-export type AnyTower = CoreDefinition<any>;
+// biome-ignore lint/suspicious/noExplicitAny: stacks of different shapes, whose indications are checked by each test
+export type AnyStack = CoreDefinition<any>;
 
-/** What the suites need of a member. */
+/** The part of a member's interface that the suites use. */
 export interface Member {
   readonly tell: { request(request: unknown): void };
   readonly ask: { status(): Promise<MemberStatus> };
@@ -49,7 +49,7 @@ let groups = 0;
 
 export async function stage(
   host: 'threads' | 'inline',
-  definition: AnyTower,
+  definition: AnyStack,
   options: object = {},
   more: { readonly ringBytes?: number; readonly subscriber?: typeof Recorder | typeof Tally } = {},
 ): Promise<Group> {

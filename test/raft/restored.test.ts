@@ -110,7 +110,7 @@ it('is refused where its machine can not read what it was', async () => {
   );
   await expect(createSystem({ nodes: 'inline', restore: { ...snapshot, actors } })).rejects.toMatchObject({
     code: 'TROUPE_SNAPSHOT_MISMATCH',
-    message: expect.stringContaining('Expected the core of main/Store/a, and its machine, to go on'),
+    message: expect.stringContaining('The core of main/Store/a or its state machine could not be restored'),
   });
 });
 

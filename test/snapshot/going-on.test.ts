@@ -482,7 +482,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       {
         code: 'TROUPE_SNAPSHOT_INVALID',
         message:
-          'Expected the version of the snapshot to be 7, as this version of Troupe makes it, got 6. Nothing was restored.',
+          'Expected the version of the snapshot to be 7, which this version of Troupe writes, got 6. Nothing was restored.',
       },
     ],
     ['what is no snapshot', () => ({ actors: [] }), { code: 'TROUPE_SNAPSHOT_INVALID' }],

@@ -173,7 +173,7 @@ it('are refused where their machines have no snapshot, which is said when one is
   expect(snapshot.suspended).toMatchObject([{ actor: 'main/u/a', why }]);
   await expect(createSystem({ nodes: 'inline', restore: snapshot })).rejects.toMatchObject({
     code: 'TROUPE_SNAPSHOT_SUSPENDED',
-    message: expect.stringContaining('Give the machines of cores a snapshot and a restore.'),
+    message: expect.stringContaining('Define snapshot and restore for the state machine of each core.'),
     data: { why: [why] },
   });
 });

@@ -21,7 +21,7 @@ describe('a name', () => {
     const next = await system.spawn(Namesake, [], { node: 'n1', name: 'counter' });
     await killing;
     await system.whenUp('n2');
-    await until(() => run.log.some(({ text }) => text?.includes('another has taken its name') === true));
+    await until(() => run.log.some(({ text }) => text?.includes('another actor took its name') === true));
     expect(await settled(old.ask.where())).toBe('TROUPE_DEAD_REF');
     expect(await system.whereis('counter')).toBe(next);
     expect([await next.ask.where(), await bystander.ask.where()]).toEqual(['n1', 'n1']);

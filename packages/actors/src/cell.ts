@@ -75,6 +75,10 @@ const UNRUNNABLE = Flag.Suspended | Flag.Blocked | Flag.Stopping | Flag.Failed |
 /** The flags that need no action after a handler returns. */
 export const UNEVENTFUL = Flag.Scheduled | Flag.Urgent | MARKS;
 
+/**
+ * An actor on its own node: its state, mailbox and position in the supervision tree. Hosts receive it in
+ * `Host.witness`.
+ */
 export class Cell implements Child {
   declare readonly kernel: Kernel;
   declare readonly type: ActorType;

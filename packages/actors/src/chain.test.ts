@@ -14,7 +14,7 @@ class Member implements Link<Member> {
 
 const numbers = (members: Iterable<Member>): number[] => Array.from(members, ({ number }) => number);
 
-test('whoever goes back along it meets each that stays, and none that has come since, whatever comes and goes meanwhile', () => {
+test('backward iteration visits every remaining member and no new one, whatever is added or removed meanwhile', () => {
   const step = fc.oneof(fc.constant('read'), fc.constant('add'), fc.nat(30));
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 20 }), fc.array(step, { maxLength: 60 }), (size, steps) => {

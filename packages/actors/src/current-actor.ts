@@ -101,10 +101,7 @@ export class CurrentActor {
     if (by === undefined) return false;
     const { cell } = by;
     if (by.revoked || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0)
-      this.kernel.host.log.warn(
-        { actor: `unawaited work failed after its incarnation ended`, err: error },
-        'what an ended incarnation had left running failed',
-      );
+      this.kernel.host.log.warn({ actor: `${cell}`, err: error }, 'unawaited work failed after its incarnation ended');
     else this.kernel.lifecycle.failed(cell, error, 'what it did not await');
     return true;
   }

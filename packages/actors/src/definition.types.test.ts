@@ -1,4 +1,6 @@
-/** What the compiler infers of a definition. `tsc` checks this file; at run time only that the definitions are made. */
+/**
+ * Type tests for definitions. `tsc` checks this file. At run time it only checks that the definitions can be created.
+ */
 
 import { share } from '@troupe/codec';
 import { describe, expect, expectTypeOf, it } from 'vitest';
@@ -55,7 +57,7 @@ const Everything = defineActor(import.meta, 'Everything', {
 const Plain = defineActor(import.meta, 'Plain', { init: () => ({ n: 0 }), on: { get: (state) => state.n } });
 const Optional = defineActor(import.meta, 'Optional', { init: (n?: number) => ({ n: n ?? 0 }), on: {} });
 
-/** Protocols that know each other are written by hand. */
+/** Mutually recursive protocols are written by hand. */
 interface Ping {
   ping(from: Ref<Pong>): void;
 }
@@ -75,7 +77,7 @@ const Pinger = defineActor(import.meta, 'Pinger', {
 describe('types of a ref', () => {
   const check = (_never: () => void) => expect(_never).toBeTypeOf('function');
 
-  it('give payloads to tell and ask, and replies to ask alone', () => {
+  it('accept payloads for tell and ask, and return replies only from ask', () => {
     check(() => {
       const ref = {} as RefOf<typeof Everything>;
       expectTypeOf(ref.tell.add(1)).toEqualTypeOf<void>();
@@ -99,7 +101,7 @@ describe('types of a ref', () => {
     });
   });
 
-  it('leave a payload out where the handler takes none, or an optional one', () => {
+  it('allow omitting the payload if the handler takes none or an optional one', () => {
     check(() => {
       const ref = {} as RefOf<typeof Everything>;
       ref.tell.maybe();
@@ -111,7 +113,7 @@ describe('types of a ref', () => {
     });
   });
 
-  it('take a shared payload, or a shared part of one, in place of one that is copied', () => {
+  it('accept a shared payload, or a payload with a shared part', () => {
     check(() => {
       const ref = {} as RefOf<typeof Everything>;
       ref.tell.item(share({ name: 'a' }));
@@ -121,7 +123,7 @@ describe('types of a ref', () => {
     });
   });
 
-  it('make what gives async iterables streams, and streams nothing else', () => {
+  it('expose handlers that return async iterables as streams, and only as streams', () => {
     check(() => {
       const ref = {} as RefOf<typeof Everything>;
       expectTypeOf(ref.stream.stream(3, { credit: 4 })).toEqualTypeOf<
@@ -130,20 +132,20 @@ describe('types of a ref', () => {
       expectTypeOf(ref.stream.all()).toEqualTypeOf<AsyncIterableIterator<number> & AsyncDisposable>();
       expectTypeOf(ref.stream.returned(3)).toEqualTypeOf<AsyncIterableIterator<number> & AsyncDisposable>();
       expectTypeOf(ref.stream.prepared()).toEqualTypeOf<AsyncIterableIterator<number> & AsyncDisposable>();
-      // @ts-expect-error: one that it takes a while to open is none the less
+      // @ts-expect-error: a promise of an async iterable is also a stream
       ref.ask.prepared();
-      // @ts-expect-error: a stream is not asked
+      // @ts-expect-error: a stream cannot be used with ask
       ref.ask.stream(3);
-      // @ts-expect-error: a stream is not told
+      // @ts-expect-error: a stream cannot be used with tell
       ref.tell.stream(3);
-      // @ts-expect-error: a message is no stream
+      // @ts-expect-error: an ordinary handler is not a stream
       ref.stream.count();
-      // @ts-expect-error: a handler that never returns is no stream
+      // @ts-expect-error: a handler that never returns is not a stream
       ref.stream.never();
     });
   });
 
-  it('refuse what the handlers do not take', () => {
+  it('reject arguments that the handlers do not accept', () => {
     check(() => {
       const ref = {} as RefOf<typeof Everything>;
       // @ts-expect-error: a payload of another type
@@ -163,20 +165,20 @@ describe('types of a ref', () => {
     });
   });
 
-  it('let a ref stand in for one of a narrower protocol, not the other way round', () => {
+  it('are assignable to a narrower protocol, but not to a wider one', () => {
     check(() => {
       const pinger = {} as RefOf<typeof Pinger>;
       const narrow: Ref<Ping> = pinger;
       const owned: OwnedRef<Ping> = {} as OwnedRef<ProtocolFrom<typeof Pinger>>;
-      // @ts-expect-error: an actor that does not understand `pong`
+      // @ts-expect-error: the actor has no `pong` handler
       const wrong: Ref<Pong> = pinger;
-      // @ts-expect-error: nobody owns it
+      // @ts-expect-error: a plain ref is not an OwnedRef
       const mine: OwnedRef<Ping> = narrow;
       return [owned, wrong, mine];
     });
   });
 
-  it('do not tell an async handler from its synchronous twin', () => {
+  it('do not distinguish an async handler from a synchronous one', () => {
     check(() => {
       const everything = {} as RefOf<typeof Everything>;
       const plain: Ref<{ later(ms: number): { slept: number }; count(): number }> = everything;
@@ -189,7 +191,7 @@ describe('types of a ref', () => {
 });
 
 describe('types of a spawn', () => {
-  it('want the argument that init takes, and options after it', () => {
+  it('require the argument of init, followed by the options', () => {
     check(async () => {
       await using system = testSystem();
       expectTypeOf(await system.spawn(Everything, 1)).toExtend<RefOf<typeof Everything>>();
@@ -204,7 +206,7 @@ describe('types of a spawn', () => {
       await system.spawn(Everything);
       // @ts-expect-error: an argument where none is taken
       await system.spawn(Plain, 1);
-      // @ts-expect-error: options in the place of the argument
+      // @ts-expect-error: options instead of the argument
       await system.spawn(Plain, { name: 'two' });
       // @ts-expect-error: an unknown option
       await system.spawn(Plain, undefined, { nome: 'two' });
@@ -218,7 +220,7 @@ describe('types of a spawn', () => {
 });
 
 describe('types of a definition', () => {
-  it('know the state in handlers, hooks and signals', async () => {
+  it('infer the state in handlers, hooks and signals', async () => {
     const Hooked = defineActor(import.meta, 'Hooked', {
       init: () => ({ n: 1 }),
       hooks: {
@@ -235,7 +237,7 @@ describe('types of a definition', () => {
     expect(await (await system.spawn(Hooked)).ask.n()).toBe(1);
   });
 
-  it('refuse a behaviour or a mailbox rule for a kind that does not exist', () => {
+  it('reject a behaviour or a mailbox rule for an unknown kind', () => {
     const init = () => ({});
     expect(() =>
       defineActor(import.meta, 'BadBehaviour', {
@@ -255,11 +257,11 @@ describe('types of a definition', () => {
     ).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
   });
 
-  it('let a behaviour stand in for a handler only with its reply', () => {
+  it('require a behaviour to return the same reply as the handler it overrides', () => {
     const init = () => ({ n: 0 });
     const Fitting = defineActor(import.meta, 'Fitting', {
       init,
-      // Before `on`, from which the protocol is inferred all the same.
+      // The protocol is inferred from `on` even if `behaviours` comes first.
       behaviours: {
         later: { add: (_state, _by, ctx) => ctx.stash(), get: async (state) => state.n },
         wider: { add: (state, by: number | string) => (state.n += Number(by)) },
@@ -277,13 +279,13 @@ describe('types of a definition', () => {
       init,
       on: { add: (state, by: number) => (state.n += by), get: (state) => state.n },
       behaviours: {
-        // @ts-expect-error: who asks is promised a number
+        // @ts-expect-error: the protocol promises a number
         reply: { get: () => 'shut' },
       },
     });
   });
 
-  it('give an actor its own ref, within its definition, unchecked', async () => {
+  it('leave ctx.self unchecked', async () => {
     const Own = defineActor(import.meta, 'Own', {
       init: () => ({ n: 0 }),
       on: {

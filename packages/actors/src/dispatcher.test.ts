@@ -20,7 +20,7 @@ const Plain = defineActor(import.meta, 'Plain', {
   },
 });
 
-/** As a defect of the runtime would: the end of an incarnation throws, `times` times. */
+/** Simulates a runtime bug: ending an incarnation throws, `times` times. */
 function breakEnds(system: ReturnType<typeof testSystem>, times: number): void {
   const ended = vi.spyOn(system.kernel.links, 'incarnationEnded');
   for (let time = 0; time < times; time++)
@@ -29,7 +29,7 @@ function breakEnds(system: ReturnType<typeof testSystem>, times: number): void {
     });
 }
 
-it('a message is not slow for the time that has passed since an ask that came to nothing', async () => {
+it('a message is not charged for the time since an ask that was never delivered', async () => {
   await using system = testSystem();
   const plain = await system.spawn(Plain);
   await expect(plain.ask.ping(undefined, { signal: AbortSignal.abort() })).rejects.toThrow();
@@ -39,9 +39,9 @@ it('a message is not slow for the time that has passed since an ask that came to
   expect(system.counters().get('main')?.slowMessages).toBe(0);
 });
 
-describe('an error that is no handler’s', () => {
+describe('an error thrown by the runtime', () => {
   for (const kind of ['crash', 'crashLater'] as const)
-    it(`ends the actor that was served (${kind}) and no other: those that wait are served, and who asks from outside is nobody`, async () => {
+    it(`ends only the current actor (${kind}), and leaves no actor marked as running`, async () => {
       await using system = testSystem();
       const [broken, other] = [await system.spawn(Plain), await system.spawn(Plain)];
       breakEnds(system, 1);
@@ -52,18 +52,18 @@ describe('an error that is no handler’s', () => {
       await system.advance(1);
       await refused;
       expect(await answer).toBe('pong');
-      // The scope is nobody's again: an ask of the dead actor would be one of itself.
+      // If the dead actor were still marked as running, this would be rejected as an ask to itself.
       await expect(broken.ask.ping()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
       expect(system.logs.filter(({ level }) => level === 'fatal')).toMatchObject([
         {
-          text: 'an actor could not end in order, and was ended',
+          text: 'an actor could not be stopped in order and was forcibly ended',
           fields: { err: { message: 'the runtime is broken' } },
         },
       ]);
       expect(system.kernel.isQuiet).toBe(true);
     });
 
-  it('in what follows the end by force ends neither the node', async () => {
+  it('does not crash the node even if the forced end also throws', async () => {
     await using system = testSystem();
     const [broken, other] = [await system.spawn(Plain), await system.spawn(Plain)];
     breakEnds(system, 2);
@@ -73,7 +73,7 @@ describe('an error that is no handler’s', () => {
   });
 });
 
-it('an actor that is ended by force takes its children with it', async () => {
+it('an actor that is forcibly ended also stops its children', async () => {
   await using system = testSystem();
   const Parent = defineActor(import.meta, 'Parent', {
     init: () => ({}),
@@ -94,8 +94,8 @@ it('an actor that is ended by force takes its children with it', async () => {
   expect(await system.whereis('child')).toBeUndefined();
 });
 
-describe('a task of the host', () => {
-  it('serves what it has scheduled itself, without a microtask; after it, microtasks serve again', async () => {
+describe('a host task', () => {
+  it('runs the actors that it scheduled without a microtask, and later turns use microtasks again', async () => {
     await using system = testSystem();
     const { dispatcher } = system.kernel;
     const soon = vi.spyOn(system.kernel.host.turns, 'soon');
@@ -114,7 +114,7 @@ describe('a task of the host', () => {
   });
 });
 
-describe('what an actor has done at the close of a turn', () => {
+describe('an end-of-turn task', () => {
   let task = (): void => {};
   const Closing = defineActor(import.meta, 'Closing', {
     init: () => ({}),
@@ -126,7 +126,7 @@ describe('what an actor has done at the close of a turn', () => {
     },
   });
 
-  it('fails that actor where it throws: the others are served', async () => {
+  it('fails only its own actor if it throws', async () => {
     await using system = testSystem();
     const [closing, other] = [await system.spawn(Closing), await system.spawn(Plain)];
     task = () => {
@@ -139,7 +139,7 @@ describe('what an actor has done at the close of a turn', () => {
     expect(system.counters().get('main')).toMatchObject({ failed: 1, serving: 0 });
   });
 
-  it('follows the publishing of what the turn has sent', async () => {
+  it('runs after the outbound messages of the turn are flushed', async () => {
     await using system = testSystem();
     const closing = await system.spawn(Closing);
     await system.settle();
@@ -152,7 +152,7 @@ describe('what an actor has done at the close of a turn', () => {
     expect(order.slice(0, 2)).toEqual(['published', 'task']);
   });
 
-  it('makes no message slow, before it or after', async () => {
+  it('is not charged to the messages before or after it', async () => {
     await using system = testSystem();
     const [closing, other] = [await system.spawn(Closing), await system.spawn(Plain)];
     const { clock } = system.kernel.host;
@@ -172,9 +172,9 @@ describe('what an actor has done at the close of a turn', () => {
 });
 
 describe('turns', () => {
-  describe('of whom timers tell something', () => {
+  describe('of actors woken by timers', () => {
     const served: number[] = [];
-    /** What a message takes, by the actor's number. */
+    /** How long a message takes, by actor number. */
     let takes: (number: number) => number = () => 0;
     let spent = 0;
     const Numbered = defineActor(import.meta, 'Numbered', {
@@ -193,7 +193,12 @@ describe('turns', () => {
       const { dispatcher, host } = system.kernel;
       const now = host.clock.now();
       vi.spyOn(host.clock, 'now').mockImplementation(() => now + spent);
-      /** Each is told once, the first `due` of them last, by timers; some end then. @returns who came when */
+      /**
+       * Sends each actor one message. The first `due` actors get theirs last, from timers, and those in `ending` are
+       * then stopped.
+       *
+       * @returns the order in which the actors ran
+       */
       const order = async (due: number, ending: readonly number[] = []): Promise<readonly number[]> => {
         served.length = 0;
         dispatcher.expectRun(host.clock.now());
@@ -209,14 +214,14 @@ describe('turns', () => {
       return { order, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
     }
 
-    it('come before those that wait, in the order of the timers', async () => {
+    it('come before those of other queued actors, in timer order', async () => {
       takes = () => 0;
       await using actors = await numbered(600);
       for (const due of [1, 300, 599])
         expect(await actors.order(due)).toEqual(Array.from({ length: 600 }, (_, number) => number));
     });
 
-    it('but where they take all the time, not again until the others have had as much', async () => {
+    it('are not promoted again until the other actors have had as much time', async () => {
       takes = (number) => (number === 0 ? 2 : 0.1);
       await using actors = await numbered(11);
       const others = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
@@ -225,7 +230,7 @@ describe('turns', () => {
       expect(await actors.order(1)).toEqual([0, ...others]);
     });
 
-    it('and owe nothing once nobody waits', async () => {
+    it('are promoted again once the run queue has been empty', async () => {
       takes = (number) => (number === 0 ? 1_000 : 0.1);
       await using actors = await numbered(2);
       expect(await actors.order(1)).toEqual([0, 1]);
@@ -234,7 +239,7 @@ describe('turns', () => {
       expect(await actors.order(1)).toEqual([0, 1]);
     });
 
-    it('have no part in the time of others where they end before their turn', async () => {
+    it('are not charged for the time of other actors if they stop before running', async () => {
       takes = () => 0.1;
       await using actors = await numbered(6);
       expect(await actors.order(3, [0, 1, 2])).toEqual([3, 4, 5]);
@@ -246,7 +251,7 @@ describe('turns', () => {
   const Sender = defineActor(import.meta, 'Sender', {
     init: () => ({}),
     on: {
-      /** To itself again, and many to the other. */
+      /** Sends one message to itself and many to the other actor. */
       send(_state, left: number, ctx) {
         seen.push('send');
         for (let i = 0; i < 600; i++) other.tell.take();
@@ -266,13 +271,13 @@ describe('turns', () => {
   });
   let other: RefOf<typeof Taker>;
 
-  it('who has sent much lets others have their turn before its next message', async () => {
+  it('an actor that has sent many messages yields to others before its next message', async () => {
     await using system = testSystem();
     other = await system.spawn(Taker);
     const sender = await system.spawn(Sender);
     sender.tell.send(40);
     await system.settle();
-    // A turn is 64 messages, and each of the sender's makes 600.
+    // A batch is up to 64 messages, and each message of the sender produces 600.
     const meanwhile = seen.slice(0, seen.lastIndexOf('send')).filter((what) => what === 'take');
     expect(meanwhile.length).toBeGreaterThan(3);
   });

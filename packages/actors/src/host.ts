@@ -73,8 +73,9 @@ export type Choose = (label: string, n: number) => number;
  */
 export interface Transport {
   /**
-   * Sends a frame. @returns false if the frame was accepted but the lane is full. The sender should then pause until
-   * `onRoom`.
+   * Sends a frame.
+   *
+   * @returns false if the frame was accepted but the lane is full. The sender should then pause until `onRoom`.
    */
   send(
     node: number,

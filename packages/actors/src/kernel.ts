@@ -79,41 +79,77 @@ export interface KernelSetup {
  * `nodeDown`.
  */
 export class Kernel {
+  /** The environment that the node runs in. */
   declare readonly host: Host;
+  /** The node's index. The main node is 0. */
   declare readonly index: number;
+  /** The node's name. */
   declare readonly name: string;
+  /** The options that all nodes share. */
   declare readonly options: KernelOptions;
+  /** The node's counters. */
   declare readonly stats: StatsBlock;
+  /** The logical clock and trace recorder, if the system has either. */
   declare readonly causality: Causality | undefined;
+  /** Tracks which actor's code is running. */
   declare readonly current: CurrentActor;
+  /** Runs the actors that have messages. */
   declare readonly dispatcher: Dispatcher;
+  /** Applies overflow rules and backpressure. */
   declare readonly admission: Admission;
+  /** All timers of the node. */
   declare readonly timers: Timers;
+  /** Times out asks. */
   declare readonly deadlines: Deadlines;
+  /** Sends asks. */
   declare readonly asks: Asks;
+  /** Starts, fails, restarts and stops actors. */
   declare readonly lifecycle: Lifecycle;
+  /** Implements `spawn`. */
   declare readonly spawning: Spawning;
+  /** Implements links. */
   declare readonly links: Links;
+  /** Implements monitors. */
   declare readonly monitors: Monitors;
+  /** Tracks for routers which remote actors have stopped. */
   declare readonly followed: Followed;
+  /** The open streams. */
   declare readonly streams: Streams;
+  /** Implements publish and subscribe. */
   declare readonly topics: Topics;
+  /** The registry of actor names. */
   declare readonly names: Names;
+  /** The registry of actors by definition or key. */
   declare readonly receptionist: Receptionist;
+  /** Counts and reports dead letters. */
   declare readonly deadLetters: DeadLetters;
+  /** The children of local actors that run on other nodes. */
   declare readonly remoteChildren: RemoteChildren;
+  /** Sends and answers control requests. */
   declare readonly control: Control;
+  /** Maps between refs and addresses. */
   declare readonly refs: RefTable;
+  /** The status of all nodes. */
   declare readonly nodes: Nodes;
+  /** Detects deadlocks. */
   declare readonly probes: Probes;
+  /** Buffers messages after this node has restarted. */
   declare readonly recovery: Recovery;
+  /** Handles inbound frames. */
   declare readonly arrivals: Arrivals;
+  /** Sends control frames, and handles undelivered frames. */
   declare readonly departures: Departures;
+  /** The event listeners. */
   declare readonly observers: Observers;
+  /** The root of the supervision tree. */
   declare readonly root: Root;
+  /** Routes tasks to the compute pool. */
   declare readonly compute: Compute;
+  /** Counts and logs rejected frames. */
   declare readonly refusals: Refusals;
+  /** This node's part in snapshots. */
   declare readonly snapshots: Snapshots;
+  /** This node's part in a restore. */
   declare readonly restoring: Restoring;
   /** The async handlers that have not settled. */
   readonly suspended = new Chain<Suspension>();

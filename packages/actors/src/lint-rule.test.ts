@@ -17,7 +17,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** The lines of the module that the rule sees. */
+/** Returns the line numbers that the rule reports. */
 function seen(module: string): number[] {
   writeFileSync(join(folder, 'module.ts'), module);
   const report = (): string => {
@@ -37,7 +37,7 @@ function seen(module: string): number[] {
 
 const spec = '{ init: () => ({}), on: { get: () => n } }';
 
-test('a definition in a function of any kind is seen', () => {
+test('reports a definition inside any kind of function', () => {
   const lines = [
     `export function made(n) { return defineActor(import.meta, 'A', ${spec}); }`,
     `export const arrow = (n) => defineActor(import.meta, 'B', ${spec});`,
@@ -48,13 +48,13 @@ test('a definition in a function of any kind is seen', () => {
   expect(seen(lines.join('\n'))).toEqual([1, 2, 3, 4, 5]);
 });
 
-test('a definition at the top level of its module is not, whatever its handlers do', () => {
+test('accepts a top-level definition, whatever its handlers do', () => {
   expect(
     seen(`export const Fine = defineActor(import.meta, 'F', { init: () => ({}), on: { get: (s) => (() => s)() } });`),
   ).toEqual([]);
 });
 
-test('a variable of a module that defines actors is seen: threads do not share it, and simulated nodes do', () => {
+test('reports a top-level let in a module that defines actors', () => {
   const lines = [
     'let count = 0;',
     'const MOST = 3;',

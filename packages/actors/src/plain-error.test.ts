@@ -1,32 +1,32 @@
 import { describe, expect, it } from 'vitest';
 import { plainError } from './plain-error.ts';
 
-describe('the bones of an error', () => {
-  it('are name, message, stack and code, and those of its causes', () => {
+describe('plainError', () => {
+  it('keeps the name, message, stack and code of an error and its causes', () => {
     const cause = Object.assign(new TypeError('inner', { cause: 'text' }), { code: 'E_INNER', f: () => 1 });
     const error = new RangeError('outer', { cause });
-    const bones = plainError(error);
-    expect([bones.name, bones.message, bones.stack]).toEqual(['RangeError', 'outer', error.stack]);
-    expect(bones.cause).toMatchObject({ name: 'TypeError', message: 'inner', code: 'E_INNER', cause: 'text' });
-    expect('f' in (bones.cause as object)).toBe(false);
-    expect('unsent' in bones).toBe(false);
+    const plain = plainError(error);
+    expect([plain.name, plain.message, plain.stack]).toEqual(['RangeError', 'outer', error.stack]);
+    expect(plain.cause).toMatchObject({ name: 'TypeError', message: 'inner', code: 'E_INNER', cause: 'text' });
+    expect('f' in (plain.cause as object)).toBe(false);
+    expect('unsent' in plain).toBe(false);
   });
 
-  it('are those of any object that has a message or a code', () => {
-    const bones = plainError({ code: 'E_X', message: 'plain', f() {} });
-    expect([bones.name, bones.message, { ...bones }]).toEqual(['Error', 'plain', { code: 'E_X' }]);
+  it('accepts any object with a message or a code', () => {
+    const plain = plainError({ code: 'E_X', message: 'plain', f() {} });
+    expect([plain.name, plain.message, { ...plain }]).toEqual(['Error', 'plain', { code: 'E_X' }]);
     expect(plainError({ name: 'Late', message: 'm', cause: 'text' })).toMatchObject({ name: 'Late', cause: 'text' });
     expect(plainError({ code: 7, toString: () => 'seven' })).toMatchObject({ code: 7, message: 'seven' });
     expect(plainError(['a', 'b']).message).toBe('a,b');
   });
 
-  it('say why the error could not be sent whole', () => {
-    const bones = plainError(new Error('outer', { cause: () => 1 }), new Error('a function at error.cause'));
-    expect(bones).toMatchObject({ message: 'outer', unsent: 'a function at error.cause' });
-    expect(bones.cause).toBeUndefined();
+  it('records why the original error could not be sent', () => {
+    const plain = plainError(new Error('outer', { cause: () => 1 }), new Error('a function at error.cause'));
+    expect(plain).toMatchObject({ message: 'outer', unsent: 'a function at error.cause' });
+    expect(plain.cause).toBeUndefined();
   });
 
-  it('come of anything, also of causes without end, and of what throws when it is looked at', () => {
+  it('accepts any value, including cyclic causes and values that throw when inspected', () => {
     const error = new Error('round');
     error.cause = error;
     let depth = 0;

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Queue } from './queue.ts';
 
-it('a queue does as an array does, and keeps nothing that was taken', () => {
+it('a queue behaves like an array, and does not retain removed items', () => {
   const step = fc.tuple(fc.constantFrom('push', 'shift', 'promote'), fc.nat(40));
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {

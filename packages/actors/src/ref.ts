@@ -157,10 +157,13 @@ export type AnyRef = Ref<any>;
 
 /** The type of `ctx.self`. It is untyped because the protocol is still being inferred from the handlers that use it. */
 export interface SelfRef extends AnyRef {
+  /** An untyped `Ref.tell`. */
   // biome-ignore lint/suspicious/noExplicitAny: see above
   readonly tell: any;
+  /** An untyped `Ref.ask`. */
   // biome-ignore lint/suspicious/noExplicitAny: see above
   readonly ask: any;
+  /** An untyped `Ref.stream`. */
   // biome-ignore lint/suspicious/noExplicitAny: see above
   readonly stream: any;
 }

@@ -23,8 +23,8 @@ const Sharer = defineActor(import.meta, 'Sharer', {
   },
 });
 
-describe('what is shared within a thread arrives as it is', () => {
-  it('by a timer; what is told again and again is copied, and refused where it is no data', async () => {
+describe('a value shared within a thread arrives uncopied', () => {
+  it('from a one-shot timer, while a periodic timer copies it and rejects it if it is not data', async () => {
     await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     await sharer.ask.later();
@@ -33,7 +33,7 @@ describe('what is shared within a thread arrives as it is', () => {
     await expect(sharer.ask.often()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED' });
   });
 
-  it('by a timer that finds the mailbox full, as a dead letter', async () => {
+  it('as a dead letter, if a timer finds the mailbox full', async () => {
     await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     await sharer.ask.later();
@@ -44,7 +44,7 @@ describe('what is shared within a thread arrives as it is', () => {
     expect(system.deadLetters.list()).toMatchObject([{ payload: FUNCTIONS, reason: 'overflow', sender: sharer }]);
   });
 
-  it('with the request for a stream', async () => {
+  it('in a stream request', async () => {
     await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     expect(await sharer.stream.calls(share(FUNCTIONS)).next()).toEqual({ done: false, value: 'hello' });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Timer, Timers } from './timers.ts';
 
-/** A clock and an alarm in hand. */
+/** Creates timers with a manually driven clock and alarm. */
 function world() {
   let now = 0;
   let at = Number.POSITIVE_INFINITY;
@@ -30,7 +30,7 @@ function world() {
     }
     now = Math.max(now, to);
   };
-  /** Takes that long. @returns in which ring of the alarm */
+  /** Advances the clock as if work took that long. @returns how often the alarm has fired */
   const work = (time: number): number => {
     now += time;
     return rung;
@@ -39,8 +39,8 @@ function world() {
 }
 
 describe('the timers of a node', () => {
-  it('fire in the order of a naive sorted list, whatever is set and cancelled when', () => {
-    // Every order of a few times, with one cancelled, exhaustively.
+  it('fire in the order of a naive sorted list, whatever is set and cancelled', () => {
+    // Try every permutation of a few times, with each one cancelled in turn.
     const TIMES = [0, 1, 1, 2, 3];
     for (const order of permutations([0, 1, 2, 3, 4]))
       for (let cancelled = -1; cancelled < order.length; cancelled++) {
@@ -59,7 +59,7 @@ describe('the timers of a node', () => {
       }
   });
 
-  it('that fall due together and take long let others of the thread go on in between, and keep their order', () => {
+  it('yield to the event loop, and keep their order, when many slow ones are due together', () => {
     const { timers, advance, work } = world();
     const fired: number[] = [];
     const rings = new Set<number>();
@@ -73,7 +73,7 @@ describe('the timers of a node', () => {
     expect(rings.size).toBeGreaterThan(5);
   });
 
-  it('set the alarm for the earliest, and for none where there is none', () => {
+  it('set the alarm for the earliest timer, and clear it when there is none', () => {
     const { timers, nextAlarm } = world();
     const late = timers.after(50, () => {});
     const early = timers.after(20, () => {});
@@ -85,7 +85,7 @@ describe('the timers of a node', () => {
     expect(nextAlarm()).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('fire although one before them threw', () => {
+  it('fire even if an earlier one threw', () => {
     const { timers, advance } = world();
     const fired: string[] = [];
     timers.after(1, () => {
@@ -98,7 +98,7 @@ describe('the timers of a node', () => {
     expect(fired).toEqual(['second', 'third']);
   });
 
-  it('that are set while others fire, for now, fire in the same ring', () => {
+  it('fire in the same alarm callback if they are set with no delay while others fire', () => {
     const { timers, advance } = world();
     const fired: number[] = [];
     timers.after(1, () => {
@@ -109,7 +109,7 @@ describe('the timers of a node', () => {
     expect(fired).toEqual([1, 2]);
   });
 
-  it('refuse a time that is no number, and keep their order', () => {
+  it('reject a time that is not a number, and keep their order', () => {
     const { timers, advance } = world();
     const fired: number[] = [];
     timers.after(2, () => fired.push(2));
@@ -122,7 +122,7 @@ describe('the timers of a node', () => {
     expect(fired).toEqual([1, 2]);
   });
 
-  it('that are moved fire once, when they are due at last, and after those of that time; one put off sets no alarm', () => {
+  it('fire once at their final time when moved, after others due then, and postponing does not reset the alarm', () => {
     const { timers, advance, nextAlarm } = world();
     const fired: string[] = [];
     const election = timers.after(10, () => fired.push('old'));
@@ -131,7 +131,7 @@ describe('the timers of a node', () => {
       advance(beat);
       expect(timers.move(election, beat + 10, () => fired.push(`set at ${beat}`))).toBe(true);
     }
-    // It rang once for nothing, at 10: it was due at 19 then.
+    // The alarm fired spuriously at 10, when the timer was due at 19.
     expect(nextAlarm()).toBe(19);
     advance(24);
     expect(fired).toEqual([]);
@@ -145,7 +145,7 @@ describe('the timers of a node', () => {
     expect(fired).toEqual(['before', 'set at 15', 'sooner']);
   });
 
-  it('never fire, nor set the alarm, once they are closed', () => {
+  it('neither fire nor set the alarm after close', () => {
     const { timers, advance, nextAlarm } = world();
     timers.after(1, () => expect.fail('fired'));
     timers.close();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { createSystem } from './create-system.ts';
 
-it('a system of many nodes that logs is no leak of listeners to Node', async () => {
+it('a system with many nodes that logs does not trigger a listener leak warning', async () => {
   const { stderr } = process;
   const max = stderr.getMaxListeners();
   const warnings: string[] = [];

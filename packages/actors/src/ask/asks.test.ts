@@ -5,7 +5,7 @@ import { testSystem } from '../testkit/index.ts';
 
 type Noting = Ref<{ note(name: string): void }>;
 
-/** How long each ask had, by its name. */
+/** The time remaining for each ask, by its name. */
 const timeLeft = new Map<string, number>();
 
 const Noter = defineActor(import.meta, 'Noter', {
@@ -23,7 +23,7 @@ const Asker = defineActor(import.meta, 'Asker', {
     async ask({ noter }) {
       await noter.ask.note('of the handler');
     },
-    /** The listener is called in the actor's name while the question is open. */
+    /** The abort listener runs on behalf of the actor while the ask is pending. */
     async listen({ noter }, _: void, ctx) {
       ctx.signal.addEventListener('abort', () => {
         noter.ask.note('of the listener').catch(() => {});
@@ -33,10 +33,10 @@ const Asker = defineActor(import.meta, 'Asker', {
   },
 });
 
-it("a handler's ask has the time that is left of its question, and leaves no timer once it is answered", async () => {
+it('a nested ask inherits the remaining time of its parent, and leaves no timer once it is answered', async () => {
   await using system = testSystem({ askTimeout: 500 });
   const asker = await system.spawn(Asker, await system.spawn(Noter));
-  // The first arms the timers that stay: of its list, and of the probes for deadlocks.
+  // The first ask starts the long-lived timers of its deadline list and of deadlock detection.
   await asker.ask.ask(undefined, { timeout: 100 });
   const timers = system.kernel.timers.size;
   await asker.ask.ask(undefined, { timeout: 100 });
@@ -44,7 +44,7 @@ it("a handler's ask has the time that is left of its question, and leaves no tim
   expect(system.kernel.timers.size).toBe(timers);
 });
 
-it("what runs in an actor's name and is no handler does not ask on behalf of the handler's question", async () => {
+it("an ask from an abort listener does not inherit the deadline of the handler's ask", async () => {
   await using system = testSystem({ askTimeout: 500 });
   const asker = await system.spawn(Asker, await system.spawn(Noter));
   asker.ask.listen(undefined, { timeout: 100 }).catch(() => {});

@@ -7,7 +7,7 @@ interface Patient {
   wait(ring: readonly Ref<Patient>[]): void;
 }
 
-/** When nobody waits for its answer any more, it asks the next at once. */
+/** Asks the next actor as soon as its own ask is cancelled. */
 const PatientActor = defineActor(import.meta, 'Patient', {
   init: () => ({}),
   on: {
@@ -20,7 +20,7 @@ const PatientActor = defineActor(import.meta, 'Patient', {
   },
 });
 
-it('asks of one timeout have one timer, also where one is made while another falls due', async () => {
+it('asks with the same timeout share one timer, even if one is made while another expires', async () => {
   await using system = testSystem({ askTimeout: 100 });
   const [first, ...others] = [
     await system.spawn(PatientActor),
@@ -45,7 +45,7 @@ const Sleeper = defineActor(import.meta, 'Sleeper', {
 });
 
 it.each(Array.from({ length: 16 }, (_, set) => set))(
-  'of four asks of one timeout, the others fall due in their time whichever are answered (set %i), first ones or last ones first',
+  'of four asks with the same timeout, the unanswered ones expire on time, whichever are answered and in either order (set %i)',
   async (set) => {
     for (const answerAt of [(index: number) => 10 + 10 * index, (index: number) => 50 - 10 * index]) {
       await using system = testSystem({ askTimeout: 100 });

@@ -33,8 +33,9 @@ export class Deadlines {
   }
 
   /**
-   * Sets the deadline to `now + timeout`, capped at `limit` if that is in the future (0 means no limit). @throws
-   * TROUPE_OPTION_INVALID
+   * Sets the deadline to `now + timeout`, capped at `limit` if that is in the future (0 means no limit).
+   *
+   * @throws TROUPE_OPTION_INVALID
    */
   add(ask: PendingAsk, now: Milliseconds, timeout: Milliseconds, limit: Milliseconds): void {
     if (limit > now && limit < now + timeout) return this.addAlone(ask, limit);

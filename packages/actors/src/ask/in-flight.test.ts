@@ -8,8 +8,8 @@ interface Ask {
 
 const sorted = (map: Map<number, Ask>): Ask[] => [...map.values()].sort((a, b) => a.correlation - b.correlation);
 
-test('is a map by correlation, whatever numbers another node gives out', () => {
-  // Numbers that meet in a slot at every size of the ring, others that follow one another, and both ends of 32 bits.
+test('behaves like a map by correlation id, whatever ids another node uses', () => {
+  // Ids that collide at every ring size, consecutive ids, and the extremes of 32 bits.
   const correlation = fc.oneof(
     fc.nat(200),
     fc.nat(40).map((n) => n << 16),
@@ -40,7 +40,7 @@ test('is a map by correlation, whatever numbers another node gives out', () => {
   );
 });
 
-test('keeps ten thousand at a time, and one that stays while a hundred thousand pass', () => {
+test('holds ten thousand entries at once, and keeps one while a hundred thousand pass through', () => {
   const asks = new InFlight<Ask>();
   const old = { correlation: 7 };
   asks.add(old);

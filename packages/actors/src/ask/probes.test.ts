@@ -23,13 +23,13 @@ const AskerActor = defineActor(import.meta, 'Asker', {
 });
 
 const ASKS = 500;
-/** Of virtual time: several looks for deadlocks. */
+/** Enough virtual time for several deadlock scans. */
 const WHILE = 2_000;
 
 it.each([
   { kind: 'a deep chain', steps: 30 * ASKS },
   { kind: 'asks of one actor to another', steps: ASKS },
-])('a deadlock is looked for in $kind by a few steps, however many there are', async ({ kind, steps }) => {
+])('deadlock detection takes a bounded number of steps for $kind', async ({ kind, steps }) => {
   await using system = testSystem({ askTimeout: 10_000 });
   const chased = vi.spyOn(system.kernel.probes as unknown as { chase(): void }, 'chase');
   const first: Ref<Asker> = await system.spawn(AskerActor);

@@ -16,10 +16,13 @@ import type { TraceMemory } from './trace-memory.ts';
 
 /** The configuration of a node's `Causality`. It is plain data, so that it can be sent to the node's thread. */
 export interface CausalitySetup {
+  /** This node's index. */
   readonly index: number;
   /** The names of all nodes. */
   readonly names: readonly string[];
+  /** The incarnation number of the node, starting at 1. */
   readonly life: number;
+  /** The system's `clock` option. */
   readonly clock: ClockOption | undefined;
   /** Shared memory in which each node stores its clock for its next incarnation. */
   readonly readings: ArrayBufferLike;
@@ -31,7 +34,9 @@ export interface CausalitySetup {
 
 /** A node's logical clock, message timestamps and trace recorder. For use by hosts. */
 export class Causality {
+  /** The node's logical clock. */
   readonly clock: NodeClock;
+  /** The trace recorder, if tracing is enabled. */
   recorder: Recorder | undefined = undefined;
   /** On the main node: the clock and trace of the whole system. */
   readonly system: SystemCausality | undefined;

@@ -11,7 +11,7 @@ const Dated = defineActor(import.meta, 'clock-dated', {
   on: { date: (_state, _: undefined, ctx) => ctx.timestamp<HybridStamp>() },
 });
 
-test('a system whose clock is far behind a snapshot goes on after its time, or not at all', async () => {
+test('a system whose clock is far behind a snapshot either continues after the snapshot time or rejects it', async () => {
   const from = async (clock: ClockOption) => {
     await using system = testSystem({ clock });
     const dated = await system.spawn(Dated);
@@ -28,7 +28,7 @@ test('a system whose clock is far behind a snapshot goes on after its time, or n
   await allowed.restore(snapshot);
   const dated = allowed.actorAt<RefOf<typeof Dated>>(snapshot.actors[0] as ActorSnapshot);
   expect(compareHybrid(last as HybridStamp, (await dated.ask.date()) as HybridStamp)).toBe('before');
-  // Whoever has another clock now can't compare their times anyway.
+  // Stamps from a different kind of clock are not comparable, so they are ignored.
   await using other = testSystem({ clock: 'hybrid' });
   await other.restore((await from('lamport')).snapshot);
 });

@@ -2,7 +2,7 @@
 
 import { ASK, type Cell, KIND_MASK } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
-import { FrameType, NOBODY } from '../nodes/wire.ts';
+import { FrameType, NO_ACTOR } from '../nodes/wire.ts';
 import type { KernelEvent } from '../observers/events.ts';
 import { plainError } from '../plain-error.ts';
 import type { ActorRef } from '../ref.ts';
@@ -225,4 +225,4 @@ export class Recorder {
 }
 
 /** Whether a frame is a snapshot marker, which travels as a tell but is recorded as a control message. */
-const isMarkerFrame = (type: number, target: number): boolean => type === FrameType.Tell && target === NOBODY;
+const isMarkerFrame = (type: number, target: number): boolean => type === FrameType.Tell && target === NO_ACTOR;

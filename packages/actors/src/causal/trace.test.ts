@@ -21,8 +21,8 @@ function stage(limit: number, names: readonly string[] = ['main', 'n1'], isStamp
   return { memory, writer, read };
 }
 
-describe('the memory of a trace', () => {
-  it('gives back what was recorded', () => {
+describe('trace memory', () => {
+  it('returns the recorded events', () => {
     const { writer, read } = stage(10, ['main', 'n1'], true);
     writer.begin(send, 12.5, 7, [7, 0, 3]);
     writer.kind(Counter, 0);
@@ -65,7 +65,7 @@ describe('the memory of a trace', () => {
     });
   });
 
-  it('keeps the last events, however many there were', () => {
+  it('keeps only the most recent events', () => {
     const { writer, read } = stage(16);
     for (let event = 1; event <= 1_000; event++) {
       writer.begin(timer, event, event, []);
@@ -78,7 +78,7 @@ describe('the memory of a trace', () => {
     }
   });
 
-  it('shows events that share a slot as if each had its own', () => {
+  it('reads events that share a slot as if each had its own', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(99), { minLength: 1, maxLength: 200 }), fc.boolean(), (draws, isStamped) => {
         const [shared, apart] = [stage(16, undefined, isStamped), stage(16, undefined, isStamped)];
@@ -92,7 +92,7 @@ describe('the memory of a trace', () => {
         };
         const actors: object[] = [refOf('a', 1), refOf('b', 2)];
         for (const draw of draws) {
-          // Mostly the same again, so that there are runs; now and then something else, or later, or after a gap.
+          // Mostly repeat the last event to form runs. Occasionally change the event, advance the time or leave a gap.
           const [who, kind] = [actors[draw % 50 === 0 ? 1 : 0] as object, draw % 31 === 0 ? 1 : 0];
           const code = draw % 23 === 0 ? send : begin;
           if (draw % 17 === 0) at++;
@@ -113,7 +113,7 @@ describe('the memory of a trace', () => {
     );
   });
 
-  it('has no more events than it may, whatever a slot says of how many it stands for', () => {
+  it('returns no more events than the limit, even if a run length is corrupt', () => {
     const { memory, writer, read } = stage(16);
     for (let event = 1; event <= 16; event++) {
       writer.begin(timer, event, event, []);
@@ -124,7 +124,7 @@ describe('the memory of a trace', () => {
     expect(read().events).toHaveLength(16);
   });
 
-  it('does not show an event that is being recorded', () => {
+  it('omits a partly written event', () => {
     const { writer, read } = stage(16);
     for (let event = 1; event <= 40; event++) {
       writer.begin(timer, event, event, []);
@@ -138,7 +138,7 @@ describe('the memory of a trace', () => {
     expect(events.every(({ text }) => text === 'whole')).toBe(true);
   });
 
-  it('has the words of what is newest, however many actors had names before', () => {
+  it('keeps the strings of the newest events, however many actor names came before', () => {
     const { writer, read } = stage(64);
     for (let event = 1; event <= 20_000; event++) {
       writer.begin(timer, event, event, []);
@@ -151,7 +151,7 @@ describe('the memory of a trace', () => {
     }
   });
 
-  it('has them however many errors say something else each; of old ones it tells that there was something', () => {
+  it('keeps the newest error texts, and replaces overwritten ones with a placeholder', () => {
     const { writer, read } = stage(2_000);
     for (let event = 1; event <= 2_000; event++) {
       writer.begin(fail, 0, event, []);
@@ -166,7 +166,7 @@ describe('the memory of a trace', () => {
     for (const { lamport, text } of events.slice(-100, -1)) expect(text).toMatch(`error ${lamport} yyy`);
   });
 
-  it('leaves out stamps that are too large for slots', () => {
+  it('omits stamps that are too large for a slot', () => {
     const names = Array.from({ length: STAMP_WIDTH_MAX + 1 }, (_, node) => `n${node}`);
     const { writer, read } = stage(10, names, true);
     writer.begin(timer, 0, 1, [1, ...names.map(() => 1)]);
@@ -176,14 +176,14 @@ describe('the memory of a trace', () => {
     expect(event?.stamp).toBeUndefined();
   });
 
-  it('is refused where places in it would pass their numbers, with how long it may be', () => {
+  it('rejects a limit that would overflow its offsets, and reports the maximum', () => {
     expect(() => createTraceMemory(1_000_000, STAMP_WIDTH_MAX, false)).toThrow(
       'Expected trace.limit to be at most 515716 where a stamp has 512 numbers, got 1000000.',
     );
   });
 });
 
-describe('the order of all events', () => {
+describe('the merged order of events', () => {
   const event = (
     node: string,
     kind: TraceEvent['kind'],
@@ -203,7 +203,7 @@ describe('the order of all events', () => {
   const names = (lives: Parameters<typeof causalOrder>[0]) =>
     causalOrder(lives).map(({ node, kind }) => `${node} ${kind}`);
 
-  it('is that of their times, but that no receipt stands before its sending', () => {
+  it('follows physical time, except that a receipt never precedes its send', () => {
     const a = { node: 'a', isCut: false, events: [event('a', 'start', 1, 5), event('a', 'send', 2, 9, { message })] };
     const b = {
       node: 'b',
@@ -213,13 +213,13 @@ describe('the order of all events', () => {
     expect(names([a, b])).toEqual(['b start', 'a start', 'a send', 'b receive']);
   });
 
-  it('takes what follows dropped events for the effect of all with a lesser Lamport time', () => {
+  it('places the first event of a truncated history after all events with a lower Lamport time', () => {
     const a = { node: 'a', isCut: false, events: [event('a', 'start', 1, 5), event('a', 'send', 2, 9, { message })] };
     const b = { node: 'b', isCut: true, events: [event('b', 'timer', 3, 1)] };
     expect(names([a, b])).toEqual(['a start', 'a send', 'b timer']);
   });
 
-  it('takes the receipt of what nobody recorded for the effect of all with a lesser Lamport time', () => {
+  it('places a receipt with no recorded send after all events with a lower Lamport time', () => {
     const a = { node: 'a', isCut: false, events: [event('a', 'start', 1, 5), event('a', 'timer', 2, 9)] };
     const b = {
       node: 'b',
@@ -229,7 +229,7 @@ describe('the order of all events', () => {
     expect(names([a, b])).toEqual(['a start', 'a timer', 'b receive', 'b timer']);
   });
 
-  it('has an end, whatever nodes say: causes in a ring, too', () => {
+  it('terminates even if the causes form a cycle', () => {
     const to = { id: 'a/1', frame: 'tell' as const };
     const back = { id: 'b/1', frame: 'tell' as const };
     const ring = (node: string, received: object, sent: object) => ({

@@ -15,8 +15,8 @@ const Doubler = defineActor(import.meta, 'Doubler', {
   },
 });
 
-describe('tasks, where the host has no pool', () => {
-  it('run in the thread of the node, under its virtual time', async () => {
+describe('tasks on a host without a pool', () => {
+  it('run on the thread of the node, under virtual time', async () => {
     await using system = testSystem();
     const doubler = await system.spawn(Doubler);
     const answer = doubler.ask.double(21);
@@ -24,14 +24,14 @@ describe('tasks, where the host has no pool', () => {
     expect(await answer).toBe(42);
   });
 
-  it('may give long results: their bytes are not looked at one by one', async () => {
+  it('can return large byte arrays without each byte being inspected', async () => {
     await using system = testSystem();
     const answer = system.compute(zeros, 30_000_000);
     await system.settle();
     expect((await answer).length).toBe(30_000_000);
   });
 
-  it('are refused where they are none, or where their input can’t be sent', async () => {
+  it('reject a value that is not a task, and an input that cannot be sent', async () => {
     await using system = testSystem();
     await expect(system.compute({ key: 'x' } as never)).rejects.toMatchObject({ code: 'TROUPE_DEFINITION_INVALID' });
     await expect(system.compute(double, (() => 1) as never)).rejects.toMatchObject({
@@ -40,10 +40,10 @@ describe('tasks, where the host has no pool', () => {
     });
   });
 
-  it('take all buffers that are moved to them or, where one has to stay, none', async () => {
+  it('take either all moved buffers or, if one cannot be detached, none', async () => {
     await using system = testSystem();
     const buffer = new ArrayBuffer(8);
-    // Of the pool that Node keeps.
+    // This buffer belongs to Node's pool and cannot be detached.
     const fixed = Buffer.from('small').buffer;
     await expect(system.compute(double, [move(buffer), move(fixed as ArrayBuffer)] as never)).rejects.toMatchObject({
       code: 'TROUPE_VALUE_REFUSED',
@@ -52,19 +52,19 @@ describe('tasks, where the host has no pool', () => {
     expect(buffer.detached).toBe(false);
   });
 
-  it('need a name and a function, and a name of their own', () => {
+  it('require a unique name and a function', () => {
     expect(() => defineTask(import.meta, '', () => 1)).toThrow(/Expected import.meta, a name and a function/);
-    expect(() => defineTask(import.meta, 'double', () => 1)).toThrow(/got a second/);
+    expect(() => defineTask(import.meta, 'double', () => 1)).toThrow(/is defined twice/);
   });
 
-  it('take an input where they have one, and none where they have none', async () => {
+  it('require an input only if the function takes one', async () => {
     await using system = testSystem();
     const answer = system.compute(none);
     await system.settle();
     expect(await answer).toBe('nothing needed');
-    // @ts-expect-error a task's input is of its type
+    // @ts-expect-error the input has the wrong type
     const wrong = system.compute(double, 'text');
-    // @ts-expect-error a task's input is needed
+    // @ts-expect-error the input is required
     const missing = system.compute(double);
     await system.settle();
     expect(await Promise.all([wrong, missing])).toEqual([Number.NaN, Number.NaN]);

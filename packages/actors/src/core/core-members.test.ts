@@ -4,12 +4,12 @@ import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 import { ChatterNode } from './core.fixture.ts';
 
-it('a member whose records ended with its node takes no part, also where it begins once all others are started again', async () => {
+it('a member that lost its records with its node does not participate, even if it starts after recovery has finished', async () => {
   const host = new VirtualHost(1);
   Object.assign(host.transport, { send: () => true });
   const kernel = new Kernel(host, { index: 0, nodes: ['main', 'n1'], firstId: 100, recoverFrom: [1] });
   kernel.nodeUp(1);
-  // 1. The member is started again. 2. Its supervisor is done with all. 3. Only then its first message, the hook, has its turn.
+  // The member restarts, then its supervisor reports that recovery is done, and only then does its `started` hook run.
   kernel.recovery.whenKnown(7, () => kernel.recovery.done(1));
   const { key, url } = ChatterNode;
   const argument = { group: 'g', options: { self: 'a', nodes: ['a'] } };

@@ -219,8 +219,9 @@ export class CoreProcess<S extends CoreShape> {
   }
 
   /**
-   * Passes a request to the core. An ask stays pending until the core replies. @throws TROUPE_REFUSED if too many are
-   * pending or queued
+   * Passes a request to the core. An ask stays pending until the core replies.
+   *
+   * @throws TROUPE_REFUSED if too many are pending or queued
    */
   request(request: S['Request']): void {
     if (this.isHeldUp || this.waiting.size > 0) {

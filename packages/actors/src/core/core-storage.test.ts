@@ -2,8 +2,8 @@ import { chatter } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
 import { memoryStorage } from './core-storage.ts';
 
-describe('the storage in memory', () => {
-  it('gives nothing before the first record, and then the fold of all, in order', async () => {
+describe('memoryStorage', () => {
+  it('loads undefined before the first record, and then the fold of all records in order', async () => {
     const storage = memoryStorage(chatter('c'));
     expect(storage.load()).toBeUndefined();
     const words = Array.from({ length: 3_000 }, (_, i) => `w${i}`);
@@ -13,7 +13,7 @@ describe('the storage in memory', () => {
     expect(storage.load()).toEqual([...words, 'more']);
   });
 
-  it('shares nothing with what it gives and takes', async () => {
+  it('returns a copy from load', async () => {
     const storage = memoryStorage(chatter('c'));
     await storage.append(['kept']);
     const durable = (await storage.load()) as string[];

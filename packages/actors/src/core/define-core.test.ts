@@ -43,7 +43,7 @@ const member = <R>(group: ReadonlyMap<NodeId, R>, id: NodeId): R => {
   return ref;
 };
 
-describe('a core as actors', () => {
+describe('a core running as actors', () => {
   it('finds its peers, and sends, persists, applies, replies and indicates', async () => {
     await using system = testSystem();
     const { subscriber, told } = await listen(system);
@@ -61,13 +61,13 @@ describe('a core as actors', () => {
     expect(all).toContain('a {"kind":"rang","timer":"t1"}');
   });
 
-  it('fails where it applies a command, and was given no machine', async () => {
+  it('fails if it applies a command but has no state machine', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, MachinelessNode, { group: 'g', members: { a: {} }, options: {} });
-    await expect(member(group, a).ask.request(chat)).rejects.toThrow('Expected a machine for a core that applies');
+    await expect(member(group, a).ask.request(chat)).rejects.toThrow('has no state machine');
   });
 
-  it('keeps nothing of a request once it is answered', async () => {
+  it('retains nothing of an answered request', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {} });
     for (let i = 0; i < 3; i++) await member(group, a).ask.request(chat);
@@ -76,7 +76,7 @@ describe('a core as actors', () => {
       expect({ stashed, open: enqueued - ended, signals }).toEqual({ stashed: 0, open: 0, signals: 0 });
   });
 
-  it('acknowledges a persist on a later step, never within the one that asked', async () => {
+  it('acknowledges a persist in a later step, never in the step that requested it', async () => {
     await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {}, subscriber });
@@ -86,7 +86,7 @@ describe('a core as actors', () => {
     expect(kept).toEqual([1, 2, 3].map((token) => `a {"kind":"kept","token":${token}}`));
   });
 
-  it('has its machine work behind what the same turn persists', async () => {
+  it('applies commands after starting the writes of the same turn', async () => {
     await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {}, subscriber });
@@ -96,7 +96,7 @@ describe('a core as actors', () => {
     expect(order).toEqual(['kept', 'kept', 'applied', 'applied']);
   });
 
-  it('lets others have their turn while its machine is at a command that takes long, also after many quick messages', async () => {
+  it('lets other actors run during a slow command, even after many fast messages', async () => {
     await using system = testSystem();
     const { told } = await listen(system);
     const group = await spawnGroup(system, LongNode, { group: 'g', members: { a: {} }, options: {} });
@@ -115,7 +115,7 @@ describe('a core as actors', () => {
     expect(stepsUntilHeard).toBeLessThan(5);
   });
 
-  it('measures ticks in milliseconds of its host’s clock', async () => {
+  it('measures ticks in milliseconds of the host clock', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 20 } });
     await system.settle();
@@ -127,7 +127,7 @@ describe('a core as actors', () => {
     expect(await rung).toEqual({ rung: (began + 100) / 5 });
   });
 
-  it('goes on serving while asks wait for their reply, and answers each', async () => {
+  it('keeps handling messages while asks are pending, and answers each ask', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = Array.from({ length: 5 }, () => member(group, a).ask.request('wait'));
@@ -139,7 +139,7 @@ describe('a core as actors', () => {
     expect(await member(group, a).ask.status()).toMatchObject({ openRequests: 0 });
   });
 
-  it('keeps what comes before its group is complete, and serves it then', async () => {
+  it('stashes messages until its group is complete, and then handles them', async () => {
     await using system = testSystem();
     const start = (self: NodeId) => ({ group: 'g', options: { self, nodes: [a, b] } });
     const first = await system.spawn(ChatterNode, start(a), { name: 'g/a' });
@@ -152,7 +152,7 @@ describe('a core as actors', () => {
     expect((await second.ask.status()).state).toMatchObject({ heard: 1 });
   });
 
-  it('loses nothing of what members say that were complete before it', async () => {
+  it('loses no messages from members that became ready earlier', async () => {
     await using system = testSystem();
     const start = (self: NodeId) => ({ group: 'g', options: { self, nodes: [a, b] } });
     const late = await system.spawn(
@@ -170,7 +170,7 @@ describe('a core as actors', () => {
     expect(await late.ask.status()).toMatchObject({ ready: true, received: 12_000 });
   });
 
-  it('starts without the others where its settings say so, and finds each that comes, also in the place of one that stopped', async () => {
+  it('with startsAlone, starts without the others and finds each that joins or replaces a stopped one', async () => {
     await using system = testSystem();
     const start = (self: NodeId) => ({ group: 'g', options: { self, nodes: [a, b] } });
     const first = await system.spawn(LonelyNode, start(a), { name: 'g/a' });
@@ -186,7 +186,7 @@ describe('a core as actors', () => {
     }
   });
 
-  it('is not started where its storage can not be loaded, and says why to whoever asks', async () => {
+  it('does not start if its storage fails to load, and rejects asks with the reason', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, ForeignNode, { group: 'g', members: { a: {} }, options: {} });
     await expect(member(group, a).ask.request(chat)).rejects.toMatchObject({
@@ -198,7 +198,7 @@ describe('a core as actors', () => {
     expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(1);
   });
 
-  it('waits for a storage that somebody else still has, and says so to whoever asks; in the end it gives up', async () => {
+  it('waits for a storage that is in use, rejects asks with that reason, and eventually gives up', async () => {
     await using system = testSystem();
     const inUse = { code: 'TROUPE_REFUSED', data: { code: 'TROUPE_USED_FOR_TEST', by: 'b' } };
     const errors = () => system.logs.filter(({ level }) => level === 'error').length;
@@ -213,7 +213,7 @@ describe('a core as actors', () => {
     used.times = Number.POSITIVE_INFINITY;
     const kept = await spawnGroup(system, UsedNode, { group: 'h', members: { a: {} }, options: { pause: 1 } });
     await system.advance(100_000);
-    const givenUp = { ...inUse, message: expect.stringContaining('It was tried for 60 s') };
+    const givenUp = { ...inUse, message: expect.stringContaining('Gave up after 60 s') };
     await expect(member(kept, a).ask.request('ring')).rejects.toMatchObject(givenUp);
     expect(errors()).toBe(3);
     used.times = 0;
@@ -221,7 +221,7 @@ describe('a core as actors', () => {
     expect(await member(kept, a).ask.status()).toMatchObject({ ready: false });
   });
 
-  it('waits for room on its disk, however long that takes, and then for whoever has its storage', async () => {
+  it('waits indefinitely for disk space, and then for the storage to be released', async () => {
     await using system = testSystem();
     Object.assign(used, { times: 3, isFull: true });
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
@@ -234,7 +234,7 @@ describe('a core as actors', () => {
     expect(await member(group, a).ask.status()).toMatchObject({ ready: true });
   });
 
-  it('fails where its storage throws when asked about the error of a later try', async () => {
+  it('fails if isInUse throws on a retry', async () => {
     await using system = testSystem();
     let tries = 0;
     const isInUse = (): boolean => {
@@ -253,7 +253,7 @@ describe('a core as actors', () => {
     expect(system.counters().get('main')?.failed).toBe(1);
   });
 
-  it('tells whoever subscribed while it waited for its storage; one that is no actor is refused, and told nothing', async () => {
+  it('notifies actors that subscribed while it waited for its storage, and rejects a subscriber that is not a ref', async () => {
     await using system = testSystem();
     const { subscriber, told } = await listen(system);
     used.times = 3;
@@ -267,7 +267,7 @@ describe('a core as actors', () => {
     expect(await member(group, a).ask.status()).toMatchObject({ ready: true });
   });
 
-  it('leaves a storage alone that it still waited for when it ended', async () => {
+  it('stops retrying its storage when it is stopped', async () => {
     await using system = testSystem();
     used.times = 5;
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
@@ -276,7 +276,7 @@ describe('a core as actors', () => {
     expect(used.times).toBe(4);
   });
 
-  it('is not spawned with its group where the core refuses the options', async () => {
+  it('is not spawned by spawnGroup if the core rejects the options', async () => {
     await using system = testSystem();
     await expect(
       spawnGroup(system, BellNode, { group: 'g', members: three, options: { pause: 0 } }),
@@ -287,7 +287,7 @@ describe('a core as actors', () => {
     expect(system.counters().get('main')?.spawned).toBe(0);
   });
 
-  it('that was spawned by itself with such options is not started, and says why to whoever asks', async () => {
+  it('does not start if spawned directly with invalid options, and rejects asks with the reason', async () => {
     await using system = testSystem();
     const { told } = await listen(system);
     const alone = await system.spawn(
@@ -305,13 +305,13 @@ describe('a core as actors', () => {
     expect(await told()).toEqual([]);
   });
 
-  it('takes no more part once its storage is lost for good, and says why to whoever asks, or has asked', async () => {
+  it('stops participating when its storage fails permanently, and rejects pending and later asks with the reason', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, TakenNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = member(group, a).ask.request('wait');
     await system.settle();
     taken.take();
-    // What it had taken may have been done; what comes later is not.
+    // A pending request may have taken effect. A later one has not.
     await expect(waiting).rejects.toMatchObject({ code: 'TROUPE_TAKEN_FOR_TEST' });
     await expect(member(group, a).ask.request('ring')).rejects.toMatchObject({
       code: 'TROUPE_REFUSED',
@@ -322,7 +322,7 @@ describe('a core as actors', () => {
     expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(1);
   });
 
-  it('has its storage closed once, also where it is killed', async () => {
+  it('closes its storage once, even if it is killed', async () => {
     await using system = testSystem();
     for (const shutdown of [5_000, 'kill'] as const) {
       taken.closed = 0;
@@ -337,7 +337,7 @@ describe('a core as actors', () => {
     }
   });
 
-  it('owes nothing where it is killed, and looks for nobody any more', async () => {
+  it('rejects pending asks and stops looking for peers when it is killed', async () => {
     await using system = testSystem();
     const start = { group: 'g', options: { self: a, nodes: [a, b] } };
     const lonely = await system.spawn(LonelyNode, start, { name: 'g/a', shutdown: 'kill' });
@@ -356,7 +356,7 @@ describe('a core as actors', () => {
     await waiting;
   });
 
-  it('starts again with its durable records, its peers and its subscribers, and owes nothing of its former life', async () => {
+  it('restarts with its durable records, peers and subscribers, and fails the asks of the previous incarnation', async () => {
     await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {}, b: {} }, options: { pause: 1 } });
@@ -374,7 +374,7 @@ describe('a core as actors', () => {
     expect(await bell.ask.status()).toMatchObject({ ready: true, state: { incarnation: 1 } });
   });
 
-  it('tells the core where the disk refuses', async () => {
+  it('notifies the core when a write fails', async () => {
     await using system = testSystem();
     refusing.appended = 0;
     const { subscriber, told } = await listen(system);
@@ -388,7 +388,7 @@ describe('a core as actors', () => {
     expect(outcomes).toEqual(['lost', 'kept', 'lost', 'kept'].map((kind, i) => JSON.stringify({ kind, token: i + 1 })));
   });
 
-  it('counts what the core ignores, and survives what no peer should send', async () => {
+  it('counts the inputs that the core ignores, and survives malformed peer messages', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const ref = member(group, a);
@@ -398,7 +398,7 @@ describe('a core as actors', () => {
     expect(ignored).toEqual(new Map([['no ring', 3]]));
   });
 
-  it('loses what is sent to an id that nobody has, and goes on', async () => {
+  it('drops messages to an unknown member and keeps running', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     member(group, a).tell.request('stranger');
@@ -407,7 +407,7 @@ describe('a core as actors', () => {
     expect((await member(group, a).ask.status()).state).toMatchObject({ waiting: [] });
   });
 
-  it('tells the asker where the core replies with what is no data, and goes on', async () => {
+  it('fails the ask if the reply cannot be sent, and keeps running', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = member(group, a).ask.request('wait');
@@ -417,7 +417,7 @@ describe('a core as actors', () => {
     expect(await waiting).toBeDefined();
   });
 
-  it('tells the asker where its status can not be sent, and goes on', async () => {
+  it('fails the ask if its status cannot be sent, and keeps running', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = member(group, a).ask.request('spoil');
@@ -428,7 +428,7 @@ describe('a core as actors', () => {
     expect(await waiting).toMatchObject({ rung: expect.any(Number) });
   });
 
-  it('keeps what it is told while it waits for its storage', async () => {
+  it('stashes tells while it waits for its storage', async () => {
     await using system = testSystem();
     used.times = 3;
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
@@ -438,7 +438,7 @@ describe('a core as actors', () => {
     expect(await member(group, a).ask.status()).toMatchObject({ ready: true, received: 1, sent: 1 });
   });
 
-  it('keeps nothing once it has given its storage up: requests that it was told are dead letters', async () => {
+  it('turns stashed requests into dead letters when it gives up on its storage', async () => {
     await using system = testSystem();
     const dead: unknown[] = [];
     system.deadLetters.subscribe(({ payload, reason }) => void dead.push([payload, reason]));
@@ -456,7 +456,7 @@ describe('a core as actors', () => {
     for (const { stashed } of system.counters().values()) expect(stashed).toBe(0);
   });
 
-  it('fails where its core throws a refusal, and serves the next in a new incarnation', async () => {
+  it('fails if its core throws a Refusal, and handles the next request in a new incarnation', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     await system.settle();
@@ -466,7 +466,7 @@ describe('a core as actors', () => {
     expect(await next).toMatchObject({ rung: expect.any(Number) });
   });
 
-  it('fails where its machine throws a refusal', async () => {
+  it('fails if its state machine throws a Refusal', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, LongNode, { group: 'g', members: { a: {} }, options: {} });
     long.step = () => {
@@ -480,7 +480,7 @@ describe('a core as actors', () => {
     ]);
   });
 
-  it('tells the subscriber of its group nothing more once that has unsubscribed, also after a restart', async () => {
+  it('does not notify the initial subscriber after it unsubscribes, even after a restart', async () => {
     await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, BellNode, {
@@ -497,7 +497,7 @@ describe('a core as actors', () => {
     expect(await told()).toEqual(['a {"restarted":false,"incarnation":0}']);
   });
 
-  it('refuses a subscriber that takes no indications, however it comes, and goes on', async () => {
+  it('rejects a subscriber without an indication handler, however it is added, and keeps running', async () => {
     await using system = testSystem();
     const of = { members: { a: {} }, options: {} };
     const deaf = member(await spawnGroup(system, ChatterNode, { ...of, group: 'deaf' }), a) as never;
@@ -515,7 +515,7 @@ describe('a core as actors', () => {
     expect(system.logs.filter(({ level }) => level === 'error')).toHaveLength(3);
   });
 
-  /** Its mailbox takes more asks than its core may leave open. */
+  /** Spawns a member whose mailbox holds more asks than the core may leave pending. */
   async function roomyBell(system: ReturnType<typeof testSystem>) {
     const group = await spawnGroup(system, BellNode, {
       group: 'g',
@@ -525,7 +525,7 @@ describe('a core as actors', () => {
     return member(group, a);
   }
 
-  it('refuses more open asks than its bound', async () => {
+  it('rejects asks beyond the limit of pending asks', async () => {
     await using system = testSystem();
     const ref = await roomyBell(system);
     const open = Array.from({ length: OPEN_REQUESTS_MAX }, () =>
@@ -533,23 +533,23 @@ describe('a core as actors', () => {
     );
     await system.settle();
     await expect(ref.ask.request('wait')).rejects.toMatchObject({ code: 'TROUPE_REFUSED' });
-    // A walk over all takes longer than a tick: it is not made for each that is refused.
+    // The scan for abandoned asks is slow, so it must not run for every rejected ask.
     using walks = vi.spyOn(InFlight.prototype, 'values');
     await system.advance(10);
     await expect(ref.ask.request('wait')).rejects.toMatchObject({ code: 'TROUPE_REFUSED' });
     expect(walks.mock.calls.length).toBe(0);
-    // One that wants no answer needs no place.
+    // A tell does not count against the limit.
     ref.tell.request('wait');
     await system.advance(1_000);
     expect(new Set(await Promise.all(open))).toEqual(new Set(['timed out']));
-    // Those that nobody waits for any more make room.
+    // Asks that have timed out free their capacity.
     ref.tell.request('ring');
     const again = ref.ask.request('wait');
     await system.advance(10);
     expect(await again).toMatchObject({ rung: expect.any(Number) });
   });
 
-  it('keeps that bound for asks that have waited for room on the way to others', async () => {
+  it('applies that limit to asks that were queued behind a full link', async () => {
     await using system = testSystem();
     const ref = await roomyBell(system);
     for (let i = 1; i < OPEN_REQUESTS_MAX; i++) ref.ask.request('wait').catch(() => {});
@@ -576,7 +576,7 @@ describe('a core as actors', () => {
     expect(system.logs.filter(({ level }) => level === 'error')).toEqual([]);
   });
 
-  it('keeps neither its records nor its argument once it has stopped, though others keep a ref to it', async () => {
+  it('releases its records and argument when it stops, even if refs to it remain', async () => {
     await using system = testSystem();
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {} });
     const cell = (member(group, a) as unknown as ActorRef).cell as Cell;
@@ -587,7 +587,7 @@ describe('a core as actors', () => {
     expect(cell.argument).toBeUndefined();
   });
 
-  it('refuses to run a member under another name than its group’s', async () => {
+  it('fails if a member is not spawned under the name group/id', async () => {
     await using system = testSystem();
     await system.spawn(
       BellNode,
@@ -604,8 +604,8 @@ describe('a core as actors', () => {
   });
 });
 
-describe('a group that can not be complete', () => {
-  it('is not started: its names are free again', async () => {
+describe('a group that cannot be spawned completely', () => {
+  it('is stopped, and its names are released', async () => {
     await using system = testSystem();
     const members = { a: {}, b: { node: 'elsewhere' }, c: {} };
     const spawning = spawnGroup(system, ChatterNode, { group: 'g', members, options: {} });
@@ -618,7 +618,7 @@ describe('a group that can not be complete', () => {
     expect(await system.whereis('g/a')).toBeDefined();
   });
 
-  it('because its options are wrong says which', async () => {
+  it('names the invalid option', async () => {
     await using system = testSystem();
     const spawn = (options: object) => spawnGroup(system, ChatterNode, options as never);
     const good = { group: 'g', members: three, options: {} };
@@ -632,8 +632,8 @@ describe('a group that can not be complete', () => {
   });
 });
 
-describe('defining a core', () => {
-  it('refuses a tick that takes no time', () => {
+describe('defineCore', () => {
+  it('rejects a misspelled setting and a tick length that is not positive', () => {
     const core = { name: 'x', init: () => ({}), step: () => {} };
     expect(() => defineCore({ url: 'test:' }, 'x', core as never, { tickMiliseconds: 5 } as never)).toThrow(
       "among tickMilliseconds, storage, machine, startsAlone, memberEnded, unheard, got 'tickMiliseconds'",
@@ -645,7 +645,7 @@ describe('defining a core', () => {
     }
   });
 
-  it('refuses what is no core, as a tower that was not called', () => {
+  it('rejects a value that is not a core, such as an uncalled factory', () => {
     for (const [core, got] of [
       [() => ({}), 'a function'],
       [undefined, 'undefined'],

@@ -1,4 +1,7 @@
-/** What the compiler knows of a core's replies. `tsc` checks this file; at run time only that the definitions are made. */
+/**
+ * Type tests for a core's replies. `tsc` checks this file. At run time it only checks that the definitions can be
+ * created.
+ */
 
 import { share } from '@troupe/codec';
 import { type Answered, beside, type Core, keyed, type NodeId, type Shape, unkeyed } from '@troupe/protocol';
@@ -28,7 +31,7 @@ type Store = Shape<
   }
 >;
 type Untied = Shape<Rest & { Request: Read | Write; Reply: Value | Written }>;
-/** Of some requests it says what answers them. */
+/** Declares the reply type for only some of its requests. */
 type Partly = Shape<Rest & { Request: Answered<Read, Value> | Write; Reply: Value | Written }>;
 type Wrong = Shape<Rest & { Request: Answered<Read, Busy>; Reply: Value }>;
 
@@ -44,8 +47,8 @@ const UnkeyedNode = defineCore(import.meta, 'UnkeyedNode', unkeyed(core('untied'
 
 const never = false as boolean;
 
-describe('the reply of a core', () => {
-  it('is that of the request that was made, where the core says so', async () => {
+describe('the reply type of a core', () => {
+  it('depends on the request if the core declares it with Answered', async () => {
     expect(StoreNode.name).toBe('StoreNode');
     if (!never) return;
     const ref = {} as RefOf<typeof StoreNode>;
@@ -53,13 +56,13 @@ describe('the reply of a core', () => {
     expectTypeOf(await ref.ask.request({ kind: 'write', key: 'a', value: 1 })).toEqualTypeOf<Written | Busy>();
     expectTypeOf(await ref.ask.request({ kind: 'forget' }, { timeout: 5 })).toEqualTypeOf<never>();
     expectTypeOf(await ref.ask.request(share({ kind: 'read', key: 'a' }))).toEqualTypeOf<Value>();
-    // One that is not known here: any of those that it may be.
+    // For a union of requests, the reply is the union of their replies.
     const either = {} as Read | Write;
     expectTypeOf(await ref.ask.request(either)).toEqualTypeOf<Value | Written | Busy>();
     ref.tell.request({ kind: 'forget' });
     // @ts-expect-error no such request
     void ref.ask.request({ kind: 'raed', key: 'a' });
-    // @ts-expect-error a key is a text
+    // @ts-expect-error a key must be a string
     void ref.ask.request({ kind: 'read', key: 1 });
     // @ts-expect-error no such option
     void ref.ask.request({ kind: 'read', key: 'a' }, { timeoutt: 5 });
@@ -67,7 +70,7 @@ describe('the reply of a core', () => {
     ref.tell.request({ kind: 'raed' });
   });
 
-  it('is any, where it does not', async () => {
+  it('is the union of all replies otherwise', async () => {
     expect(UntiedNode.name).toBe('UntiedNode');
     if (!never) return;
     const ref = {} as RefOf<typeof UntiedNode>;
@@ -81,7 +84,7 @@ describe('the reply of a core', () => {
     expect(PartlyNode.name).toBe('PartlyNode');
   });
 
-  it('goes with the request through operators, groups, routers and messages', async () => {
+  it('follows the request through operators, groups, routers and messages', async () => {
     expect([KeyedNode.name, BesideNode.name, UnkeyedNode.name]).toEqual(['KeyedNode', 'BesideNode', 'UnkeyedNode']);
     if (!never) return;
     const read = { kind: 'read', key: 'a' } as const;
@@ -109,7 +112,7 @@ describe('the reply of a core', () => {
     expectTypeOf(await ({} as RefOf<typeof asks>).ask.read('a')).toEqualTypeOf<number>();
   });
 
-  it('that the core does not give is no answer', () => {
+  it('must be one of the replies that the core declares', () => {
     // @ts-expect-error requests must be answered by replies of the core
     const make = () => defineCore(import.meta, 'WrongNode', core('wrong') as Core<Wrong>);
     expect(make).not.toThrow();

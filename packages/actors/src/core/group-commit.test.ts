@@ -16,7 +16,7 @@ function start() {
 }
 
 describe('group commit', () => {
-  it('takes what comes in one turn together, and what comes while the storage is at work after that', async () => {
+  it('batches the records of one turn, and puts records added during a write in the next batch', async () => {
     const { commit, groups, ended } = start();
     for (const item of [0, 1, 2]) commit.add(item);
     await settle();
@@ -38,7 +38,7 @@ describe('group commit', () => {
     expect(groups).toHaveLength(3);
   });
 
-  it('goes on after a group that failed', async () => {
+  it('continues after a failed batch', async () => {
     const { commit, groups, ended } = start();
     commit.add(0);
     await settle();
@@ -50,7 +50,7 @@ describe('group commit', () => {
     expect(ended).toEqual(['0..1 lost', '1..2 kept']);
   });
 
-  it('goes on at once where a storage has nothing to wait for', async () => {
+  it('continues synchronously if append returns no promise', async () => {
     const told: string[] = [];
     const commit = new GroupCommit<number>(
       atClose,
@@ -70,7 +70,7 @@ describe('group commit', () => {
     expect(told).toEqual(['append 0 1', '0..2 undefined', 'append 2', '2..3 undefined']);
   });
 
-  it('appends nothing once it is closed', async () => {
+  it('appends nothing after it is closed', async () => {
     const { commit, groups } = start();
     commit.add(0);
     await settle();
@@ -81,7 +81,7 @@ describe('group commit', () => {
     expect(groups).toHaveLength(1);
   });
 
-  it('takes a storage that throws for one that rejects', async () => {
+  it('treats a storage that throws like one that rejects', async () => {
     const ended: string[] = [];
     const commit = new GroupCommit<number>(
       atClose,

@@ -5,7 +5,7 @@ import { testSystem } from '../testkit/index.ts';
 import { type CoreSubscriber, defineCore } from './define-core.ts';
 import { spawnGroup } from './spawn-group.ts';
 
-/** As layers do, it puts records of its own around what it is asked to pass on. */
+/** Wraps each request in its own records before forwarding it, as protocol layers do. */
 type Relay = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   State: { readonly nodes: readonly NodeId[] };
@@ -26,7 +26,7 @@ const relay: Core<Relay> = {
 };
 const RelayNode = defineCore(import.meta, 'RelayNode', relay);
 
-/** Hands out one key, to one after the other. */
+/** Grants a single key to one caller at a time. */
 type Porter = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   State: { isOut: boolean; readonly waiting: RequestId[] };
@@ -48,7 +48,7 @@ const porter: Core<Porter> = {
 };
 const PorterNode = defineCore(import.meta, 'PorterNode', porter, { unheard: (): Porter['Request'] => 'give back' });
 
-/** Keeps all that it is given, until it is told to fail. */
+/** Persists every value it is given, and fails on request. */
 type Keeper = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   Durable: unknown[];
@@ -90,8 +90,8 @@ function nested(levels: number): unknown {
   return value;
 }
 
-describe('what a core is asked for', () => {
-  it('is refused before the core has it where it could not be sent on within the records of layers', async () => {
+describe('a request to a core', () => {
+  it('is rejected before it reaches the core if it is too deep to be wrapped and forwarded', async () => {
     await using system = testSystem();
     const members = await spawnGroup(system, RelayNode, group);
     const member = members.get(a);
@@ -105,8 +105,8 @@ describe('what a core is asked for', () => {
   });
 });
 
-describe('what a core indicates', () => {
-  it('reaches the others, and the core goes on, where one that listens takes no more', async () => {
+describe('an indication of a core', () => {
+  it('reaches the other subscribers, and the core continues, if one mailbox rejects it', async () => {
     await using system = testSystem();
     const full = await system.spawn(Listener, undefined, { mailbox: { capacity: 1, overflow: 'fail' } });
     const other = await system.spawn(Listener);
@@ -119,12 +119,12 @@ describe('what a core indicates', () => {
   });
 });
 
-describe('what a core hands out', () => {
-  it('is given back where who asked for it has given up', async () => {
+describe('a resource that a core grants', () => {
+  it('is returned if the caller has timed out', async () => {
     await using system = testSystem();
     const member = (await spawnGroup(system, PorterNode, { ...group, members: { a: {} } })).get(a);
     expect(await member?.ask.request('take')).toBe('taken');
-    const late = expect(member?.ask.request('take', { timeout: 10 })).rejects.toThrow('in time');
+    const late = expect(member?.ask.request('take', { timeout: 10 })).rejects.toThrow('timed out');
     await system.advance(100);
     await late;
     member?.tell.request('give back');
@@ -132,8 +132,8 @@ describe('what a core hands out', () => {
   });
 });
 
-describe('what a core persists', () => {
-  it('is there again after it has failed, whatever it is that may be sent', async () => {
+describe('a value that a core persists', () => {
+  it('survives a failure if it is of any sendable type', async () => {
     await using system = testSystem();
     const member = (await spawnGroup(system, KeeperNode, { ...group, members: { a: {} } })).get(a);
     const kept = [new Date(7), nested(300), await system.spawn(Listener)];

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { MachineWork } from './machine-work.ts';
 
-/** A machine to which a command takes a millisecond, and a negative number so many pauses, as long each. */
+/** A machine whose commands take 1 ms. A negative command -n yields n times, for 1 ms each. */
 function machine() {
   const done: (number | 'pause')[] = [];
   const turns: (() => void)[] = [];
@@ -28,7 +28,7 @@ function machine() {
   return { work, done, turns, turn: () => turns.shift()?.() };
 }
 
-it('a machine gets what one turn hands to it together and in order, once that turn is over', async () => {
+it('a machine applies the commands of one turn together and in order, after the turn ends', async () => {
   const { work, done, turns, turn } = machine();
   work.add(1);
   work.add(2);
@@ -43,7 +43,7 @@ it('a machine gets what one turn hands to it together and in order, once that tu
   expect(done).toEqual([1, 2, 3]);
 });
 
-it('a machine lets others have their turn while it is at a command that takes long, and does later ones after it', async () => {
+it('a machine yields during a slow command, and applies later commands after it', async () => {
   const { work, done, turns, turn } = machine();
   for (const command of [1, -2, 2]) work.add(command);
   await Promise.resolve();
@@ -53,7 +53,7 @@ it('a machine lets others have their turn while it is at a command that takes lo
   expect(done).toEqual([1]);
   for (let before = 1; turns.length > 0; ) {
     turn();
-    // One pause a turn.
+    // At most one step per turn.
     expect(done.filter((each) => each === 'pause').length).toBeLessThanOrEqual(before++);
   }
   expect(done).toEqual([1, 'pause', 'pause', -2, 2, 3]);
@@ -63,7 +63,7 @@ it('a machine lets others have their turn while it is at a command that takes lo
   expect(done.at(-1)).toBe(4);
 });
 
-it('a machine lets others have their turn while it is at many commands, such as a whole log at its start', async () => {
+it('a machine yields during a long run of commands, such as a log replay at startup', async () => {
   const { work, done, turns, turn } = machine();
   for (let command = 1; command <= 100; command++) work.add(command);
   await Promise.resolve();
@@ -74,7 +74,7 @@ it('a machine lets others have their turn while it is at many commands, such as 
   expect(done).toEqual(Array.from({ length: 100 }, (_, at) => at + 1));
 });
 
-it('a machine that is behind catches up, though more comes in each turn than one turn is long', async () => {
+it('a machine that is behind catches up, even if each turn adds more than a turn of work', async () => {
   const { work, done, turns, turn } = machine();
   work.add(-20);
   let last = 0;

@@ -5,7 +5,7 @@ import { LINK_HELD_MAX, LINK_WAITING_MAX, PeerLinks } from './peer-links.ts';
 const [self, peer, newcomer, stranger] = [nodeId('a'), nodeId('b'), nodeId('c'), nodeId('stranger')];
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Links over a lane that has room, or not. */
+/** Creates links over a lane that the test can mark as full. */
 async function start() {
   const lane = { hasRoom: true, frames: [] as unknown[], resume: (): void => {} };
   const transport = {
@@ -41,7 +41,7 @@ async function start() {
 }
 
 describe('the links of a member', () => {
-  it('say when a way is full, and when it has room again', async () => {
+  it('report when a lane is full and when it has capacity again', async () => {
     const { links, lane, resumed } = await start();
     links.send(peer, 'm');
     expect(links.isFull).toBe(false);
@@ -57,7 +57,7 @@ describe('the links of a member', () => {
     expect({ full: links.isFull, resumed: resumed(), lost: links.lost }).toEqual({ full: false, resumed: 1, lost: 0 });
   });
 
-  it('drop and count what goes beyond the bound of what may wait', async () => {
+  it('drop and count messages beyond the limit', async () => {
     const { links, lane } = await start();
     lane.hasRoom = false;
     for (let i = 0; i < LINK_WAITING_MAX + 5; i++) links.send(peer, 'm');
@@ -68,7 +68,7 @@ describe('the links of a member', () => {
     });
   });
 
-  it('tell of the end of one whose node has ended while it was looked for, and watch the next', async () => {
+  it('report the end of a peer whose node exited during the lookup, and monitor its successor', async () => {
     const life = { ofAway: 0 };
     const looks: (() => void)[] = [];
     const watched: unknown[] = [];
@@ -94,7 +94,7 @@ describe('the links of a member', () => {
     expect({ ended, watched }).toEqual({ ended: [peer], watched: [away] });
   });
 
-  it('hold what is sent to one that is first looked for, up to a bound, and keep its order', async () => {
+  it('buffer messages in order, up to a limit, during the first lookup of a peer', async () => {
     const { links, lane, lookedFor } = await start();
     const first = Array.from({ length: LINK_HELD_MAX }, (_, at) => at);
     for (const message of [...first, 'too much']) links.send(newcomer, message);
@@ -109,7 +109,7 @@ describe('the links of a member', () => {
     expect(lane.frames).toEqual([...first, 'later']);
   });
 
-  it('count what is sent to one that is not there, and hold no more for it', async () => {
+  it('count messages to a missing peer as lost, and stop buffering for it', async () => {
     const { links, lookedFor } = await start();
     links.send(stranger, 'm');
     await settle();

@@ -20,8 +20,8 @@ function start() {
   return { queue, ctx, dead, asked };
 }
 
-describe('requests that wait', () => {
-  it('come out in their order, but for those whose askers have given up', () => {
+describe('queued requests', () => {
+  it('are taken in order, skipping those whose callers have given up', () => {
     const { queue, ctx, asked } = start();
     queue.add('told');
     ctx.question = { ...asked, settled: true };
@@ -36,17 +36,17 @@ describe('requests that wait', () => {
     expect(queue.deferred).toBe(3);
   });
 
-  it('are refused beyond the bound, or go to the dead letters', () => {
+  it('are rejected or become dead letters beyond the limit', () => {
     const { queue, ctx, dead, asked } = start();
     for (let i = 0; i < WAITING_REQUESTS_MAX; i++) queue.add('r');
     queue.add('one more');
     expect(dead).toEqual(['1 one more overflow']);
     ctx.question = asked;
-    expect(() => queue.add('asked')).toThrow('Expected at most 16384 requests that wait');
+    expect(() => queue.add('asked')).toThrow('16384 requests are already waiting');
     expect(queue.size).toBe(WAITING_REQUESTS_MAX);
   });
 
-  it('end with their member: askers are told, and the rest goes to the dead letters', () => {
+  it('fail or become dead letters when their member ends', () => {
     const { queue, ctx, dead, asked } = start();
     queue.add('first');
     queue.take();

@@ -8,7 +8,7 @@ import { testSystem } from '../testkit/index.ts';
 import { Incarnation } from './incarnation.ts';
 
 let said: string[] = [];
-/** Contexts that outlive their handlers, as a careless closure would keep them. */
+/** Contexts that outlive their handlers, as if captured by a closure. */
 let kept: Context[] = [];
 
 beforeEach(() => {
@@ -53,7 +53,7 @@ const Subject = defineActor(import.meta, 'Subject', {
     async busy(_state, milliseconds: number, ctx) {
       await ctx.sleep(milliseconds);
     },
-    /** Speaks up when it is too late. */
+    /** Sends after its incarnation has been revoked. */
     async linger(state) {
       await new Promise<void>((resolve) => {
         later = resolve;
@@ -61,7 +61,7 @@ const Subject = defineActor(import.meta, 'Subject', {
       state.listener.tell.hear('from a revoked incarnation');
       await state.listener.ask.hear('neither this').catch((error: { code: string }) => void said.push(error.code));
     },
-    /** Leaves something running that nobody awaits. */
+    /** Starts work and does not await it. */
     async stray({ listener }, _none: undefined, ctx) {
       void new Promise<void>((resolve) => {
         later = resolve;
@@ -70,7 +70,7 @@ const Subject = defineActor(import.meta, 'Subject', {
         await ctx.self.ask.behaviour().catch((error: { code: string }) => void said.push(error.code));
       });
     },
-    /** Goes on for a moment after it has said that it ends. */
+    /** Keeps running for a moment after calling `ctx.stop()`. */
     async leave(_state, isLate: boolean, ctx) {
       if (isLate) await ctx.sleep(1);
       void ctx.stop();
@@ -78,7 +78,7 @@ const Subject = defineActor(import.meta, 'Subject', {
       await ctx.spawn(Listener);
       return ctx.signal.aborted;
     },
-    /** Gives every listener something to hear. */
+    /** Triggers every kind of application listener. */
     async causeNews(_state, { gone, isLate }: { gone: ListenerRef; isLate: boolean }, ctx) {
       if (isLate) await ctx.sleep(1);
       ctx.publish(NEWS, 'news');
@@ -119,8 +119,8 @@ async function stage() {
   return { system, listener, subject, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
 }
 
-describe('what an incarnation leaves behind', () => {
-  it('can no longer act for the actor: every call of its context is refused', async () => {
+describe('work left running by an incarnation', () => {
+  it('cannot use the context after the incarnation ends', async () => {
     await using it = await stage();
     await it.subject.ask.keep();
     it.subject.tell.crash();
@@ -148,7 +148,7 @@ describe('what an incarnation leaves behind', () => {
     expect(await it.subject.ask.behaviour()).toBeUndefined();
   });
 
-  it('has its sends dropped, as dead letters, and its asks refused', async () => {
+  it('has its tells turned into dead letters and its asks rejected', async () => {
     await using it = await stage();
     it.subject.tell.linger();
     await it.system.settle();
@@ -159,11 +159,11 @@ describe('what an incarnation leaves behind', () => {
     await it.system.settle();
     expect(said).toEqual(['TROUPE_REVOKED']);
     expect(it.system.deadLetters.list()).toMatchObject([{ kind: 'hear', reason: 'revoked' }]);
-    // The tell, the ask, and the handler's end.
+    // One each for the tell, the ask and the handler's result.
     expect(it.system.counters().get('main')?.revoked).toBe(3);
   });
 
-  it('and nobody awaited speaks for nobody, and no longer once it has ended, whether or not another actor awaits', async () => {
+  it('has no sender, and is dropped after the incarnation ends, whether or not another actor is suspended', async () => {
     for (const isAwaiting of [false, true]) {
       await using it = await stage();
       said = [];
@@ -184,7 +184,7 @@ describe('what an incarnation leaves behind', () => {
     }
   });
 
-  it('is no error, where it has waited for something and got it', async () => {
+  it('causes no error to be created if all its waits have completed', async () => {
     await using it = await stage();
     const told = vi.spyOn(Incarnation.prototype as unknown as { endWaits(reason: Error): void }, 'endWaits');
     await it.subject.ask.keep();
@@ -196,19 +196,19 @@ describe('what an incarnation leaves behind', () => {
     told.mockRestore();
   });
 
-  it('is no handler under way where a hook throws: the actor fails', async () => {
+  it('is counted once if a hook throws, and the actor fails', async () => {
     await using it = await stage();
     const failures: string[] = [];
     it.system.onEvent((event) => event.type === 'failed' && failures.push(event.in));
     await it.system.spawn(ThrowingHooks, undefined, { restart: 'temporary' });
     await it.system.settle();
     expect(failures).toEqual(['hooks.started']);
-    // What it may have left running.
+    // The ended incarnation counts once, because it may have unawaited work.
     expect(it.system.kernel.asyncHandlers).toBe(1);
     expect(it.system.counters().get('main')).toMatchObject({ failed: 1, stopped: 1 });
   });
 
-  it('is no message under way, though its handler never settles', async () => {
+  it('does not count as a message in progress, even if its handler never settles', async () => {
     await using it = await stage();
     const answer = expect(it.subject.ask.hang(undefined, { timeout: 1e9 })).rejects.toMatchObject({
       code: 'TROUPE_ASK_LOST',
@@ -220,12 +220,12 @@ describe('what an incarnation leaves behind', () => {
     await answer;
     const counters = it.system.counters().get('main');
     expect(counters?.ended).toBe(counters?.enqueued);
-    // What is killed does not clean up.
+    // A killed actor does not run its `stopped` hook.
     expect(said).toEqual([]);
   });
 });
 
-it('a signal that waits when its actor is stopped is no longer counted as one', async () => {
+it('a signal that is queued when its actor stops is removed from the signals gauge', async () => {
   await using system = testSystem();
   const Watcher = defineActor(import.meta, 'Watcher', {
     init: () => ({}),
@@ -281,21 +281,21 @@ describe('an actor that is told to stop', () => {
     return took;
   };
 
-  it('may sleep in its stopped hook, as in OTP’s terminate, for the time that it has', async () => {
+  it('can sleep in its stopped hook within the shutdown time, as in OTP’s terminate', async () => {
     expect(await stopped(50)).toBe(50);
     expect(said.splice(0)).toEqual(['cleans up', 'clean']);
     expect(await stopped(1_000)).toBe(100);
     expect(said).toEqual(['cleans up', 'TROUPE_REVOKED']);
   });
 
-  it('does not sleep on in its handler, which would take all that time to try again', async () => {
+  it('cannot sleep in its handler, so a retry loop does not use up the shutdown time', async () => {
     expect(await stopped(0, true)).toBe(10);
     expect(said).toEqual([...Array(3).fill('TROUPE_STOPPED'), 'cleans up', 'clean']);
   });
 });
 
 describe('an actor that stops itself', () => {
-  it('ends after the message being handled, whether it says so before an await or after', async () => {
+  it('stops after the current message, whether it calls stop before or after an await', async () => {
     for (const isLate of [false, true]) {
       await using it = await stage();
       const answers = [it.subject.ask.leave(isLate), it.subject.ask.behaviour().catch(({ code }) => code)];
@@ -306,7 +306,7 @@ describe('an actor that stops itself', () => {
   });
 });
 
-it('a wish to stop ends with the incarnation that had it: one that fails after it is restarted, once', async () => {
+it('an actor that calls stop and then fails is restarted once, and the stop request is forgotten', async () => {
   await using system = testSystem();
   const Torn = defineActor(import.meta, 'Torn', {
     init: () => ({}),
@@ -328,8 +328,8 @@ it('a wish to stop ends with the incarnation that had it: one that fails after i
   expect(events.filter((type) => type === 'restarted')).toHaveLength(1);
 });
 
-describe('a router of an actor', () => {
-  it('that is closed leaves nothing behind, however many there were', async () => {
+describe('a router created by an actor', () => {
+  it('leaves nothing behind when it is closed', async () => {
     await using it = await stage();
     await it.subject.ask.keep();
     const ctx = kept[0] as Context;
@@ -342,19 +342,19 @@ describe('a router of an actor', () => {
 });
 
 describe('a timer', () => {
-  it('that finds its mailbox full is a dead letter, and stops no other timer', async () => {
+  it('produces a dead letter if the mailbox is full, and keeps firing', async () => {
     await using it = await stage();
     await it.subject.ask.every(100);
     it.subject.tell.busy(450);
     await it.system.advance(460);
-    // Two waited; two found it full.
+    // Two messages were queued, and two found the mailbox full.
     expect(said).toEqual(['tick', 'tick']);
     expect(it.system.deadLetters.list().map(({ reason }) => reason)).toEqual(['overflow', 'overflow']);
     await it.system.advance(100);
     expect(said).toEqual(['tick', 'tick', 'tick']);
   });
 
-  it('keeps its beat: no period is longer because one was late', async () => {
+  it('does not drift when it fires late', async () => {
     await using it = await stage();
     await it.subject.ask.every(100);
     await it.system.advance(1_050);
@@ -363,7 +363,7 @@ describe('a timer', () => {
 });
 
 describe('the signal of a handler', () => {
-  it('aborts with an error that says why', async () => {
+  it('aborts with an error that gives the reason', async () => {
     await using it = await stage();
     it.subject.tell.reasonOfStop();
     await it.system.settle();
@@ -390,7 +390,7 @@ const Patient = defineActor(import.meta, 'Patient', {
     async *passOn(_state, source: Source) {
       yield* source.stream.items();
     },
-    /** Reads on when it has answered, and nobody awaits that. */
+    /** Keeps reading, unawaited, after it has replied. */
     readOn(_state, source: Source, ctx) {
       void (async () => {
         for await (const item of source.stream.items()) said.push(`item ${item}`, `aborted: ${ctx.signal.aborted}`);
@@ -400,7 +400,7 @@ const Patient = defineActor(import.meta, 'Patient', {
   },
 });
 
-describe('a handler that waits for what never comes', () => {
+describe('a handler that waits indefinitely', () => {
   const waiting = async () => {
     const system = testSystem();
     const source = await system.spawn(Patient);
@@ -418,7 +418,7 @@ describe('a handler that waits for what never comes', () => {
   };
 
   for (const what of ['room', 'routees', 'the items of a stream'] as const) {
-    it(`(${what}) ends when nobody waits for its answer any more, and when its actor is told to stop`, async () => {
+    it(`(${what}) ends when its ask times out, and when its actor is told to stop`, async () => {
       await using it = await waiting();
       const failed = vi.fn();
       it.system.onEvent(({ type }) => type === 'failed' && failed());
@@ -436,7 +436,7 @@ describe('a handler that waits for what never comes', () => {
     });
   }
 
-  it('ends when the stream that it produces is no longer read', async () => {
+  it('ends when the reader of its stream leaves', async () => {
     await using it = await waiting();
     for await (const item of it.patient.stream.passOn(it.source)) {
       expect(item).toBe(1);
@@ -447,7 +447,7 @@ describe('a handler that waits for what never comes', () => {
     expect(await Promise.all([it.patient.ask.here(), it.source.ask.here()])).toEqual(['here', 'here']);
   });
 
-  it('goes on where it is not the one that was asked: what that left running has its signal still', async () => {
+  it('continues, with its signal not aborted, if it is unawaited work of an answered ask', async () => {
     await using it = await waiting();
     await it.patient.ask.readOn(it.source);
     await it.system.settle();
@@ -455,8 +455,8 @@ describe('a handler that waits for what never comes', () => {
   });
 });
 
-describe('a listener to the signal of a handler that has ended', () => {
-  it('hears of the stop of its actor also where others have run since, if that handler had nothing to answer', async () => {
+describe('a listener on the signal of a finished handler', () => {
+  it('is called when the actor stops if that handler was not an ask, even after other handlers have run', async () => {
     await using it = await stage();
     const listen = (by: string, { signal }: { signal: AbortSignal }) =>
       signal.addEventListener('abort', () => said.push(by));
@@ -476,7 +476,7 @@ describe('a listener to the signal of a handler that has ended', () => {
     expect(said).toEqual(['started', 'told']);
   });
 
-  it('can begin nothing that outlives the actor', async () => {
+  it('cannot start anything that outlives the actor', async () => {
     await using it = await stage();
     const Host = defineActor(import.meta, 'Host', {
       init: () => ({}),
@@ -499,7 +499,7 @@ describe('a listener to the signal of a handler that has ended', () => {
 });
 
 describe('slow handlers', () => {
-  it('are logged, counted and told, with actor, handler and time, where they take longer than slowHandler', async () => {
+  it('are logged, counted and reported with actor, handler and duration if they exceed slowHandler', async () => {
     await using it = await stage();
     const events: SystemEvent[] = [];
     it.system.onEvent((event) => events.push(event));
@@ -546,7 +546,7 @@ const Caller = defineActor(import.meta, 'Caller', {
 });
 
 it.each(['call', 'callLater'] as const)(
-  'what a plain handler begins is not taken for work of the async actor that told it to: %s',
+  'work started by a synchronous handler is not attributed to the async actor that sent the message: %s',
   async (kind) => {
     heard = [];
     settle = Promise.withResolvers();
@@ -554,7 +554,7 @@ it.each(['call', 'callLater'] as const)(
     const caller = await system.spawn(Caller, await system.spawn(Ear));
     caller.tell[kind]();
     await system.advance(10);
-    // Its own timer is a real one.
+    // The work uses a real timer.
     await new Promise((resolve) => setTimeout(resolve, 10));
     await system.advance(10);
     await system.stop(caller);
@@ -564,8 +564,8 @@ it.each(['call', 'callLater'] as const)(
   },
 );
 
-describe('a listener of the program', () => {
-  it('that stops an actor whose handler has made it hear something waits for that handler', async () => {
+describe('an application listener', () => {
+  it('that stops the actor that triggered it waits for the running handler', async () => {
     await using system = testSystem();
     const Speaker = defineActor(import.meta, 'Speaker', {
       init: () => ({ hasSpoken: false }),
@@ -586,7 +586,7 @@ describe('a listener of the program', () => {
     await stopped;
   });
 
-  it('that stops an actor before the first await of its handler has what this asked for until then cancelled', async () => {
+  it('that stops an actor before its first await cancels the asks made so far', async () => {
     await using system = testSystem();
     const Asker = defineActor(import.meta, 'Asker', {
       init: (whom: Ref<{ hang(): never }>) => ({ whom }),
@@ -608,11 +608,11 @@ describe('a listener of the program', () => {
     await stopped;
   });
 
-  it('speaks for itself, whatever actor makes it hear something', async () => {
+  it('does not run on behalf of the actor that triggered it', async () => {
     await using it = await stage();
     const subject = await it.system.spawn(Subject, it.listener, { mailbox: { capacity: 9 } });
     const answers: Promise<unknown>[] = [];
-    // An actor could not ask itself.
+    // This would be rejected as a cycle if it ran on behalf of the actor.
     const ask = () => void answers.push(subject.ask.behaviour());
     const gone = await it.system.spawn(Listener);
     await it.system.stop(gone);
@@ -633,8 +633,8 @@ describe('a listener of the program', () => {
   });
 });
 
-describe('an observer', () => {
-  it('that throws harms nobody', async () => {
+describe('an event listener', () => {
+  it('that throws affects neither actors nor other listeners', async () => {
     await using it = await stage();
     const events: string[] = [];
     it.system.onEvent(() => {

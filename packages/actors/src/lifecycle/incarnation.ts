@@ -138,8 +138,9 @@ export class Incarnation {
   }
 
   /**
-   * @internal Calls `end` when the actor is told to stop during a handler, or the incarnation ends. @returns a function
-   * that unregisters it
+   * @internal Calls `end` when the actor is told to stop during a handler, or the incarnation ends.
+   *
+   * @returns a function that unregisters it
    */
   whenStopping(end: (reason: Error) => void): () => void {
     if (this.revoked) {
@@ -287,7 +288,9 @@ export class Incarnation {
   }
 
   /**
-   * @internal Like `carry`, for a step of a stream. @returns a promise that settles after `ended` or `failed` has run
+   * @internal Like `carry`, for a step of a stream.
+   *
+   * @returns a promise that settles after `ended` or `failed` has run
    */
   carryStep<R>(
     stream: Stepping,

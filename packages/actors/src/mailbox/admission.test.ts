@@ -19,7 +19,7 @@ const PeerActor = defineActor(import.meta, 'Peer', {
     newest(state, n: number) {
       state.taken.push(n);
     },
-    /** Awaits room for each. */
+    /** Awaits `room()` before each message. */
     async floodPolitely(_state, { to, count }: { to: Ref<Peer>; count: number }, ctx) {
       await ctx.sleep(1);
       for (let n = 0; n < count; n++) {
@@ -47,7 +47,7 @@ const PeerActor = defineActor(import.meta, 'Peer', {
 });
 
 describe('a blocked sender', () => {
-  it('is let go on where the actor that it waits for waits for its answer', async () => {
+  it('is resumed if the receiver is waiting for its reply', async () => {
     await using system = testSystem();
     const [asks, floods] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     const answer = asks.ask.askAfter({ who: floods, delay: 10 });
@@ -61,7 +61,7 @@ describe('a blocked sender', () => {
     expect(await asks.ask.taken()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
   });
 
-  it('waits on where nobody waits for it', async () => {
+  it('stays paused if there is no deadlock', async () => {
     await using system = testSystem();
     const [busy, floods] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     const other = await system.spawn(PeerActor);
@@ -81,7 +81,7 @@ describe('a blocked sender', () => {
 });
 
 describe('a handler that awaits room', () => {
-  it('is let go on where the actor that it waits for awaits room in turn', async () => {
+  it('is resumed if the receiver is also awaiting room in its mailbox', async () => {
     await using system = testSystem();
     const [one, other] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     one.tell.floodPolitely({ to: other, count: 9 });
@@ -90,7 +90,7 @@ describe('a handler that awaits room', () => {
     for (const peer of [one, other]) expect(await peer.ask.taken()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
   });
 
-  it('is let go on where that one waits for its answer, or is its own actor', async () => {
+  it('is resumed if the receiver is waiting for its reply, or is the same actor', async () => {
     await using system = testSystem();
     const [asks, floods] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     const answer = asks.ask.askAfter({ who: floods, delay: 10 });
@@ -104,7 +104,7 @@ describe('a handler that awaits room', () => {
   });
 });
 
-it('who awaits room for each message fills a mailbox whose actor is busy', async () => {
+it('a sender that awaits room before each message can fill the mailbox of a busy actor', async () => {
   await using system = testSystem();
   const [busy, other] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
   const answer = busy.ask.askAfter({ who: other, delay: 1_000 });
@@ -124,7 +124,7 @@ it('who awaits room for each message fills a mailbox whose actor is busy', async
   expect(await busy.ask.taken()).toEqual([0, 1, 2, 3, 4, 5]);
 });
 
-it('who no longer awaits room leaves the next that there is to those who do', async () => {
+it('a cancelled wait for room does not take a slot from other waiters', async () => {
   await using system = testSystem();
   const [busy, other] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
   const answer = busy.ask.askAfter({ who: other, delay: 1_000 });
@@ -142,7 +142,7 @@ it('who no longer awaits room leaves the next that there is to those who do', as
   await answer;
 });
 
-it('a message that a newer one replaced is a dead letter that names its sender', async () => {
+it('a coalesced message becomes a dead letter that names its sender', async () => {
   await using system = testSystem();
   const [busy, sender] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
   const answer = busy.ask.askAfter({ who: sender, delay: 10 });

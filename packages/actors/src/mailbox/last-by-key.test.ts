@@ -6,7 +6,7 @@ const KIND = 3;
 const OTHER = 4;
 
 describe('the last message of each key', () => {
-  it('is the one that a look through the whole queue finds, whatever is moved, put in front or taken out of it', () => {
+  it('matches a linear search after any moves, prepends and removals', () => {
     const taken = new Taken();
     const steps: ((queue: MessageQueue, n: number) => void)[] = [
       (queue, n) => queue.push(KIND, n % 3, undefined),
@@ -23,7 +23,7 @@ describe('the last message of each key', () => {
       const last = new LastByKey(KIND, (payload: number) => payload);
       for (let step = 0, rest = run; step < LENGTH; step++, rest = Math.floor(rest / steps.length)) {
         steps[rest % steps.length]?.(queue, step);
-        // Not each time: what it has not seen happen counts, too.
+        // Skip some lookups, to test changes that the index has not seen.
         if (step % 2 === 0) continue;
         const waiting: unknown[] = [];
         for (const { kind, payload } of queue.all()) waiting.push(kind === KIND ? payload : undefined);
@@ -32,7 +32,7 @@ describe('the last message of each key', () => {
     }
   });
 
-  it('is found without a look at all the others, and those that have left are forgotten', () => {
+  it('is found without scanning the queue, and removed messages are forgotten', () => {
     const taken = new Taken();
     const queue = new MessageQueue();
     let calls = 0;

@@ -22,7 +22,9 @@ export class LastByKey {
   }
 
   /**
-   * Returns the position of the last queued message with the same key, or -1. @throws the error of the `key` function
+   * Returns the position of the last queued message with the same key, or -1.
+   *
+   * @throws the error of the `key` function
    */
   find(queue: MessageQueue, payload: unknown): number {
     const key = this.keyOf(payload as never);

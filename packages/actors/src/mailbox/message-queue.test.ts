@@ -3,8 +3,8 @@ import { MessageQueue, Taken } from './message-queue.ts';
 
 const taken = new Taken();
 
-describe('a queue of messages', () => {
-  it('behaves as an array, for every short run of its operations', () => {
+describe('MessageQueue', () => {
+  it('behaves like an array for every short sequence of operations', () => {
     const OPERATIONS = [
       'push',
       'unshift',
@@ -19,7 +19,7 @@ describe('a queue of messages', () => {
     for (let run = 0; run < OPERATIONS.length ** LENGTH; run++) {
       const queue = new MessageQueue();
       const model: number[] = [];
-      // Some to begin with, so that what is removed is there.
+      // Start with some messages, so that there is something to remove.
       for (let n = 0; n < 3; n++) {
         queue.push(n, n, undefined);
         model.push(n);
@@ -30,7 +30,7 @@ describe('a queue of messages', () => {
     }
   });
 
-  it('grows, wraps around, and gives its memory back when a flood has passed', () => {
+  it('grows, wraps around, and shrinks after a flood', () => {
     const queue = new MessageQueue();
     const model: number[] = [];
     for (let round = 0; round < 50; round++) {
@@ -50,7 +50,7 @@ describe('a queue of messages', () => {
     expect(taken.payload).toBe('after the flood');
   });
 
-  it('keeps the order and the numbers of bursts of any size, between which its slots are made anew', () => {
+  it('keeps order and sequence numbers across bursts of any size that replace its ring', () => {
     const queue = new MessageQueue();
     let next = 0;
     for (const size of [100, 1, 70, 128, 129, 3, 700, 600, 1_024, 1_025, 9, 200]) {

@@ -8,7 +8,9 @@ import { MessageQueue } from './message-queue.ts';
 const STASH_MAX = 10_000;
 
 /**
- * Marks the current message to be stashed when its handler finishes. @throws TROUPE_NOT_IN_HANDLER, TROUPE_STASH_FULL
+ * Marks the current message to be stashed when its handler finishes.
+ *
+ * @throws TROUPE_NOT_IN_HANDLER, TROUPE_STASH_FULL
  */
 export function stash(cell: Cell, max = STASH_MAX): void {
   // Signals and stream steps cannot be stashed.

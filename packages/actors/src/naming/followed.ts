@@ -5,7 +5,7 @@
  */
 
 import type { Kernel } from '../kernel.ts';
-import { NOBODY } from '../nodes/wire.ts';
+import { NO_ACTOR } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 
 export class Followed {
@@ -49,6 +49,6 @@ export class Followed {
   }
 
   private watch(ref: ActorRef): void {
-    this.kernel.departures.control(ref.nodeIndex, { op: 'monitor', watcher: NOBODY, id: ref.id });
+    this.kernel.departures.control(ref.nodeIndex, { op: 'monitor', watcher: NO_ACTOR, id: ref.id });
   }
 }

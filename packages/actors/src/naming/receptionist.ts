@@ -93,8 +93,9 @@ export class Receptionist {
   }
 
   /**
-   * Calls `tell` with the current list as soon as it is known, and shortly after each change. @returns a function that
-   * cancels the watch
+   * Calls `tell` with the current list as soon as it is known, and shortly after each change.
+   *
+   * @returns a function that cancels the watch
    */
   watch(key: string, tell: Watcher, onSystemEnd?: () => void): () => void {
     const watch = this.watches.get(key) ?? this.open(key);

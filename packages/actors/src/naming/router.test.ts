@@ -10,7 +10,7 @@ const Worker = defineActor(import.meta, 'Worker', {
   on: { work: (_state, _n: number, ctx) => ctx.sleep(60_000) },
 });
 
-it('a router by smallest mailbox spares an actor elsewhere also where its node is too busy to say soon what waits there', async () => {
+it('a smallest-mailbox router avoids a loaded remote actor even if its node is slow to report the depth', async () => {
   const host = new VirtualHost(1);
   const requests: number[] = [];
   const send = (...[, , , , , , , message]: { op?: string; request?: number }[]) => {

@@ -66,8 +66,9 @@ export interface Router<P> {
   /** Asks the chosen actor. @throws (rejects) TROUPE_NO_ROUTEE if there is no live actor. */
   readonly ask: Ask<P>;
   /**
-   * Opens a stream on the chosen actor. Not available with `broadcast`. @throws TROUPE_NO_ROUTEE if there is no live
-   * actor.
+   * Opens a stream on the chosen actor. Not available with `broadcast`.
+   *
+   * @throws TROUPE_NO_ROUTEE if there is no live actor.
    */
   readonly stream: Streams<P>;
   /** The actors that messages are currently routed to. */

@@ -16,7 +16,7 @@ const Reader = defineActor(import.meta, 'Reader', {
   },
 });
 
-it('an actor that subscribes and unsubscribes again and again keeps nothing of it', async () => {
+it('an actor that repeatedly subscribes and unsubscribes leaks nothing', async () => {
   await using system = testSystem();
   const reader = await system.spawn(Reader);
   const ends = () => (reader as unknown as ActorRef).cell?.more?.ends?.size;
@@ -29,7 +29,7 @@ it('an actor that subscribes and unsubscribes again and again keeps nothing of i
   }
 });
 
-it('a program that listens to one topic after the other keeps nothing of them', async () => {
+it('an application that subscribes to many topics in sequence leaks nothing', async () => {
   await using system = testSystem();
   const { topics } = (system as unknown as { readonly kernel: Kernel }).kernel;
   const listenedTo = () => (topics as unknown as { readonly listeners: ReadonlyMap<string, unknown> }).listeners.size;

@@ -21,7 +21,7 @@ const Watcher = defineActor(import.meta, 'Watcher', {
 });
 const Offered = defineActor(import.meta, 'Offered', { init: () => ({}), on: {} });
 
-it('an actor whose mailbox was full when others came and went is told who is there now', async () => {
+it('a watcher whose mailbox was full during changes receives the current list', async () => {
   await using system = testSystem();
   const [first, second] = [
     await system.spawn(Offered, undefined, { offer: 'watched' }),
@@ -38,7 +38,7 @@ it('an actor whose mailbox was full when others came and went is told who is the
   expect(system.deadLetters.list()).toEqual([]);
 });
 
-it('a watch that was ended by its key is known to nothing that was to end it', async () => {
+it('unwatch also unregisters the watch from its signal and its incarnation', async () => {
   await using system = testSystem();
   const { signal } = new AbortController();
   const Passing = defineActor(import.meta, 'Passing', {
@@ -56,7 +56,7 @@ it('a watch that was ended by its key is known to nothing that was to end it', a
   expect(getEventListeners(signal, 'abort')).toEqual([]);
 });
 
-it('thousands that come and go together are told of in a few lists, and the last is true', async () => {
+it('thousands of simultaneous changes are reported in a few lists, and the last is correct', async () => {
   const COUNT = 2_000;
   await using system = testSystem();
   const lists: number[] = [];

@@ -12,8 +12,9 @@ export class Watches {
   private readonly ends = new Map<Watching, () => void>();
 
   /**
-   * Starts a watch and tracks it until it ends. @param whole cancels the watch, and also unregisters it from the
-   * incarnation and its signal
+   * Starts a watch and tracks it until it ends.
+   *
+   * @param whole cancels the watch, and also unregisters it from the incarnation and its signal
    */
   begin(watching: Watching, begin: () => () => void, whole: () => void): () => void {
     const end = begin();

@@ -27,7 +27,7 @@ const Slow = defineActor(import.meta, 'Slow', {
 const SEE = (Slow as unknown as ActorType).interface.kinds.indexOf('see');
 const LAST = 0xffff_fffe;
 
-/** An actor of a node, and what another node says to that node, in whatever order its two lanes bring it. */
+/** Creates an actor, and helpers that deliver frames from another node in any order across the two lanes. */
 async function stage() {
   const host = new VirtualHost(1);
   Object.assign(host.transport, { send: () => true });
@@ -51,7 +51,7 @@ async function stage() {
   };
 }
 
-it('what an ended incarnation tells another node is a dead letter with the payload as it was then', async () => {
+it('a remote tell from an ended incarnation becomes a dead letter with a copy of the payload', async () => {
   await using on = await stage();
   const { kernel, slow, system } = on;
   await slow.ask.countLate(kernel.refs.remote(1, 9, (slow as unknown as ActorRef).interface, undefined) as never);
@@ -61,7 +61,7 @@ it('what an ended incarnation tells another node is a dead letter with the paylo
     .toMatchObject([0, 1].map((n) => ({ reason: 'revoked', payload: { n } })));
 });
 
-it('a tell that could not be read is not replayed: nobody has sent what its dead letter has', async () => {
+it('a tell that could not be decoded is not replayed', async () => {
   await using on = await stage();
   const { kernel, slow, system } = on;
   kernel.arrivals.refused(1, FrameType.Tell, SEE, (slow as unknown as ActorRef).id, 0, 'malformed', undefined);
@@ -70,7 +70,7 @@ it('a tell that could not be read is not replayed: nobody has sent what its dead
   expect(system.deadLetters.list()).toMatchObject([{ reason: 'malformed', kind: 'see' }]);
 });
 
-it('a wait for room on another node ends on both once nobody awaits it', async () => {
+it('a cancelled wait for room on another node ends on both nodes', async () => {
   await using on = await stage();
   const { kernel, slow, system } = on;
   const sent: { op: string; request?: number; wait?: number }[] = [];
@@ -104,8 +104,8 @@ it('a wait for room on another node ends on both once nobody awaits it', async (
   ]);
 });
 
-describe('an ask of another node', () => {
-  it('whose cancel has overtaken it is not handled, and others are', async () => {
+describe('an ask from another node', () => {
+  it('is not handled if its cancellation arrived first, while other asks are', async () => {
     await using on = await stage();
     on.cancel(3);
     on.ask(3, 'never');
@@ -113,7 +113,7 @@ describe('an ask of another node', () => {
     for (const first of [4, LAST]) {
       on.ask(first, `${first}`);
       await on.system.settle();
-      // The numbers begin anew after the last.
+      // Correlation ids wrap around.
       const next = first === LAST ? 1 : first + 1;
       on.cancel(next + 1);
       on.ask(next, `${next}`);
@@ -124,7 +124,7 @@ describe('an ask of another node', () => {
     expect(await on.slow.ask.seen()).toEqual(['4', '5', `${LAST}`, '1']);
   });
 
-  it('whose cancel comes while it is held up by a full mailbox is not handled', async () => {
+  it('is not handled if it is cancelled while a full mailbox blocks it', async () => {
     await using on = await stage();
     on.slow.tell.nap(10);
     await on.system.settle();
@@ -137,7 +137,7 @@ describe('an ask of another node', () => {
     expect(await on.slow.ask.seen()).toEqual(['waits']);
   });
 
-  it('is no other that was answered before its cancel came, nor one of an earlier life of its node', async () => {
+  it('is not affected by a late cancellation, or by one from an earlier incarnation of its node', async () => {
     await using on = await stage();
     on.ask(1, 'answered');
     await on.system.settle();
@@ -152,7 +152,7 @@ describe('an ask of another node', () => {
     expect(await on.slow.ask.seen()).toEqual(['answered', 'again', 'seventh']);
   });
 
-  it('that comes after its deadline, or waits until then, is not handled', async () => {
+  it('is not handled if it arrives, or is still queued, after its deadline', async () => {
     await using on = await stage();
     const { now } = on.system;
     on.slow.tell.nap(10);
@@ -167,7 +167,7 @@ describe('an ask of another node', () => {
   });
 });
 
-it('an answer that can not be read fails its ask with the reason, which is logged as well', async () => {
+it('a reply that cannot be decoded fails its ask with the reason, and is logged', async () => {
   await using on = await stage();
   const { kernel, system } = on;
   const there = kernel.refs.remote(1, 9, (Slow as unknown as ActorType).interface, undefined);

@@ -14,7 +14,7 @@ import type { Held } from '../mailbox/held.ts';
 import { Stat } from '../stats.ts';
 import { Opening, opensStream } from '../stream/opening.ts';
 import { chainFrom } from './control-check.ts';
-import { FrameType, NOBODY, packedSender, Verdict } from './wire.ts';
+import { FrameType, NO_ACTOR, packedSender, Verdict } from './wire.ts';
 
 /**
  * The overflow allowance (`overdraft`): how many messages, and bytes on the wire, this node accepts beyond the capacity
@@ -204,7 +204,7 @@ export class Arrivals {
     if (type === FrameType.Reply || type === FrameType.Failure) {
       const ask = kernel.departures.pending.get(correlation);
       if (ask?.target.nodeIndex === from) ask.fail(error ?? new Error(why));
-    } else if (type === FrameType.Tell && target !== NOBODY)
+    } else if (type === FrameType.Tell && target !== NO_ACTOR)
       kernel.deadLetters.add(kernel.exported(target)?.ref ?? kernel.deadRef(target), kind, undefined, 'malformed');
     else if (type === FrameType.Ask && correlation !== 0)
       kernel.departures.failure(from, correlation, error ?? new Error(why));
@@ -348,7 +348,7 @@ export class Arrivals {
     bytes: number | undefined,
   ): Verdict {
     const { kernel } = this;
-    if (target === NOBODY) {
+    if (target === NO_ACTOR) {
       kernel.snapshots.onDataMarker(from, payload);
       return Verdict.Taken;
     }

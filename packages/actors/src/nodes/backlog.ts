@@ -31,11 +31,17 @@ const ITEMS_WAITING_MAX = (SIGNALS_WAITING_MAX / 4) * 3;
 
 /** The header fields of a frame. */
 export interface FrameHead {
+  /** The frame type. */
   readonly type: FrameType;
+  /** The index of the message kind. For a control frame, it selects the backlog limit. */
   readonly kind: number;
+  /** The id of the target actor, or 0. */
   readonly target: number;
+  /** The id of the sending actor, or 0. */
   readonly sender: number;
+  /** The id that matches an ask with its reply, or 0. */
   readonly correlation: number;
+  /** The deadline of an ask, or 0. */
   readonly deadline: Milliseconds;
 }
 
@@ -43,6 +49,7 @@ export interface FrameHead {
 export interface WaitingFrame extends FrameHead {
   /** A validated copy, which keeps its `move` and `share` markers. */
   readonly payload: unknown;
+  /** Metadata that accompanies the payload, such as the chain of callers or a logical timestamp. */
   readonly extra: unknown;
   /** The frame's error has already been reduced to its serializable fields, so there is no further fallback. */
   readonly isBare?: true;

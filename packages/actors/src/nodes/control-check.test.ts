@@ -3,8 +3,8 @@ import { Interface } from '../interface.ts';
 import { mailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { chainFrom, isAnswerTo, wrongField } from './control-check.ts';
 
-describe('a chain of askers from another node', () => {
-  it('is taken as it is where it is addresses, and else is nobody', () => {
+describe('a chain of callers from another node', () => {
+  it('is accepted if it is a list of addresses, and is empty otherwise', () => {
     expect(
       chainFrom([
         [1, 2],
@@ -29,7 +29,7 @@ describe('a chain of askers from another node', () => {
       expect(chainFrom(extra)).toEqual([]);
   });
 
-  it('has a bound: the farthest are left out', () => {
+  it('is truncated to the nearest callers', () => {
     const chain = chainFrom(Array.from({ length: 1_000_000 }, (_, id) => [1, id + 1]));
     expect(chain).toHaveLength(1_024);
     expect(chain[0]).toEqual([1, 1]);
@@ -37,7 +37,7 @@ describe('a chain of askers from another node', () => {
 });
 
 describe('a control message', () => {
-  it('is looked at field by field, and the first that is wrong is named', () => {
+  it('is validated field by field, and the first invalid field is named', () => {
     const compute = {
       op: 'compute',
       request: 1,
@@ -61,7 +61,7 @@ describe('a control message', () => {
     for (const op of [undefined, 5, 'toString', '__proto__', 'answer']) expect(wrongField({ op }, 1)).toBe('op');
   });
 
-  it('has an answer of its sort', () => {
+  it('has its reply validated according to its op', () => {
     expect(isAnswerTo('describe-wait', { text: 'it waits', data: {} }, 1)).toBe(true);
     expect(isAnswerTo('describe-wait', { text: { toString: 1 }, data: {} }, 1)).toBe(false);
     expect(isAnswerTo('compute', { bytes: new Uint8Array(1), moved: [5] }, 1)).toBe(false);
@@ -70,8 +70,8 @@ describe('a control message', () => {
   });
 });
 
-describe('interfaces that other threads tell of', () => {
-  it('are kept up to a bound, the newest; those of definitions here always', () => {
+describe('interfaces learned from other threads', () => {
+  it('are evicted oldest first beyond a limit, unlike those of local definitions', () => {
     const own = Interface.define('file:///own.ts#Own', ['a'], []);
     const first = Interface.of('file:///0.ts#Other', ['b'], []);
     expect(Interface.of('file:///0.ts#Other', ['b'], [])).toBe(first);
@@ -81,7 +81,7 @@ describe('interfaces that other threads tell of', () => {
     expect(Interface.of('file:///own.ts#Own', ['a'], [])).toBe(own);
   });
 
-  it('give way to the definition that is loaded later, unless they say the same', () => {
+  it('are replaced by a definition that is loaded later, unless they match it', () => {
     const same = Interface.of('file:///same.ts#Same', ['a', 'b'], [1]);
     expect(Interface.define('file:///same.ts#Same', ['a', 'b'], [1])).toBe(same);
     const lie = Interface.of('file:///lie.ts#Lie', ['a', 'b'], []);
@@ -91,7 +91,7 @@ describe('interfaces that other threads tell of', () => {
   });
 });
 
-it('a mailbox whose key is no function, as one that crossed threads, is refused', () => {
+it('a mailbox key that is not a function is rejected', () => {
   expect(() => mailboxPolicy(['a'], { kinds: { a: { key: 5 as never } } })).toThrow(
     expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }),
   );

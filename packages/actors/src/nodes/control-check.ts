@@ -6,7 +6,7 @@
 import { isRef } from '../ref.ts';
 import { isAbortReason, isShortText } from '../snapshot/snapshot-control.ts';
 import type { ControlMessage } from './control.ts';
-import { isAddress, isCount, isId, NOBODY } from './wire.ts';
+import { isAddress, isCount, isId, NO_ACTOR } from './wire.ts';
 
 /** `from` is the sending node. */
 type Check = (value: unknown, from: number) => boolean;
@@ -101,7 +101,7 @@ const offers = record([
   ['version', isCount],
   ['refs', listOf(isRef)],
 ]);
-const watcher = either(isId, (value) => value === NOBODY);
+const watcher = either(isId, (value) => value === NO_ACTOR);
 const watch = [['watcher', watcher], ...target] as const;
 const stream = [['stream', isCount]] as const;
 const snapshot = [['id', isShortText]] as const;

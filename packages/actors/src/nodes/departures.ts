@@ -13,7 +13,7 @@ import type { Marker } from '../snapshot/snapshot-control.ts';
 import { Stat } from '../stats.ts';
 import type { ControlMessage, Envelope, MessageOf } from './control.ts';
 import { systemStopped } from './nodes.ts';
-import { type Address, FrameType, ITEM, NEWS, NOBODY, packedSender, TIE } from './wire.ts';
+import { type Address, FrameType, ITEM, NEWS, NO_ACTOR, packedSender, TIE } from './wire.ts';
 
 /** Correlation ids are 32 bits on the wire. */
 const CORRELATION_MAX = 0xffff_fffe;
@@ -29,8 +29,9 @@ export class Departures {
   }
 
   /**
-   * Sends a control message. @throws TROUPE_NODE_BUSY if the backlog is full and the caller can handle that (see
-   * `mayRefuse`)
+   * Sends a control message.
+   *
+   * @throws TROUPE_NODE_BUSY if the backlog is full and the caller can handle that (see `mayRefuse`)
    */
   control(node: number, message: ControlMessage): void {
     const { transport } = this.kernel.host;
@@ -56,7 +57,7 @@ export class Departures {
   marker(node: number, marker: Marker): void {
     const { transport } = this.kernel.host;
     transport.send(node, FrameType.Control, 0, 0, 0, 0, 0, marker, undefined);
-    transport.send(node, FrameType.Tell, 0, NOBODY, 0, 0, 0, marker, undefined);
+    transport.send(node, FrameType.Tell, 0, NO_ACTOR, 0, 0, 0, marker, undefined);
   }
 
   failure(node: number, correlation: number, error: unknown): void {
@@ -126,7 +127,7 @@ export class Departures {
     const { kernel } = this;
     if (type === FrameType.Tell) {
       // Ignore a snapshot marker. The snapshot's initiator is notified of the node's exit.
-      if (target === NOBODY) return;
+      if (target === NO_ACTOR) return;
       const reason = refused === undefined ? 'node-down' : 'malformed';
       const copy = kernel.copy(payload, 'payload');
       kernel.deadLetters.add(kernel.refs.known(node, target), kind, copy, reason, packedSender(from, sender));

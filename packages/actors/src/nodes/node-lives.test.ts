@@ -13,8 +13,8 @@ function lives(): NodeLives {
 
 const tame: Choose = () => 0;
 
-describe('the lives of a node', () => {
-  it('has so many restarts within a period, and one more is too many', () => {
+describe('NodeLives', () => {
+  it('allows only the configured number of restarts per period', () => {
     const node = lives();
     const nextStart = (at: number) => {
       node.up();
@@ -24,7 +24,7 @@ describe('the lives of a node', () => {
     expect(nextStart(5_000)).toBe(0);
   });
 
-  it('waits after each start that failed, longer each time in a row, up to a bound, and shorter by chance', () => {
+  it('backs off exponentially after failed starts, with a maximum and jitter', () => {
     const node = lives();
     let at = 0;
     const next = (choose = tame) => node.nextStart((at += 2_000), choose);
@@ -34,7 +34,7 @@ describe('the lives of a node', () => {
     expect([next(), next()]).toEqual([0, 100]);
   });
 
-  it('begins above every id that was given out', () => {
+  it('starts ids above all that were assigned', () => {
     const node = lives();
     const stats = statsBlock();
     stats[Stat.Ids] = 41;
@@ -42,7 +42,7 @@ describe('the lives of a node', () => {
     expect(node.firstId).toBe(42);
   });
 
-  it('uses up no ids where a life gave out none', () => {
+  it('skips no ids if an incarnation assigned none', () => {
     const node = lives();
     const stats = statsBlock();
     stats[Stat.Ids] = 41;
@@ -51,7 +51,7 @@ describe('the lives of a node', () => {
     expect(node.firstId).toBe(42);
   });
 
-  it('leaves room where a life says what can not be', () => {
+  it('skips a safety margin if the id counter of an incarnation is invalid', () => {
     const node = lives();
     const stats = statsBlock();
     stats[Stat.Ids] = 41;

@@ -68,8 +68,9 @@ export class NodeLives {
   }
 
   /**
-   * Counts a restart. Call it whenever an incarnation exits. @returns the delay before the restart, or undefined if the
-   * node stays down
+   * Counts a restart. Call it whenever an incarnation exits.
+   *
+   * @returns the delay before the restart, or undefined if the node stays down
    */
   nextStart(now: Milliseconds, choose: Choose): Milliseconds | undefined {
     const { restarts, restartPeriod, backoff } = this.policy;

@@ -7,7 +7,10 @@ import { VirtualHost } from '../testkit/virtual-host.ts';
 import { RECOVERY_MAX } from './recovery.ts';
 import { FrameType } from './wire.ts';
 
-/** Node n1 in its second life, whose home node has said nothing yet, and a ref to an actor of its first. */
+/**
+ * Creates node n1 in its second incarnation, before the main node has contacted it, and a ref to an actor from its
+ * first.
+ */
 function restarted() {
   const letters: SentLetter[] = [];
   const host = new VirtualHost(1);
@@ -29,7 +32,7 @@ function restarted() {
 }
 
 describe('an actor of a restarted node', () => {
-  it('is waited for until its supervisor is done', async () => {
+  it('is waited for until its supervisor has finished', async () => {
     const { host, kernel, ref } = restarted();
     const asked = expect(ref.ask.get(undefined, { timeout: 1e6 })).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
     await host.advance(RECOVERY_MAX - 1);
@@ -38,7 +41,7 @@ describe('an actor of a restarted node', () => {
     await asked;
   });
 
-  it('is late, and not dead, where its supervisor is not done in time', async () => {
+  it('is reported as node-down rather than stopped if its supervisor does not finish in time', async () => {
     const { host, kernel, ref, letters } = restarted();
     ref.tell.hear('in time');
     const asked = expect(ref.ask.get(undefined, { timeout: 1e6 })).rejects.toMatchObject({ code: 'TROUPE_NODE_DOWN' });
@@ -47,7 +50,7 @@ describe('an actor of a restarted node', () => {
     ref.tell.hear('late');
     await expect(ref.ask.get()).rejects.toMatchObject({
       code: 'TROUPE_NODE_DOWN',
-      message: expect.stringContaining('to be started again on n1 within 30000 ms') as string,
+      message: expect.stringContaining('was not restarted on n1 within 30000 ms') as string,
     });
     kernel.recovery.done(0);
     ref.tell.hear('never');

@@ -2,6 +2,7 @@
 
 /** The types of frames. `Failure` is the rejection of an ask. */
 export const FrameType = { Tell: 1, Ask: 2, Reply: 3, Failure: 4, Control: 5 } as const;
+/** One of the values in `FrameType`. */
 export type FrameType = (typeof FrameType)[keyof typeof FrameType];
 
 /** The lane for tells and asks. A full mailbox can block it. */
@@ -32,6 +33,7 @@ export const TIE = 3;
  * or it was queued and the host must keep its memory (`Held`).
  */
 export const Verdict = { Taken: 0, Leave: 1, Held: 2 } as const;
+/** One of the values in `Verdict`. */
 export type Verdict = (typeof Verdict)[keyof typeof Verdict];
 
 /** An actor's address: its node's index and its exported id. */
@@ -56,11 +58,11 @@ export const HOME = 0;
 /** The largest actor id. Ids are 32 bits on the wire, and 0 means none. */
 export const ID_MAX = 0xffff_fffe;
 /** Used instead of an actor id to mean the node itself, or a sender that is not an actor. */
-export const NOBODY = 0;
+export const NO_ACTOR = 0;
 
 /** Packs a sender's address into one number. Returns undefined if the sender is not an actor. */
 export const packedSender = (node: number, id: number): number | undefined =>
-  id === NOBODY ? undefined : node * 2 ** 32 + id;
+  id === NO_ACTOR ? undefined : node * 2 ** 32 + id;
 
 /** Returns whether a value is a non-negative safe integer. */
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;

@@ -10,7 +10,7 @@ const NEWS = defineTopic<string>('news');
 
 interface Heard {
   readonly subscribe: (system: System, listener: () => void) => Subscription;
-  /** Gives them one thing to hear of. */
+  /** Triggers one notification. */
   readonly happen: (system: System) => Promise<void>;
 }
 
@@ -33,8 +33,8 @@ const heard: { readonly [what: string]: Heard } = {
   },
 };
 
-describe.each(Object.entries(heard))('who listens to %s', (_what, { subscribe, happen }) => {
-  it('and ends that and begins anew when told hears of each thing once', async () => {
+describe.each(Object.entries(heard))('a listener for %s', (_what, { subscribe, happen }) => {
+  it('that resubscribes in its callback is called once per notification', async () => {
     await using system = testSystem();
     subscribe(system, () => {});
     let told = 0;
@@ -51,7 +51,7 @@ describe.each(Object.entries(heard))('who listens to %s', (_what, { subscribe, h
     expect(told).toBe(2);
   });
 
-  it('hears nothing more once another that was told before has ended that', async () => {
+  it('is not called if an earlier listener has unsubscribed it', async () => {
     await using system = testSystem();
     let told = 0;
     subscribe(system, () => end());

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { LogLevel } from '../host.ts';
 import { loggerOf } from './logger.ts';
 
-it('logs each level by what was made for it, with the fields and the text', () => {
+it('passes the fields and text of each record to the function for its level', () => {
   const records: unknown[] = [];
   const log = loggerOf((level) => (fields, text) => records.push([level, fields, text]));
   const levels: readonly LogLevel[] = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'];

@@ -13,7 +13,7 @@ function counting(signal?: AbortSignal): { counts: { begun: number; ended: numbe
 }
 
 describe('a subscription', () => {
-  it('ends by a call, once', () => {
+  it('ends once when it is called', () => {
     const { counts, end } = counting();
     expect(counts).toEqual({ begun: 1, ended: 0 });
     end();
@@ -21,7 +21,7 @@ describe('a subscription', () => {
     expect(counts).toEqual({ begun: 1, ended: 1 });
   });
 
-  it('ends with the block that uses it', () => {
+  it('ends when its using block exits', () => {
     const { counts, end } = counting();
     {
       using _ = end;
@@ -29,7 +29,7 @@ describe('a subscription', () => {
     expect(counts.ended).toBe(1);
   });
 
-  it('ends with its signal, and by a call before it only once', () => {
+  it('ends when its signal aborts, and only once if it was called first', () => {
     const [first, second] = [new AbortController(), new AbortController()];
     const [byCall, bySignal] = [counting(first.signal), counting(second.signal)];
     byCall.end();
@@ -38,11 +38,11 @@ describe('a subscription', () => {
     expect([byCall.counts.ended, bySignal.counts.ended]).toEqual([1, 1]);
   });
 
-  it('with a signal that was aborted before never begins', () => {
+  it('never starts if its signal has already aborted', () => {
     expect(counting(AbortSignal.abort()).counts).toEqual({ begun: 0, ended: 0 });
   });
 
-  it('ends with a signal that is aborted while it begins, as by a watcher that is told at once', () => {
+  it('ends if its signal aborts during setup, as when a watcher is called synchronously', () => {
     const controller = new AbortController();
     const end = vi.fn();
     const begin = () => {
@@ -53,7 +53,7 @@ describe('a subscription', () => {
     expect(end).toHaveBeenCalledOnce();
   });
 
-  it('refuses a signal that is none', () => {
+  it('rejects a signal that is not an AbortSignal', () => {
     expect(() => counting({} as AbortSignal)).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
   });
 });

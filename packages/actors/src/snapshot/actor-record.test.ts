@@ -16,7 +16,7 @@ const Resuming = defineActor(import.meta, 'record-resuming', {
     async sleep(_state, delay: number, ctx) {
       await ctx.sleep(delay);
     },
-    /** No async function. */
+    /** Not async functions. */
     sleepPlainly: (_state, delay: number, ctx) => ctx.sleep(delay),
     askPlainly: (_state, other: Other) => other.ask.sleep(LONG),
     async awaitBoth(_state, other: Other, ctx) {
@@ -48,7 +48,7 @@ test.each([
   ['leaveLoop', 'sleep', 'it did not await'],
   ['leaveLoop', 'sleepPlainly', 'it did not await'],
 ] as const)(
-  'after %s one that is at %s is suspended since %s: a resume goes on for that handler alone',
+  'after %s, an actor in %s is suspended with the reason "%s", since resume covers only the current handler',
   async (before, at, why) => {
     await using system = testSystem();
     const [actor, other] = [await system.spawn(Resuming, undefined, { name: 'one' }), await system.spawn(Resuming)];

@@ -3,7 +3,7 @@ import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import { Outbox } from './outbox.ts';
 
-test('a snapshot of which something can’t be kept until there is room is given up here: its end alone would say that it is malformed', () => {
+test('a snapshot is abandoned entirely if one of its messages cannot be queued', () => {
   const ended: string[] = [];
   const busy = {
     isUp: () => true,

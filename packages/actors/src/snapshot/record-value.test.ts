@@ -10,7 +10,7 @@ import { originOf, snapshotOf } from './recorded-snapshot.ts';
 import { type ActorSnapshot, SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
 
 const inspector = valueInspector(util);
-/** More than have room beside an id. */
+/** More definitions than fit in the packed form of a ref. */
 const KEYS = Array.from({ length: 300 }, (_, at) => `file:///actors.ts#A${String(at).padStart(3, '0')}`);
 const at = (node: string, id: number, key = 0, name?: string): ActorAddress =>
   new ActorAddress(node, id, KEYS[key] as string, name);
@@ -70,11 +70,11 @@ const snapshot: SystemSnapshot = {
   suspended: [{ actor: 'n1/nine', node: 'n1', id: 9, why: 'it awaits' }],
 };
 
-test('what a program has made of a snapshot is recorded, and is read as it was', () => {
+test('a snapshot built by the application survives encoding and decoding', () => {
   expect(snapshotOf(recordedOf(snapshot, inspector))).toEqual(mustBeSnapshot(snapshot));
 });
 
-test('what nodes have recorded is not recorded again where nobody has looked into it', () => {
+test('a recorded snapshot is not encoded again if its contents were never accessed', () => {
   const recorded = recordedOf(snapshot, inspector);
   const read = snapshotOf(recorded);
   expect(originOf(read)).toBe(recorded);
@@ -82,7 +82,7 @@ test('what nodes have recorded is not recorded again where nobody has looked int
   expect(recordedOf({ ...read }, inspector)).not.toBe(recorded);
 });
 
-test('what a program has changed in what it has looked into is recorded, beside refs to a node that had ended', () => {
+test('changes to an accessed snapshot are encoded, along with refs to a node that had exited', () => {
   const gone = at('n2', 7);
   const nodes = snapshot.nodes.slice(0, 2);
   const actor = { ...plain('n1', 1), state: { coins: 1, gone } };
@@ -95,7 +95,7 @@ test('what a program has changed in what it has looked into is recorded, beside 
 test.each([
   ['a node', new ActorAddress('elsewhere', 1, KEYS[0] as string, undefined), 'node elsewhere'],
   ['a definition', new ActorAddress('n1', 1, 'file:///other.ts#Other', undefined), 'other.ts#Other'],
-])('an address of %s that the snapshot does not have is refused, with its path', (_, address, named) => {
+])('an address of %s that is not in the snapshot is rejected with its path', (_, address, named) => {
   const changed = { ...snapshot, actors: [{ ...plain('n1', 1), state: { friends: [address] } }], suspended: [] };
   expect(() => recordedOf(changed, inspector)).toThrow(
     expect.objectContaining({

@@ -105,8 +105,9 @@ export class RecordWriter {
   }
 
   /**
-   * Writes a record to this piece or the next. @returns false if it does not fit, which can happen only if it exceeds
-   * half a piece
+   * Writes a record to this piece or the next.
+   *
+   * @returns false if it does not fit, which can happen only if it exceeds half a piece
    */
   private put(record: object): boolean {
     if (this.fits(record)) return true;

@@ -44,7 +44,7 @@ const bodyOf = (snapshot: SystemSnapshot, node: number, id: number): Body =>
 const resentIn = (snapshot: SystemSnapshot) =>
   planOf(snapshot).nodes[1]?.records.filter(({ record }) => record === 'resent');
 
-test('an actor whose supervisor is not there ends, and all below it', () => {
+test('an actor whose supervisor is missing is not restored, nor are its descendants', () => {
   const plan = planOf(
     snapshotOf([
       actor('n1', 2),
@@ -55,16 +55,16 @@ test('an actor whose supervisor is not there ends, and all below it', () => {
   );
   expect(plan.orphans).toEqual(['n1/5', 'main/6']);
   expect(plan.nodes.map(({ heads }) => heads.map(({ id }) => id))).toEqual([[], [2, 3]]);
-  // Home is told of the child elsewhere that the program had started.
+  // The main node gets a record for the top-level actor on another node.
   expect(plan.nodes[0]?.records).toMatchObject([{ record: 'child', parent: 1, node: 1, id: 2 }]);
 });
 
-test('actors that supervise one another in a ring end, and the plan with them', () => {
+test('actors that supervise each other in a cycle are not restored, and planning terminates', () => {
   const ring = snapshotOf([actor('n1', 2, { parent: at('n1', 3) }), actor('n1', 3, { parent: at('n1', 2) })]);
   expect(planOf(ring).orphans).toEqual(['n1/2', 'n1/3']);
 });
 
-test('of the asks of a handler that was interrupted, those that nobody had begun are taken back, whichever they are', () => {
+test('the unstarted asks of an interrupted handler are withdrawn, wherever they are', () => {
   const asker = at('n1', 2);
   const target = at('main', 3);
   const asks = [11, 12, 13, 14].map((ask) => ({ ask, target, kind: 'ask', left: undefined }));
@@ -82,7 +82,7 @@ test('of the asks of a handler that was interrupted, those that nobody had begun
         lane: 'answers',
         messages: [{ type: 'answer', from: target, to: asker, kind: 'ask', value: 42, ask: 14 }],
       },
-      // It has timed out, and its asker is yet to be told.
+      // This ask has timed out, and its caller has not been notified yet.
       { from: 'n1', to: 'main', lane: 'answers', messages: [{ type: 'cancellation', ask: 12 }] },
     ],
   );
@@ -92,13 +92,13 @@ test('of the asks of a handler that was interrupted, those that nobody had begun
     ['not begun', undefined],
     ['answered', 42],
   ]);
-  // Whoever else asked is answered to nobody, but handled.
+  // The ask from another caller is still handled, although its reply is discarded.
   const { mailbox, stash } = bodyOf(snapshot, 0, 3);
   expect([...stash, ...mailbox].map(({ payload }) => payload)).toEqual([15]);
   expect(resentIn(snapshot)).toEqual([]);
 });
 
-test('an ask whose cancellation was on its way is not handled, wherever it waits', () => {
+test('an ask whose cancellation was in flight is not handled, wherever it is queued', () => {
   const [asker, target] = [at('n1', 2), at('main', 3)];
   const snapshot = snapshotOf(
     [actor('n1', 2), actor('main', 3, { mailbox: [asked(asker, 11), asked(asker, 12)] })],
@@ -121,7 +121,7 @@ test('an ask whose cancellation was on its way is not handled, wherever it waits
   expect(resentIn(snapshot)).toMatchObject([{ message: { payload: 14 } }]);
 });
 
-test('one whose end for good was on its way, to its supervisor or from it, is not started again; others that had failed are, at once', () => {
+test('a failed actor is restarted unless its permanent stop was in flight to or from its supervisor', () => {
   const control = (from: string, to: string, op: string, id: number): SystemSnapshot['channels'][number] => ({
     ...{ from, to, lane: 'answers' },
     messages: [{ type: 'control', op, message: { op, id, reason: { kind: 'error', error: undefined } } }],

@@ -27,7 +27,7 @@ const Sleeper = defineActor(import.meta, 'snapshot-sleeper', {
     async ask(_state, other: OtherSleeper) {
       await other.ask.sleep(1_000);
     },
-    /** Nobody awaits it. */
+    /** Asks from unawaited work. */
     async askLater(_state, other: OtherSleeper, ctx) {
       void ctx.sleep(10).then(() => other.ask.sleep(1_000));
     },
@@ -42,7 +42,7 @@ const Sleeper = defineActor(import.meta, 'snapshot-sleeper', {
   },
 });
 
-test('a system of the test kit is photographed under virtual time, without moving it', async () => {
+test('a test system takes a snapshot without advancing virtual time', async () => {
   await using system = testSystem();
   const sleeper = await system.spawn(Sleeper);
   sleeper.tell.later(500);
@@ -53,7 +53,7 @@ test('a system of the test kit is photographed under virtual time, without movin
   expect(actors[0]?.timers).toMatchObject([{ kind: 'sleep', payload: 1, left: 300 }]);
 });
 
-test('one that awaits is listed with what it handles and has asked, and one that streams', async () => {
+test('a snapshot lists a suspended actor with its message and asks, and also a streaming actor', async () => {
   await using system = testSystem();
   const [asker, asked, streamer] = [
     await system.spawn(Sleeper),
@@ -75,7 +75,7 @@ test('one that awaits is listed with what it handles and has asked, and one that
   await numbers.return?.();
 });
 
-test('a moment without suspended actors is waited for by the system’s own clock', async () => {
+test('whenIdle waits on the clock of the system', async () => {
   await using system = testSystem();
   const sleeper = await system.spawn(Sleeper);
   sleeper.tell.sleep(300);
@@ -85,7 +85,7 @@ test('a moment without suspended actors is waited for by the system’s own cloc
   expect((await taking).actors[0]?.state).toEqual({ slept: 300 });
 });
 
-test('one that comes to nothing leaves nothing that watches suspended actors', async () => {
+test('an aborted snapshot leaves no async hooks enabled', async () => {
   await using system = testSystem();
   const { scope } = system.kernel.host;
   const watching = new Set<object>();
@@ -103,7 +103,7 @@ test('one that comes to nothing leaves nothing that watches suspended actors', a
   expect(watching.size).toBe(0);
 });
 
-test('one that has asked, from what its handler left running, is suspended; one that has failed since is not', async () => {
+test('an actor with an unawaited ask counts as suspended, unless it has failed since', async () => {
   await using system = testSystem();
   const [left, failed, asked] = [
     await system.spawn(Sleeper, undefined, { name: 'left' }),
@@ -114,7 +114,7 @@ test('one that has asked, from what its handler left running, is suspended; one 
   await system.advance(20);
   failed.tell.leaveAndFail(asked as never);
   await system.advance(20);
-  // Its next life handles something.
+  // Its next incarnation handles a message.
   failed.tell.later(10_000);
   await system.settle();
   const { suspended } = await system.snapshot();
@@ -126,7 +126,7 @@ test('one that has asked, from what its handler left running, is suspended; one 
   expect((await system.snapshot()).suspended).toEqual([]);
 });
 
-test('a moment without suspended actors is not waited for where the system ends as one was found', async () => {
+test('whenIdle stops retrying if the system stops just after an attempt fails', async () => {
   const system = testSystem();
   (await system.spawn(Sleeper)).tell.sleep(300);
   const taking = system.snapshot({ whenIdle: true });
@@ -137,7 +137,7 @@ test('a moment without suspended actors is not waited for where the system ends 
   await expect(taking).rejects.toMatchObject({ data: { reason: 'the end of the system' } });
 });
 
-test('what goes on from one has its timers fire when they would have', async () => {
+test('timers in a restored system fire at the times they would have', async () => {
   const snapshot = await (async () => {
     await using system = testSystem();
     const sleeper = await system.spawn(Sleeper);
@@ -169,7 +169,7 @@ const Linked = defineActor(import.meta, 'snapshot-linked', {
   },
 });
 
-test('whoever is linked to an actor that ends with its supervisor is told, as whoever monitors it', async () => {
+test('links and monitors are notified about an actor that is not restored because its supervisor had stopped', async () => {
   const snapshot = await (async () => {
     await using system = testSystem();
     const orphan = await system.spawn(Linked);
@@ -178,7 +178,7 @@ test('whoever is linked to an actor that ends with its supervisor is told, as wh
     return await system.snapshot();
   })();
   const [orphan, ...others] = snapshot.actors as [ActorSnapshot, ...ActorSnapshot[]];
-  // Its supervisor had ended, and the order that would have ended it was on its way.
+  // Its supervisor had stopped, and the request to stop it was in flight.
   const parent = new ActorAddress(orphan.node, 1_000, orphan.definition, undefined);
   await using system = testSystem();
   await system.restore({ ...snapshot, actors: [{ ...orphan, parent }, ...others] });
@@ -221,14 +221,14 @@ const coinsIn = ({ actors }: { readonly actors: readonly ActorSnapshot[] }): num
     return coming.reduce((more, coins) => more + coins, sum + (state as { readonly coins: number }).coins);
   }, 0);
 
-test('whoever ends, and whoever starts, while others are copied: all are in it that there were at the instant, and no other', async () => {
+test('a snapshot has exactly the actors that existed at the instant, even if actors stop and start during the sweep', async () => {
   await using system = testSystem();
   const families: Purse[][] = [];
   for (let family = 0; family < 4; family++)
     families.push((await (await system.spawn(Family)).ask.raise(10)) as unknown as Purse[]);
   const heir = families[3]?.[5] as Purse;
   const leaving = families.slice(1).flat();
-  // Those beside it end after it.
+  // Its siblings stop after it.
   families[0]?.[9]?.tell.takeTime();
   await system.settle();
   const { host } = system.kernel;
@@ -238,7 +238,7 @@ test('whoever ends, and whoever starts, while others are copied: all are in it t
     if (label !== 'one actor a slice of a snapshot') return false;
     const next = leaving[slices++];
     if (next !== undefined && next !== heir) next.tell.leaveTo(heir);
-    // By force, with those below it.
+    // Forcibly end a parent and its descendants.
     if (slices === 3) ending.finish(families[0]?.[0]?.cell.parent as Cell, KILLED);
     return true;
   };
@@ -247,9 +247,9 @@ test('whoever ends, and whoever starts, while others are copied: all are in it t
   expect([taken.actors.length, coinsIn(taken)]).toEqual([44, 44]);
 });
 
-test('after one that was given up half-way others have all actors, as often as there are marks, and more', async () => {
+test('snapshots after an aborted one are complete, even after more aborts than there are mark bits', async () => {
   await using system = testSystem();
-  // More than lose their mark at once.
+  // More actors than are unmarked in one slice.
   await (await system.spawn(Family)).ask.raise(5_000);
   const { snapshots, host } = system.kernel;
   let slices = 0;
@@ -266,7 +266,7 @@ test('after one that was given up half-way others have all actors, as often as t
   }
 });
 
-test('one that can’t be copied at the instant leaves no mark on others that await: they are in the next one, once', async () => {
+test('a copy that fails at the instant leaves no marks on other suspended actors, which appear once in the next snapshot', async () => {
   await using system = testSystem();
   const [sleeper, holder] = [await system.spawn(Sleeper), await system.spawn(Holder)];
   sleeper.tell.holdWhatIsNoData();
@@ -285,7 +285,7 @@ const Interrupted = defineActor(import.meta, 'snapshot-interrupted', {
     async sleep(_state, delay: number, ctx) {
       await ctx.sleep(delay);
     },
-    /** It may wait for the runtime, and is resumed by something else. */
+    /** May have a sleep pending, but is resumed by another promise. */
     async doze(state, delay: number, ctx) {
       ctx.sleep(delay).catch(() => {});
       await new Promise<void>((resolve) => {
@@ -296,7 +296,7 @@ const Interrupted = defineActor(import.meta, 'snapshot-interrupted', {
     grow(state) {
       state.text = 'x'.repeat(100_000);
     },
-    /** As a stream of another node is read that nobody awaits. */
+    /** Registers a pending wait, as an unawaited read of a remote stream does. */
     read(_state, _: undefined, ctx) {
       goOn = ctx.whenUnwanted(() => {});
     },
@@ -313,7 +313,7 @@ test.each([
   [false, ['it stops']],
   [true, []],
 ])(
-  'one that was stopping at the instant, and has stopped before it is copied, was suspended',
+  'an actor that was stopping at the instant counts as suspended, even if it stops before it is copied',
   async (whenIdle, why) => {
     await using system = testSystem();
     const stopping = await system.spawn(Interrupted);
@@ -331,7 +331,7 @@ test.each([
   },
 );
 
-test('one that read a stream at the instant, and was told of its end before it is copied, was suspended', async () => {
+test('an actor that was reading a stream at the instant counts as suspended, even if the stream ends before it is copied', async () => {
   await using system = testSystem();
   const reading = await system.spawn(Interrupted);
   await system.spawn(Holder);
@@ -344,7 +344,7 @@ test('one that read a stream at the instant, and was told of its end before it i
   expect((await system.snapshot()).suspended).toMatchObject([{ why: 'it did not await' }]);
 });
 
-test('one given up because an actor went on too early is given up once: those after it do not write into one another', async () => {
+test('a snapshot is aborted only once when a handler resumes early, so later snapshots do not share an encoder', async () => {
   await using system = testSystem();
   const [dozing, asleep, large] = [
     await system.spawn(Interrupted),
@@ -358,7 +358,7 @@ test('one given up because an actor went on too early is given up once: those af
   let slices = 0;
   system.kernel.host.buggify = (label) => {
     if (label === 'one actor a slice of a snapshot') slices++;
-    // It is copied step by step, and then has something to do.
+    // The actor receives a message while it is being copied incrementally.
     if (slices === 1) large.tell.grow();
     if (slices === 2) goOn();
     return label.startsWith('one ');
@@ -374,7 +374,7 @@ const Nested = defineActor(import.meta, 'snapshot-nested', {
   on: { raise: async (_state, _: undefined, ctx): Promise<unknown> => await ctx.spawn(Nested as never) },
 });
 
-test('whoever ends by force may have a tree below it that is deeper than the stack', async () => {
+test('a forcibly ended actor can have a tree below it that is deeper than the call stack', async () => {
   await using system = testSystem();
   const { ending } = system.kernel.lifecycle as unknown as { readonly ending: Ending };
   const top = (await system.spawn(Nested)) as unknown as { readonly cell: Cell };
@@ -390,10 +390,10 @@ const Text = defineActor(import.meta, 'snapshot-text', {
   on: { length: ({ text }) => text.length },
 });
 
-test('whatever bound one has passed, no actor stands still after it', async () => {
+test('no actor stays paused after a snapshot exceeds maxBytes, whatever the limit', async () => {
   await using system = testSystem();
   const large = (await system.spawn(Text, 100_000)) as unknown as { readonly cell: Cell };
-  // Those beside it are copied before it.
+  // These actors are copied before the large one.
   await (await system.spawn(Family)).ask.raise(1_000);
   system.kernel.host.buggify = (label) => label === 'one step a slice of a snapshot';
   for (let maxBytes = 10_000; maxBytes <= 20_000; maxBytes += 1_000) {
@@ -403,9 +403,9 @@ test('whatever bound one has passed, no actor stands still after it', async () =
   }
 });
 
-test('those given up at once because an actor went on too early are all taken again, though their marks are not all gone', async () => {
+test('concurrent snapshots aborted by an early resumption are all retried, although their marks are not yet cleared', async () => {
   await using system = testSystem();
-  // More than lose their mark at once.
+  // More actors than are unmarked in one slice.
   await (await system.spawn(Family)).ask.raise(5_000);
   (await system.spawn(Interrupted)).tell.doze(100_000);
   (await system.spawn(Interrupted)).tell.sleep(100_000);
@@ -413,7 +413,7 @@ test('those given up at once because an actor went on too early are all taken ag
   let slices = 0;
   system.kernel.host.buggify = (label) => {
     if (label !== 'one actor a slice of a snapshot') return false;
-    // By then all have begun.
+    // By now all snapshots have started.
     if (++slices === 6) queueMicrotask(goOn);
     return slices <= 6;
   };
@@ -422,7 +422,7 @@ test('those given up at once because an actor went on too early are all taken ag
   expect((await taking).map(({ actors }) => actors.length)).toEqual(Array(6).fill(5_003));
 });
 
-test('an actor that a program has added to a snapshot shares its address with none that starts later', async () => {
+test('an actor that the application adds to a snapshot does not share its id with a later actor', async () => {
   const snapshot = await (async () => {
     await using system = testSystem();
     await system.spawn(Holder);
@@ -458,9 +458,9 @@ const Resuming = defineActor(import.meta, 'snapshot-resuming', {
 
 test.each([
   ['a handler', 0],
-  ['a step of it', 1_000],
-  ['the end of it', -1],
-])('one that produces a stream does not go on without it, though %s awaits and it has a resume', async (_, delay) => {
+  ['a step', 1_000],
+  ['its finally block', -1],
+])('a streaming actor cannot be restored, even if it has resume and is suspended in %s', async (_, delay) => {
   const snapshot = await (async () => {
     await using system = testSystem();
     const streamer = await system.spawn(Resuming);

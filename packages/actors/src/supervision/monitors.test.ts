@@ -9,7 +9,7 @@ import { VirtualHost } from '../testkit/virtual-host.ts';
 
 const Target = defineActor(import.meta, 'Target', { init: () => ({}), on: {} });
 
-it('monitors that a node has set here end with it, and those of other nodes stay', async () => {
+it('monitors set by a node are removed when it exits, and those of other nodes remain', async () => {
   const host = new VirtualHost(1);
   Object.assign(host.transport, { send: () => true });
   const kernel = new Kernel(host, { index: 0, nodes: ['main', 'n1', 'n2'] });

@@ -10,7 +10,7 @@ import type { Kernel } from '../kernel.ts';
 import { NORMAL, type StopReason } from '../lifecycle/reason.ts';
 import { SetsByKey } from '../naming/sets-by-key.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
-import { NOBODY } from '../nodes/wire.ts';
+import { NO_ACTOR } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 
 export class Monitors {
@@ -103,7 +103,7 @@ export class Monitors {
 
   /** Handles another node's notification that a monitored actor has stopped. */
   downFrom(watcher: number, target: ActorRef, reason: StopReason): void {
-    if (watcher === NOBODY) return this.kernel.followed.onStopped(target);
+    if (watcher === NO_ACTOR) return this.kernel.followed.onStopped(target);
     const cell = this.kernel.exported(watcher);
     if (cell !== undefined && this.remote.delete(target, cell)) this.tellDown(cell, target, reason);
   }

@@ -171,11 +171,7 @@ export function childPolicy(options: ChildOptions | undefined): ChildPolicy {
     throw optionInvalid('shutdown', "milliseconds, 'infinity' or 'kill'", policy.shutdown);
   }
   if (policy.significant && policy.restart === 'permanent')
-    throw optionInvalid(
-      'false for a permanent child, which is always restarted',
-      'false for a permanent child, which never ends by itself',
-      true,
-    );
+    throw optionInvalid('significant', 'false for a permanent child, which is always restarted', true);
   return policy;
 }
 

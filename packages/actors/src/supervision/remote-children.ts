@@ -116,8 +116,9 @@ export class RemoteChildren {
   }
 
   /**
-   * Takes the supervisor's turn once the node is up, so that a node that is down blocks nothing else. @returns a
-   * function that releases the turn
+   * Takes the supervisor's turn once the node is up, so that a node that is down blocks nothing else.
+   *
+   * @returns a function that releases the turn
    */
   private async turnOn(node: number, parent: Cell, ctx: Context | undefined, named?: string): Promise<() => void> {
     for (;;) {

@@ -14,7 +14,7 @@ import {
 const STRATEGIES: readonly Strategy[] = ['one-for-one', 'one-for-all', 'rest-for-one'];
 const AUTO_SHUTDOWNS: readonly AutoShutdown[] = ['never', 'any-significant', 'all-significant'];
 const REASONS: readonly StopReason['kind'][] = ['normal', 'shutdown', 'error', 'killed'];
-/** What a child may be: a permanent one is never significant. */
+/** The possible kinds of children. A permanent child cannot be significant. */
 const CHILDREN: readonly { readonly restart: RestartType; readonly significant: boolean }[] = [
   { restart: 'permanent', significant: false },
   { restart: 'transient', significant: false },
@@ -47,7 +47,7 @@ function plan(
   return onChildEnd(state, children, children[failed] as NamedChild, { kind }, 1_000, tame);
 }
 
-/** OTP's manual, read sentence by sentence, by a reader who knows nothing of the implementation. */
+/** A model written from OTP's manual, independently of the implementation. */
 function oracle(
   strategy: Strategy,
   autoShutdown: AutoShutdown,
@@ -95,8 +95,8 @@ function* families(most: number): Generator<Kind[]> {
   }
 }
 
-describe('what a supervisor decides', () => {
-  it('is what the manual says, for every family of up to four children', () => {
+describe('the decisions of a supervisor', () => {
+  it('match the OTP manual for every set of up to four children', () => {
     let cases = 0;
     for (const family of families(4))
       for (let failed = 0; failed < family.length; failed++)
@@ -114,7 +114,7 @@ describe('what a supervisor decides', () => {
     expect(cases).toBe((5 + 2 * 25 + 3 * 125 + 4 * 625) * 36);
   });
 
-  it('gives up exactly where the restarts within the period exceed the intensity, for every short history', () => {
+  it('give up exactly when the restarts within the period exceed the intensity, for every short history', () => {
     const PERIOD = 3;
     for (let intensity = 0; intensity <= 3; intensity++)
       for (const times of histories(6, 2)) {
@@ -127,14 +127,14 @@ describe('what a supervisor decides', () => {
       }
   });
 
-  it('keeps no more times of restarts than the intensity and one', () => {
+  it('keep at most intensity + 1 restart times', () => {
     const state = supervisorState({ ...SUPERVISION_DEFAULTS, intensity: 3, period: 10 });
     for (let now = 0; now < 1_000; now += 4) addRestart(state, now);
     expect(state.restarts.length).toBeLessThanOrEqual(4);
   });
 });
 
-/** Times that never go back, by steps of 0 to `step`. */
+/** Returns all non-decreasing sequences of times with increments from 0 to `step`. */
 function histories(length: number, step: number): number[][] {
   let all: number[][] = [[0]];
   for (let size = 1; size < length; size++)
@@ -145,17 +145,17 @@ function histories(length: number, step: number): number[][] {
 describe('the delay before a restart', () => {
   const backoff = { min: 100, max: 1_000, factor: 2, jitter: 0 };
 
-  it('doubles with each restart in a row, up to its bound', () => {
+  it('doubles with each consecutive restart, up to the maximum', () => {
     expect([1, 2, 3, 4, 5, 60].map((attempt) => backoffDelay(backoff, attempt, tame))).toEqual([
       100, 200, 400, 800, 1_000, 1_000,
     ]);
   });
 
-  it('that begins at none stays so, however many restarts come in a row', () => {
+  it('stays 0 after any number of restarts if min is 0', () => {
     expect([1, 1_025, 1e6].map((attempt) => backoffDelay({ ...backoff, min: 0 }, attempt, tame))).toEqual([0, 0, 0]);
   });
 
-  it('is shortened by its jitter, never lengthened, and the tame choice leaves it whole', () => {
+  it('is only ever shortened by jitter, and choice 0 leaves it unchanged', () => {
     const jittery = { ...backoff, jitter: 0.5 };
     expect(backoffDelay(jittery, 1, tame)).toBe(100);
     for (let drawn = 0; drawn < 1_000; drawn += 37) {
@@ -165,7 +165,7 @@ describe('the delay before a restart', () => {
     }
   });
 
-  it('begins anew for a child that has run for longer than the period', () => {
+  it('resets for a child that has run for longer than the period', () => {
     const state = supervisorState({ ...SUPERVISION_DEFAULTS, intensity: 10, period: 1_000 });
     const policy = { restart: 'permanent', significant: false, shutdown: 0, backoff } as const;
     const one: SupervisedChild = { policy, attempts: 0, startedAt: 0, isDiscarded: false };

@@ -1,11 +1,11 @@
-/** Trees that are wide, deep, or linked in a row: nothing that ends or starts them stands on the stack once an actor. */
+/** Wide trees, deep trees and long chains of links. Stopping or starting them must not use a stack frame per actor. */
 
 import { describe, expect, it } from 'vitest';
 import { defineActor } from '../definition.ts';
 import type { Ref } from '../ref.ts';
 import { testSystem } from '../testkit/index.ts';
 
-/** More than any stack holds. */
+/** Enough actors to overflow the stack if they were handled recursively. */
 const MANY = 12_000;
 let stopped = 0;
 let starts = 0;
@@ -60,8 +60,8 @@ const BadStart = defineActor(import.meta, 'BadStart', {
   },
 });
 
-describe('ends and starts, however many', () => {
-  it('below one another: a chain of supervisors is stopped from its end upwards', async () => {
+describe('stopping and starting many actors', () => {
+  it('a deep chain of supervisors stops from the bottom up', async () => {
     await using system = testSystem();
     stopped = 0;
     const top = (await system.spawn(Tree)) as unknown as NodeRef;
@@ -70,7 +70,7 @@ describe('ends and starts, however many', () => {
     expect(stopped).toBe(MANY);
   });
 
-  it('beside one another: all children of a one-for-all supervisor are restarted with one', async () => {
+  it('all children of a wide one-for-all supervisor restart together', async () => {
     await using system = testSystem();
     const top = (await system.spawn(Tree)) as unknown as NodeRef;
     await top.ask.wide(MANY);
@@ -81,7 +81,7 @@ describe('ends and starts, however many', () => {
     expect(await top.ask.count()).toBe(MANY);
   });
 
-  it('linked in a row: the end of the first ends all', async () => {
+  it('a long chain of links stops when its first actor does', async () => {
     await using system = testSystem();
     stopped = 0;
     const spawn = async () => (await system.spawn(Tree, undefined, { restart: 'temporary' })) as unknown as NodeRef;
@@ -96,7 +96,7 @@ describe('ends and starts, however many', () => {
     expect(stopped).toBe(MANY);
   });
 
-  it('one after the other: a start that fails again and again leaves the event loop to others, until its supervisor gives up', async () => {
+  it('a start that keeps failing does not block the event loop before its supervisor gives up', async () => {
     starts = 0;
     const system = testSystem({ supervision: { intensity: 150 } });
     const other = (await system.spawn(Tree)) as unknown as NodeRef;
@@ -105,13 +105,13 @@ describe('ends and starts, however many', () => {
     expect(await other.ask.count()).toBe(0);
     expect(starts).toBeLessThan(10);
     expect(await system.whenEnded).toMatchObject({ kind: 'error', error: { code: 'TROUPE_RESTART_INTENSITY' } });
-    // The first, and one for each restart that is allowed.
+    // The first start, plus one for each allowed restart.
     expect(starts).toBe(151);
     await system[Symbol.asyncDispose]();
   });
 });
 
-it('restarts on one node are ordered in their order, and never as many at once as the node refuses', async () => {
+it('restart requests to a node keep their order and stay below its request limit', async () => {
   await using system = testSystem();
   const { remoteChildren } = system.kernel;
   const begun: number[] = [];
@@ -122,7 +122,7 @@ it('restarts on one node are ordered in their order, and never as many at once a
     most = Math.max(most, ++open);
     await undefined;
     open--;
-    // One that fails gives its turn back too.
+    // A failed request also releases its slot.
     if (n % 2 === 0) throw 'refused';
   };
   await Promise.allSettled(Array.from({ length: 70_000 }, (_, n) => remoteChildren.inTurn(1, () => order(n))));

@@ -5,14 +5,14 @@ import type { Ref } from '../ref.ts';
 import { type TestSystem, testSystem } from '../testkit/index.ts';
 import type { ChildOptions, SupervisionOptions } from './policy.ts';
 
-/** What workers did, in order. All run in this thread. */
+/** A log of what the workers did. They all run in this thread. */
 let journal: string[] = [];
-/** Starts that are still to fail, by worker. */
+/** By worker: how many more starts will fail. */
 let failingStarts = new Map<string, number>();
 let onFailedStart = (): void => {};
-/** Codes of spawns that were refused. */
+/** The error codes of rejected spawns. */
 let refusals: string[] = [];
-/** What the ends of workers take, and their work, by worker. */
+/** By worker: a promise that its `stopped` hook and its `work` handler wait for. */
 let tidying = new Map<string, Promise<void>>();
 
 beforeEach(() => {
@@ -47,7 +47,7 @@ const Worker = defineActor(import.meta, 'Worker', {
       throw new Error(`${id} crashed`);
     },
     end: (_state, _none: undefined, ctx) => ctx.stop(),
-    /** Does not end when told to. */
+    /** Never finishes, even when the actor is told to stop. */
     async hang() {
       await new Promise(() => {});
     },
@@ -76,7 +76,7 @@ const supervisor = (name: string, supervision?: SupervisionOptions) =>
         const ref = await ctx.spawn(Worker, child.id, child.options);
         return ref as unknown as WorkerRef;
       },
-      /** Leaves it to its fate. */
+      /** Starts a spawn and fails without awaiting it. */
       startAndFail(_state, id: string, ctx) {
         ctx.spawn(Worker, id).catch(({ code }) => refusals.push(code));
         throw new Error('failed on purpose');
@@ -94,7 +94,7 @@ const Default = supervisor('Default');
 const AnySignificant = supervisor('AnySignificant', { autoShutdown: 'any-significant', intensity: 5 });
 const AllSignificant = supervisor('AllSignificant', { autoShutdown: 'all-significant', intensity: 5 });
 
-/** A system, and in it a supervisor with children of these ids, each permanent where nothing else is said. */
+/** Creates a system with a supervisor and children with these ids. Children are permanent by default. */
 async function family(
   definition: typeof OneForOne,
   children: Record<string, ChildOptions>,
@@ -127,7 +127,7 @@ async function after(system: TestSystem, act: () => void): Promise<string[]> {
 }
 
 describe('restart strategies', () => {
-  it('one-for-one restarts the failed child alone', async () => {
+  it('one-for-one restarts only the failed child', async () => {
     await using tree = await family(OneForOne, { a: {}, b: {}, c: {} });
     expect(await after(tree.system, () => tree.worker('b').tell.crash())).toEqual(['b stops: error', 'b starts']);
   });
@@ -144,7 +144,7 @@ describe('restart strategies', () => {
     ]);
   });
 
-  it('rest-for-one does so with the failed child and those started after it', async () => {
+  it('rest-for-one restarts the failed child and those started after it', async () => {
     await using tree = await family(RestForOne, { a: {}, b: {}, c: {}, d: {} });
     expect(await after(tree.system, () => tree.worker('b').tell.crash())).toEqual([
       'b stops: error',
@@ -156,7 +156,7 @@ describe('restart strategies', () => {
     ]);
   });
 
-  it('a temporary sibling that a group strategy stops is not started again', async () => {
+  it('a temporary sibling that a group strategy stops is not restarted', async () => {
     await using tree = await family(OneForAll, { a: {}, t: { restart: 'temporary' }, c: {} });
     expect(await after(tree.system, () => tree.worker('a').tell.crash())).toEqual([
       'a stops: error',
@@ -168,7 +168,7 @@ describe('restart strategies', () => {
     expect(await tree.top.ask.children()).toBe(2);
   });
 
-  it('a sibling that is still ending by itself is waited for before it is started again', async () => {
+  it('a sibling that is still stopping by itself is waited for before it is restarted', async () => {
     for (const definition of [OneForAll, RestForOne]) {
       await using tree = await family(definition, { a: {}, b: {} });
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -180,7 +180,7 @@ describe('restart strategies', () => {
     }
   });
 
-  it('two children that fail at once in a group are restarted together, or one after the other, never twice at a time', async () => {
+  it('two children of a group that fail together never have two incarnations running at once', async () => {
     await using tree = await family(OneForAll, { a: {}, b: {} });
     const said = await after(tree.system, () => {
       tree.worker('a').tell.crash();
@@ -217,7 +217,7 @@ describe('restart types', () => {
     expect([await restarts('temporary', 'crash'), await restarts('temporary', 'end')]).toEqual([false, false]);
   });
 
-  it('a restarted child has a fresh state, the same ref, and the messages that waited', async () => {
+  it('a restarted child has a fresh state, the same ref and its queued messages', async () => {
     await using tree = await family(OneForOne, { a: {} });
     const a = tree.worker('a');
     expect(await a.ask.serve()).toBe(1);
@@ -237,7 +237,7 @@ describe('restart types', () => {
 });
 
 describe('restart intensity', () => {
-  it('is exceeded by one restart more than allowed within the period: all children stop, last first, then the supervisor', async () => {
+  it('is exceeded by one restart too many, which stops the children in reverse order and then the supervisor', async () => {
     await using tree = await family(Strict, { a: {}, b: {} });
     for (let n = 0; n < 2; n++) await after(tree.system, () => tree.worker('a').tell.crash());
     expect(await after(tree.system, () => tree.worker('a').tell.crash())).toEqual([
@@ -285,7 +285,7 @@ describe('restart intensity', () => {
     expect(await after(tree.system, () => tree.worker('a').tell.crash())).toContain('top stops: error');
   });
 
-  it('escalates: the supervisor of the supervisor restarts it, and it counts from none again', async () => {
+  it('escalates to the next supervisor, which restarts it with a count of zero', async () => {
     await using tree = await family(Strict, {}, { restart: 'permanent' });
     for (let life = 0; life < 3; life++) {
       const a = await tree.top.ask.start({ id: 'a', options: { restart: 'permanent' } });
@@ -296,7 +296,7 @@ describe('restart intensity', () => {
     }
   });
 
-  it('ends the system where the root gives up, and says why', async () => {
+  it('stops the system with the reason if the root exceeds it', async () => {
     const system = testSystem({ supervision: { intensity: 1 } });
     const worker = await system.spawn(Worker, 'a', { restart: 'permanent' });
     worker.tell.crash();
@@ -308,15 +308,15 @@ describe('restart intensity', () => {
   });
 });
 
-describe('a system whose significant actor ends', () => {
-  it('ends in order, and logs no failure', async () => {
+describe('a system whose significant actor stops', () => {
+  it('stops in order and logs no failure', async () => {
     const system = testSystem({ supervision: { autoShutdown: 'any-significant' } });
     const worker = await system.spawn(Worker, 'a', { significant: true });
     worker.tell.end();
     expect(await system.whenEnded).toEqual({ kind: 'shutdown' });
     await system[Symbol.asyncDispose]();
     expect(system.logs.map(({ level, text }) => [level, text])).toEqual([
-      ['info', 'the system ends: a significant actor has ended'],
+      ['info', 'stopping the system: a significant actor has stopped'],
     ]);
   });
 });
@@ -324,7 +324,7 @@ describe('a system whose significant actor ends', () => {
 const supervisorOfGroup = supervisor('Group', { strategy: 'one-for-all', intensity: 2, period: 1_000 });
 
 describe('starting', () => {
-  it('in the order of the spawns, stopping in the reverse of it, the supervisor last', async () => {
+  it('follows spawn order, and stopping follows the reverse order with the supervisor last', async () => {
     await using tree = await family(OneForOne, { a: {}, b: {}, c: {} });
     expect(
       await after(tree.system, () => {
@@ -333,7 +333,7 @@ describe('starting', () => {
     ).toEqual(['c stops: shutdown', 'b stops: shutdown', 'a stops: shutdown', 'top stops: shutdown']);
   });
 
-  it('that fails at first is told to who spawned, and leaves no child', async () => {
+  it('rejects the spawn and leaves no child if the first start fails', async () => {
     failingStarts.set('bad', 1);
     await using tree = await family(OneForOne, { a: {} });
     await expect(tree.top.ask.start({ id: 'bad' })).rejects.toMatchObject({
@@ -343,7 +343,7 @@ describe('starting', () => {
     expect(await tree.system.spawn(Worker, 'good')).toBeDefined();
   });
 
-  it('that fails at a restart is tried again, and counts against the intensity', async () => {
+  it('is retried, and counts against the intensity, if it fails on a restart', async () => {
     await using tree = await family(OneForOne, { a: {} });
     failingStarts.set('a', 3);
     expect(await after(tree.system, () => tree.worker('a').tell.crash())).toEqual([
@@ -357,7 +357,7 @@ describe('starting', () => {
     expect(await after(tree.system, () => tree.worker('a').tell.crash())).toContain('top stops: error');
   });
 
-  it('that fails at a restart is told each time, and why: its backoff may keep it below the intensity for ever', async () => {
+  it('reports every failed restart with its reason, since backoff may keep it below the intensity forever', async () => {
     await using tree = await family(OneForOne, { a: { backoff: { min: 10_000, jitter: 0 } } });
     failingStarts.set('a', 100);
     await after(tree.system, () => tree.worker('a').tell.crash());
@@ -369,7 +369,7 @@ describe('starting', () => {
     expect(tree.system.logs.filter(({ text }) => text === 'an actor failed')).toHaveLength(3);
   });
 
-  it('that fails in the middle of a group stops what was started, and starts the group again', async () => {
+  it('stops the started siblings and restarts the group if it fails partway through', async () => {
     await using tree = await family(OneForAll, { a: {}, b: {}, c: {} });
     failingStarts.set('b', 1);
     expect(await after(tree.system, () => tree.worker('c').tell.crash())).toEqual([
@@ -387,7 +387,7 @@ describe('starting', () => {
 });
 
 describe('stopping', () => {
-  it('a child by order is for good, even a permanent one', async () => {
+  it('a child explicitly is final, even for a permanent child', async () => {
     await using tree = await family(OneForOne, { a: {}, b: {} });
     expect(
       await after(tree.system, () => {
@@ -397,7 +397,7 @@ describe('stopping', () => {
     expect(await tree.top.ask.children()).toBe(1);
   });
 
-  it('a child by order does not shut its siblings down, in any strategy', async () => {
+  it('a child explicitly does not stop its siblings under any strategy', async () => {
     await using tree = await family(OneForAll, { a: {}, b: {} });
     expect(
       await after(tree.system, () => {
@@ -406,7 +406,7 @@ describe('stopping', () => {
     ).toEqual(['a stops: shutdown']);
   });
 
-  it('a child whose handler does not end within its shutdown time kills it, which its monitors hear', async () => {
+  it('a child whose handler exceeds the shutdown time kills it, and notifies its monitors', async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 300 } });
     tree.top.tell.watch(tree.worker('a'));
     tree.worker('a').tell.hang();
@@ -421,7 +421,7 @@ describe('stopping', () => {
     expect(tree.events.map((event) => event.type)).toContain('revoked');
   });
 
-  it('a child has its shutdown time once, for its handler and to clean up; beyond it, it is killed', async () => {
+  it('a child allows one shutdown time for both its handler and its cleanup, and then kills it', async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 100 } });
     const { promise, resolve } = Promise.withResolvers<void>();
     tidying.set('a', promise);
@@ -440,7 +440,7 @@ describe('stopping', () => {
     expect(journal).toEqual(['a stops: shutdown', 'down: killed']);
   });
 
-  it('a child that is just ending, by itself or with its group, is not started again before', async () => {
+  it('a child that is already ending, alone or with its group, does not restart it first', async () => {
     for (const failing of ['a', 'b']) {
       await using tree = await family(failing === 'a' ? OneForOne : OneForAll, { a: {}, b: {} });
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -453,7 +453,7 @@ describe('stopping', () => {
     }
   });
 
-  it("a child whose shutdown is 'kill' ends at once, and does not clean up", async () => {
+  it("a child whose shutdown is 'kill' ends it immediately, without cleanup", async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 'kill' } });
     tree.top.tell.watch(tree.worker('a'));
     await tree.system.settle();
@@ -464,14 +464,14 @@ describe('stopping', () => {
     ).toEqual(['down: killed']);
   });
 
-  it("a child whose shutdown is 'kill' was killed also where there was nothing to wait for", async () => {
+  it("an idle child whose shutdown is 'kill' also reports it as killed", async () => {
     await using tree = await family(OneForOne, {});
     const napper = await tree.system.spawn(Napper, undefined, { shutdown: 'kill' });
     await tree.system.stop(napper);
     expect(tree.events.at(-1)).toMatchObject({ type: 'stopped', reason: { kind: 'killed' } });
   });
 
-  it("a child whose shutdown is 'kill' cleans up where nobody ordered its end", async () => {
+  it("a child whose shutdown is 'kill' runs its cleanup if the stop was not requested", async () => {
     const options = { restart: 'transient', significant: true } as const;
     await using tree = await family(AnySignificant, { s: options }, { restart: 'temporary', shutdown: 'kill' });
     expect(await after(tree.system, () => tree.worker('s').tell.end())).toEqual([
@@ -480,7 +480,7 @@ describe('stopping', () => {
     ]);
   });
 
-  it("waits for a child whose shutdown is 'infinity' for as long as it takes", async () => {
+  it("waits without a limit for a child whose shutdown is 'infinity'", async () => {
     await using tree = await family(OneForOne, {});
     const napper = await tree.system.spawn(Napper, undefined, { shutdown: 'infinity' });
     napper.tell.nap();
@@ -496,7 +496,7 @@ describe('stopping', () => {
     expect(isStopped).toBe(true);
   });
 
-  it('a supervisor takes at most the sum of its children’s times', async () => {
+  it('a supervisor takes at most the sum of its children’s shutdown times', async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 100 }, b: { shutdown: 200 }, c: { shutdown: 'kill' } });
     for (const id of ['a', 'b', 'c']) tree.worker(id).tell.hang();
     await tree.system.settle();
@@ -512,7 +512,7 @@ describe('stopping', () => {
 });
 
 describe('draining the system', () => {
-  it('takes at most its time until all is handled, and as much until all have ended, however many do not', async () => {
+  it('takes at most its timeout for queued messages and again for stopping, however many actors hang', async () => {
     const system = testSystem();
     const tidy = await system.spawn(Worker, 'tidy', { shutdown: 'infinity' });
     for (let n = 0; n < 10; n++) (await system.spawn(Worker, `${n}`, { shutdown: 200 })).tell.hang();
@@ -526,7 +526,7 @@ describe('draining the system', () => {
   });
 });
 
-/** Its handler ends when it is released, whatever it is told. */
+/** Its handler finishes only when the test releases it. */
 const Napper = defineActor(import.meta, 'Napper', {
   init: () => ({}),
   on: {
@@ -541,7 +541,7 @@ let release: () => void = () => {};
 describe('automatic shutdown', () => {
   const significant: ChildOptions = { restart: 'transient', significant: true };
 
-  it('any-significant: the end of one significant child stops the others and then the supervisor', async () => {
+  it('any-significant: when one significant child stops, the others stop and then the supervisor', async () => {
     await using tree = await family(AnySignificant, { a: {}, s: significant, t: significant });
     expect(await after(tree.system, () => tree.worker('s').tell.end())).toEqual([
       's stops: normal',
@@ -551,7 +551,7 @@ describe('automatic shutdown', () => {
     ]);
   });
 
-  it('all-significant: only the end of the last significant child does', async () => {
+  it('all-significant: the supervisor stops only when the last significant child does', async () => {
     await using tree = await family(AllSignificant, { a: {}, s: significant, t: significant });
     expect(await after(tree.system, () => tree.worker('s').tell.end())).toEqual(['s stops: normal']);
     expect(await after(tree.system, () => tree.worker('t').tell.end())).toEqual([
@@ -561,17 +561,17 @@ describe('automatic shutdown', () => {
     ]);
   });
 
-  it('a transient significant child that fails is restarted, and shuts nothing down', async () => {
+  it('a transient significant child that fails is restarted, and causes no shutdown', async () => {
     await using tree = await family(AnySignificant, { s: significant });
     expect(await after(tree.system, () => tree.worker('s').tell.crash())).toEqual(['s stops: error', 's starts']);
   });
 
-  it('a temporary significant child shuts down however it ends', async () => {
+  it('a temporary significant child causes a shutdown however it ends', async () => {
     await using tree = await family(AnySignificant, { s: { restart: 'temporary', significant: true } });
     expect(await after(tree.system, () => tree.worker('s').tell.crash())).toContain('top stops: shutdown');
   });
 
-  it('a significant child that is stopped by order shuts nothing down', async () => {
+  it('a significant child that is stopped explicitly causes no shutdown', async () => {
     await using tree = await family(AnySignificant, { s: significant });
     expect(
       await after(tree.system, () => {
@@ -580,7 +580,7 @@ describe('automatic shutdown', () => {
     ).toEqual(['s stops: shutdown']);
   });
 
-  it('all-significant: one that is just being stopped by order is none that is left', async () => {
+  it('all-significant: a child that is being stopped explicitly does not count as remaining', async () => {
     await using tree = await family(AllSignificant, { s: significant, t: significant });
     const { promise, resolve } = Promise.withResolvers<void>();
     tidying.set('t', promise);
@@ -590,7 +590,7 @@ describe('automatic shutdown', () => {
     expect(await after(tree.system, resolve)).toEqual(['top stops: shutdown']);
   });
 
-  it('a supervisor that shut down so is not restarted where it is transient, and is where it is permanent', async () => {
+  it('a supervisor that shut down automatically is restarted if it is permanent, but not if it is transient', async () => {
     for (const restart of ['transient', 'permanent'] as const) {
       await using tree = await family(AnySignificant, { s: significant }, { restart });
       await after(tree.system, () => tree.worker('s').tell.end());
@@ -598,7 +598,7 @@ describe('automatic shutdown', () => {
     }
   });
 
-  it('refuses a significant child that is permanent, or whose supervisor never shuts down by itself', async () => {
+  it('rejects a significant child that is permanent, or whose supervisor has no autoShutdown', async () => {
     await using tree = await family(AnySignificant, {});
     const refused = { code: 'TROUPE_OPTION_INVALID' };
     await expect(
@@ -610,7 +610,7 @@ describe('automatic shutdown', () => {
 });
 
 describe('dynamic children', () => {
-  it('are started at any time, a thousand alike, and each is restarted alone', async () => {
+  it('can be started at any time and in large numbers, and each is restarted individually', async () => {
     await using tree = await family(OneForOne, {});
     const workers: WorkerRef[] = [];
     for (let n = 0; n < 1_000; n++) workers.push(await tree.top.ask.start({ id: `w${n}` }));
@@ -623,7 +623,7 @@ describe('dynamic children', () => {
 });
 
 describe('backoff', () => {
-  it('delays a restart, longer each time in a row; the ref takes messages meanwhile', async () => {
+  it('delays each consecutive restart for longer, while the ref keeps accepting messages', async () => {
     await using tree = await family(OneForOne, { a: { backoff: { min: 100, factor: 3, jitter: 0 } } });
     const a = tree.worker('a');
     for (const delay of [100, 300, 900]) {
@@ -637,7 +637,7 @@ describe('backoff', () => {
     }
   });
 
-  it('of a child that is stopped meanwhile restarts nothing', async () => {
+  it('does not restart a child that is stopped during the delay', async () => {
     await using tree = await family(OneForOne, { a: { backoff: { min: 100, jitter: 0 } } });
     await after(tree.system, () => tree.worker('a').tell.crash());
     await tree.system.stop(tree.worker('a'));
@@ -646,7 +646,7 @@ describe('backoff', () => {
     expect(await tree.top.ask.children()).toBe(0);
   });
 
-  it('may begin beyond the usual longest delay', async () => {
+  it('can have a min above the default max', async () => {
     await using tree = await family(OneForOne, { a: { backoff: { min: 60_000, jitter: 0 } } });
     await after(tree.system, () => tree.worker('a').tell.crash());
     await tree.system.advance(59_999);
@@ -665,7 +665,7 @@ describe('backoff', () => {
     expect(journal.slice(2)).toEqual(['a starts', 'b starts']);
   });
 
-  it('holds up no spawn: who starts meanwhile is started again with its group, in whose order it is the last', async () => {
+  it('does not block a spawn, and the new child is then restarted last with its group', async () => {
     for (const definition of [RestForOne, OneForAll]) {
       await using tree = await family(definition, { a: { backoff: { min: 30_000, jitter: 0 } } });
       await after(tree.system, () => tree.worker('a').tell.crash());
@@ -685,7 +685,7 @@ describe('backoff', () => {
     }
   });
 
-  it('holds up no restart of a sibling, but under one-for-all, where all wait for one another', async () => {
+  it('does not block the restart of a sibling, except under one-for-all', async () => {
     const slow = { backoff: { min: 30_000, jitter: 0 } };
     for (const definition of [AnySignificant, RestForOne]) {
       await using tree = await family(definition, { a: {}, b: slow });
@@ -700,7 +700,7 @@ describe('backoff', () => {
     expect(await during(tree.system, 30_000)).toEqual(['a starts', 'b starts']);
   });
 
-  it('of a group counts once, however many of it have failed at once', async () => {
+  it('counts once for a group, however many children failed together', async () => {
     await using tree = await family(supervisorOfGroup, { a: { backoff: { min: 100, jitter: 0 } }, b: {}, c: {} });
     const { promise, reject } = Promise.withResolvers<void>();
     for (const id of ['a', 'b', 'c']) {
@@ -714,8 +714,8 @@ describe('backoff', () => {
   });
 });
 
-describe('one thing at a time', () => {
-  it('a child that is spawned while a group is being restarted starts after it, one with a name too', async () => {
+describe('serialized supervisor operations', () => {
+  it('a child spawned during a group restart starts after it, with or without a name', async () => {
     for (const options of [{}, { name: 'c' } as ChildOptions]) {
       await using tree = await family(RestForOne, { a: {}, b: {} });
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -735,14 +735,14 @@ describe('one thing at a time', () => {
     }
   });
 
-  it('but not under one-for-one, where children do not concern one another', async () => {
+  it('a spawn does not wait under one-for-one, where children are independent', async () => {
     await using tree = await family(OneForOne, { a: { backoff: { min: 100, jitter: 0 } } });
     await after(tree.system, () => tree.worker('a').tell.crash());
     await tree.top.ask.start({ id: 'b', options: { name: 'b' } as ChildOptions });
     expect(journal).toEqual(['a stops: error', 'b starts']);
   });
 
-  it('a start that waits is refused where its supervisor ends meanwhile', async () => {
+  it('a waiting spawn is rejected if its supervisor ends meanwhile', async () => {
     await using tree = await family(OneForAll, { a: {}, b: {} }, { restart: 'permanent' });
     const { promise, resolve } = Promise.withResolvers<void>();
     tidying.set('b', promise);
@@ -756,10 +756,10 @@ describe('one thing at a time', () => {
     expect(await tree.top.ask.children()).toBe(0);
   });
 
-  it('where a child fails to start with its group, and is stopped before the next try, those after it start', async () => {
+  it('later siblings still start if a child that failed to start is stopped before the retry', async () => {
     await using tree = await family(OneForAll, { a: {}, b: {}, c: {} });
     failingStarts.set('b', 1);
-    // Told as soon as the start has failed.
+    // Stop the child as soon as its start has failed.
     onFailedStart = () => queueMicrotask(() => void tree.system.stop(tree.worker('b')));
     expect((await after(tree.system, () => tree.worker('c').tell.crash())).slice(-3)).toEqual([
       'a starts',
@@ -769,11 +769,11 @@ describe('one thing at a time', () => {
     expect(await tree.top.ask.children()).toBe(2);
   });
 
-  it('a child that ends again before its first end had its turn is judged by its last', async () => {
+  it('only the last end counts for a child that ends again before its first end is handled', async () => {
     await using tree = await family(RestForOne, { a: {}, b: { restart: 'transient' }, c: {} });
     const { promise, resolve } = Promise.withResolvers<void>();
     tidying.set('c', promise);
-    // 1. The group waits for c; 2. b ends in order; 3. b is started again, and c is not; 4. b fails.
+    // The group waits for c. Meanwhile b stops normally. Then b is restarted before c is, and fails.
     await after(tree.system, () => tree.worker('a').tell.crash());
     await after(tree.system, () => tree.worker('b').tell.end());
     tree.worker('b').tell.crash();
@@ -784,9 +784,9 @@ describe('one thing at a time', () => {
     expect(await tree.worker('b').ask.serve()).toBe(1);
   });
 
-  it('a child that was stopped for good while its end waited is not started again', async () => {
+  it('a child that was stopped permanently while its end was queued is not restarted', async () => {
     await using tree = await family(OneForAll, { a: { backoff: { min: 100, jitter: 0 } }, b: {} });
-    // Both end; the end of b waits for the restart of the group, which does not know of it yet.
+    // The end of b is queued behind the group restart, which does not know about it yet.
     await after(tree.system, () => tree.worker('a').tell.crash());
     await tree.system.stop(tree.worker('b'));
     await tree.system.advance(100);
@@ -795,8 +795,8 @@ describe('one thing at a time', () => {
   });
 });
 
-describe('links of an actor that waits for its restart', () => {
-  it('tie its next incarnation, which does not hear of those that ended before it', async () => {
+describe('links to an actor that is waiting to restart', () => {
+  it('apply to its next incarnation, which is not notified of earlier exits', async () => {
     await using tree = await family(OneForOne, { a: { backoff: { min: 100, jitter: 0 } }, b: {} });
     const [a, b] = [tree.worker('a'), tree.worker('b')];
     for (const isLate of [false, true]) {
@@ -811,8 +811,8 @@ describe('links of an actor that waits for its restart', () => {
   });
 });
 
-describe('options of supervision', () => {
-  it('are checked where they are given', async () => {
+describe('supervision options', () => {
+  it('are validated when they are passed', async () => {
     const refused = expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' });
     expect(() => supervisor('BadStrategy', { strategy: 'none' as never })).toThrow(refused);
     expect(() => supervisor('BadIntensity', { intensity: -1 })).toThrow(refused);

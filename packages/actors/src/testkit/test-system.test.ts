@@ -53,14 +53,14 @@ const Pacing = defineActor(import.meta, 'Pacing', {
 });
 
 describe('a system under virtual time', () => {
-  it('moves its clock by a number alone: a text would be put behind it', async () => {
+  it('rejects a string as the time to advance by', async () => {
     await using system = testSystem();
     const before = system.now;
     await expect(system.advance('5' as never)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
     expect(system.now).toBe(before);
   });
 
-  it('never moves its clock back, where two move it at once', async () => {
+  it('never moves its clock backwards during concurrent advances', async () => {
     await using system = testSystem();
     const alarm = await system.spawn(Alarm, (await system.probe(ListenerActor)).ref);
     const start = system.now;
@@ -69,7 +69,7 @@ describe('a system under virtual time', () => {
     expect((await naps).map((end) => end - start)).toEqual([500, 1_000]);
   });
 
-  it('moves its clock to the last timer, and no further, where it may be moved without end', async () => {
+  it('stops at the last timer when advanced by Infinity', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
@@ -83,7 +83,7 @@ describe('a system under virtual time', () => {
     expect(system.now - start).toBe(5_500);
   });
 
-  it('lets timers fire at their time, and only when the clock is moved', async () => {
+  it('fires timers on time, and only when the clock is advanced', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
@@ -94,7 +94,7 @@ describe('a system under virtual time', () => {
     await probe.expect('rang', 1);
   });
 
-  it('has a clock, and records, where it is told to', async () => {
+  it('supports the clock and trace options', async () => {
     await using system = testSystem({ clock: { kind: 'hybrid' }, trace: { limit: 16 } });
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
@@ -103,13 +103,13 @@ describe('a system under virtual time', () => {
     await probe.expect('rang', 1);
     const { clock, events } = system.trace();
     expect(clock).toBe('hybrid');
-    // In virtual time.
+    // The events have virtual times.
     const rings = events.filter(({ text }) => text === 'ring').map(({ kind, at }) => `${kind} at ${at}`);
     expect(rings).toEqual(['timer', 'send', 'begin', 'end'].map((kind) => `${kind} at ${system.now}`));
     expect(() => testSystem({ clock: 'sundial' as never })).toThrow('Expected clock to be one of');
   });
 
-  it('fires timers of different actors in the order of their times, each at its own', async () => {
+  it('fires the timers of different actors in order, each at its due time', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const [early, late] = [await system.spawn(Alarm, probe.ref), await system.spawn(Alarm, probe.ref)];
@@ -125,7 +125,7 @@ describe('a system under virtual time', () => {
     ]);
   });
 
-  it('answers asks without moving the clock, and sleeps by moving it', async () => {
+  it('answers asks without advancing the clock, and ends sleeps when it advances', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
@@ -136,7 +136,7 @@ describe('a system under virtual time', () => {
     expect(system.now).toBe(start + 3_000);
   });
 
-  it('draws the same from the same seed', async () => {
+  it('produces the same random numbers from the same seed', async () => {
     const draws = async (seed: number) => {
       await using system = testSystem({ seed });
       const probe = await system.probe(ListenerActor);
@@ -147,7 +147,7 @@ describe('a system under virtual time', () => {
     expect(await draws(7)).not.toEqual(await draws(8));
   });
 
-  it('ends although a handler never does, by moving the clock over the shutdown time', async () => {
+  it('stops despite a hung handler, by advancing past the shutdown time', async () => {
     const system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref, { shutdown: 60_000 });
@@ -158,7 +158,7 @@ describe('a system under virtual time', () => {
     await failure;
   });
 
-  it('refuses to end where a handler never does and has for ever to stop', async () => {
+  it('throws on dispose if a hung handler has an infinite shutdown time', async () => {
     const system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref, { shutdown: 'infinity' });
@@ -167,7 +167,7 @@ describe('a system under virtual time', () => {
     await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
   });
 
-  it('says so when actors never come to rest', async () => {
+  it('throws if actors never become idle', async () => {
     const system = testSystem();
     const forever = await system.spawn(Forever);
     forever.tell.again();
@@ -176,13 +176,13 @@ describe('a system under virtual time', () => {
     await system[Symbol.asyncDispose]();
   });
 
-  it('says so when timers without delay never let the clock move', async () => {
+  it('throws if zero-delay timers keep the clock from advancing', async () => {
     await using system = testSystem();
     (await system.spawn(Forever)).tell.poll();
     await expect(system.advance(1)).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
   });
 
-  it('comes to rest where an actor awaits room in a small mailbox many times', async () => {
+  it('becomes idle when an actor awaits room in a small mailbox many times', async () => {
     await using system = testSystem();
     const to = await system.spawn(ListenerActor, undefined, { mailbox: { capacity: 4 } });
     const rung = (await system.spawn(Pacing)).ask.ring({ to, times: 2_000 });
@@ -190,7 +190,7 @@ describe('a system under virtual time', () => {
     expect(await rung).toBe(2_000);
   });
 
-  it('keeps its log for reading', async () => {
+  it('captures its log', async () => {
     await using system = testSystem();
     const talker = await system.spawn(Talker);
     await talker.ask.say('hello');
@@ -199,7 +199,7 @@ describe('a system under virtual time', () => {
     ]);
   });
 
-  it('refuses a clock that runs backwards, and a seed that is no integer', async () => {
+  it('rejects a negative advance and a seed that is not an integer', async () => {
     await using system = testSystem();
     await expect(system.advance(-1)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
     expect(() => testSystem({ seed: 0.5 })).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
@@ -230,7 +230,7 @@ const Talker = defineActor(import.meta, 'Talker', {
 describe('a probe', () => {
   const unmet = { code: 'TROUPE_PROBE_UNMET' };
 
-  it('answers as many asks as a test may make', async () => {
+  it('answers more asks than an ordinary stash can hold', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (let n = 0; n < 10_100; n++) {
@@ -240,7 +240,7 @@ describe('a probe', () => {
     }
   });
 
-  it('takes messages in their order, by kind, by value and by predicate', async () => {
+  it('matches messages in order by kind, value and predicate', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (const n of [1, 2, 3]) probe.ref.tell.rang(n);
@@ -250,7 +250,7 @@ describe('a probe', () => {
     await probe.expectNone();
   });
 
-  it('fails an expectation that the next message does not meet, and says what came', async () => {
+  it('fails an unmet expectation and shows the message it received', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     probe.ref.tell.rang(1);
@@ -266,14 +266,14 @@ describe('a probe', () => {
     await expect(probe.expectNone()).rejects.toMatchObject(unmet);
   });
 
-  it('shows what differs, also where JSON would not', async () => {
+  it('shows differences that JSON would hide', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     probe.ref.tell.rang(new Map([['a', 1n]]) as never);
     await expect(probe.expect('rang', new Map([['a', 2n]]) as never)).rejects.toThrow(/'a' => 2n.*'a' => 1n/);
   });
 
-  it('fishes for a message, and lets those before it go', async () => {
+  it('discards earlier messages when it fishes for one', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (const n of [1, 2, 3]) probe.ref.tell.rang(n);
@@ -282,14 +282,14 @@ describe('a probe', () => {
     await expect(probe.fish('rang', 9)).rejects.toMatchObject(unmet);
   });
 
-  it('fishes no longer than it is to, however many others come', async () => {
+  it('stops fishing after the time limit, however many other messages arrive', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     (await system.spawn(Alarm, probe.ref)).tell.repeat(50);
     await expect(probe.fish('rang', 9, { within: 100 })).rejects.toMatchObject(unmet);
   });
 
-  it('refuses a time that is none, before it moves the clock', async () => {
+  it('rejects an invalid time limit before it advances the clock', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     (await system.spawn(Alarm, probe.ref)).tell.set(500);
@@ -297,7 +297,7 @@ describe('a probe', () => {
       await expect(probe.expect('rang', 1, { within })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
   });
 
-  it('moves the clock as far as it is allowed to', async () => {
+  it('advances the clock only as far as within allows', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
@@ -310,14 +310,14 @@ describe('a probe', () => {
     alarm.tell.set(500);
     await expect(probe.expectNone({ within: 500 })).rejects.toMatchObject(unmet);
     alarm.tell.set(500);
-    // Where one came, more time is no advice.
+    // If a message did arrive, the error must not suggest waiting longer.
     await expect(probe.expectNone()).rejects.toMatchObject({
       ...unmet,
       message: expect.not.stringContaining('due in'),
     });
   });
 
-  it('answers asks when the test says so, and takes other messages meanwhile', async () => {
+  it('answers asks when the test replies, and accepts other messages meanwhile', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const [first, second] = [probe.ref.ask.question('one'), probe.ref.ask.question('three')];
@@ -333,7 +333,7 @@ describe('a probe', () => {
     expect(() => rang.reply(undefined)).toThrow(expect.objectContaining(unmet));
   });
 
-  it('records that a stream was opened, and gives an empty one', async () => {
+  it('records that a stream was opened, and returns an empty stream', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const items: number[] = [];

@@ -129,8 +129,9 @@ export class VirtualHost implements Host {
   }
 
   /**
-   * Advances the clock to the next timer, if it is due by `until`, and then settles. @throws (rejects)
-   * TROUPE_TEST_RESTLESS
+   * Advances the clock to the next timer, if it is due by `until`, and then settles.
+   *
+   * @throws (rejects) TROUPE_TEST_RESTLESS
    */
   async step(until: Milliseconds): Promise<boolean> {
     const at = this.nextAlarm;
