@@ -422,7 +422,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
         ...snapshot,
         definitions: snapshot.definitions.map((definition) => ({ ...definition, streams: [] })),
       }),
-      { code: 'TROUPE_SNAPSHOT_MISMATCH', message: expect.stringContaining('[stream] have become streams') },
+      { code: 'TROUPE_SNAPSHOT_MISMATCH', message: expect.stringContaining('[stream] changed to or from a stream') },
     ],
     [
       'a definition that is not there any more',

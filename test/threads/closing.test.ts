@@ -126,6 +126,6 @@ describe('a drain', () => {
     const to = await system.spawn(Drummer, { period: 1 }, { node: 'n1' });
     for (const node of ['main', 'n2']) await system.spawn(Drummer, { period: 50, to }, { node });
     await system.drain(20_000);
-    expect(run.log.filter(({ text }) => text?.includes('not all is handled'))).toEqual([]);
+    expect(run.log.filter(({ text }) => text?.includes('the drain timed out'))).toEqual([]);
   });
 });
