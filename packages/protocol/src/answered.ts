@@ -1,18 +1,18 @@
 /**
- * Which replies answer which request, said in the types alone: an `Answered` request bears, in a property that no value has,
- * the type of its replies. So operators that hand requests on hand that on too.
+ * Type-level links between requests and their replies. An `Answered` request carries its reply type in a phantom
+ * property that does not exist at run time. Operators that forward a request therefore preserve its reply type.
  */
 
 declare const reply: unique symbol;
 
-/** A request, of those of a shape, that is answered by one of these replies; `never` where it is not answered at all. */
+/** A request type annotated with the type of its reply. Use `never` for a request that gets no reply. */
 export type Answered<Request extends object, Reply> = Request & { readonly [reply]?: Reply };
 
-/** Some of these requests say what answers them. */
+/** `true` if at least one of these request types declares its reply type with `Answered`. */
 export type IsTied<Requests> = true extends (Requests extends unknown ? HasReply<Requests> : never) ? true : false;
 type HasReply<Request> = typeof reply extends keyof Request ? true : false;
 
-/** What may answer a request of the type `Given`, one of `Requests`: any of `Replies` where that is not said. */
+/** The reply type for `Given`, a member of the union `Requests`. Falls back to `Replies` if `Given` declares none. */
 export type ReplyTo<Requests, Replies, Given> = Given extends unknown ? RepliesTo<Requests, Replies, Given> : never;
 type RepliesTo<Requests, Replies, Given> = Requests extends unknown
   ? Given extends Requests
@@ -20,7 +20,7 @@ type RepliesTo<Requests, Replies, Given> = Requests extends unknown
     : never
   : never;
 
-/** What answers each of these requests. */
+/** The union of the reply types of `Requests`. A request that declares no reply type contributes `Replies`. */
 export type RepliesOf<Requests, Replies> = Requests extends unknown
   ? Requests extends { readonly [reply]?: unknown }
     ? typeof reply extends keyof Requests
@@ -29,7 +29,7 @@ export type RepliesOf<Requests, Replies> = Requests extends unknown
     : Replies
   : never;
 
-/** A request that only wraps another: answered by the same, or by `More`. */
+/** Gives the wrapper `Wrapped` the reply type of the `Request` inside it, plus the additional replies `More`. */
 export type AnsweredAs<Request, Wrapped extends object, More = never> = typeof reply extends keyof Request
   ? Answered<Wrapped, RepliesOf<Request, never> | More>
   : Wrapped;

@@ -15,7 +15,7 @@ const from = nodeId('n2');
 const left = chatter('left', { asksBelow: true });
 const right = chatter('right', { asksBelow: true });
 
-/** One event for a side: as the part alone sees it, and as the two together do. */
+/** Draws a random event for one side, both as the inner core sees it and as the combined core does. */
 function draw(random: Random, side: Side): { alone: Event<Chatter>; together: Event<Beside<Chatter, Chatter>> } {
   const now = 1 as Ticks;
   const scope = side === 'left' ? 0 : 1;
@@ -50,7 +50,7 @@ function draw(random: Random, side: Side): { alone: Event<Chatter>; together: Ev
   }
 }
 
-/** An effect of the two together, as the part alone would have emitted it, with the side that it carries. */
+/** Splits an effect of the combined core into its side and the inner core's original effect. */
 function untag(effect: Effect<Beside<Chatter, Chatter>>): { side: Side | undefined; effect: unknown } {
   const sideOf = (scope: number): Side => (scope === 0 ? 'left' : 'right');
   switch (effect.kind) {
@@ -85,7 +85,7 @@ function untag(effect: Effect<Beside<Chatter, Chatter>>): { side: Side | undefin
 }
 
 describe('beside', () => {
-  it('lets no effect cross: each side does exactly what it would do alone', () => {
+  it('isolates the sides: each behaves exactly as it would alone', () => {
     for (let seed = 0; seed < 100; seed++) {
       const random = new Random(seed);
       const both = beside(left, right);
@@ -116,7 +116,7 @@ describe('beside', () => {
     }
   });
 
-  it('exchanges with stack: two stacks beside each other are one stack of two sides', () => {
+  it('commutes with stack: two stacks side by side behave like a stack of two pairs', () => {
     const [a, b] = [chatter('a', { asksBelow: true }), chatter('b', { asksBelow: true })];
     const [c, d] = [chatter('c'), chatter('d')];
     const seen = (core: typeof rows | typeof columns) => {
@@ -145,7 +145,7 @@ describe('beside', () => {
   });
 
   it.each([{ side: 'Left', request: { word: 'w' } }, { word: 'w' }, null])(
-    'answers %j, which is for neither side',
+    'replies malformed-request to %j, which names neither side',
     (wrong) => {
       const both = beside(left, right);
       const out = new EffectRecorder<Beside<Chatter, Chatter>>();

@@ -1,8 +1,4 @@
-/**
- * `beside(left, right)`: two cores on one node that share its links, timers and disk, and never meet. What leaves
- * carries its side, and what comes back goes to that side alone; above and below, requests and indications are tagged
- * likewise, so that a layer can stand on two (a broadcast and a failure detector).
- */
+/** The `beside` operator, which runs two independent cores on one node. */
 
 import type { AnsweredAs, IsTied } from './answered.ts';
 import { assert, assertSynchronous } from './assert.ts';
@@ -14,6 +10,7 @@ import type { Name, ScopedName } from './name.ts';
 import { asRecord } from './part-port.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
+/** Identifies one of the two cores passed to `beside`. */
 export type Side = 'left' | 'right';
 
 type AnyCore = Core<AnyShape>;
@@ -31,7 +28,7 @@ type Tied<At extends Side, Request> = Request extends unknown
   : never;
 type Scoped<N extends Name> = [N] extends [never] ? never : ScopedName<N>;
 
-/** The shape of two cores side by side. */
+/** The shape of the core that `beside` returns. */
 export interface Beside<A extends CoreShape, B extends CoreShape> {
   Options: A['Options'] & B['Options'];
   Durable: { left: A['Durable'] | undefined; right: B['Durable'] | undefined };
@@ -50,6 +47,12 @@ export interface Beside<A extends CoreShape, B extends CoreShape> {
   LowerIndication: Sided<A, B, 'LowerIndication', 'indication'>;
 }
 
+/**
+ * Runs two cores side by side on one node. They share its links, timers and storage, but do not interact.
+ *
+ * Each effect is tagged with its side, and each event goes only to the side that it names. Requests and indications are
+ * tagged too, so one layer can be stacked on two others, such as a broadcast and a failure detector.
+ */
 export function beside<A extends CoreShape, B extends CoreShape>(left: Core<A>, right: Core<B>): Core<Beside<A, B>> {
   return new BesideCore(left as unknown as AnyCore, right as unknown as AnyCore) as unknown as Core<Beside<A, B>>;
 }
@@ -109,7 +112,8 @@ class BesideCore implements AnyCore {
         const { side, request } = asRecord(event.request) ?? {};
         if (side === 'left' || side === 'right') this.#stepSide(side, state, { ...event, request }, out);
         else {
-          // No assertion: it may come from anyone. Nor is this reply among the types, which allow no such request.
+          // Requests can come from any caller, so this is not an assertion. The types rule out such a request, and so
+          // they do not list this reply.
           out.ignore('a malformed request');
           out.reply(event.id, { kind: 'malformed-request', detail: "Expected { side: 'left' or 'right', request }." });
         }

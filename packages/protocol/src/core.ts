@@ -1,29 +1,47 @@
-/**
- * A protocol as a pure, synchronous state machine. What it does depends only on `(state, event, choices)`; it knows no
- * clock, no randomness, no transport and no disk. So it runs unchanged on worker threads, under simulation, and over a
- * network; it can be cloned, fingerprinted, snapshotted and replayed.
- */
+/** The interface that every protocol implements. */
 import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
 import type { CoreShape } from './shape.ts';
 
+/**
+ * A protocol written as a pure, synchronous, sans-I/O state machine.
+ *
+ * A core's behaviour depends only on its state, the event and the results of `out.choose`. It has no direct access to a
+ * clock, randomness, the network or storage. The same core therefore runs on worker threads, in the simulator and over
+ * a network, and its state can be cloned, fingerprinted, saved in a snapshot and replayed.
+ *
+ * @example
+ * type Counter = Shape<{ State: { count: number }; Request: 'increment'; Reply: number }>;
+ *
+ * const counter: Core<Counter> = {
+ *   name: 'counter',
+ *   init: () => ({ count: 0 }),
+ *   step(state, event, out) {
+ *     if (event.kind === 'request') out.reply(event.id, ++state.count);
+ *   },
+ * };
+ */
 export interface Core<S extends CoreShape> {
-  /** For traces, errors and counters; by habit the protocol's name in the literature, in kebab case. */
+  /** The name used in traces, errors and counters. By convention, the protocol's published name in kebab case. */
   readonly name: string;
   /**
-   * The state of a new incarnation. `durable` is what `fold` made of the surviving records, or undefined where there
-   * are none. It emits nothing: the `start` event comes next, and there timers are set and messages sent. What the
-   * state keeps of `options` it never mutates: all layers, and all instances of a `keyed` core, are given the same.
+   * Creates the state of a new incarnation. It emits no effects: set timers and send messages on the `start` event,
+   * which comes next.
    *
-   * @throws TROUPE_CORE_OPTIONS where an option is out of range
+   * @param options Shared by all layers and by all instances of a `keyed` core. Never mutate it or any part of it.
+   * @param durable The result of `fold` over the records that survived, or `undefined` if there are none.
+   * @throws TROUPE_CORE_OPTIONS if an option is out of range.
    */
   init(options: S['Options'], durable: S['Durable'] | undefined): S['State'];
   /**
-   * Takes one event. It may mutate the state, never the event.
+   * Handles one event and emits effects through `out`. It may mutate `state`, but not `event`.
    *
-   * @throws TROUPE_INVARIANT alone; bad input from a peer is ignored for a counted reason
+   * @throws TROUPE_INVARIANT only. Report bad input from a peer with `out.ignore` instead of throwing.
    */
   step(state: S['State'], event: Event<S>, out: Effects<S>): void;
-  /** Adds one record to the durable state. A core that never persists has none. It may mutate `durable`, but nothing that came in a record: the core may still read that. */
+  /**
+   * Adds one record to the durable state and returns the result. Required only if the core calls `out.persist`. It may
+   * mutate `durable`, but not any object that came from a record, because the core may still read that object.
+   */
   fold?(durable: S['Durable'] | undefined, record: S['Record']): S['Durable'];
 }

@@ -19,17 +19,17 @@ const run = (restarted: boolean) => {
 };
 
 describe('crash-stop', () => {
-  it('leaves a first incarnation as it is', () => {
+  it('does not affect the first incarnation', () => {
     const { heard, kinds } = run(false);
     expect(heard).toBe(1);
     expect(kinds).toContain('send');
   });
 
-  it('has a restarted one do nothing, and counts what it is told', () => {
+  it('makes a restarted incarnation ignore every event', () => {
     expect(run(true)).toEqual({ heard: 0, kinds: new Set(['ignore']) });
   });
 
-  it('makes a restarted node silent for the others', () => {
+  it('makes a restarted node look crashed to its peers', () => {
     const network = new TestNetwork(crashStop(chatter('c')), {
       seed: 1,
       nodes: 2,

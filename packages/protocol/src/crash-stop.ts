@@ -1,11 +1,4 @@
-/**
- * `crashStop(core)`: makes a core of the crash-stop model safe on hosts that restart nodes. There a node that has crashed
- * never comes back; here it may, under its old id, having forgotten what it promised: whom it voted for, what it has
- * delivered, which numbers it gave out. So a restarted incarnation takes no part: it says nothing, and what it is told is
- * ignored and counted. To the others it is what the model knows, a crashed node.
- *
- * For cores that persist what they promise (Raft) there is nothing to be gained.
- */
+/** The `crashStop` operator, which enforces the crash-stop failure model. */
 import { assertSynchronous } from './assert.ts';
 import type { Core } from './core.ts';
 import type { Effects } from './effects.ts';
@@ -14,11 +7,20 @@ import type { AnyShape, CoreShape } from './shape.ts';
 
 const IGNORED = 'an event at a node that has crashed before';
 
-/** The shape of a core that does not come back. */
+/** The shape of the core that `crashStop` returns. */
 export type CrashStop<S extends CoreShape> = Omit<S, 'State' | 'Layers'> & {
   State: { readonly core: S['State']; crashed: boolean };
 };
 
+/**
+ * Makes a core designed for the crash-stop model safe on a host that restarts nodes.
+ *
+ * That model assumes that a crashed node never returns. A restarted node has its old id but has forgotten its votes,
+ * its deliveries and the numbers it assigned. With this operator, a restarted incarnation sends nothing, and ignores
+ * and counts every event. Its peers see a node that has crashed.
+ *
+ * A core that persists its promises, such as Raft, does not need this operator.
+ */
 export function crashStop<S extends CoreShape>(core: Core<S>): Core<CrashStop<S>> {
   return new CrashStopCore(core as unknown as Core<AnyShape>) as unknown as Core<CrashStop<S>>;
 }

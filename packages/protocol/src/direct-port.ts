@@ -1,4 +1,4 @@
-/** The port of a part that is stepped with the outer effects themselves, not through a queue of exchanges. */
+/** A port that writes directly to the operator's own `out`, without an `ExchangeQueue`. */
 
 import { assert } from './assert.ts';
 import type { Effects } from './effects.ts';
@@ -8,7 +8,7 @@ import type { AnyShape } from './shape.ts';
 export abstract class DirectPort extends PartPort {
   #out: Effects<AnyShape> | undefined;
 
-  /** @param out the effects of the step that begins */
+  /** Directs effects to `out` for the step that is about to run. */
   onto(out: Effects<AnyShape>): this {
     this.#out = out;
     return this;

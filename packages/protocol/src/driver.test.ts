@@ -29,7 +29,7 @@ type Scripted = Shape<{
   Result: string;
 }>;
 
-/** Does what each request says, and writes down what it is told. */
+/** Runs the script in each request, and records all other events. */
 const scripted: Core<Scripted> = {
   name: 'scripted',
   init: () => ({ events: [] }),
@@ -94,7 +94,7 @@ describe('the driver', () => {
     ]);
   });
 
-  it('holds back a send until its persist is durable, and no other', () => {
+  it('holds back only the sends that depend on a persist until it is durable', () => {
     const { driver, done, tell } = start();
     tell((out) => {
       out.persist('first', 'r0');
@@ -110,7 +110,7 @@ describe('the driver', () => {
     expect(done.at(-1)).toBe('send b waits for second');
   });
 
-  it('sends at once what waits for a persist that is durable already', () => {
+  it('sends immediately if the persist is already durable', () => {
     const { driver, done, tell } = start();
     tell((out) => out.persist('p', 'r'));
     driver.persisted(at(2), 0);
@@ -118,7 +118,7 @@ describe('the driver', () => {
     expect(done.at(-1)).toBe('send b later');
   });
 
-  it('waits for the latest persist of a token that recurs', () => {
+  it('waits for the latest persist when a token is reused', () => {
     const { driver, done, tell } = start();
     tell((out) => {
       out.persist('p', 'old');
@@ -131,7 +131,7 @@ describe('the driver', () => {
     expect(done).toContain('send b promise');
   });
 
-  it('tells the core of each persist that one acknowledgement covers, in order', () => {
+  it('delivers a persisted event for each record that an acknowledgement covers, in order', () => {
     const { driver, tell } = start();
     tell((out) => {
       for (const token of ['x', 'y', 'z']) out.persist(token, token);
@@ -140,7 +140,7 @@ describe('the driver', () => {
     expect(driver.state.events).toEqual(['x', 'y', 'z'].map((token) => ({ kind: 'persisted', now: 2, token })));
   });
 
-  it('drops and counts what waited for a persist that failed', () => {
+  it('drops and counts sends that waited for a failed persist', () => {
     const { driver, done, tell } = start();
     tell((out) => {
       out.persist('p', 'r');
@@ -152,7 +152,7 @@ describe('the driver', () => {
     expect(driver.ignored.get('a send whose persist failed')).toBe(1);
   });
 
-  it('sends nothing on the word of a persist that failed, until it was tried again', () => {
+  it('drops sends that depend on a failed persist until the persist is retried', () => {
     const { driver, done, tell } = start();
     tell((out) => out.persist('p', 'r'));
     driver.persistFailed(at(2), 0, 'disk full');
@@ -166,7 +166,7 @@ describe('the driver', () => {
     expect(driver.ignored.get('a send whose persist failed')).toBe(1);
   });
 
-  it('lets a send go once its own persist is durable, whatever became of one before under another token', () => {
+  it('releases a send when its persist is durable, even if an earlier persist with another token failed', () => {
     const { driver, done, tell } = start();
     tell((out) => {
       out.persist('p', 'r');
@@ -178,7 +178,7 @@ describe('the driver', () => {
     expect(done).toContain('send b promise');
   });
 
-  it('bears a disk that refuses many instances of a keyed core at once', () => {
+  it('tolerates failed persists in many instances of a keyed core at once', () => {
     const driver = new CoreDriver(keyed(scripted), {}, recordingHost([]) as never);
     const instances = 10_000;
     const request: Script = (out) => out.persist('vote', 'yes');
@@ -187,7 +187,7 @@ describe('the driver', () => {
     expect(driver.situation.gate.failed.size).toBe(instances);
   });
 
-  it('remembers no failed persist of an instance that was removed or retired, before it failed or after', () => {
+  it('forgets failed persists of a removed or retired instance, whether they fail before or after the removal', () => {
     const many = keyed(scripted, { numbered: true }) as Core<AnyShape>;
     const link = { name: 'link', init: () => ({}), step: () => {} };
     for (const core of [many, linked(many, link as never) as Core<AnyShape>]) {
@@ -205,7 +205,7 @@ describe('the driver', () => {
     }
   });
 
-  it('refuses acknowledgements that are unknown or out of order', () => {
+  it('rejects unknown and out-of-order acknowledgements', () => {
     const { driver, tell } = start();
     expect(codeOf(() => driver.persisted(at(1), 0))).toBe('TROUPE_CORE_DRIVER');
     tell((out) => {
@@ -237,7 +237,7 @@ describe('the driver', () => {
     expect(driver.timeout(at(10), 1)).toBe(true);
   });
 
-  it('resets a timer in one go at a host that can', () => {
+  it('uses resetTimer if the host provides it', () => {
     const done: string[] = [];
     const driver = new CoreDriver(
       scripted,
@@ -257,7 +257,7 @@ describe('the driver', () => {
     expect(driver.timeout(at(6), 3)).toBe(true);
   });
 
-  it('gives a step that throws no effects, and refuses every later event', () => {
+  it('discards the effects of a step that throws, and rejects every later event', () => {
     const { driver, done, tell } = start();
     const defect = new Error('defect');
     expect(() =>
@@ -270,19 +270,19 @@ describe('the driver', () => {
     expect(codeOf(() => driver.message(at(2), B, 'more'))).toBe('TROUPE_CORE_FAILED');
   });
 
-  it('refuses a step within a step', () => {
+  it('rejects an event delivered during a step', () => {
     const { driver, tell } = start();
     expect(codeOf(() => tell(() => driver.message(at(1), B, 'inner')))).toBe('TROUPE_CORE_DRIVER');
   });
 
-  it('keeps time from going back', () => {
+  it('keeps time monotonic', () => {
     const { driver } = start();
     driver.message(at(9), B, 'x');
     driver.message(at(4), B, 'y');
     expect(driver.state.events).toMatchObject([{ now: 9 }, { now: 9 }]);
   });
 
-  it('counts reasons for ignoring, and bounds how many', () => {
+  it('counts ignored input by reason, up to a limit of distinct reasons', () => {
     const { driver, tell } = start();
     tell((out) => {
       for (let i = 0; i < IGNORE_REASONS_MAX + 5; i++) out.ignore(`reason ${i}`);
@@ -293,7 +293,7 @@ describe('the driver', () => {
     expect(driver.ignored.size).toBe(IGNORE_REASONS_MAX + 1);
   });
 
-  it('stops rather than hold back sends without bound, over a link too', () => {
+  it('throws when too many sends wait for a persist, with or without a link', () => {
     const { tell } = start();
     const flood: Script = (out) => {
       out.persist('p', 'r');
@@ -305,7 +305,7 @@ describe('the driver', () => {
     expect(codeOf(() => driver.request(ticks(1), null, flood))).toBe('TROUPE_CORE_OVERLOADED');
   });
 
-  it('refuses a record of a core that cannot fold it, whatever that is composed with', () => {
+  it('rejects a persist from a core without fold, even inside an operator', () => {
     const { fold: _fold, ...foldless } = { ...scripted, name: 'foldless' };
     const { fold } = scripted;
     const script: Script = (out) => out.persist('p', 'r');
@@ -329,7 +329,7 @@ describe('the driver', () => {
     }
   });
 
-  it('refuses an asynchronous step, whose effects would come too late', () => {
+  it('rejects an async step', () => {
     const late: Core<Scripted> = { ...scripted, step: async (_state, _event, out) => out.indicate('late') };
     const done: string[] = [];
     const driver = new CoreDriver(late, {}, recordingHost(done));
@@ -337,7 +337,7 @@ describe('the driver', () => {
     expect(done).toEqual([]);
   });
 
-  it('tells of an asynchronous step itself, and not by what that emits later, which nobody awaits', async () => {
+  it('reports an async step without causing an unhandled rejection', async () => {
     const unhandled = vi.fn();
     process.on('unhandledRejection', unhandled);
     try {
@@ -354,7 +354,7 @@ describe('the driver', () => {
     }
   });
 
-  it('refuses what a callback emits after its step, in a part of an operator too', () => {
+  it('rejects effects emitted after the step has returned, even inside an operator', () => {
     const { tell, done } = start();
     let late: Effects<Scripted> | undefined;
     tell((out) => {
@@ -375,7 +375,7 @@ describe('the driver', () => {
     expect(codeOf(() => late?.indicate('late'))).toBe('TROUPE_INVARIANT');
   });
 
-  it('refuses one that is a part of an operator too, and names the part', () => {
+  it('rejects an async step inside an operator, and names the inner core', () => {
     const idle: Core<AnyShape> = { name: 'idle', init: () => ({}), step: () => {} };
     const late: Core<AnyShape> = { ...idle, name: 'late', step: async () => {} };
     const composed: Record<string, Core<never>> = {
@@ -398,7 +398,7 @@ describe('the driver', () => {
     );
   });
 
-  it('refuses a choice outside its bounds and a delay that is not whole', () => {
+  it('rejects an out-of-range choice and a fractional delay', () => {
     const host = { choose: (_label: string, n: number) => n } as unknown as DriverHost<Scripted>;
     const fresh = () => new CoreDriver(scripted, {}, host);
     expect(codeOf(() => fresh().request(at(1), null, (out) => void out.choose('c', 3)))).toBe('TROUPE_INVARIANT');
@@ -409,8 +409,8 @@ describe('the driver', () => {
   });
 });
 
-describe('the situation of a driver', () => {
-  it('is plain data, from which another driver goes on as the first would', () => {
+describe('the saved state of a driver', () => {
+  it('is plain data from which another driver resumes with identical behaviour', () => {
     const { driver, tell } = start();
     tell((out) => {
       out.setTimer('t', ticks(5));
@@ -428,7 +428,7 @@ describe('the situation of a driver', () => {
     const [mine, theirs] = [goOn(fork(one as string[])), goOn(fork(other as string[]))];
     expect(one).toEqual(['send b after', 'persist 1 next']);
     expect({ other, theirs }).toEqual({ other: one, theirs: mine });
-    // The first was left where it was.
+    // The original driver is unaffected.
     expect(driver.state.events).toEqual([]);
     expect(goOn(driver)).toBe(mine);
   });

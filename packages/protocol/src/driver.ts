@@ -1,10 +1,4 @@
-/**
- * Runs one incarnation of a core on one node, on behalf of a host (an actor, a simulator, a test). It executes effects
- * in order once a step has returned, holds back sends until their persist is durable, keeps a timer's name to one
- * ticket, and counts what was ignored. It never reads the core's state.
- *
- * The host's part is `DriverHost`; the contract between the two is in this package's README.
- */
+/** The driver, which connects a core to a host such as an actor, the simulator or a test. */
 import { assert, assertSynchronous } from './assert.ts';
 import type { NodeId, Ticks } from './brand.ts';
 import type { Core } from './core.ts';
@@ -23,28 +17,36 @@ import { labelOf } from './name.ts';
 import { type Choose, EffectRecorder } from './recorder.ts';
 import type { CoreShape } from './shape.ts';
 
-/** Distinct reasons counted; what comes after them is counted as `other`. */
+/** The maximum number of distinct reasons that a driver counts for ignored input. Further reasons count as `other`. */
 export const IGNORE_REASONS_MAX = 256;
 
-/** What a host does for a driver. None of these may call back into the driver before it has returned. */
+/** The I/O operations that a host provides to a `CoreDriver`. They must not call back into the driver synchronously. */
 export interface DriverHost<S extends CoreShape> {
+  /** Supplies the results of `out.choose`. */
   readonly choose: Choose;
-  /** A simulator's alone. */
+  /** Supplies the results of `out.buggify`. Only a simulator implements it. */
   buggify?(label: string): boolean;
+  /** Sends a message to the core on node `to`. */
   send(to: NodeId, message: S['Message']): void;
-  /** Calls `driver.timeout(now, ticket)` once, `delay` or more ticks from now. */
+  /** Starts a timer. The host calls `driver.timeout(now, ticket)` once, at least `delay` ticks from now. */
   setTimer(ticket: number, delay: Ticks): void;
-  /** A courtesy: the driver ignores the ticket of a timer that was cancelled or replaced. */
+  /** Cancels a timer. This may do nothing, because the driver ignores the ticket of a cancelled or replaced timer. */
   cancelTimer(ticket: number): void;
-  /** In the place of `cancelTimer(old)` and `setTimer(ticket, delay)`, where a host can do both at less cost. */
+  /**
+   * Replaces `cancelTimer(old)` followed by `setTimer(ticket, delay)`, if the host can do both more cheaply at once.
+   */
   resetTimer?(old: number, ticket: number, delay: Ticks): void;
-  /** Appends in order of sequence; then calls `driver.persisted` or `driver.persistFailed`, in that order. */
+  /**
+   * Appends a record to storage. The host then calls `driver.persisted` or `driver.persistFailed`, in sequence order.
+   */
   persist(sequence: number, record: S['Record']): void;
-  /** Applies in order; with a token, calls `driver.applied` afterwards, in that order too. */
+  /** Applies commands in order. For each command with a token, the host then calls `driver.applied`, also in order. */
   apply(command: S['Command'], token: S['Token'] | undefined): void;
+  /** Delivers the reply to a request. */
   reply(id: RequestId, reply: S['Reply']): void;
+  /** Delivers an indication to the application. */
   indicate(indication: S['Indication']): void;
-  /** Stands for the layer below the whole core; with a token, calls `driver.replied` once it answers. */
+  /** Handles a request from the core's bottom layer. If there is a token, the host answers with `driver.replied`. */
   request(request: S['LowerRequest'], token: S['Token'] | undefined): void;
 }
 
@@ -53,23 +55,37 @@ const PERSIST_FAILED = 'a send whose persist failed';
 type Send<S extends CoreShape> = Extract<Effect<S>, { kind: 'send' }>;
 
 /**
- * All that an incarnation and its driver know, as plain data: what an explorer clones, to go on from it in several ways.
- * Two that are equal but for `now`, tickets and sequence numbers go on alike.
+ * The complete state of an incarnation and its driver, as plain data. The explorer clones it to try several
+ * continuations. Two values that differ only in `now`, tickets and sequence numbers behave identically.
  */
 export interface DriverSituation<S extends CoreShape> {
+  /** The core's state. */
   readonly state: S['State'];
-  /** Those that are set, by the label of their name. */
+  /** The active timers, keyed by the label of their name. */
   readonly timers: Map<Label, { readonly ticket: number; readonly timer: S['Timer'] }>;
+  /** The sends that are waiting for a persist. */
   readonly gate: DurabilityGate<Send<S>>;
-  /** Those under way, oldest first. */
+  /** The persists in flight, oldest first. */
   readonly persists: { readonly sequence: number; readonly token: S['Token']; readonly label: Label }[];
+  /** The latest time that the host has reported. */
   now: Ticks;
+  /** The ticket for the next timer. */
   nextTicket: number;
+  /** The sequence number for the next persist. */
   nextSequence: number;
 }
 
+/**
+ * Runs one incarnation of a core on one node.
+ *
+ * The host passes events to the driver's methods. After each step returns, the driver executes its effects in order
+ * through the `DriverHost`. It holds back a send until the persist that it depends on is durable, maps each timer name
+ * to one ticket, and counts ignored input. It never reads the core's state.
+ *
+ * If a step throws, its effects are discarded and every later event throws `TROUPE_CORE_FAILED`.
+ */
 export class CoreDriver<S extends CoreShape> {
-  /** How often each reason was given for ignoring input. */
+  /** The number of ignored inputs, by reason. */
   readonly ignored: ReadonlyMap<string, number>;
   readonly #core: Core<S>;
   readonly #host: DriverHost<S>;
@@ -80,7 +96,12 @@ export class CoreDriver<S extends CoreShape> {
   #phase: 'idle' | 'stepping' | 'executing' = 'idle';
   #failure: unknown;
 
-  /** `durable` is the fold of the records that survived, or undefined. Where to go on from is `resume`'s to give. */
+  /**
+   * Creates a driver and calls `core.init`. Call `start` next.
+   *
+   * @param durable The fold of the records that survived, or `undefined` if there are none.
+   * @param at The saved driver state to continue from. Use `CoreDriver.resume` instead of passing it here.
+   */
   constructor(
     core: Core<S>,
     options: S['Options'],
@@ -107,30 +128,32 @@ export class CoreDriver<S extends CoreShape> {
     for (const [label, { ticket }] of this.#situation.timers) this.#labels.set(ticket, label);
   }
 
-  /** Goes on where another driver of this core was. The situation is this one's from here on. */
+  /** Creates a driver that continues from another driver's `situation`. The new driver owns and mutates that object. */
   static resume<S extends CoreShape>(core: Core<S>, host: DriverHost<S>, situation: DriverSituation<S>): CoreDriver<S> {
     return new CoreDriver<S>(core, undefined, host, undefined, situation);
   }
 
-  /** For inspection and for checkers; nothing may mutate it. */
+  /** The core's state, for inspection and checkers. Do not mutate it. */
   get state(): S['State'] {
     return this.#situation.state;
   }
 
-  /** Between two events. To be cloned by whoever keeps it: the driver goes on to mutate it. */
+  /** The state of the core and the driver. Read it between events, and clone it to keep it: the driver mutates it. */
   get situation(): DriverSituation<S> {
     return this.#situation;
   }
 
+  /** Delivers the `start` event. `restarted` is true if this node has had an earlier incarnation. */
   start(now: Ticks, restarted: boolean): void {
     this.#step({ kind: 'start', now: this.#advance(now), restarted });
   }
 
+  /** Delivers a message from node `from`. */
   message(now: Ticks, from: NodeId, message: S['Message']): void {
     this.#step({ kind: 'message', now: this.#advance(now), from, message });
   }
 
-  /** Takes a ticket that has come due; false where its timer was cancelled or replaced meanwhile. */
+  /** Fires the timer with this ticket. Returns false if that timer has already fired, or was cancelled or replaced. */
   timeout(now: Ticks, ticket: number): boolean {
     const label = this.#labels.get(ticket);
     if (label === undefined) return false;
@@ -141,11 +164,16 @@ export class CoreDriver<S extends CoreShape> {
     return true;
   }
 
+  /** Delivers a request. Pass `null` as `id` if no reply is wanted. */
   request(now: Ticks, id: RequestId | null, request: S['Request']): void {
     this.#step({ kind: 'request', now: this.#advance(now), id, request });
   }
 
-  /** Every record up to this sequence number is durable. One sync may acknowledge many. */
+  /**
+   * Reports that every record up to and including `sequence` is durable. One call can acknowledge many records.
+   *
+   * @throws TROUPE_CORE_DRIVER if that persist is not in flight, or if called during a step.
+   */
   persisted(now: Ticks, sequence: number): void {
     this.#advance(now);
     this.#expectAcknowledgement(sequence);
@@ -158,7 +186,11 @@ export class CoreDriver<S extends CoreShape> {
     }
   }
 
-  /** The write of this record failed. Earlier ones have been acknowledged; what waited for this one is dropped. */
+  /**
+   * Reports that the oldest persist in flight failed, and drops the sends that were waiting for it.
+   *
+   * @throws TROUPE_CORE_DRIVER if `sequence` is not the oldest persist in flight, or if called during a step.
+   */
   persistFailed(now: Ticks, sequence: number, reason: string): void {
     this.#advance(now);
     this.#expectAcknowledgement(sequence);
@@ -170,24 +202,27 @@ export class CoreDriver<S extends CoreShape> {
     this.#step({ kind: 'persist-failed', now: this.#situation.now, token: oldest.token, reason });
   }
 
+  /** Delivers the state machine's result for an `apply` that had a token. */
   applied(now: Ticks, token: S['Token'], result: S['Result']): void {
     this.#step({ kind: 'applied', now: this.#advance(now), token, result });
   }
 
+  /** Delivers an indication from the layer below. */
   indication(now: Ticks, indication: S['LowerIndication']): void {
     this.#step({ kind: 'indication', now: this.#advance(now), indication });
   }
 
+  /** Delivers the lower layer's reply to a request that had a token. */
   replied(now: Ticks, token: S['Token'], reply: S['LowerReply']): void {
     this.#step({ kind: 'replied', now: this.#advance(now), token, reply });
   }
 
-  // The driver is generic: whether S has this kind of event is checked where the event is made, not here.
+  // The event is untyped here because the public methods already check its payload against `S`.
   #step(event: unknown): void {
     if (this.#failure !== undefined) {
       throw new TroupeError(
         'TROUPE_CORE_FAILED',
-        `Expected a working core, got one whose step threw: ${this.#core.name}. Start a new incarnation.`,
+        `Cannot deliver an event to core '${this.#core.name}': an earlier step threw. Start a new incarnation.`,
         {
           cause: this.#failure,
         },
@@ -201,7 +236,7 @@ export class CoreDriver<S extends CoreShape> {
       this.#phase = 'executing';
       for (const effect of this.#out.take()) this.#execute(effect);
     } catch (error) {
-      // A step that throws has no effects: a node whose invariant is broken must not speak any more.
+      // Discard the step's effects: a node with a broken invariant must not send anything more.
       this.#failure = error ?? new Error('thrown without a value');
       this.#out.take();
       throw error;
@@ -288,15 +323,17 @@ export class CoreDriver<S extends CoreShape> {
   }
 
   #expectAcknowledgement(sequence: number): void {
-    if (this.#phase !== 'idle')
-      throw contractBroken('an acknowledgement on a later turn than its persist', this.#phase);
+    if (this.#phase !== 'idle') throw contractBroken('an acknowledgement outside a step', this.#phase);
     const oldest = this.#situation.persists[0];
     if (oldest === undefined || sequence < oldest.sequence || sequence >= this.#situation.nextSequence) {
-      throw contractBroken(`the acknowledgement of a persist under way, from ${oldest?.sequence} up`, sequence);
+      throw contractBroken(
+        `the acknowledgement of a persist in flight, numbered ${oldest?.sequence} or higher`,
+        sequence,
+      );
     }
   }
 
-  /** Clocks of hosts may jump back; a core's time does not. */
+  /** Keeps the core's time monotonic even if the host's clock jumps back. */
   #advance(now: Ticks): Ticks {
     if (now > this.#situation.now) this.#situation.now = now;
     return this.#situation.now;
@@ -312,7 +349,7 @@ export class CoreDriver<S extends CoreShape> {
 function contractBroken(expected: string, got: unknown): TroupeError {
   return new TroupeError(
     'TROUPE_CORE_DRIVER',
-    `Expected ${expected}, got ${String(got)}. Correct the host of this core.`,
+    `The host violated the driver contract. Expected ${expected}, got ${String(got)}. Fix the host of this core.`,
     {
       data: { expected, got },
     },

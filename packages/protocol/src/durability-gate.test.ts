@@ -8,7 +8,7 @@ describe('the durability gate', () => {
     for (let seed = 0; seed < 300; seed++) {
       const random = new Random(seed);
       const gate = createGate<number>();
-      // The oracle knows each persist by its own number, and which number every item waits for.
+      // The oracle numbers every persist and records which number each item waits for.
       const labels: string[] = [];
       let ended = 0;
       const failed = new Set<string>();
@@ -28,7 +28,7 @@ describe('the durability gate', () => {
         } else if (ended < labels.length) {
           const oldest = labels[ended++] ?? '';
           const again = labels.lastIndexOf(oldest) >= ended;
-          // An item goes with the latest persist of its label: where the label came again, all of them wait on.
+          // Items wait for the latest persist with their label, so a repeated label keeps all of them waiting.
           const due = again ? [] : waiting.filter(({ persist }) => labels[persist] === oldest);
           for (const entry of due) waiting.splice(waiting.indexOf(entry), 1);
           const durable = random.below(3) > 0;
@@ -41,7 +41,7 @@ describe('the durability gate', () => {
     }
   });
 
-  it('refuses more failures than a working disk has', () => {
+  it('throws when too many failed persists are never retried', () => {
     const gate = createGate<number>();
     const fail = (label: number) => {
       persistStarted(gate, label);
@@ -52,7 +52,7 @@ describe('the durability gate', () => {
     expect(() => fail(-1)).toThrow(expect.toSatisfy((error) => isTroupeError(error, 'TROUPE_INVARIANT')));
   });
 
-  it('refuses an end out of order', () => {
+  it('throws when persists complete out of order', () => {
     const gate = createGate<number>();
     persistStarted(gate, 'a');
     persistStarted(gate, 'b');

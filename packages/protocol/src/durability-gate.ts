@@ -1,31 +1,33 @@
 /**
- * Holds sends until the persist that they wait for is durable. A leaf, in plain data, so that drivers and operators
- * share it.
+ * Holds back sends until the persist that they depend on is durable. The gate is plain data, so both drivers and
+ * operators can keep one in their state.
  */
 import { assert } from './assert.ts';
 import { TroupeError } from './error.ts';
 
 export type Label = string | number;
 
-/** Sends that may wait for the disk at once; one more ends the node (`TROUPE_CORE_OVERLOADED`). */
+/**
+ * The maximum number of sends that can wait for persists. Exceeding it stops the node with `TROUPE_CORE_OVERLOADED`.
+ */
 export const WAITING_SENDS_MAX = 65_536;
 
 /**
- * Distinct persists that may have failed and not been tried again; more means that nobody tries. A disk that is full for a while
- * refuses all instances of a `keyed` core at once: as many as there may be, with a few tokens each.
+ * The maximum number of distinct persists that have failed and not been retried. Exceeding it means that the core never
+ * retries. The limit is high because a full disk fails a few persists in every instance of a `keyed` core at once.
  */
 export const FAILED_PERSISTS_MAX = 262_144;
 
 export interface DurabilityGate<Item> {
-  /** Labels of the persists under way, oldest first; a label may recur, and then the latest counts. */
+  /** The labels of the persists in flight, oldest first. If a label repeats, sends wait for its latest persist. */
   readonly pending: Label[];
-  /** How often each of them is under way. */
+  /** The number of persists in flight for each label. */
   readonly recurring: Map<Label, number>;
-  /** What waits for each label, in the order in which it came. */
+  /** The items waiting for each label, in arrival order. */
   readonly held: Map<Label, Item[]>;
-  /** Items that wait, in all. */
+  /** The total number of waiting items. */
   waiting: number;
-  /** Labels whose latest persist failed: nothing may be sent on their word. */
+  /** The labels whose latest persist failed. Sends that depend on them are dropped. */
   readonly failed: Set<Label>;
 }
 
@@ -40,10 +42,10 @@ export function persistStarted<Item>(gate: DurabilityGate<Item>, label: Label): 
 }
 
 /**
- * What becomes of an item that waits for this persist: it is held while that is under way, dropped if it failed, and
- * free to go if it is durable already.
+ * Decides what happens to an item that depends on the persist `after`. The item is held if the persist is in flight,
+ * dropped if it failed, and free to send otherwise.
  *
- * @throws TROUPE_CORE_OVERLOADED where more would wait than `WAITING_SENDS_MAX`
+ * @throws TROUPE_CORE_OVERLOADED if more than `WAITING_SENDS_MAX` items would be waiting.
  */
 export function passGate<Item>(gate: DurabilityGate<Item>, after: Label, item: Item): 'held' | 'dropped' | 'free' {
   if (gate.recurring.has(after)) {
@@ -53,7 +55,7 @@ export function passGate<Item>(gate: DurabilityGate<Item>, after: Label, item: I
     if (++gate.waiting > WAITING_SENDS_MAX) {
       throw new TroupeError(
         'TROUPE_CORE_OVERLOADED',
-        `Expected at most ${WAITING_SENDS_MAX} sends that wait for a persist, got one more. The disk has stalled.`,
+        `More than ${WAITING_SENDS_MAX} sends are waiting for a persist. Check whether the disk is slow or stalled.`,
       );
     }
     return 'held';
@@ -62,12 +64,15 @@ export function passGate<Item>(gate: DurabilityGate<Item>, after: Label, item: I
 }
 
 /**
- * The oldest persist has ended, well or not. Gives what waited for it and for no later persist of the same label: to
- * be sent, or to be dropped.
+ * Records that the oldest persist succeeded or failed. Returns the items that were waiting for it, for the caller to
+ * send or drop. Returns none if a later persist with the same label is still in flight.
  */
 export function persistEnded<Item>(gate: DurabilityGate<Item>, label: Label, durable: boolean): Item[] {
   const oldest = gate.pending.shift();
-  assert(oldest === label, 'persists to end in the order in which they were emitted', { expected: oldest, got: label });
+  assert(oldest === label, 'persists to complete in the order in which they were emitted', {
+    expected: oldest,
+    got: label,
+  });
   const left = (gate.recurring.get(label) ?? 0) - 1;
   if (left > 0) {
     gate.recurring.set(label, left);
@@ -76,7 +81,7 @@ export function persistEnded<Item>(gate: DurabilityGate<Item>, label: Label, dur
   gate.recurring.delete(label);
   if (!durable) {
     gate.failed.add(label);
-    assert(gate.failed.size <= FAILED_PERSISTS_MAX, 'failed persists to be tried again, or the core to stop');
+    assert(gate.failed.size <= FAILED_PERSISTS_MAX, 'the core to retry failed persists or stop');
   }
   const released = gate.held.get(label);
   if (released === undefined) return [];

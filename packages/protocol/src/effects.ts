@@ -1,49 +1,57 @@
-/**
- * What a core can do to the world: a closed set of methods on `out`. A driver executes them, in the order in which
- * they were emitted, after `step` has returned; `choose` alone answers at once. The README states the whole contract.
- *
- * A value handed to `out` must not share structure with the state that the core goes on to mutate.
- */
+/** The effects that a core can emit. */
 import type { NodeId, Ticks } from './brand.ts';
 import type { RequestId } from './event.ts';
 import type { CoreShape } from './shape.ts';
 
+/**
+ * The `out` parameter of `Core.step`, through which a core acts on the outside world.
+ *
+ * The driver executes effects in order after `step` returns. Only `choose` and `buggify` return a result immediately. A
+ * value passed to `out` must not share objects with state that the core will mutate later.
+ */
 export interface Effects<S extends CoreShape> {
   /**
-   * Sends to this core on another node, or on this one (a self-send arrives later, as any other). With `after`, it
-   * leaves once that persist is durable; later sends don't wait behind it.
+   * Sends a message to this core on node `to`. A message to the local node also arrives as a later event.
+   *
+   * @param after The token of a persist that must be durable before the message leaves. Later sends do not wait for it.
    */
   send(to: NodeId, message: S['Message'], after?: S['Token']): void;
-  /** Fires once, `delay` or more ticks from now. A timer of that name that is already set is replaced. */
+  /** Sets a timer that fires once, at least `delay` ticks from now. Replaces any active timer with the same name. */
   setTimer(timer: S['Timer'], delay: Ticks): void;
-  /** From here on that timer doesn't fire, even if it was due. Harmless where none is set. */
+  /** Cancels a timer, even if it is already due. Does nothing if the timer is not set. */
   cancelTimer(timer: S['Timer']): void;
-  /** Appends a durable record. `persisted` or `persist-failed` with this token follows, in order of emission. */
+  /** Appends a durable record. A `persisted` or `persist-failed` event with this token follows, in call order. */
   persist(token: S['Token'], record: S['Record']): void;
-  /** No send will name this persist any more: that it failed need not be remembered. */
+  /** Declares that no later send will depend on this token, so the driver can forget that its persist failed. */
   forget(token: S['Token']): void;
-  /** Hands a command to the local state machine. With a token, its result comes back as `applied`. */
+  /** Passes a command to the local state machine. If there is a token, the result arrives as an `applied` event. */
   apply(command: S['Command'], token?: S['Token']): void;
-  /** Answers a request; one to `null` goes nowhere. */
+  /** Replies to a request. Does nothing if `id` is `null`. */
   reply(id: RequestId | null, reply: S['Reply']): void;
-  /** Tells whoever stands above. */
+  /** Notifies the layer above, or the application if this is the top layer. */
   indicate(indication: S['Indication']): void;
-  /** Asks the layer below. With a token, its answer comes back as `replied`. */
+  /** Sends a request to the layer below. If there is a token, the reply arrives as a `replied` event. */
   request(request: S['LowerRequest'], token?: S['Token']): void;
-  /** Draws a whole number from 0 up to but without `n`. 0 is the tame choice: nothing unusual happens. */
+  /**
+   * Draws an integer from 0 to `n - 1`. Write the core so that 0, the default choice, selects the ordinary behaviour.
+   */
   choose(label: string, n: number): number;
   /**
-   * Whether to do, here, what is allowed but rare: give up early, send twice, keep a batch small. True now and then in the
-   * simulator, in runs that chose this label, while faults last; everywhere else never. `label` is constant text.
+   * Returns whether to take a legal but rare path here, such as giving up early, sending twice or using a small batch.
+   * It is occasionally true in simulation runs that enabled this label, during the fault phase. It is always false
+   * elsewhere.
    *
+   * @param label A constant string that names this decision.
    * @paper Zhou et al.: FoundationDB (SIGMOD 2021) §4
    */
   buggify(label: string): boolean;
-  /** Bad or stale input was set aside. `reason` is constant text, counted by the driver. */
+  /**
+   * Reports that bad or stale input was ignored. The driver counts calls by `reason`, which must be a constant string.
+   */
   ignore(reason: string): void;
 }
 
-/** The same effects as data, for recorders, drivers and tests. */
+/** One call to an `Effects` method, represented as data for recorders, drivers and tests. */
 export type Effect<S extends CoreShape> =
   | {
       readonly kind: 'send';

@@ -3,19 +3,19 @@ import { isTroupeError, TroupeError } from './error.ts';
 
 const withFields = (fields: object): Error => Object.assign(new Error('from elsewhere'), fields);
 
-describe('an error of Troupe', () => {
-  it('is known by its code, and by no other', () => {
+describe('isTroupeError', () => {
+  it('matches only the code of the error', () => {
     const error = new TroupeError('TROUPE_INVARIANT', 'Expected this, got that.', { data: { what: 'this' } });
     expect(isTroupeError(error)).toBe(true);
     expect(isTroupeError(error, 'TROUPE_INVARIANT')).toBe(true);
     expect(isTroupeError(error, 'TROUPE_REFUSED')).toBe(false);
   });
 
-  it('is known also when it came from another thread, without its class', () => {
+  it('recognizes an error from another thread, which has lost its class', () => {
     expect(isTroupeError(withFields({ code: 'TROUPE_REFUSED', data: {} }), 'TROUPE_REFUSED')).toBe(true);
   });
 
-  it('is no other error that has a code', () => {
+  it('returns false for other errors that have a code', () => {
     expect(isTroupeError(withFields({ code: 'ENOENT', data: {} }))).toBe(false);
     expect(isTroupeError(withFields({ code: 'TROUPE_REFUSED' }))).toBe(false);
     expect(isTroupeError({ code: 'TROUPE_REFUSED', data: {} })).toBe(false);

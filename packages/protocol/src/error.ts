@@ -1,20 +1,28 @@
 /**
- * The one error class of Troupe: a stable code, what was expected and what came, and what to do next.
- *
- * Every package lists its codes in its own `errors.ts`; the table in the documentation is made from them.
+ * Troupe's error class. Each package lists its codes in its own `errors.ts`, from which the error reference is
+ * generated.
  */
 
+/** A stable identifier for a kind of error, such as `TROUPE_INVARIANT`. */
 export type ErrorCode = `TROUPE_${string}`;
 
+/** The optional fields of a `TroupeError`. */
 export interface ErrorDetails {
+  /** The error that led to this one. */
   readonly cause?: unknown;
-  /** Facts for programs, as plain data: the undelivered message, the path to a bad value, the target. */
+  /** Machine-readable details as plain data, such as the undelivered message or the path to an invalid value. */
   readonly data?: Readonly<Record<string, unknown>>;
 }
 
+/**
+ * An error with a stable `code` and machine-readable `data`. Test for it with `isTroupeError` rather than `instanceof`,
+ * which is false for an error that came from another thread.
+ */
 export class TroupeError extends Error {
   override readonly name: string = 'TroupeError';
+  /** Identifies the kind of error. Unlike the message, it is stable across releases. */
   readonly code: ErrorCode;
+  /** Machine-readable details. The fields depend on the code. */
   readonly data: Readonly<Record<string, unknown>>;
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
@@ -24,7 +32,17 @@ export class TroupeError extends Error {
   }
 }
 
-/** Also of one that came from another thread: it has the same fields, and is of no class of this thread. */
+/**
+ * Returns whether `error` is a `TroupeError`, and has `code` if one is given. Also recognizes an error from another
+ * thread, which has the same fields but is not an instance of this thread's class.
+ *
+ * @example
+ * try {
+ *   ticks(-1);
+ * } catch (error) {
+ *   if (isTroupeError(error, 'TROUPE_CORE_OPTIONS')) console.log(error.data);
+ * }
+ */
 export function isTroupeError(error: unknown, code?: ErrorCode): error is TroupeError {
   if (!(error instanceof Error)) return false;
   const { code: got, data } = error as Partial<TroupeError>;

@@ -1,19 +1,19 @@
 import type { ErrorCode } from './error.ts';
 
-/** The codes of this package: what each means, and what to do. */
+/** The error codes of `@troupe/protocol`, each with its meaning and remedy. */
 export const PROTOCOL_ERRORS = {
   TROUPE_INVARIANT:
-    'A protocol found its own state impossible: a defect in the core, or a state restored from elsewhere. The node stops; keep its history and replay it.',
+    'A protocol invariant was violated, because of a bug in the core or state restored from elsewhere. The node stops. Keep its history and replay it to find the cause.',
   TROUPE_CORE_OPTIONS:
-    'A core or an operator was given an option out of range. Correct the named option; each default stands in the package’s constant of defaults.',
+    'A core or an operator received an invalid option. Correct the option that the message names. Each package exports its defaults as a constant.',
   TROUPE_CORE_FAILED:
-    'An event reached a core whose earlier step threw. Make a new driver from the durable records; the first error is the cause.',
+    'An event was delivered to a core whose earlier step threw. The original error is in `cause`. Create a new driver from the durable records.',
   TROUPE_CORE_DRIVER:
-    'A host broke the driver contract (a step within a step, an acknowledgement out of order). Correct the host.',
+    'A host violated the driver contract, for example by delivering an event during a step or acknowledging persists out of order. Fix the host.',
   TROUPE_CORE_OVERLOADED:
-    'More sends wait for the disk than the named bound allows. The disk is too slow or has stalled; the node stops rather than grow without end.',
+    'More than `WAITING_SENDS_MAX` sends are waiting for a persist, so the node stops to bound its memory. Check whether the disk is slow or stalled.',
   TROUPE_CORE_NOT_CONFORMING:
-    'A core broke a rule of cores (determinism, plain state, no aliasing, sorted ids). The message names the rule and the event.',
+    '`checkCore` found that a core is nondeterministic, mutates shared data, depends on the order of node ids or replies twice. The message names the rule and the event.',
   TROUPE_NOT_PLAIN_DATA:
-    'A value that must be plain data holds a function, a symbol or a class instance, or refers to itself. The data names the path; store data instead.',
+    'A value that must be plain data contains a function, a symbol, a class instance or a cycle. Replace the part at `data.path` with plain data.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

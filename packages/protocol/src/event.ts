@@ -1,16 +1,22 @@
-/**
- * What can happen to a core: a closed union. Time reaches a core only here, as `now`, in ticks of its driver, never
- * going back within one incarnation. An event whose payload type is `never` is not in the union of that core.
- */
+/** The events that a core can receive. */
 import type { Brand, NodeId, Ticks } from './brand.ts';
 import type { Name } from './name.ts';
 import type { CoreShape } from './shape.ts';
 
 type When<Payload, E> = [Payload] extends [never] ? never : E;
 
-/** Names a request until it is answered. A driver numbers them; a layer above uses its own token. Opaque to a core. */
+/**
+ * Identifies a request until its reply. It is a number from the driver or a token from the layer above. Treat it as
+ * opaque.
+ */
 export type RequestId = Brand<number, 'RequestId'> | Name;
 
+/**
+ * An input to `Core.step`. The union omits events whose payload type is `never` in the shape `S`.
+ *
+ * Every event has `now`, the driver's time in ticks. It is a core's only source of time, and never decreases within an
+ * incarnation.
+ */
 export type Event<S extends CoreShape> =
   | StartEvent
   | When<S['Message'], MessageEvent<S['Message']>>
@@ -21,13 +27,14 @@ export type Event<S extends CoreShape> =
   | When<S['LowerIndication'], IndicationEvent<S['LowerIndication']>>
   | When<S['LowerReply'], RepliedEvent<S['Token'], S['LowerReply']>>;
 
-/** The first event of every incarnation. `restarted`: an earlier incarnation of this node has lived. */
+/** The first event of every incarnation. `restarted` is true if this node has had an earlier incarnation. */
 export interface StartEvent {
   readonly kind: 'start';
   readonly now: Ticks;
   readonly restarted: boolean;
 }
 
+/** Delivers a message that the same core sent from node `from`. */
 export interface MessageEvent<Message> {
   readonly kind: 'message';
   readonly now: Ticks;
@@ -35,13 +42,14 @@ export interface MessageEvent<Message> {
   readonly message: Message;
 }
 
+/** Reports that a timer set with `out.setTimer` has fired. */
 export interface TimeoutEvent<Timer> {
   readonly kind: 'timeout';
   readonly now: Ticks;
   readonly timer: Timer;
 }
 
-/** From the layer above, or from outside. `id` is null where nobody waits for a reply. */
+/** Delivers a request from the layer above or from the application. `id` is `null` if the caller wants no reply. */
 export interface RequestEvent<Request> {
   readonly kind: 'request';
   readonly now: Ticks;
@@ -49,14 +57,14 @@ export interface RequestEvent<Request> {
   readonly request: Request;
 }
 
-/** The record of this token, and every record before it, survives a crash from now on. */
+/** Reports that the record with this token is durable, as is every earlier record that was not reported as failed. */
 export interface PersistedEvent<Token> {
   readonly kind: 'persisted';
   readonly now: Ticks;
   readonly token: Token;
 }
 
-/** The disk refused. Whether the record survives is unknown, and sends that waited for it are dropped. */
+/** Reports that a write failed. The record may or may not survive a crash. Sends that waited for it are dropped. */
 export interface PersistFailedEvent<Token> {
   readonly kind: 'persist-failed';
   readonly now: Ticks;
@@ -64,7 +72,7 @@ export interface PersistFailedEvent<Token> {
   readonly reason: string;
 }
 
-/** The local state machine's result for an `apply` that had a token. */
+/** Delivers the local state machine's result for an `apply` that had a token. */
 export interface AppliedEvent<Token, Result> {
   readonly kind: 'applied';
   readonly now: Ticks;
@@ -72,13 +80,14 @@ export interface AppliedEvent<Token, Result> {
   readonly result: Result;
 }
 
+/** Delivers an indication from the layer below. */
 export interface IndicationEvent<Indication> {
   readonly kind: 'indication';
   readonly now: Ticks;
   readonly indication: Indication;
 }
 
-/** The lower layer's answer to a `request` that had a token. */
+/** Delivers the lower layer's reply to a `request` that had a token. */
 export interface RepliedEvent<Token, Reply> {
   readonly kind: 'replied';
   readonly now: Ticks;

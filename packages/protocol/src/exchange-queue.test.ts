@@ -8,7 +8,9 @@ import type { AnyShape } from './shape.ts';
 
 const event: Event<AnyShape> = { kind: 'indication', now: 1 as Ticks, indication: null };
 
-/** Lets one event lead to as many as `answers` says of its place, and so on; gives how many there were. */
+/**
+ * Runs an exchange in which the event at each index causes `answers(index)` more. Returns the total number of events.
+ */
 function exchange(answers: (index: number) => number): number {
   const queue = new ExchangeQueue();
   queue.begin(1 as Ticks, new EffectRecorder<AnyShape>());
@@ -21,12 +23,12 @@ function exchange(answers: (index: number) => number): number {
   return count;
 }
 
-describe('the exchange between parts', () => {
-  it('may be of any number of events that one has led to', () => {
+describe('the exchange queue', () => {
+  it('lets one event fan out beyond the limit', () => {
     expect(exchange((index) => (index === 0 ? 2 * EXCHANGES_MAX : 0))).toBe(1 + 2 * EXCHANGES_MAX);
   });
 
-  it.each([1, 2])('is stopped where each event leads to %i more', (answers) => {
+  it.each([1, 2])('throws when every event causes %i more', (answers) => {
     expect(() => exchange(() => answers)).toThrow(
       expect.toSatisfy((error) => isTroupeError(error, 'TROUPE_INVARIANT')),
     );

@@ -1,6 +1,6 @@
 /**
- * What passes between the parts of one composed core within one step: first in, first out, so that no part is
- * re-entered. It is empty between steps, and so no part of the state.
+ * A FIFO queue for the events that the parts of a composed core pass to each other during one step. Queueing them means
+ * that no part is re-entered. The queue is empty between steps, so it is not part of the state.
  */
 import { assert } from './assert.ts';
 import type { Ticks } from './brand.ts';
@@ -8,11 +8,15 @@ import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
 import type { AnyShape } from './shape.ts';
 
-/** Events that may pass between parts in one step, where some answer others again and again; more is an endless exchange. */
+/**
+ * The number of events that the parts of a composed core can exchange in one step before the exchange counts as an
+ * infinite loop and throws `TROUPE_INVARIANT`. The limit applies only after 16 rounds of events that cause further
+ * events.
+ */
 export const EXCHANGES_MAX = 100_000;
 /**
- * How many answers deep it may be where it is more events. One alone may rightly lead to that many: a new leader speaks to all
- * nodes, for every instance of a `keyed` consensus.
+ * The number of rounds during which `EXCHANGES_MAX` does not apply. One event can legitimately fan out beyond it, as
+ * when a new leader contacts every node for every instance of a `keyed` consensus.
  */
 const WIDE_ROUNDS_MAX = 16;
 
@@ -26,11 +30,11 @@ export class ExchangeQueue {
   #out: Effects<AnyShape> | undefined;
   readonly #entries: Exchange[] = [];
   #head = 0;
-  /** Each is what the events of the one before have led to. */
+  /** A round consists of the events that the previous round caused. */
   #rounds = 0;
   #roundEnd = 0;
 
-  /** The outer effects of the step under way. */
+  /** The composed core's `out` for the current step. */
   get out(): Effects<AnyShape> {
     assert(this.#out !== undefined, 'effects to be emitted within a step');
     return this.#out;

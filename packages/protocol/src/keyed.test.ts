@@ -90,7 +90,7 @@ describe('keyed', () => {
     });
   });
 
-  it('removes an instance, on disk too, and shields its successor from what was under way', () => {
+  it('removes an instance durably, and keeps its late events from reaching its successor', () => {
     const { chat, step, state } = start();
     chat('k', 'old');
     expect(step({ kind: 'request', now, id: 2, request: { kind: 'remove', key: 'k' } })).toEqual([
@@ -105,7 +105,7 @@ describe('keyed', () => {
     expect(step({ kind: 'timeout', now, timer: { ...late, generation: 1 } })).toHaveLength(1);
   });
 
-  it('writes a removal again that the disk has refused, unless a successor has written since', () => {
+  it('retries a failed removal write, unless a successor has persisted a record since', () => {
     const { chat, step } = start();
     chat('k', 'old');
     const token = { key: 'k', generation: -1, name: 'removed' } as never;
@@ -125,7 +125,7 @@ describe('keyed', () => {
     expect(step({ kind: 'timeout', now, timer: token })).toEqual([]);
   });
 
-  it('remembers no failed write that its instance has forgotten: one that is keyed itself has many, and lives on', () => {
+  it('drops the failed persists that a nested keyed core has forgotten', () => {
     const core = keyed(keyed(one));
     const state = core.init(options, undefined);
     const out = new EffectRecorder<Keyed<Keyed<Chatter>>>();
@@ -143,7 +143,7 @@ describe('keyed', () => {
     }
   });
 
-  it('takes no name of a removed instance for its own: any core may have a timer called removed', () => {
+  it('does not mistake an instance’s timer named "removed" for its own retry timer', () => {
     const core = keyed(bell);
     const state = core.init(options, undefined);
     const out = new EffectRecorder<Keyed<Bell>>();
@@ -155,7 +155,7 @@ describe('keyed', () => {
     expect(out.take()).toEqual([]);
   });
 
-  it('refuses a request at the bound, and ignores a message there', () => {
+  it('rejects requests and ignores messages for new keys at instancesMax', () => {
     const { chat, step } = start({ instancesMax: 2 });
     chat('a', 'w');
     chat('b', 'w');
@@ -168,7 +168,7 @@ describe('keyed', () => {
     expect(chat('a', 'again').length).toBeGreaterThan(1);
   });
 
-  it('makes no instance for a message where it is told not to', () => {
+  it('creates no instance for a message if makeOnMessage is false', () => {
     const { step, state } = start({ makeOnMessage: false });
     step({ kind: 'message', now, from, message: { key: 'k', message: { word: 'w' } } });
     expect(state.instances.size).toBe(0);
@@ -183,14 +183,14 @@ describe('keyed', () => {
     }
   });
 
-  it('refuses a key that peers would ignore', () => {
+  it('rejects a request whose key is too long', () => {
     const { chat } = start();
     const key = 'x'.repeat(KEY_LENGTH_MAX + 1);
     expect(chat(key, 'w')).toMatchObject([{ kind: 'ignore' }, { reply: { kind: 'malformed-request' } }]);
     expect(chat(key.slice(1), 'w').length).toBeGreaterThan(1);
   });
 
-  it('makes the instances again that have durable records, in the order of their keys', () => {
+  it('restores the instances that have durable records, in key order', () => {
     const { core } = start();
     let durable: Keyed<Chatter>['Durable'] | undefined;
     for (const [key, record] of [
@@ -220,7 +220,7 @@ describe('keyed', () => {
     expect(out.take().map((effect) => effect.kind === 'indicate' && effect.indication.key)).toEqual(['a', 'b']);
   });
 
-  it('never makes a numbered key again that was retired, nor one too far above', () => {
+  it('creates no instance for a numbered key that is retired or too far above the floor', () => {
     const { chat, step, state } = start({ numbered: true, instancesMax: 3 });
     for (const key of ['0', '1', '2']) expect(chat(key, 'w').length).toBeGreaterThan(1);
     expect(chat('3', 'w')).toEqual([
@@ -239,19 +239,19 @@ describe('keyed', () => {
       { kind: 'ignore', reason: 'a message for a key that is retired' },
     ]);
     expect(chat('1', 'late')).toEqual([{ kind: 'reply', id: 1, reply: { kind: 'retired', below: 2 } }]);
-    // Room is by number: an instance for the floor can be made whatever others have filled.
+    // Capacity is reserved per number, so other keys can never crowd out the key at the floor.
     expect(chat('4', 'w').length).toBeGreaterThan(1);
     for (const key of ['03', '3.0', 'x', '4.5', '1e1']) {
       expect(step({ kind: 'message', now, from, message: { key, message: { word: 'w' } } })).toEqual([
         { kind: 'ignore', reason: 'a message without a valid key' },
       ]);
     }
-    // The floor does not go back.
+    // The floor never decreases.
     step({ kind: 'request', now, id: 3, request: { kind: 'retire', below: 0 } });
     expect(state.floor).toBe(2);
   });
 
-  it('remembers through a restart what was retired, and writes it again where the disk has refused', () => {
+  it('keeps keys retired across a restart, and retries a failed write of the floor', () => {
     const { core, chat, step } = start({ numbered: true });
     const records: Keyed<Chatter>['Record'][] = [];
     const write = (effects: ReturnType<typeof step>) => {
@@ -275,15 +275,15 @@ describe('keyed', () => {
 
   it.each([
     [false, { kind: 'retire', below: 2 }, 'keyed without { numbered: true }'],
-    [true, { kind: 'retire', below: 1.5 }, 'a whole number for below, got 1.5'],
-    [true, { kind: 'retire', below: Number.NaN }, 'a whole number for below'],
+    [true, { kind: 'retire', below: 1.5 }, 'an integer for below, got 1.5'],
+    [true, { kind: 'retire', below: Number.NaN }, 'an integer for below'],
     [false, null, 'a kind of'],
     [false, { kind: 'delete', key: '1' }, 'a kind of'],
     [false, { kind: 'request' }, 'a key that is a string'],
     [true, { kind: 'request', key: Object.create(null) }, 'a key that is a string'],
-    [true, { kind: 'request', key: '01' }, 'a whole number in decimal'],
+    [true, { kind: 'request', key: '01' }, 'decimal digits without leading zeros'],
     [true, { kind: 'remove', key: 0 }, 'a key that is a string'],
-  ])('does nothing for a request that can not be meant, and says why: numbered %s, %j', (numbered, request, why) => {
+  ])('rejects a malformed request with a reason: numbered %s, %j', (numbered, request, why) => {
     const { chat, step, state } = start({ numbered });
     chat('0', 'w');
     expect(step({ kind: 'request', now, id: 2, request: request as never })).toEqual([
@@ -293,7 +293,7 @@ describe('keyed', () => {
     expect([...state.instances.keys()]).toEqual(['0']);
   });
 
-  it('refuses a bound that is none', () => {
+  it('rejects an invalid instancesMax', () => {
     for (const instancesMax of [0, -1, 1.5, Number.NaN]) {
       expect(() => keyed(one, { instancesMax })).toThrow(
         expect.toSatisfy((error) => isTroupeError(error, 'TROUPE_CORE_OPTIONS')),

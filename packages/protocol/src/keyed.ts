@@ -1,15 +1,4 @@
-/**
- * `keyed(core)`: one instance of a core for each key, made when its key is first met (a request from above, a message
- * from a peer, a durable record), isolated from all others, bounded in number, and removable.
- *
- * Removal is local: a later message for that key makes a fresh instance, unless `makeOnMessage` is false. What was
- * under way for a removed instance (timers, persists, lower requests) never reaches its successor, and what it was asked for is
- * not answered. A removal is answered before it is durable: a crash right after may bring the instance back. One that the disk
- * refuses is written again, until it is there or a successor has written something: so the first record of an instance
- * must stand for all before it, where disks fail. Where a fresh
- * instance would break what the removed one promised (consensus), keys are `numbered`, and those below a floor are
- * retired: removed, and never made again. One record says both, so that a crash leaves the old instances or the new floor.
- */
+/** The `keyed` operator, which runs one instance of a core per key. */
 import type { AnsweredAs, IsTied } from './answered.ts';
 import { assert, assertOption, assertSynchronous } from './assert.ts';
 import { compareIds, type Ticks } from './brand.ts';
@@ -22,34 +11,50 @@ import { type KeyedName, labelOf, type Name } from './name.ts';
 import { asRecord } from './part-port.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
-/** What stands for all keys below the floor where a key does: among numbers it is none. Its durable value is the floor. */
+/**
+ * The reserved key under which a `numbered` core's durable state holds its floor, the lowest key that is not retired.
+ */
 export const RETIRED = 'retired';
 
-/** Names the write of a removal, and the timer after which one that has failed is tried again: no instance's own name has it. */
+/** Names the persist of a removal and its retry timer. No instance has generation -1, so the name cannot collide. */
 const REMOVAL = { generation: -1, name: 'removed' } as const;
 const REMOVAL_RETRY_TICKS = 100 as Ticks;
 
-/** Characters of a key. */
+/** The maximum length of a key, in UTF-16 code units. */
 export const KEY_LENGTH_MAX = 1_024;
 
+/** Options for `keyed`. */
 export interface KeyedOptions {
-  /** Instances at once. At the bound a request is refused, and a message is ignored. */
+  /**
+   * The maximum number of instances. At the limit, a request for a new key gets a `too-many-instances` reply, and a
+   * message for a new key is ignored.
+   *
+   * @default 65_536
+   */
   readonly instancesMax: number;
-  /** Whether a message for an unknown key makes its instance. */
+  /**
+   * Whether a message for an unknown key creates an instance.
+   *
+   * @default true
+   */
   readonly makeOnMessage: boolean;
   /**
-   * Keys are whole numbers from 0 up, in decimal, and those from the floor up to `instancesMax` above it have room for
-   * an instance, whatever others do.
+   * Restricts keys to non-negative decimal integers and enables the `retire` request. The `instancesMax` keys starting
+   * at the floor (the lowest key that is not retired) can always get an instance. Other keys cannot.
+   *
+   * @default false
    */
   readonly numbered: boolean;
 }
 
+/** The default values of `KeyedOptions`. */
 export const KEYED_DEFAULTS: KeyedOptions = { instancesMax: 65_536, makeOnMessage: true, numbered: false };
 
+/** A request to a `keyed` core: forward a request to one instance, remove an instance, or retire a range of keys. */
 export type KeyedRequest<Request> =
   | (IsTied<Request> extends true ? TiedForKey<Request> : ForKey<Request>)
   | { readonly kind: 'remove'; readonly key: string }
-  /** For numbered keys: all below are removed, and never made again. */
+  /** Permanently removes all keys less than `below`. Requires the `numbered` option. */
   | { readonly kind: 'retire'; readonly below: number };
 type TiedForKey<Request> = Request extends unknown ? AnsweredAs<Request, ForKey<Request>, NoInstance> : never;
 interface ForKey<Request> {
@@ -58,13 +63,15 @@ interface ForKey<Request> {
   readonly request: Request;
 }
 
+/** A reply from a `keyed` core: an instance's own reply, a confirmation, or the reason that a request was rejected. */
 export type KeyedReply<Reply> = Reply | { readonly kind: 'removed'; readonly key: string } | NoInstance;
-/** `retired` answers a request for such a key too. */
+/** `retired` both confirms a `retire` request and rejects a request for a retired key. */
 type NoInstance =
   | { readonly kind: 'retired'; readonly below: number }
   | { readonly kind: 'too-many-instances'; readonly key: string; readonly instancesMax: number }
   | { readonly kind: 'malformed-request'; readonly detail: string };
 
+/** A durable record of a `keyed` core: an instance's own record, a removal or a new floor. */
 export type KeyedRecord<Record> =
   | { readonly kind: 'record'; readonly key: string; readonly record: Record }
   | { readonly kind: 'removed'; readonly key: string }
@@ -76,34 +83,41 @@ type WithKey<Field extends string, Value> = [Value] extends [never]
   ? never
   : { readonly key: string } & { readonly [F in Field]: Value };
 type Scoped<N extends Name> = [N] extends [never] ? never : KeyedName<N>;
-/** For one instance, or (`key` is null) for all that there are. */
+/** An indication for one instance, or for all existing instances if `key` is `null`. */
 type ForKeys<Indication> = [Indication] extends [never]
   ? never
   : { readonly key: string | null; readonly indication: Indication };
 
+/** The state of one instance of a `keyed` core. */
 export interface Instance<State> {
+  /** Distinguishes this instance from earlier instances with the same key. */
   readonly generation: number;
+  /** The inner core's state. */
   readonly state: State;
-  /** Whether a record of it may be on disk, so that removal must be written too. */
+  /** Whether the instance may have a record in storage. If so, its removal must be persisted too. */
   durable: boolean;
-  /** Persists that have failed and are not durable since: to be forgotten with the instance. */
+  /** The persists that failed and have not succeeded since. The driver is told to forget them on removal. */
   readonly failed: Map<Label, Name>;
 }
 
+/** The state of a `keyed` core. */
 export interface KeyedState<State = unknown, Options = unknown> {
+  /** The existing instances, by key. */
   readonly instances: Map<string, Instance<State>>;
+  /** The generation for the next instance. */
   nextGeneration: number;
-  /** Of numbered keys: those below are retired. */
+  /** With `numbered` keys, the lowest key that is not retired. */
   floor: number;
+  /** The `restarted` flag of the node's `start` event, which is passed on to each new instance. */
   restarted: boolean;
-  /** What instances made later are given. */
+  /** The options for `init` of each new instance. */
   readonly options: Options;
 }
 
-/** The shape of one core for each key. */
+/** The shape of the core that `keyed` returns. */
 export interface Keyed<S extends CoreShape> {
   Options: S['Options'];
-  /** By key; and under `RETIRED`, of numbered ones, the floor. */
+  /** Each instance's durable state, by key. With `numbered` keys, the entry `RETIRED` holds the floor. */
   Durable: Map<string, S['Durable'] | number>;
   State: KeyedState<S['State'], S['Options']>;
   Message: WithKey<'message', S['Message']>;
@@ -113,7 +127,7 @@ export interface Keyed<S extends CoreShape> {
   Request: KeyedRequest<S['Request']>;
   Reply: KeyedReply<S['Reply']>;
   Indication: WithKey<'indication', S['Indication']>;
-  /** A machine that keeps something for each key begins anew where the generation is another: it is told of no removal. */
+  /** The state machine is not notified of removals. It should reset its data for a key when the generation changes. */
   Command: WithKey<'command', S['Command']> & { readonly generation: number };
   Result: S['Result'];
   LowerRequest: WithKey<'request', S['LowerRequest']>;
@@ -121,11 +135,29 @@ export interface Keyed<S extends CoreShape> {
   LowerIndication: ForKeys<S['LowerIndication']>;
 }
 
+/**
+ * Runs one isolated instance of `core` per key. An instance is created when its key first appears in a request, a
+ * message or a durable record.
+ *
+ * Removal is local to the node. A later message for the key creates a new instance, unless `makeOnMessage` is false.
+ * The new instance never receives the timeouts, persist results or replies of the removed one, and the removed
+ * instance's pending requests get no reply.
+ *
+ * A removal is confirmed before it is durable, so a crash can bring the instance back. A failed removal write is
+ * retried until it succeeds or a new instance persists a record. If writes can fail, the first record of an instance
+ * must therefore supersede all earlier records for its key.
+ *
+ * If a new instance could break the promises of a removed one, as in consensus, use `numbered` keys and retire them. A
+ * retired key never gets an instance again. A single record removes the instances and raises the floor, so retirement
+ * is atomic.
+ *
+ * @throws TROUPE_CORE_OPTIONS if `instancesMax` is not a positive integer.
+ */
 export function keyed<S extends CoreShape>(core: Core<S>, options: Partial<KeyedOptions> = {}): Core<Keyed<S>> {
   const all = { ...KEYED_DEFAULTS, ...options };
   assertOption(
     Number.isSafeInteger(all.instancesMax) && all.instancesMax > 0,
-    'instancesMax from 1 up',
+    'instancesMax to be a positive integer',
     all.instancesMax,
   );
   return new KeyedCore(core as unknown as AnyCore, all) as unknown as Core<Keyed<S>>;
@@ -188,7 +220,7 @@ class KeyedCore implements AnyCore {
           return;
         }
         const instance = this.#options.makeOnMessage
-          ? this.#demand(state, key, event.now, out)
+          ? this.#getOrCreate(state, key, event.now, out)
           : state.instances.get(key);
         if (instance === undefined) {
           const isRetired = this.#isRetired(state, key);
@@ -223,11 +255,11 @@ class KeyedCore implements AnyCore {
 
   #onRequest(state: KeyedState, event: RequestEvent<KeyedRequest<unknown>>, out: Effects<AnyShape>): void {
     const { id, now, request } = event;
-    // No assertion: it may come from anyone, and would end the instances of all keys.
-    const objection = this.#objectionTo(request);
-    if (objection !== undefined) {
+    // Requests can come from any caller. An assertion here would let one bad request stop every instance.
+    const problem = this.#validateRequest(request);
+    if (problem !== undefined) {
       out.ignore('a malformed request');
-      out.reply(id, { kind: 'malformed-request', detail: `Expected ${objection}.` });
+      out.reply(id, { kind: 'malformed-request', detail: `Expected ${problem}.` });
       return;
     }
     if (request.kind === 'retire') {
@@ -246,7 +278,7 @@ class KeyedCore implements AnyCore {
       out.reply(id, { kind: 'removed', key });
       return;
     }
-    const instance = this.#demand(state, key, now, out);
+    const instance = this.#getOrCreate(state, key, now, out);
     if (instance === undefined) {
       const { instancesMax } = this.#options;
       if (this.#isRetired(state, key)) out.reply(id, { kind: 'retired', below: state.floor });
@@ -256,23 +288,23 @@ class KeyedCore implements AnyCore {
     this.#stepInstance(key, instance, { kind: 'request', now, id, request: request.request }, out);
   }
 
-  /** What was expected, and what came; undefined where the request can be meant. */
-  #objectionTo(request: KeyedRequest<unknown>): string | undefined {
+  /** Returns the text "<expected>, got <actual>" for an invalid request, or `undefined` for a valid one. */
+  #validateRequest(request: KeyedRequest<unknown>): string | undefined {
     const { numbered } = this.#options;
     const kind = request?.kind;
     if (kind === 'retire') {
-      if (!numbered) return 'numbered keys to retire, got a core that is keyed without { numbered: true }';
-      return Number.isSafeInteger(request.below) ? undefined : `a whole number for below, got ${show(request.below)}`;
+      if (!numbered) return 'numbered keys for a retire request, got a core that is keyed without { numbered: true }';
+      return Number.isSafeInteger(request.below) ? undefined : `an integer for below, got ${show(request.below)}`;
     }
     if (kind !== 'request' && kind !== 'remove') return `a kind of 'request', 'remove' or 'retire', got ${show(kind)}`;
     if (this.#isKey(request.key)) return undefined;
-    const expected = numbered ? 'a whole number in decimal' : `at most ${KEY_LENGTH_MAX} characters`;
-    return `a key that is a string, of ${expected}, got ${show(request.key)}`;
+    const expected = numbered ? 'decimal digits without leading zeros' : `at most ${KEY_LENGTH_MAX} characters`;
+    return `a key that is a string of ${expected}, got ${show(request.key)}`;
   }
 
   #isKey(key: unknown): key is string {
     if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX) return false;
-    // One key has one spelling: an instance met under two names would be two.
+    // Accept only the canonical spelling of a number. Otherwise '1' and '01' would be separate instances.
     return !this.#options.numbered || (Number.isSafeInteger(Number(key)) && String(Number(key)) === key);
   }
 
@@ -294,7 +326,7 @@ class KeyedCore implements AnyCore {
     out.persist({ key, ...REMOVAL }, isFloor ? { kind: 'retired', below: floor } : { kind: 'removed', key });
   }
 
-  /** A timeout or an outcome, for the generation that asked for it and for no other. */
+  /** Delivers a timeout or a result, but only to the generation that requested it. */
   #onNamed(state: KeyedState, named: KeyedName, event: (name: Name) => AnyEvent, out: Effects<AnyShape>): void {
     const { key, generation, name } = named;
     const instance = state.instances.get(key);
@@ -305,7 +337,7 @@ class KeyedCore implements AnyCore {
       this.#stepInstance(key, instance, own, out);
       return;
     }
-    // Only an instance sends on the word of its persists.
+    // The instance is gone, so no send can depend on this persist any more.
     if (own.kind === 'persist-failed') out.forget(named);
     if (generation === REMOVAL.generation && instance?.durable !== true) this.#onRemoval(state, key, own, out);
   }
@@ -315,10 +347,10 @@ class KeyedCore implements AnyCore {
     else if (kind === 'timeout') this.#persistRemoval(state, key, out);
   }
 
-  /** The instance of this key, made and started where there is none; undefined at the bound. */
-  #demand(state: KeyedState, key: string, now: Ticks, out: Effects<AnyShape>): Instance<unknown> | undefined {
+  /** Returns the key's instance, creating and starting it if needed. Returns `undefined` if the key cannot have one. */
+  #getOrCreate(state: KeyedState, key: string, now: Ticks, out: Effects<AnyShape>): Instance<unknown> | undefined {
     const known = state.instances.get(key);
-    if (known !== undefined || !this.#hasRoom(state, key)) return known;
+    if (known !== undefined || !this.#hasCapacityFor(state, key)) return known;
     const made = this.#make(state, key, undefined);
     this.#stepInstance(key, made, { kind: 'start', now, restarted: state.restarted }, out);
     return made;
@@ -328,7 +360,7 @@ class KeyedCore implements AnyCore {
     return this.#options.numbered && Number(key) < floor;
   }
 
-  #hasRoom({ instances, floor }: KeyedState, key: string): boolean {
+  #hasCapacityFor({ instances, floor }: KeyedState, key: string): boolean {
     const { numbered, instancesMax } = this.#options;
     return numbered ? Number(key) >= floor && Number(key) - floor < instancesMax : instances.size < instancesMax;
   }
@@ -350,7 +382,7 @@ class KeyedCore implements AnyCore {
     }
   }
 
-  /** Effects must not hang on the order in which instances were made: two states may be equal but for that. */
+  /** Sorts keys so that effects do not depend on creation order, which can differ between otherwise equal states. */
   #sorted(keys: Iterable<string>): string[] {
     const { numbered } = this.#options;
     return [...keys].sort(numbered ? (a, b) => Number(a) - Number(b) : compareIds);
@@ -361,7 +393,7 @@ class KeyedCore implements AnyCore {
   }
 }
 
-/** What it is, not all of it: it may be of any size. */
+/** Describes a value briefly, because the value itself can be arbitrarily large. */
 function show(value: unknown): string {
   if (typeof value === 'string') return value.length > 64 ? `a string of ${value.length} characters` : `'${value}'`;
   return typeof value === 'number' || value === undefined ? String(value) : `a value of type ${typeof value}`;

@@ -18,7 +18,7 @@ type WrapLink = Shape<{
   Indication: LinkIndication<unknown>;
 }>;
 
-/** The least link: it wraps what it carries, and counts. */
+/** A minimal link that wraps and counts messages. */
 const wrapLink: Core<WrapLink> = {
   name: 'wrap',
   init: () => ({ carried: 0 }),
@@ -45,14 +45,14 @@ function chatOnce(wait: boolean) {
 }
 
 describe('linked', () => {
-  it('sends all that the core sends through the link, and delivers what the link delivers', () => {
+  it('routes outgoing and incoming messages through the link', () => {
     const { state, out, sends } = chatOnce(false);
     expect(sends()).toEqual([{ kind: 'send', to: self, message: { wrapped: { word: 'c:hi' } }, after: undefined }]);
     core.step(state, { kind: 'message', now, from: self, message: { wrapped: { word: 'yo' } } }, out);
     expect(out.take()).toEqual([{ kind: 'indicate', indication: { kind: 'heard', from: self, word: 'yo' } }]);
   });
 
-  it('gives the link a send that waits for a persist only when that is durable', () => {
+  it('passes a send to the link only after its persist is durable', () => {
     const { state, out, sends } = chatOnce(true);
     expect(sends()).toEqual([]);
     expect(state.link.carried).toBe(0);
@@ -61,7 +61,7 @@ describe('linked', () => {
     expect(state.gate).toEqual(createGate());
   });
 
-  it('never sends what waited for a persist that failed', () => {
+  it('drops a send whose persist failed', () => {
     const { state, out } = chatOnce(true);
     out.take();
     core.step(state, { kind: 'persist-failed', now, token: { scope: 0, name: 1 }, reason: 'full' }, out);

@@ -1,10 +1,4 @@
-/**
- * `linked(core, link)`: everything that the core sends goes through the link, and what the link delivers arrives as
- * the core's messages. So a protocol written for `send` runs over a lossy network by standing on a perfect link, and
- * two cores beside each other share one.
- *
- * A send that waits for a persist is held here until then: a link must not carry a promise before it is kept.
- */
+/** The `linked` operator, which routes a core's messages through a link layer. */
 import { assert, assertSynchronous } from './assert.ts';
 import type { NodeId } from './brand.ts';
 import type { Core } from './core.ts';
@@ -16,12 +10,14 @@ import { labelOf, type Name, type ScopedName } from './name.ts';
 import { PartPort } from './part-port.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
+/** Asks a link to send a message to another node. */
 export interface LinkRequest<Message> {
   readonly kind: 'send';
   readonly to: NodeId;
   readonly message: Message;
 }
 
+/** Reports that a link has received a message from another node. */
 export interface LinkIndication<Message> {
   readonly kind: 'deliver';
   readonly from: NodeId;
@@ -35,7 +31,7 @@ type InPart<Part extends string, Value> = [Value] extends [never]
   ? never
   : { readonly part: Part; readonly record: Value };
 
-/** The shape of a core over a link: its messages are the link's, and above it nothing changes. */
+/** The shape of the core that `linked` returns. It has the link's messages and the core's requests and indications. */
 export interface Linked<C extends CoreShape, L extends CoreShape> {
   Options: C['Options'] & L['Options'];
   Durable: { core: C['Durable'] | undefined; link: L['Durable'] | undefined };
@@ -58,13 +54,19 @@ export interface Linked<C extends CoreShape, L extends CoreShape> {
   LowerIndication: C['LowerIndication'];
 }
 
-/** What a link must be for a core; a misfit names itself in the compiler's message. */
+/** Checks at compile time that link `L` can carry core `C`. If not, the compiler's error states the mismatch. */
 export type Carries<C extends CoreShape, L extends CoreShape> = [LinkRequest<C['Message']>] extends [L['Request']]
   ? [L['LowerRequest']] extends [never]
     ? unknown
-    : { readonly 'a link stands on nothing; stack it on its own lower layer first': L['LowerRequest'] }
+    : { readonly 'a link cannot need a lower layer; stack it on that layer first': L['LowerRequest'] }
   : { readonly 'the link must take the messages of the core': C['Message'] };
 
+/**
+ * Routes everything that `core` sends through `link`, and delivers the link's indications to `core` as messages.
+ *
+ * Use it to run a protocol over a lossy network on top of a perfect link, or to let two cores combined with `beside`
+ * share one link. A send that depends on a persist reaches the link only after that persist is durable.
+ */
 export function linked<C extends CoreShape, L extends CoreShape>(
   core: Core<C>,
   link: Core<L> & Carries<C, L>,
@@ -232,7 +234,7 @@ class LinkPort extends PartPort {
   }
 
   override reply(id: RequestId | null): void {
-    assert(id === null, 'no answer to a request of a link', { id });
+    assert(id === null, 'a link not to reply to requests', { id });
   }
 
   override indicate(indication: LinkIndication<unknown>): void {

@@ -26,15 +26,15 @@ describe('labels', () => {
     );
   });
 
-  it('leave the names of a single core as they are', () => {
+  it('are the names themselves for strings and numbers', () => {
     expect([labelOf('election'), labelOf(7)]).toEqual(['election', 7]);
   });
 
-  it('are refused to other objects, which would all have the same', () => {
+  it('cannot be made from arbitrary objects', () => {
     expect(() => labelOf({ id: 1 } as unknown as Name)).toThrow(/a name that is a string or a number/);
   });
 
-  it('differ for wrapped names that differ, whatever characters they hold', () => {
+  it('differ for different wrapped names, whatever characters they contain', () => {
     const wrapped = name.filter((one) => typeof one === 'object');
     fc.assert(
       fc.property(wrapped, wrapped, (one, other) => {

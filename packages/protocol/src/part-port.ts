@@ -1,7 +1,4 @@
-/**
- * The `out` that an operator hands to one of its parts: it forwards, and tags what must be told apart later. Operators
- * override what they treat differently.
- */
+/** The base class for an operator's wrapper around `out`. */
 import { assert } from './assert.ts';
 import type { NodeId, Ticks } from './brand.ts';
 import type { Core } from './core.ts';
@@ -10,17 +7,27 @@ import type { RequestId } from './event.ts';
 import type { Name } from './name.ts';
 import type { AnyShape } from './shape.ts';
 
+/**
+ * The `out` that an operator passes to one of its inner cores. It forwards each effect to the operator's own `out`,
+ * tagged so that later events can be routed back. Extend it to write an operator, and override the effects that need
+ * special handling.
+ */
 export abstract class PartPort implements Effects<AnyShape> {
   readonly #part: Core<AnyShape> | undefined;
 
-  /** @param part where the operator has several: the fold of another would hide that this one has none */
+  /**
+   * @param part The inner core, if the operator has several. It lets `persist` detect a missing `fold`, which another
+   * part's `fold` would otherwise hide.
+   */
   constructor(part?: Core<AnyShape>) {
     this.#part = part;
   }
 
-  /** The outer effects of the step under way. */
+  /** The operator's own `out` for the current step. */
   protected abstract get out(): Effects<AnyShape>;
+  /** Wraps a timer name or a token so that it identifies this part. */
   protected abstract scope(name: Name): Name;
+  /** Wraps the payload of an effect so that it identifies this part. */
   protected abstract tag(field: 'message' | 'record' | 'command' | 'indication' | 'request', value: unknown): unknown;
 
   send(to: NodeId, message: unknown, after?: Name): void {
@@ -80,7 +87,7 @@ export abstract class PartPort implements Effects<AnyShape> {
   }
 }
 
-/** A message from a peer is not to be trusted: undefined unless it is a record. */
+/** Returns an untrusted message as a record, or `undefined` if it is not an object. */
 export function asRecord(message: unknown): Readonly<Record<string, unknown>> | undefined {
   return typeof message === 'object' && message !== null ? (message as Record<string, unknown>) : undefined;
 }

@@ -23,7 +23,7 @@ describe('plain data', () => {
     );
   });
 
-  it('may have buffers in it, which are copied', () => {
+  it('can contain ArrayBuffers, which are copied', () => {
     const value = { block: new Uint8Array([1, 2]).buffer };
     const copy = clonePlain(value);
     expect(copy).toEqual(value);
@@ -31,7 +31,7 @@ describe('plain data', () => {
     expect(fingerprint(copy)).toBe(fingerprint({ block: new Uint8Array([1, 2]).buffer }));
   });
 
-  it('may have views in it whose own slice shares their memory, as that of Node’s Buffer does', () => {
+  it('can contain views whose slice method shares memory, like Buffer', () => {
     class Sharing extends Uint8Array {
       override slice = this.subarray;
     }
@@ -41,7 +41,7 @@ describe('plain data', () => {
     expect([...copy]).toEqual([1, 2]);
   });
 
-  it('has a fingerprint that does not hang on the order of keys and entries', () => {
+  it('has a fingerprint that does not depend on the order of keys and entries', () => {
     expect(fingerprint({ a: 1, b: [2] })).toBe(fingerprint({ b: [2], a: 1 }));
     expect(
       fingerprint(
@@ -61,7 +61,7 @@ describe('plain data', () => {
     expect(fingerprint(new Set([1, 2]))).toBe(fingerprint(new Set([2, 1])));
   });
 
-  it('has different fingerprints where values differ, however alike they look', () => {
+  it('has different fingerprints for values that only look alike', () => {
     const alike = [
       0,
       -0,
@@ -97,7 +97,7 @@ describe('plain data', () => {
     ['a symbol', { a: Symbol('s') }, ['a']],
     ['a class instance', [{ at: new Date(0) }], [0, 'at']],
     ['a promise', new Map([['k', Promise.resolve()]]), [0]],
-  ])('refuses %s with the path to it', (_what, value, path) => {
+  ])('rejects %s and reports its path', (_what, value, path) => {
     for (const action of [clonePlain, fingerprint]) {
       const refused = expect.toSatisfy(
         (error) => isTroupeError(error, 'TROUPE_NOT_PLAIN_DATA') && String(error.data['path']) === String(path),
@@ -106,7 +106,7 @@ describe('plain data', () => {
     }
   });
 
-  it('refuses a cycle instead of running out of stack, and tells where it begins', () => {
+  it('rejects a cycle without overflowing the stack, and reports the start of its path', () => {
     const cycle: unknown[] = [];
     cycle.push(cycle);
     expect(() => clonePlain(cycle)).toThrow(/a cycle.* at 0\.0\.0\.0\.0\.0\.0\.0\.0\.0…/);

@@ -1,30 +1,37 @@
 /**
- * Plain data: what a core's state, events and effects are made of. Primitives, arrays, records, maps, sets, buffers and
- * binary views, without cycles, functions, symbols and class instances. So they can be encoded, cloned, fingerprinted and
- * shown. Reference versions, for tests and tools; a host may have faster ones.
+ * Cloning and fingerprinting of plain data, which is what a core's state, events and effects consist of.
+ *
+ * Plain data means primitives, arrays, plain objects, Maps, Sets, ArrayBuffers and typed arrays. It has no cycles,
+ * functions, symbols or class instances. These are simple implementations for tests and tools. A host may have faster
+ * ones.
  */
 import { TroupeError } from './error.ts';
 
-/** Deeper data is taken for a cycle. */
+/** The maximum nesting depth of plain data. Deeper data is assumed to contain a cycle. */
 export const PLAIN_DEPTH_MAX = 200;
-/** Of a longer path the beginning is told: that of a cycle goes round. */
-const PATH_TOLD_MAX = 10;
+/** The number of path segments shown in an error message. The path into a cycle is long and repetitive. */
+const PATH_SHOWN_MAX = 10;
 
 type View = ArrayBufferView & ArrayLike<number | bigint>;
 
-/** Of every typed array. */
+/** This method works on every kind of typed array. */
 const copyOf = Uint8Array.prototype.slice;
 
 /**
- * A deep copy that shares nothing with the original.
+ * Returns a deep copy of plain data that shares no objects with the original.
  *
- * @throws TROUPE_NOT_PLAIN_DATA with the path to the first part that isn't
+ * @throws TROUPE_NOT_PLAIN_DATA with the path to the first part that is not plain data.
  */
 export function clonePlain<T>(value: T): T {
   return clone(value, [], 0) as T;
 }
 
-/** A string that is equal exactly where two values of plain data are, whatever the order of keys and entries. */
+/**
+ * Returns a canonical string for plain data. Two values have the same fingerprint exactly when they are deeply equal,
+ * ignoring the order of object keys and of Map and Set entries.
+ *
+ * @throws TROUPE_NOT_PLAIN_DATA with the path to the first part that is not plain data.
+ */
 export function fingerprint(value: unknown): string {
   return print(value, [], 0);
 }
@@ -44,7 +51,7 @@ function clone(value: unknown, path: (string | number)[], depth: number): unknow
     case 'buffer':
       return (value as ArrayBuffer).slice(0);
     case 'view':
-      // Node's Buffer has a slice that shares its memory.
+      // `Buffer.prototype.slice` would share memory with the original.
       return copyOf.call(value as Uint8Array);
     case 'map':
       return new Map([...(value as Map<unknown, unknown>)].map(([key, part], i) => [child(key, i), child(part, i)]));
@@ -70,7 +77,7 @@ function print(value: unknown, path: (string | number)[], depth: number): string
     case 'buffer':
       return `ArrayBuffer(${new Uint8Array(value as ArrayBuffer).join(',')})`;
     case 'view':
-      // By its tag: a Buffer is an Uint8Array, and comes back as one from where it was stored.
+      // Use the tag rather than the class name, because a stored Buffer is read back as a Uint8Array.
       return `${(value as Uint8Array)[Symbol.toStringTag]}(${Array.from(value as View).join(',')})`;
     case 'map':
       return `Map{${[...(value as Map<unknown, unknown>)].map(([key, part], i) => `${child(key, i)}:${child(part, i)}`).sort()}}`;
@@ -111,11 +118,11 @@ function kindOf(
 }
 
 function notPlain(path: readonly (string | number)[], got: string): TroupeError {
-  const told = path.slice(0, PATH_TOLD_MAX).join('.') + (path.length > PATH_TOLD_MAX ? '…' : '');
-  const at = path.length === 0 ? 'the value itself' : told;
+  const shown = path.slice(0, PATH_SHOWN_MAX).join('.') + (path.length > PATH_SHOWN_MAX ? '…' : '');
+  const at = path.length === 0 ? 'the value itself' : shown;
   return new TroupeError(
     'TROUPE_NOT_PLAIN_DATA',
-    `Expected plain data, got ${got} at ${at}. Store data there instead.`,
+    `Only plain data is allowed, got ${got} at ${at}. Use primitives, arrays, plain objects, Maps, Sets or binary data.`,
     {
       data: { path: [...path], got },
     },

@@ -1,23 +1,28 @@
-/**
- * An `out` that writes effects down, in order: for tests, for drivers, and for whoever composes cores by hand.
- */
+/** An implementation of `Effects` that records calls as data. */
 import { assert } from './assert.ts';
 import type { NodeId, Ticks } from './brand.ts';
 import type { Effect, Effects } from './effects.ts';
 import type { RequestId } from './event.ts';
 import type { CoreShape } from './shape.ts';
 
-/** Draws a whole number from 0 up to but without `n`. */
+/** A function that supplies the results of `out.choose`: an integer from 0 to `n - 1`. */
 export type Choose = (label: string, n: number) => number;
 
-/** The tame chooser: nothing unusual ever happens. */
+/** A `Choose` function that always returns 0, the default choice. */
 export const chooseTame: Choose = () => 0;
 
+/**
+ * An `out` that records effects in order instead of executing them. Use it to test a core one step at a time, or to
+ * build a driver.
+ */
 export class EffectRecorder<S extends CoreShape> implements Effects<S> {
   readonly #choose: Choose;
   readonly #buggify: (label: string) => boolean;
   #effects: Effect<S>[] = [];
-  /** A driver's is closed between steps: what a callback emits then would wait for the next event, if one ever comes. */
+  /**
+   * Whether effects are accepted. A driver closes its recorder between steps, because an effect emitted by a late
+   * callback would not run until the next event.
+   */
   isOpen = true;
 
   constructor(choose: Choose = chooseTame, buggify: (label: string) => boolean = () => false) {
@@ -25,7 +30,7 @@ export class EffectRecorder<S extends CoreShape> implements Effects<S> {
     this.#buggify = buggify;
   }
 
-  /** Gives what was emitted since the last call, and forgets it. */
+  /** Returns and clears the effects recorded since the last call. */
   take(): Effect<S>[] {
     const effects = this.#effects;
     this.#effects = [];
@@ -37,7 +42,7 @@ export class EffectRecorder<S extends CoreShape> implements Effects<S> {
   }
 
   setTimer(timer: S['Timer'], delay: Ticks): void {
-    assert(Number.isSafeInteger(delay) && delay >= 0, 'a delay in whole ticks from 0 up', { delay });
+    assert(Number.isSafeInteger(delay) && delay >= 0, 'a delay that is a non-negative integer', { delay });
     this.#add({ kind: 'set-timer', timer, delay });
   }
 
@@ -71,9 +76,9 @@ export class EffectRecorder<S extends CoreShape> implements Effects<S> {
 
   choose(label: string, n: number): number {
     this.#mustBeOpen();
-    assert(Number.isSafeInteger(n) && n >= 1, 'a choice among one or more', { label, n });
+    assert(Number.isSafeInteger(n) && n >= 1, 'the number of choices to be a positive integer', { label, n });
     const choice = n === 1 ? 0 : this.#choose(label, n);
-    assert(Number.isSafeInteger(choice) && choice >= 0 && choice < n, 'a choice from 0 up to but without n', {
+    assert(Number.isSafeInteger(choice) && choice >= 0 && choice < n, 'a choice from 0 to n - 1', {
       label,
       n,
       choice,

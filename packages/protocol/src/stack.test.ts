@@ -42,7 +42,7 @@ function chat<S extends CoreShape & { Request: { kind: 'chat'; word: string } }>
 }
 
 describe('stack', () => {
-  it('is associative: either nesting does the same, state for state', () => {
+  it('is associative: both nestings produce the same log and states', () => {
     for (let seed = 0; seed < 50; seed++) {
       const left = chat(stack(stack(A, B), C), seed);
       const right = chat(stack(A, stack(B, C)), seed);
@@ -61,7 +61,7 @@ describe('stack', () => {
     for (let seed = 0; seed < 20; seed++) checkCore(stack(stack(A, B), C), chat(stack(stack(A, B), C), seed).runs);
   });
 
-  it('takes a request to the top, its requests down, and answers and indications up', () => {
+  it('routes requests down from the top layer, and replies and indications up', () => {
     const core = stack(A, C);
     const state = core.init({ self: nodeId('n1'), nodes: [nodeId('n1')] }, undefined);
     const out = new EffectRecorder<Stacked<readonly [Chatter, Chatter]>>();
@@ -108,7 +108,7 @@ describe('stack', () => {
     expect(out.take()).toEqual(Array(8).fill({ kind: 'ignore', reason: 'a message for no layer of this stack' }));
   });
 
-  it('stops layers that answer one another without end, and works again afterwards', () => {
+  it('throws when layers exchange events endlessly, and handles the next step normally', () => {
     type Echo = Shape<{
       State: object;
       Request: string;
@@ -140,7 +140,7 @@ describe('stack', () => {
     expect(out.take()).toEqual([]);
   });
 
-  it('refuses layers that do not fit, when it is compiled', () => {
+  it('rejects incompatible layers at compile time', () => {
     type Deaf = Shape<{ State: object; Request: 'other'; Indication: never }>;
     const deaf: Core<Deaf> = { name: 'deaf', init: () => ({}), step: () => {} };
     // @ts-expect-error the lower layer does not take the requests of the upper

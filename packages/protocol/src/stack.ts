@@ -1,9 +1,4 @@
-/**
- * `stack(upper, lower)`: the upper's requests go down to the lower, the lower's indications and replies come up.
- *
- * A stack of stacks is one flat row of layers (0 is the top), whichever way it was nested: so `stack` is associative,
- * not merely up to isomorphism, and a message carries one small tag however tall the stack.
- */
+/** The `stack` operator, which layers one core on top of another. */
 import { assert, assertSynchronous } from './assert.ts';
 import type { Core } from './core.ts';
 import type { Effects } from './effects.ts';
@@ -26,10 +21,10 @@ type Tagged<Field extends string, Value> = [Value] extends [never]
   : { readonly layer: number } & { readonly [F in Field]: Value };
 type Scoped<N extends Name> = [N] extends [never] ? never : ScopedName<N>;
 
-/** The layers of a core, top first: itself alone, unless it is a stack. */
+/** The layers of a core as a tuple, top first. A core that is not a stack has one layer. */
 export type LayersOf<S extends CoreShape> = S extends { readonly Layers: infer T extends Tuple } ? T : readonly [S];
 
-/** The shape of a stack of these layers, top first. */
+/** The shape of a stack with the layers `T`, top first. */
 export interface Stacked<T extends Tuple> {
   readonly Layers: T;
   Options: Options<T>;
@@ -49,10 +44,10 @@ export interface Stacked<T extends Tuple> {
   LowerIndication: Last<T>['LowerIndication'];
 }
 
-/** The shape that `stack` makes of two. */
+/** The shape of the core that `stack` returns for upper core `U` and lower core `L`. */
 export type StackOf<U extends CoreShape, L extends CoreShape> = Stacked<readonly [...LayersOf<U>, ...LayersOf<L>]>;
 
-/** What must hold between two layers; a misfit names itself in the compiler's message. */
+/** Checks at compile time that `U` can be stacked on `L`. If not, the compiler's error states the mismatch. */
 export type Fits<U extends CoreShape, L extends CoreShape> = [U['LowerRequest']] extends [L['Request']]
   ? [L['Indication']] extends [U['LowerIndication']]
     ? [L['Reply']] extends [U['LowerReply']]
@@ -61,6 +56,13 @@ export type Fits<U extends CoreShape, L extends CoreShape> = [U['LowerRequest']]
     : { readonly 'the upper layer must take the indications of the lower': L['Indication'] }
   : { readonly 'the lower layer must take the requests of the upper': U['LowerRequest'] };
 
+/**
+ * Layers `upper` on top of `lower`. Requests from `upper` go to `lower`, and replies and indications from `lower` go to
+ * `upper`, all within the same step.
+ *
+ * Nested stacks are flattened into one list of layers, with layer 0 at the top. `stack` is therefore associative, and a
+ * message carries one small tag regardless of the number of layers.
+ */
 export function stack<U extends CoreShape, L extends CoreShape>(
   upper: Core<U>,
   lower: Core<L> & Fits<U, L>,
@@ -109,7 +111,7 @@ class StackedCore implements AnyCore {
     const bottom = this.layers.length - 1;
     switch (event.kind) {
       case 'start':
-        // From the bottom up: a layer that starts may at once ask the layer below, which must have started.
+        // Start from the bottom, because a layer may send a request downwards as soon as it starts.
         for (let index = bottom; index >= 0; index--) this.#stepLayer(state, index, event);
         return;
       case 'request':
@@ -158,7 +160,7 @@ class StackedCore implements AnyCore {
   }
 }
 
-/** One layer's `out`: what goes to a neighbour is queued, and the rest leaves the stack with the layer's tag. */
+/** The `out` of one layer. It queues effects for adjacent layers, and tags and forwards all others. */
 class LayerPort extends PartPort {
   readonly #layer: number;
   readonly #bottom: number;

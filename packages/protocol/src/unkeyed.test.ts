@@ -21,7 +21,7 @@ type Tide = Shape<{
   Indication: { readonly level: number };
 }>;
 
-/** One for all: it rises when a peer says so, and answers when asked. */
+/** The shared lower core. Its level rises on each message, and it reports the level on request. */
 const tide: Core<Tide> = {
   name: 'tide',
   init: () => ({ level: 0, asked: 0 }),
@@ -44,7 +44,7 @@ type Boat = Shape<{
   LowerIndication: { readonly level: number };
 }>;
 
-/** One a key: it asks how high the water stands when it is launched, and is told when it rises. */
+/** The per-key upper core. It requests the level when it starts, and is notified when the level rises. */
 const boat: Core<Boat> = {
   name: 'boat',
   init: () => ({ level: -1 }),
@@ -59,8 +59,8 @@ const boat: Core<Boat> = {
 
 const harbour = stack(keyed(boat), unkeyed(tide));
 
-describe('one core below all keys', () => {
-  it('answers each instance for itself, and tells all that there are', () => {
+describe('unkeyed', () => {
+  it('replies to the instance that asked, and sends indications to all instances', () => {
     const state = harbour.init(options, undefined);
     const out = new EffectRecorder<never>();
     const step = (event: object) => {
@@ -76,7 +76,7 @@ describe('one core below all keys', () => {
     launch('a');
     const [boats, sea] = state.layers;
     expect({ a: boats.instances.get('a')?.state.level, asked: sea.asked }).toEqual({ a: 1, asked: 2 });
-    // In the order of keys, not of their making.
+    // Indications follow key order, not creation order.
     expect(rise()).toEqual([
       { kind: 'indicate', indication: { key: 'a', indication: { at: 2 } } },
       { kind: 'indicate', indication: { key: 'b', indication: { at: 2 } } },

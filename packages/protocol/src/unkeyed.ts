@@ -1,10 +1,4 @@
-/**
- * `unkeyed(core)`: one core below all instances of a `keyed` one. Their requests come down without their key, and are
- * answered each to its own; what it indicates is told to every instance. So many groups share one failure detector,
- * one leader, one clock: `stack(keyed(consensus), unkeyed(leaderDetector))`.
- *
- * An instance made later has missed what was told before: the core should answer when asked for it.
- */
+/** The `unkeyed` operator, which shares one core among all instances of a `keyed` core. */
 import { assertSynchronous } from './assert.ts';
 import type { Core } from './core.ts';
 import { DirectPort } from './direct-port.ts';
@@ -17,12 +11,20 @@ type Below<Field extends string, Key, Value> = [Value] extends [never]
   ? never
   : { readonly key: Key } & { readonly [F in Field]: Value };
 
-/** The shape of one core that stands below all keys. */
+/** The shape of the core that `unkeyed` returns. */
 export type Unkeyed<S extends CoreShape> = Omit<S, 'Request' | 'Indication' | 'Layers'> & {
   Request: Below<'request', string, S['Request']>;
   Indication: Below<'indication', null, S['Indication']>;
 };
 
+/**
+ * Adapts `core` to be the shared lower layer of all instances of a `keyed` core. For example, `stack(keyed(consensus),
+ * unkeyed(leaderDetector))` lets many consensus instances share one leader detector.
+ *
+ * Requests reach `core` without their key, and each reply returns to the instance that asked. Indications go to every
+ * existing instance. A new instance has missed earlier indications, so `core` should also provide that information on
+ * request.
+ */
 export function unkeyed<S extends CoreShape>(core: Core<S>): Core<Unkeyed<S>> {
   return new UnkeyedCore(core as unknown as Core<AnyShape>) as unknown as Core<Unkeyed<S>>;
 }
@@ -44,7 +46,7 @@ class UnkeyedCore implements Core<AnyShape> {
   }
 
   step(state: unknown, event: Event<AnyShape>, out: Effects<AnyShape>): void {
-    // The token of the instance, in `id`, knows its key: the reply finds its way back.
+    // `id` is the instance's token and contains its key, so the reply still reaches the right instance.
     const plain = event.kind === 'request' ? { ...event, request: event.request.request } : event;
     assertSynchronous(this.#core.step(state, plain, this.#port.onto(out)), this.#core.name);
   }

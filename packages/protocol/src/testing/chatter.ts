@@ -1,7 +1,4 @@
-/**
- * A core that uses every effect and hears every event, and means nothing by it: what operators, drivers and hosts are
- * tested with. It tells whoever stands above all that happens to it.
- */
+/** A test core that exercises effects and events. */
 import type { NodeId, Ticks } from '../brand.ts';
 import { sortedIds } from '../brand.ts';
 import type { Core } from '../core.ts';
@@ -9,21 +6,25 @@ import type { Effects } from '../effects.ts';
 import type { Event, RequestEvent } from '../event.ts';
 import type { Shape } from '../shape.ts';
 
+/** Options for the `chatter` core. */
 export interface ChatterOptions {
   readonly self: NodeId;
   readonly nodes: readonly NodeId[];
 }
 
+/** The request that `chatter` accepts. */
 export interface Chat {
   readonly kind: 'chat';
   readonly word: string;
 }
 
+/** The reply of `chatter`, with the number of requests that it has handled. */
 export interface Chatted {
   readonly kind: 'chatted';
   readonly count: number;
 }
 
+/** The indications with which `chatter` reports the events that it receives. */
 export type ChatterIndication =
   | { readonly kind: 'heard'; readonly from: NodeId; readonly word: string }
   | { readonly kind: 'rang'; readonly timer: string }
@@ -41,6 +42,7 @@ export interface ChatterState {
   heard: number;
 }
 
+/** The shape of the `chatter` core. */
 export type Chatter = Shape<{
   Options: ChatterOptions;
   Durable: string[];
@@ -59,7 +61,12 @@ export type Chatter = Shape<{
   LowerIndication: ChatterIndication;
 }>;
 
-/** `asksBelow`: it passes each request on to the layer below. */
+/**
+ * Creates a core for testing operators, drivers and hosts. On each request it persists, sends, sets a timer, applies a
+ * command and replies. It reports every other event as an indication.
+ *
+ * @param options Set `asksBelow` to also forward each request to the layer below.
+ */
 export function chatter(name: string, { asksBelow = false } = {}): Core<Chatter> {
   return {
     name,
@@ -96,7 +103,7 @@ function onRequest(
     if (out.choose('wait', 2) === 0) out.send(to, { word });
     else out.send(to, { word }, token);
   }
-  // Few names, so that timers are replaced and cancelled.
+  // Reuse three names, so that timers get replaced and cancelled.
   out.setTimer(`t${token % 3}`, (2 + out.choose('delay', 5)) as Ticks);
   if (out.choose('cancel', 4) === 1) out.cancelTimer(`t${(token + 1) % 3}`);
   out.apply(word, token);

@@ -43,7 +43,7 @@ const ruleBroken = (broken: Core<Simple>) => {
 const B = nodeId('b');
 
 describe('checkCore', () => {
-  it('passes a core that keeps the rules', () => {
+  it('accepts a conforming core', () => {
     const good = core((state, event, out) => {
       if (event.kind !== 'request') return;
       state.seen.push(...event.request);
@@ -52,13 +52,13 @@ describe('checkCore', () => {
     expect(ruleBroken(good)).toBe('none');
   });
 
-  it('finds state outside the state', () => {
+  it('finds data kept outside the state', () => {
     let calls = 0;
     expect(ruleBroken(core((_state, _event, out) => out.send(B, [`${calls++}`])))).toMatch(/^the same effects/);
     expect(ruleBroken(core((state) => void state.seen.push(`${calls++}`)))).toMatch(/^the same state/);
   });
 
-  it('finds a core that goes by identity', () => {
+  it('finds a core that relies on object identity', () => {
     const known = new WeakSet<State>();
     const broken = core((state, _event, out) => {
       if (known.has(state)) out.send(B, []);
@@ -67,7 +67,7 @@ describe('checkCore', () => {
     expect(ruleBroken(broken)).toMatch(/^the same effects/);
   });
 
-  it('finds state that is no plain data', () => {
+  it('finds state that is not plain data', () => {
     expect(ruleBroken(core((state) => void (state.extra = () => 1)))).toBe('TROUPE_NOT_PLAIN_DATA');
   });
 
@@ -92,7 +92,7 @@ describe('checkCore', () => {
     expect(ruleBroken(broken)).toBe('effects that share no structure with the state');
   });
 
-  it('finds effects in the order in which nodes were listed', () => {
+  it('finds effects that depend on the order of options.nodes', () => {
     const broken = core(
       (state, _event, out) => {
         for (const id of state.seen) out.send(id as NodeId, []);
@@ -102,7 +102,7 @@ describe('checkCore', () => {
     expect(ruleBroken(broken)).toMatch(/sort ids$/);
   });
 
-  it('passes one that tells the list itself as it came, as a snapshot of its state does', () => {
+  it('accepts a core that sends the whole node list unchanged, as a snapshot does', () => {
     const telling = core(
       (state, _event, out) => out.send(B, [...state.seen]),
       ({ nodes }) => ({ seen: [...nodes] }),
@@ -131,7 +131,7 @@ describe('checkCore', () => {
     expect(ruleBroken(broken)).toBe('options that init leaves as they are');
   });
 
-  it('finds a state that changes what it has kept of the options, which other instances and layers have too', () => {
+  it('finds a step that mutates the shared options', () => {
     const broken = core(
       (state) => void state.seen.push(...state.seen.slice(0, 1)),
       ({ nodes }) => ({ seen: nodes }),

@@ -1,7 +1,4 @@
-/**
- * Does a core keep the rules of cores? It is replayed over recorded runs in several ways that must agree: what it does
- * may depend on state, event and choices alone. Every core's tests call this with runs from a `TestNetwork`.
- */
+/** A conformance check that every core's tests run. */
 import type { Core } from '../core.ts';
 import type { Effect } from '../effects.ts';
 import { TroupeError } from '../error.ts';
@@ -11,7 +8,7 @@ import { clonePlain, fingerprint } from '../plain-data.ts';
 import { EffectRecorder } from '../recorder.ts';
 import type { CoreShape } from '../shape.ts';
 
-/** What one incarnation was given: enough to replay it. */
+/** The recorded inputs of one incarnation, which are enough to replay it. */
 export interface CoreRun<S extends CoreShape> {
   readonly options: S['Options'];
   readonly durable: S['Durable'] | undefined;
@@ -20,16 +17,19 @@ export interface CoreRun<S extends CoreShape> {
 }
 
 interface Variation {
-  /** The state is cloned before each step: nothing may hang on identity, or live outside the state. */
+  /** Clones the state before each step, to detect reliance on object identity or on data outside the state. */
   readonly cloneState?: boolean;
-  /** `options.nodes` is handed over in reverse: effects must not follow its order. */
+  /** Reverses `options.nodes`, to detect effects that depend on its order. */
   readonly reverseNodes?: boolean;
 }
 
 /**
- * Replays the runs and compares.
+ * Checks that a core is deterministic by replaying each run in several ways and comparing the results. It also checks
+ * that the core does not mutate its options, events or emitted effects, and replies at most once to each request.
  *
- * @throws TROUPE_CORE_NOT_CONFORMING that names the rule, the step and the event
+ * @param runs Recorded runs, usually the `runs` of a `TestNetwork` created with `record: true`.
+ * @throws TROUPE_CORE_NOT_CONFORMING with the broken rule, the step and the event.
+ * @throws TROUPE_NOT_PLAIN_DATA if the state or an effect is not plain data.
  */
 export function checkCore<S extends CoreShape>(core: Core<S>, runs: readonly CoreRun<S>[]): void {
   for (const run of runs) {
@@ -38,7 +38,7 @@ export function checkCore<S extends CoreShape>(core: Core<S>, runs: readonly Cor
     const reversed = new Replay(core, run, { reverseNodes: true });
     const inOneOrder = listedInOneOrder(run.options);
     for (let step = 0; step < run.events.length; step++) {
-      // In lockstep, so that replays which share hidden state disturb one another.
+      // Run the replays in lockstep, so that any hidden shared state makes them diverge.
       const effects = plain.step(step);
       const state = plain.state();
       if (cloned.step(step) !== effects)
@@ -104,7 +104,10 @@ class Replay<S extends CoreShape> {
     return fingerprint(this.#state);
   }
 
-  /** What was emitted or received earlier must not have changed since: the state would share structure with it. */
+  /**
+   * Checks that earlier effects, events and options are unchanged. A change means that the state shares objects with
+   * them.
+   */
   checkUntouched(): void {
     this.#emitted.forEach(({ effects, print }, index) => {
       if (fingerprint(effects) !== print) {
@@ -127,7 +130,9 @@ function reverseNodes(options: unknown): void {
   if (Array.isArray(nodes)) nodes.reverse();
 }
 
-/** The whole list may be passed on as it came: a snapshot of `keyed` has the options that are kept there. */
+/**
+ * Normalizes the order of `options.nodes` where effects contain the whole list, as a snapshot of `keyed` state does.
+ */
 function listedInOneOrder(options: unknown): (effects: string) => string {
   const nodes = (options as { readonly nodes?: unknown } | undefined)?.nodes;
   if (!Array.isArray(nodes)) return (effects) => effects;
@@ -138,7 +143,11 @@ function listedInOneOrder(options: unknown): (effects: string) => string {
 function broken<S extends CoreShape>(rule: string, core: Core<S>, run: CoreRun<S>, step: number): TroupeError {
   const event = run.events[step];
   const at = event === undefined ? 'at init' : `at step ${step}, ${fingerprint(event)}`;
-  return new TroupeError('TROUPE_CORE_NOT_CONFORMING', `Expected ${rule}, got otherwise from ${core.name} ${at}.`, {
-    data: { rule, core: core.name, step, event },
-  });
+  return new TroupeError(
+    'TROUPE_CORE_NOT_CONFORMING',
+    `Core '${core.name}' failed a conformance check ${at}. Expected ${rule}.`,
+    {
+      data: { rule, core: core.name, step, event },
+    },
+  );
 }

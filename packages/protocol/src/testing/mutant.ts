@@ -1,18 +1,20 @@
-/** A core with a defect: for tests of the checks, which must find it. What it leaves alone is the core's own. */
+/** Bug injection for cores. */
 import type { Core } from '../core.ts';
 import type { Effects } from '../effects.ts';
 import type { Event } from '../event.ts';
 import type { CoreShape } from '../shape.ts';
 
+/** Hooks that change the behaviour of a core. See `mutate`. */
 export interface Mutation<S extends CoreShape> {
-  /** Before the step: the event that is taken instead; nothing, where the step does not take place. */
+  /** Runs before each step. Returns the event to deliver instead, or `undefined` to skip the step. */
   readonly event?: (event: Event<S>, state: S['State'], out: Effects<S>) => Event<S> | undefined;
-  /** Effects that become others. */
+  /** Returns replacements for some of the `out` methods during a step. */
   readonly out?: (out: Effects<S>, state: S['State'], event: Event<S>) => Partial<Effects<S>>;
-  /** After the step. */
+  /** Runs after each step. */
   readonly after?: (event: Event<S>, state: S['State'], out: Effects<S>) => void;
 }
 
+/** Returns a variant of `core` with an injected bug, to test that a checker detects it. */
 export function mutate<S extends CoreShape>(
   core: Core<S>,
   { event: before, out: change, after }: Mutation<S>,

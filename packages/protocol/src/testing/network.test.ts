@@ -28,7 +28,7 @@ const heard = (net: TestNetwork<Chatter>, id: string) =>
   );
 
 describe('the test network', () => {
-  it('does the same for the same seed, and otherwise for another', () => {
+  it('gives the same run for the same seed, and a different run for another', () => {
     const trace = (seed: number) => {
       const net = network(seed, { delayMax: 9, lossPerMille: 200, duplicatePerMille: 200, persistDelayMax: 5 });
       for (let i = 0; i < 20; i++)
@@ -40,7 +40,7 @@ describe('the test network', () => {
     expect(trace(3)).not.toBe(trace(4));
   });
 
-  it('loses, duplicates and reorders only where its faults say so', () => {
+  it('loses, duplicates and reorders messages only when configured to', () => {
     const words = (faults: Partial<NetworkFaults>) => {
       const net = network(1, faults);
       for (let i = 0; i < 50; i++) net.after(4 * i, () => net.request(first, { kind: 'chat', word: `${i}` }));
@@ -83,7 +83,7 @@ describe('the test network', () => {
     expect(remembered.size).toBeGreaterThan(1);
   });
 
-  it('drops messages, timers and acknowledgements of an incarnation that is over', () => {
+  it('drops the requests, timers and acknowledgements of a crashed incarnation', () => {
     const net = network(2);
     net.request(first, { kind: 'chat', word: 'w' });
     net.crash(first);
@@ -95,12 +95,12 @@ describe('the test network', () => {
       .slice(before)
       .filter((entry) => entry.node === first && entry.kind === 'indication')
       .map((entry) => entry.kind === 'indication' && entry.indication.kind);
-    // What was on its way to the node still arrives: a link does not know of incarnations.
+    // Messages in flight to the node still arrive, because links are unaware of incarnations.
     expect(late.filter((kind) => kind !== 'heard')).toEqual([]);
     expect([net.isUp(first), net.isCorrect(first), net.isCorrect(second)]).toEqual([true, false, true]);
   });
 
-  it('numbers its requests apart from those that a state owes, which goes on here from elsewhere', () => {
+  it('avoids request ids that restored state still has to answer', () => {
     type Owing = Shape<{
       Options: { readonly owed: Map<RequestId, string> };
       State: { owed: Map<RequestId, string> };
@@ -132,13 +132,13 @@ describe('the test network', () => {
     expect(asked('new', once.before)).toMatchObject({ ids: [2, 3], answers: ['new', 'new'] });
   });
 
-  it('says so where a timer of 0 ticks keeps time from going on', () => {
+  it('throws when a zero-delay timer keeps time from advancing', () => {
     const restless: Core<Shape<{ State: object; Timer: 't' }>> = {
       name: 'restless',
       init: () => ({}),
       step: (_state, _event, out) => out.setTimer('t', ticks(0)),
     };
     const net = new TestNetwork(restless, { seed: 0, nodes: 1, options: () => ({}) });
-    expect(() => net.run(1)).toThrow(/no timer of 0 ticks that is set again and again/);
+    expect(() => net.run(1)).toThrow(/zero-delay timer set in a loop/);
   });
 });

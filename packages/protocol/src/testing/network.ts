@@ -1,7 +1,6 @@
 /**
- * A small deterministic network for tests of cores: all nodes in one thread, under virtual time, from one seed, with
- * delay, reordering, loss, duplication, crash-stop, crash-recovery and slow disks. The full simulator is
- * `@troupe/sim`; this is what packages below it test themselves with.
+ * A small deterministic network for testing cores. Packages that `@troupe/sim` depends on use it instead of the full
+ * simulator.
  */
 import { assert, assertDefined } from '../assert.ts';
 import { type NodeId, nodeId, type Ticks } from '../brand.ts';
@@ -11,24 +10,28 @@ import type { Event, RequestId } from '../event.ts';
 import { clonePlain } from '../plain-data.ts';
 import { RequestNumbers } from '../request-numbers.ts';
 import type { CoreShape } from '../shape.ts';
-import { Agenda } from './agenda.ts';
 import type { CoreRun } from './check-core.ts';
+import { EventQueue } from './event-queue.ts';
 import { Random } from './random.ts';
 
-/** What may happen in one tick; more is a timer of 0 ticks that is set again and again. */
-const EVENTS_AT_ONCE_MAX = 1_000_000;
+/** The maximum number of events in one tick. More indicates a zero-delay timer that is set in a loop. */
+const EVENTS_PER_TICK_MAX = 1_000_000;
 
+/** The faults that a `TestNetwork` injects. */
 export interface NetworkFaults {
-  /** Ticks that a message takes: from 1 up to this. With more than 1, messages overtake one another. */
+  /** The maximum message delay in ticks. The minimum is 1, so any larger value lets messages be reordered. */
   readonly delayMax: number;
+  /** The probability that a message is lost, in thousandths. */
   readonly lossPerMille: number;
+  /** The probability that a message is duplicated, in thousandths. */
   readonly duplicatePerMille: number;
-  /** Ticks that a persist takes, from 1 up to this. */
+  /** The maximum duration of a persist in ticks. The minimum is 1. */
   readonly persistDelayMax: number;
-  /** Of a crashed node's messages under way, how many are lost with it. */
+  /** The probability that a message in flight is lost when its sender crashes, in thousandths. */
   readonly crashLossPerMille: number;
 }
 
+/** The default, fault-free settings: every message and every persist takes one tick. */
 export const CALM: NetworkFaults = {
   delayMax: 1,
   lossPerMille: 0,
@@ -37,18 +40,23 @@ export const CALM: NetworkFaults = {
   crashLossPerMille: 0,
 };
 
+/** Options for `TestNetwork`. */
 export interface NetworkOptions<S extends CoreShape> {
+  /** The seed for all random decisions. */
   readonly seed: number;
+  /** The number of nodes. They are named `n1`, `n2` and so on. */
   readonly nodes: number;
+  /** Returns the core's options for one node. */
   readonly options: (self: NodeId, nodes: readonly NodeId[]) => S['Options'];
+  /** The faults to inject. Omitted fields come from `CALM`. */
   readonly faults?: Partial<NetworkFaults>;
-  /** The local state machine of one incarnation. */
+  /** Creates the local state machine for each incarnation. Required if the core calls `out.apply`. */
   readonly machine?: (node: NodeId) => (command: S['Command']) => S['Result'];
-  /** Keep what each incarnation was given, for `checkCore`. */
+  /** Whether to record each incarnation's inputs in `runs`, for `checkCore`. */
   readonly record?: boolean;
 }
 
-/** What could be seen from outside, in the order in which it happened. */
+/** An externally visible event in the log of a `TestNetwork`. */
 export type Observation<S extends CoreShape> = { readonly at: number; readonly node: NodeId } & (
   | { readonly kind: 'request'; readonly id: number; readonly request: S['Request'] }
   | { readonly kind: 'reply'; readonly id: RequestId; readonly reply: S['Reply'] }
@@ -72,18 +80,40 @@ interface Run<S extends CoreShape> extends CoreRun<S> {
   readonly choices: number[];
 }
 
+/**
+ * Runs a core on several nodes in one thread, in virtual time, deterministically from a seed. It can delay, reorder,
+ * lose and duplicate messages, slow down persists, and crash and restart nodes.
+ *
+ * @example
+ * const core = chatter('demo');
+ * const network = new TestNetwork(core, {
+ *   seed: 1,
+ *   nodes: 3,
+ *   options: (self, nodes) => ({ self, nodes }),
+ *   machine: () => () => 0,
+ *   record: true,
+ * });
+ * network.request(nodeId('n1'), { kind: 'chat', word: 'hello' });
+ * network.run(100);
+ * checkCore(core, network.runs);
+ */
 export class TestNetwork<S extends CoreShape> {
+  /** The ids of all nodes. */
   readonly ids: readonly NodeId[];
+  /** Every request, reply, indication, crash and restart so far, in order. */
   readonly log: Observation<S>[] = [];
+  /** The inputs of each incarnation. Empty unless the `record` option is set. */
   readonly runs: CoreRun<S>[] = [];
+  /** The seeded generator behind all random decisions. Tests can draw from it too. */
   readonly random: Random;
+  /** The current fault settings. They can be replaced during a run. */
   faults: NetworkFaults;
-  /** Decides for each message, before the faults do; false cuts the link. */
+  /** Decides whether two different nodes can communicate. Replace it to create a partition. */
   connected: (from: NodeId, to: NodeId) => boolean = () => true;
   readonly #core: Core<S>;
   readonly #options: NetworkOptions<S>;
   readonly #nodes = new Map<NodeId, Node<S>>();
-  readonly #agenda = new Agenda<() => void>();
+  readonly #events = new EventQueue<() => void>();
   readonly #requests = new RequestNumbers();
   #now = 0;
 
@@ -97,33 +127,37 @@ export class TestNetwork<S extends CoreShape> {
     for (const node of this.#nodes.values()) node.driver.start(0 as Ticks, false);
   }
 
+  /** The current virtual time in ticks. */
   get now(): number {
     return this.#now;
   }
 
+  /** Returns whether the node is running. */
   isUp(id: NodeId): boolean {
     return this.#node(id).up;
   }
 
-  /** Never crashed so far: what the textbooks call a correct process. */
+  /** Returns whether the node has never crashed, which the literature calls a correct process. */
   isCorrect(id: NodeId): boolean {
     return !this.#node(id).crashed;
   }
 
+  /** Returns the core's state in the node's latest incarnation. */
   state(id: NodeId): S['State'] {
     return this.#node(id).driver.state;
   }
 
+  /** Returns the number of inputs that the node's latest incarnation ignored, by reason. */
   ignored(id: NodeId): ReadonlyMap<string, number> {
     return this.#node(id).driver.ignored;
   }
 
-  /** Schedules something to happen in so many ticks: a request, a crash, a change of faults. */
+  /** Schedules an action, such as a request or a crash, to run after `delay` ticks. */
   after(delay: number, action: () => void): void {
-    this.#agenda.add(this.#now + delay, action);
+    this.#events.add(this.#now + delay, action);
   }
 
-  /** Gives the request's id, or undefined where the node is down. */
+  /** Delivers a request to a node. Returns the request's id, or `undefined` if the node is down. */
   request(id: NodeId, request: S['Request']): number | undefined {
     const node = this.#node(id);
     if (!node.up) return undefined;
@@ -133,7 +167,7 @@ export class TestNetwork<S extends CoreShape> {
     return requestId;
   }
 
-  /** Ends the incarnation. Acknowledged records survive, and of the others a prefix that the seed draws. */
+  /** Crashes a node. All acknowledged records survive, and so does a random prefix of the unacknowledged ones. */
   crash(id: NodeId): void {
     const node = this.#node(id);
     if (!node.up) return;
@@ -145,6 +179,7 @@ export class TestNetwork<S extends CoreShape> {
     this.log.push({ at: this.#now, node: id, kind: 'crash' });
   }
 
+  /** Restarts a crashed node from its surviving records. Does nothing if the node is running. */
   restart(id: NodeId): void {
     const node = this.#node(id);
     if (node.up) return;
@@ -156,15 +191,15 @@ export class TestNetwork<S extends CoreShape> {
     node.driver.start(this.#now as Ticks, true);
   }
 
-  /** Lets everything happen that is due in the next so many ticks. */
+  /** Advances virtual time by `duration` ticks and runs everything that becomes due. */
   run(duration: number): void {
     const end = this.#now + duration;
     let events = 0;
-    for (let at = this.#agenda.nextAt; at !== undefined && at <= end; at = this.#agenda.nextAt) {
+    for (let at = this.#events.nextAt; at !== undefined && at <= end; at = this.#events.nextAt) {
       events = at === this.#now ? events + 1 : 0;
-      assert(events <= EVENTS_AT_ONCE_MAX, 'time to go on: no timer of 0 ticks that is set again and again', { at });
+      assert(events <= EVENTS_PER_TICK_MAX, 'time to advance (is a zero-delay timer set in a loop?)', { at });
       this.#now = at;
-      this.#agenda.take()?.();
+      this.#events.take()?.();
     }
     this.#now = end;
   }
@@ -218,7 +253,7 @@ export class TestNetwork<S extends CoreShape> {
       indicate: (indication) => {
         this.log.push({ at: this.#now, node: id, kind: 'indication', indication: clonePlain(indication) });
       },
-      request: () => assertDefined(undefined, 'a core that stands on no lower layer'),
+      request: () => assertDefined(undefined, 'a lower layer for out.request'),
     };
   }
 
@@ -248,7 +283,7 @@ export class TestNetwork<S extends CoreShape> {
     node.diskFreeAt = Math.max(node.diskFreeAt, this.#now) + 1 + this.random.below(this.faults.persistDelayMax);
     this.after(node.diskFreeAt - this.#now, () => {
       if (node.incarnation !== incarnation) return;
-      node.durable.push(assertDefined(node.written.shift(), 'a record under way'));
+      node.durable.push(assertDefined(node.written.shift(), 'a record in flight'));
       acknowledge();
     });
   }
@@ -258,7 +293,7 @@ export class TestNetwork<S extends CoreShape> {
   }
 }
 
-/** The same core, whose events are written down. */
+/** Wraps a core so that its events are appended to `run`. */
 function recording<S extends CoreShape>(core: Core<S>, run: Run<S>): Core<S> {
   const { fold } = core;
   return {

@@ -1,9 +1,9 @@
-/**
- * A small seeded generator of whole numbers (xorshift-multiply over a counter), for tests alone: the same seed draws
- * the same numbers on every machine.
- */
+/** Seeded randomness for tests. */
 import { assert } from '../assert.ts';
 
+/**
+ * A small seeded integer generator (xorshift-multiply over a counter). A seed gives the same numbers on every machine.
+ */
 export class Random {
   #state: number;
 
@@ -11,13 +11,13 @@ export class Random {
     this.#state = seed | 0;
   }
 
-  /** A whole number from 0 up to but without `n`; `n` at most 2^31. */
+  /** Returns an integer from 0 to `n - 1`. `n` must be from 1 to 2^31. */
   below(n: number): number {
     assert(Number.isSafeInteger(n) && n >= 1 && n <= 2 ** 31, 'a bound from 1 to 2^31', { n });
     return this.#next() % n;
   }
 
-  /** True `parts` times in a thousand. */
+  /** Returns true with a probability of `parts` in 1,000. */
   perMille(parts: number): boolean {
     return parts > 0 && this.below(1000) < parts;
   }

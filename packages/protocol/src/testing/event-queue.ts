@@ -1,5 +1,5 @@
-/** What is to happen, by time and then by order of scheduling: a binary heap. */
-export class Agenda<Item> {
+/** A binary heap of scheduled items, ordered by time and then by insertion order. */
+export class EventQueue<Item> {
   readonly #heap: { readonly at: number; readonly order: number; readonly item: Item }[] = [];
   #order = 0;
 

@@ -1,22 +1,22 @@
 import { describe, expect, it } from 'vitest';
-import { Agenda } from './agenda.ts';
+import { EventQueue } from './event-queue.ts';
 import { Random } from './random.ts';
 
-describe('the agenda', () => {
-  it('gives items by time, and those of one time in their order, as sorting would', () => {
+describe('the event queue', () => {
+  it('returns items by time, then in insertion order', () => {
     for (let seed = 0; seed < 200; seed++) {
       const random = new Random(seed);
-      const agenda = new Agenda<number>();
+      const queue = new EventQueue<number>();
       const oracle: { at: number; item: number }[] = [];
       for (let item = 0; item < 80; item++) {
         if (random.below(3) > 0) {
           const at = random.below(20);
-          agenda.add(at, item);
+          queue.add(at, item);
           oracle.push({ at, item });
         } else {
           oracle.sort((a, b) => a.at - b.at);
-          expect(agenda.nextAt).toBe(oracle[0]?.at);
-          expect(agenda.take()).toBe(oracle.shift()?.item);
+          expect(queue.nextAt).toBe(oracle[0]?.at);
+          expect(queue.take()).toBe(oracle.shift()?.item);
         }
       }
     }
@@ -24,7 +24,7 @@ describe('the agenda', () => {
 });
 
 describe('the random generator', () => {
-  it('draws the same for the same seed, and evenly', () => {
+  it('is deterministic for a seed and roughly uniform', () => {
     const draw = (seed: number) => {
       const random = new Random(seed);
       return Array.from({ length: 6_000 }, () => random.below(6));
