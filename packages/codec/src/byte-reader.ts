@@ -1,4 +1,4 @@
-/** Reads msgpack's scalars and text out of bytes that are not trusted: nothing beyond `end` is ever looked at. */
+/** Reads MessagePack scalars and strings from untrusted bytes. It never reads past `end`. */
 
 import { copyOfBytes, type HostBytes, hostBytes, strictUtf8 } from './host-bytes.ts';
 import { Malformed } from './malformed.ts';
@@ -11,7 +11,7 @@ export class ByteReader {
   protected bytes: HostBytes = hostBytes(new Uint8Array(0));
   view: DataView = new DataView(this.bytes.buffer);
   protected source: Uint8Array = this.bytes;
-  /** Of the source, kept as `ByteWriter` keeps its target's. */
+  /** The cached length of the source. See `ByteWriter.size` for the reason. */
   protected size = 0;
   private readonly strings = new ShortStrings();
 
@@ -23,7 +23,7 @@ export class ByteReader {
     this.view = new DataView(source.buffer, source.byteOffset, source.byteLength);
   }
 
-  /** Steps over `count` bytes; returns the offset of the first. */
+  /** Advances by `count` bytes and returns the offset of the first one. */
   take(count: number): number {
     const at = this.position;
     if (at + count > this.end) throw new Malformed('an end within a value');
@@ -43,7 +43,7 @@ export class ByteReader {
     return this.view.getUint32(this.take(4));
   }
 
-  /** A scalar of fixed width, but for the commonest. */
+  /** Reads the less common fixed-width scalars. */
   protected scalar(token: number): unknown {
     switch (token) {
       case Token.Nil:
@@ -86,7 +86,7 @@ export class ByteReader {
 
   private utf8(start: number, end: number): string {
     const text = this.bytes.utf8Slice(start, end);
-    // The host puts U+FFFD in the place of what is not UTF-8; only then is it worth asking whether the sender did.
+    // The host replaces invalid UTF-8 with U+FFFD, so strict validation is needed only if that character occurs.
     if (!text.includes('\ufffd')) return text;
     try {
       return strictUtf8(this.bytes, start, end);
@@ -95,7 +95,7 @@ export class ByteReader {
     }
   }
 
-  /** Text as UTF-16 units, which may be lone surrogates. */
+  /** Reads a string stored as UTF-16 code units, which may include lone surrogates. */
   utf16(length: number): string {
     if (length % 2 !== 0) throw new Malformed('half a UTF-16 unit');
     const start = this.take(length);
@@ -109,12 +109,12 @@ export class ByteReader {
     return parts.join('');
   }
 
-  /** A copy of the next bytes. */
+  /** Returns a copy of the next `length` bytes. */
   binary(length: number): ArrayBuffer {
     const start = this.take(length);
     return copyOfBytes(this.bytes, start, start + length);
   }
 }
 
-/** Bytes of UTF-16 turned into text by one call, whose arguments go on the stack. */
+/** The number of UTF-16 bytes converted per `fromCharCode` call. The call's arguments must fit on the stack. */
 const UTF16_PART_BYTES = 8192;

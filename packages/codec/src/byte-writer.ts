@@ -1,24 +1,24 @@
 /**
- * Writes msgpack's scalars and headers into a caller's bytes. Every method takes the offset to write at and returns the
- * offset after, or throws `OVERFLOW` before it writes past the limit.
+ * Writes MessagePack scalars and headers into the caller's buffer. Each method takes the offset to write at and returns
+ * the end offset. It throws `OVERFLOW` instead of writing past the limit.
  */
 
 import { type HostBytes, hostBytes, putBytes, utf8Length } from './host-bytes.ts';
 import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, Token } from './wire.ts';
 
-/** Thrown when something does not fit. Not an Error: it is part of the ordinary course, and needs no stack. */
+/** Thrown when a value does not fit. It is not an Error, because overflow is routine and needs no stack trace. */
 export const OVERFLOW: unique symbol = Symbol('overflow');
 
-/** Up to this length a loop over the characters beats a call of the host's encoder. */
+/** Up to this length, a loop over the characters is faster than a call to the host's encoder. */
 const LOOP_LENGTH_MAX = 18;
-/** Of two UTF-16 units. */
+/** Matches the non-ASCII bits of two packed UTF-16 code units. */
 const NOT_ASCII = 0xff80_ff80 | 0;
 
 export class ByteWriter {
   bytes: HostBytes = hostBytes(new Uint8Array(0));
   limit = 0;
   private target: Uint8Array = this.bytes;
-  /** Of the target: a typed array's own length may be beyond 32 bits, and takes a detour through floating point. */
+  /** The cached length of the target. A typed array's `length` can exceed 32 bits, so V8 reads it as a float. */
   private size = 0;
   view: DataView = new DataView(this.bytes.buffer);
 
@@ -40,7 +40,7 @@ export class ByteWriter {
     return at + 1;
   }
 
-  /** Names the announced shape of the fields that follow. */
+  /** Writes the id of the announced shape whose fields follow. */
   recordHeader(id: number, at: number): number {
     if (id < ONE_BYTE_SHAPES) return this.byte(0x40 | id, at);
     const rest = id - ONE_BYTE_SHAPES;
@@ -52,7 +52,7 @@ export class ByteWriter {
     if (integer !== value) return this.wideNumber(value, at);
     const { bytes } = this;
     if (integer >= 0) {
-      // Fixints from 64 up name records.
+      // Positive fixints from 64 upwards are reserved for shape ids.
       if (integer < 64) {
         if (integer === 0 && Object.is(value, -0)) return this.float(value, at);
         if (at >= this.limit) throw OVERFLOW;
@@ -120,7 +120,7 @@ export class ByteWriter {
       this.view.setBigInt64(at + 1, value);
       return at + 9;
     }
-    // Wider ones as hexadecimal text, which engines read and write in linear time.
+    // Write larger bigints as hexadecimal strings, which engines convert in linear time.
     const start = this.openExt(Ext.BigInt, at);
     return this.closeExt(start, this.string(value.toString(16), start));
   }
@@ -133,7 +133,7 @@ export class ByteWriter {
     const { view } = this;
     let codes = 0;
     let index = 0;
-    // Four characters a store, since each store is checked for its bounds.
+    // Store four characters at a time, because every store costs a bounds check.
     for (; index + 4 <= length; index += 4) {
       const even = text.charCodeAt(index) | (text.charCodeAt(index + 2) << 16);
       const odd = text.charCodeAt(index + 1) | (text.charCodeAt(index + 3) << 16);
@@ -153,11 +153,11 @@ export class ByteWriter {
   private longString(text: string, at: number): number {
     const { bytes, limit } = this;
     let length = text.length;
-    if (at + 5 + length > limit) return this.tightString(text, at);
+    if (at + 5 + length > limit) return this.stringNearLimit(text, at);
     const guess = stringHeaderLength(length);
     const written = bytes.utf8Write(text, at + guess, limit - at - guess);
-    // The host stops before a character that does not fit, of up to four bytes; and the header may grow by as many.
-    if (at + guess + written + 4 > limit) return this.tightString(text, at);
+    // The write may be truncated if fewer than four bytes remain. The header may also grow by up to four bytes.
+    if (at + guess + written + 4 > limit) return this.stringNearLimit(text, at);
     if (written !== length) {
       if (!text.isWellFormed()) return this.utf16(text, at);
       length = written;
@@ -167,9 +167,9 @@ export class ByteWriter {
     return this.stringHeader(length, at) + length;
   }
 
-  /** Near the limit, where the exact length decides. */
-  private tightString(text: string, at: number): number {
-    // Each UTF-16 unit takes a byte at least.
+  /** Writes a string near the limit, where its exact UTF-8 length decides whether it fits. */
+  private stringNearLimit(text: string, at: number): number {
+    // Each UTF-16 code unit takes at least one byte.
     if (at + 1 + text.length > this.limit) throw OVERFLOW;
     if (!text.isWellFormed()) return this.utf16(text, at);
     const length = utf8Length(text);
@@ -200,7 +200,7 @@ export class ByteWriter {
     return at + 5;
   }
 
-  /** Text with lone surrogates, which UTF-8 can not hold: its UTF-16 units. */
+  /** Writes a string as UTF-16 code units, because UTF-8 cannot represent its lone surrogates. */
   private utf16(text: string, at: number): number {
     const start = this.openExt(Ext.Utf16, at);
     const end = start + 2 * text.length;
@@ -211,7 +211,7 @@ export class ByteWriter {
     return this.closeExt(start, end);
   }
 
-  /** A header of msgpack's usual three sizes: of an array, or of a map. */
+  /** Writes an array or map header in the smallest of MessagePack's three sizes. */
   lengthHeader(fix: number, token16: number, length: number, at: number): number {
     if (at + 5 > this.limit && at + (length < 16 ? 1 : length < 0x1_0000 ? 3 : 5) > this.limit) throw OVERFLOW;
     const { bytes } = this;
@@ -238,7 +238,7 @@ export class ByteWriter {
     return at + 5 + length;
   }
 
-  /** Begins an extension whose length is not known yet; `closeExt` takes the offset that this returns. */
+  /** Starts an extension whose length is not known yet. Pass the returned offset to `closeExt`. */
   openExt(type: number, at: number): number {
     if (at + 6 > this.limit) throw OVERFLOW;
     this.bytes[at] = Token.Ext32;
@@ -251,14 +251,14 @@ export class ByteWriter {
     return end;
   }
 
-  /** Begins an extension whose length will be told by what is in it. */
+  /** Starts an extension with no stored length. The decoder finds its end from its contents. */
   openEnded(type: number, at: number): number {
     const start = this.openExt(type, at);
     this.view.setUint32(start - 5, OPEN_ENDED);
     return start;
   }
 
-  /** An extension with nothing but a number in it. */
+  /** Writes an extension that contains a single number. */
   numberExt(type: number, value: number, at: number): number {
     if (at + 3 > this.limit) throw OVERFLOW;
     const end = this.number(value, at + 3);
@@ -268,7 +268,7 @@ export class ByteWriter {
     return end;
   }
 
-  /** An extension of one or two bytes. */
+  /** Writes an extension with a payload of one or two bytes. */
   shortExt(type: number, first: number, second: number | undefined, at: number): number {
     if (at + 4 > this.limit && at + (second === undefined ? 3 : 4) > this.limit) throw OVERFLOW;
     const { bytes } = this;

@@ -14,22 +14,22 @@ const throughBytes = (value: unknown): unknown => {
   return new Decoder().decode(frame, 0, frame.length);
 };
 
-test('primitives pass as they are', () => {
+test('primitives are passed through unchanged', () => {
   const copier = new Copier({ inspector });
   for (const value of [1, -0, 'a', true, null, undefined, 5n]) expect(copier.copy(value)).toBe(value);
 });
 
-test('a buffer takes no longer where objects of one shape have stood', () => {
+test('a large buffer is not slowed down by a shape cached at its site', () => {
   const [encoder, copier] = [new Encoder({ inspector }), new Copier({ inspector })];
   const rows = Array.from({ length: 100 }, (_, id) => ({ id }));
   const bytes = new Uint8Array(8_000_000);
   const start = performance.now();
   for (const value of [rows, bytes]) expect([encoder.encode(value).length, copier.copy(value)]).toHaveLength(2);
-  // Milliseconds. To list its keys takes seconds.
+  // This takes milliseconds. Listing the keys of the buffer would take seconds.
   expect(performance.now() - start).toBeLessThan(1_000);
 });
 
-test('no buffer is described to see that nothing was added to it: that takes a hundred times as long', () => {
+test('buffers are checked for added properties without calling the slow util.inspect', () => {
   const inspect = vi.fn(util.inspect);
   const asked = { inspector: valueInspector({ ...util, inspect }) };
   const buffers = [Buffer.alloc(32), Buffer.alloc(1_000), new Uint8Array(32), new Float64Array(1_000)];
@@ -38,14 +38,14 @@ test('no buffer is described to see that nothing was added to it: that takes a h
   expect(inspect).not.toHaveBeenCalled();
 });
 
-test('a sparse array keeps also the elements that enumerating does not show', () => {
+test('a sparse array keeps its non-enumerable elements', () => {
   const array = Object.defineProperty([1, 2, 3], 0, { value: 1, enumerable: false });
   delete array[1];
   for (const copy of [new Copier({ inspector }).copy(array), throughBytes(array)])
     expect([copy, Object.keys(copy as object)]).toEqual([Object.assign([], { 0: 1, 2: 3 }), ['0', '2']]);
 });
 
-test('references pass as they are, wherever they stand', () => {
+test('references are passed through unchanged at any depth', () => {
   class Ref {}
   const ref = new Ref();
   const references = { is: (value: object) => value instanceof Ref, encode: () => 1, decode: () => ref };
@@ -55,7 +55,7 @@ test('references pass as they are, wherever they stand', () => {
   expect(copier.copy({ list: [ref] }).list[0]).toBe(ref);
 });
 
-test('a shared value is passed without a look at it', () => {
+test('a shared value is passed through without validation', () => {
   const copier = new Copier({ inspector });
   const value = { f: () => 1 };
   expect(copier.copy(share(value))).toBe(value);
@@ -63,7 +63,7 @@ test('a shared value is passed without a look at it', () => {
   expect((copier.copy({ inner: share(value) }) as { inner: unknown }).inner).toBe(value);
 });
 
-test('a shared value is not looked at either in a copy that is sent later, or in the copy of that', () => {
+test('a shared value also skips validation in copyToSend and in a copy of its result', () => {
   const copier = new Copier({ inspector });
   const value = { f: () => 1 };
   expect(copier.copy(copier.copyToSend(share(value)))).toBe(value);
@@ -71,7 +71,7 @@ test('a shared value is not looked at either in a copy that is sent later, or in
 });
 
 describe('a moved buffer', () => {
-  test('is detached from the sender, and all parts that mean it mean it again', () => {
+  test('is detached from the sender, and all references to it point to its replacement', () => {
     const buffer = new Uint8Array([1, 2, 3]).buffer;
     const value = { view: new Uint8Array(buffer, 1), again: move(buffer) };
     const copied = new Copier({ inspector }).copy({ bytes: move(buffer), ...value }) as Record<string, unknown>;
@@ -81,7 +81,7 @@ describe('a moved buffer', () => {
     expect((copied['view'] as Uint8Array).buffer).toBe(copied['bytes']);
   });
 
-  test('is taken at once for a copy that is sent later, and is still moved then, with its views', () => {
+  test('is detached immediately by copyToSend, and is still moved with its views when sent later', () => {
     const buffer = new Uint8Array([1, 2, 3]).buffer;
     const copier = new Copier({ inspector });
     const later = copier.copyToSend({ bytes: move(buffer), view: new Uint8Array(buffer, 1), again: move(buffer) });
@@ -98,13 +98,13 @@ describe('a moved buffer', () => {
     }
   });
 
-  test('stays with the sender when anything in the value is refused', () => {
+  test('stays with the sender if any part of the value is rejected', () => {
     const buffer = new ArrayBuffer(3);
     expect(() => new Copier({ inspector }).copy([move(buffer), () => 1])).toThrow();
     expect(buffer.detached).toBe(false);
   });
 
-  test('stays with the sender when another in the value can not be moved', () => {
+  test('stays with the sender if another buffer in the value cannot be moved', () => {
     const buffer = new ArrayBuffer(3);
     const pool = Buffer.from('in the pool').buffer as ArrayBuffer;
     expect(() => new Copier({ inspector }).copy([move(buffer), move(pool)])).toThrow(
@@ -117,7 +117,7 @@ describe('a moved buffer', () => {
   });
 });
 
-test('a getter is read once, and what it returned is what arrives', () => {
+test('a getter is read once, and its result is copied', () => {
   let reads = 0;
   const make = () => ({
     get n() {
@@ -133,7 +133,7 @@ test('a getter is read once, and what it returned is what arrives', () => {
   expect(reads).toBe(60 + 59);
 });
 
-test('copying within a copy is refused', () => {
+test('a copy started during another copy is rejected', () => {
   const copier = new Copier({ inspector });
   const value = {
     get a() {
@@ -164,7 +164,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(difference(arrived, error)).toBeUndefined();
   });
 
-  test("of a user's class arrives as an error of a class with that name, below its builtin", () => {
+  test('of a user-defined class arrives with the same class name and built-in base', () => {
     const arrived = send(new InsufficientFunds('m')) as InsufficientFunds;
     expect(arrived).toBeInstanceOf(RangeError);
     expect(arrived).not.toBeInstanceOf(InsufficientFunds);
@@ -173,7 +173,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect((send(arrived) as Error).constructor).toBe(arrived.constructor);
   });
 
-  test("of Node's, whose class passes for the builtin, arrives as the builtin", () => {
+  test('from Node.js with a code arrives as its built-in class', () => {
     let error: unknown;
     try {
       Buffer.alloc(-1);
@@ -184,7 +184,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect([arrived.constructor, arrived.code]).toEqual([RangeError, 'ERR_OUT_OF_RANGE']);
   });
 
-  test("of Node's that is a SystemError arrives with its info", () => {
+  test('that is a Node.js SystemError keeps its info', () => {
     let error: unknown;
     try {
       getPriority(2 ** 31 - 1);
@@ -194,7 +194,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(send(error)).toMatchObject({ name: 'SystemError', code: 'ERR_SYSTEM_ERROR', info: { code: 'ESRCH' } });
   });
 
-  test('keeps the name that its class gives it', () => {
+  test('keeps the name that it inherits from its class', () => {
     class ByGetter extends Error {
       override get name(): string {
         return 'Given';
@@ -204,7 +204,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(Object.hasOwn(send(new ByGetter('m')) as Error, 'name')).toBe(false);
   });
 
-  test('keeps the message, code and cause that its class gives it', () => {
+  test('keeps the message, code and cause that it inherits from its class', () => {
     class ByGetter extends Error {
       readonly #code = 'E_GETTER';
       get code(): string {
@@ -224,13 +224,13 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect((send(new ByPrototype('own')) as Error).message).toBe('own');
   });
 
-  test('leaves a method called `cause` to its class', () => {
+  test('omits an inherited method named `cause`', () => {
     class Chained extends Error {}
     Object.assign(Chained.prototype, { cause: () => undefined });
     expect(send(new Chained('m'))).not.toHaveProperty('cause');
   });
 
-  test('is refused where its class throws for its code', () => {
+  test('is rejected if its inherited code getter throws', () => {
     class Broken extends Error {
       get code(): string {
         throw new Error('broken');
@@ -239,7 +239,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(() => send(new Broken('m'))).toThrow(/at value\.code, got an accessor that throws/);
   });
 
-  test('arrives also where nobody may set how deep stacks are', () => {
+  test('arrives even if Error.stackTraceLimit is read-only', () => {
     const before = Object.getOwnPropertyDescriptor(Error, 'stackTraceLimit') as PropertyDescriptor;
     Object.defineProperty(Error, 'stackTraceLimit', { writable: false });
     try {
@@ -249,13 +249,13 @@ describe.each<[string, (value: unknown) => unknown]>([
     }
   });
 
-  test('that aborts a signal stays a DOMException', () => {
+  test('that is an abort reason stays a DOMException', () => {
     const arrived = send(AbortSignal.abort().reason) as DOMException;
     expect(arrived).toBeInstanceOf(DOMException);
     expect([arrived.name, arrived.message, arrived.code]).toEqual(['AbortError', 'This operation was aborted', 20]);
   });
 
-  test('that stands for two, as `await using` throws, keeps both', () => {
+  test('that is a SuppressedError keeps both of its errors', () => {
     const error = new SuppressedError(new RangeError('of the disposal'), new TypeError('of the block'), 'm');
     const arrived = send(error) as SuppressedError;
     expect(arrived).toBeInstanceOf(SuppressedError);
@@ -265,7 +265,7 @@ describe.each<[string, (value: unknown) => unknown]>([
     expect(difference(arrived, error)).toBeUndefined();
   });
 
-  test('without a message or a stack has none', () => {
+  test('without a message or a stack does not gain either', () => {
     const error = new Error();
     delete error.stack;
     expect(Reflect.ownKeys(send(error) as Error)).toEqual([]);

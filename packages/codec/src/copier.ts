@@ -1,7 +1,4 @@
-/**
- * Checks and copies a value in one walk, for a receiver in the same thread. It keeps the rules of the encoder, and what it
- * makes is what would arrive from another thread; primitives and references pass as they are.
- */
+/** Validation and copying of messages that stay within one thread. */
 
 import { TroupeError } from '@troupe/protocol';
 import { copyRare } from './copy-rare.ts';
@@ -26,21 +23,31 @@ import { takeAll } from './take-all.ts';
 import type { PathStep } from './value-path.ts';
 import { SHAPES_MAX } from './wire.ts';
 
+/** Options for `Copier`. */
 export interface CopierOptions {
+  /** The host's type checks. See `valueInspector`. */
   readonly inspector: ValueInspector;
+  /** Identifies references, which are passed through without being copied. */
   readonly references?: ReferenceHook;
 }
 
 type Site = ShapeSite<ShapeCopier>;
 
+/**
+ * Validates and deep-copies values in a single traversal, for a receiver in the same thread.
+ *
+ * It applies the same rules as `Encoder`, and the copy equals what a receiver in another thread would get. Primitives
+ * and references are passed through unchanged. Use `copy` and `copyToSend`. The other members serve the codec's own
+ * modules.
+ */
 export class Copier {
   declare readonly rules: ValueRules;
   readonly steps: PathStep[] = [];
   depth = 0;
   readonly memory: MemoryRanges = new MemoryRanges();
-  /** The buffers that the value moves; once all of it has passed, with what has come of each. */
+  /** The buffers that the value moves. After validation succeeds, each maps to its transferred replacement. */
   moves: Map<ArrayBuffer, ArrayBuffer | undefined> | undefined = undefined;
-  /** Whether what `move` and `share` have marked is marked in the copy, too. */
+  /** Whether the copy keeps the wrappers made by `move` and `share`. */
   keepsMarks = false;
   private views: Map<ArrayBufferView, ViewParts> | undefined = undefined;
   private readonly seen = new SeenObjects();
@@ -54,9 +61,10 @@ export class Copier {
   }
 
   /**
-   * The copy to give to a receiver in this thread. `root` begins the path of what is refused.
+   * Returns a copy of `value` for a receiver in this thread.
    *
-   * @throws TroupeError TROUPE_VALUE_REFUSED
+   * @param root The name of the value in error paths.
+   * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent.
    */
   copy<T>(value: T, root = 'value'): T {
     const isScalar = typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean';
@@ -64,10 +72,10 @@ export class Copier {
   }
 
   /**
-   * The copy to send later: moved buffers are taken now, and the marks of `move` and `share` stay. `copy` makes of it what a
-   * receiver gets.
+   * Returns a copy of `value` to send later. Moved buffers are detached now, and the `move` and `share` wrappers are
+   * kept. Pass the result to `copy` or to an encoder when it is sent.
    *
-   * @throws TroupeError TROUPE_VALUE_REFUSED
+   * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent.
    */
   copyToSend<T>(value: T, root = 'value'): T {
     if (typeof value === 'object' && value !== null && isShared(value)) return value;
@@ -76,7 +84,7 @@ export class Copier {
     try {
       return this.copy(value, root);
     } finally {
-      // Not false: a getter may have come here in the midst of another copy, and catch its refusal.
+      // Restore the old value, because a getter may have called this during another copy and may catch the error.
       this.keepsMarks = keepsMarks;
     }
   }
@@ -100,7 +108,7 @@ export class Copier {
     }
   }
 
-  /** Copies again, with the buffers taken: the first walk has shown that nothing else is refused. */
+  /** Detaches the moved buffers and copies the value again. The first pass has already validated the rest of it. */
   private move(value: unknown, moves: Map<ArrayBuffer, ArrayBuffer | undefined>): unknown {
     const buffers = [...moves.keys()];
     for (const [index, taken] of takeAll(buffers).entries()) moves.set(buffers[index] as ArrayBuffer, taken);
@@ -109,7 +117,7 @@ export class Copier {
     return this.part(value);
   }
 
-  /** The copy of a part of the value. */
+  /** Copies a nested value. */
   part(value: unknown, site: Site = this.site): unknown {
     if (typeof value === 'object') return value === null ? null : this.object(value, site);
     if (typeof value === 'function' || typeof value === 'symbol') refusePrimitive(value);
@@ -128,7 +136,10 @@ export class Copier {
     return kind === Kind.Plain ? (this.before(value) ?? this.plain(value, site)) : copyRare(this, kind, value);
   }
 
-  /** The copy made before of an object that occurs again; else its number is taken, and `made` must follow. */
+  /**
+   * Returns the existing copy of an object that was already visited. Otherwise numbers it, and the caller must call
+   * `made`.
+   */
   before(value: object): object | undefined {
     const number = this.seen.meet(value);
     return number === -1 ? undefined : this.seen.made(number);
@@ -139,7 +150,7 @@ export class Copier {
     return copy;
   }
 
-  /** What a view is of. Once its buffer is moved only the first walk can tell. */
+  /** Returns a view's class, offset and length. They are cached, because the second pass sees a detached buffer. */
   viewParts(value: ArrayBufferView): ViewParts {
     const known = this.views?.get(value);
     if (known !== undefined) return known;
@@ -149,7 +160,7 @@ export class Copier {
     return parts;
   }
 
-  /** The number of a copy that can only be made from its parts. */
+  /** Returns the current object's number, for a copy that `fill` supplies after its parts have been copied. */
   reserve(): number {
     return this.seen.count - 1;
   }
@@ -173,7 +184,7 @@ export class Copier {
     return this.fields(value, keys, this.made(this.shallow(value, spread)));
   }
 
-  /** Copies an object that has been found to be of a shape. */
+  /** Copies an object with the generated code for its shape. */
   private shaped(value: object, code: ShapeCopier): object {
     const copy = this.made(this.shallow(value, code.shallow));
     const level = this.enter();
@@ -182,7 +193,7 @@ export class Copier {
     return copy;
   }
 
-  /** A copy of the fields alone, each read once. */
+  /** Makes a shallow copy, reading each field exactly once. */
   shallow(value: object, spread: (value: object) => object): object {
     try {
       return spread(value);
@@ -198,7 +209,10 @@ export class Copier {
     this.shapes.keep(shape);
   }
 
-  /** Checks and replaces the fields of a shallow copy. They are read from the copy, so that what is checked is what arrives. */
+  /**
+   * Validates and deep-copies the fields of a shallow copy. Reading them from the copy keeps a getter from running
+   * twice.
+   */
   fields(value: object, keys: readonly string[], copy: object): object {
     const { steps } = this;
     const { length } = keys;
@@ -244,7 +258,7 @@ function isShared(value: unknown): value is Shared<unknown> {
   try {
     return Object.getPrototypeOf(value) === SharedPrototype;
   } catch {
-    // A proxy that was revoked: refused as any other.
+    // A revoked proxy throws here. The traversal rejects it like any other proxy.
     return false;
   }
 }
@@ -254,6 +268,6 @@ const spread = (value: object): object => ({ ...value });
 function reentered(): TroupeError {
   return new TroupeError(
     'TROUPE_CODEC_REENTERED',
-    'Expected no sending while a value is being copied, but a getter in the value sent another. Compute such values before sending.',
+    'Cannot send a value from a getter while another value is being copied. Compute that property before sending.',
   );
 }

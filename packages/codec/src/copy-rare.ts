@@ -1,4 +1,4 @@
-/** The kinds of objects that are not plain and dense, each copied as it would arrive from another thread. */
+/** Copies everything other than plain objects and dense arrays, with the same result as encoding and decoding. */
 
 import type { Copier } from './copier.ts';
 import { addErrorProperty, newError, takeErrorApart } from './error-parts.ts';
@@ -13,7 +13,7 @@ export function copyRare(copier: Copier, kind: Kind, value: object): object {
     const buffer = copyMoved(copier, value as Moved);
     return copier.keepsMarks ? new Moved(buffer as ArrayBuffer) : buffer;
   }
-  // Sparse arrays have been numbered already, before they were known to be sparse.
+  // A sparse array was already numbered before it was found to be sparse.
   if (kind === Kind.Array) return copySparse(copier, value as unknown[]);
   const before = copier.before(value);
   if (before !== undefined) return before;
@@ -42,7 +42,9 @@ export function copyRare(copier: Copier, kind: Kind, value: object): object {
   }
 }
 
-/** Detached here as it would be across threads, and only when nothing in the value was refused. */
+/**
+ * Handles a moved buffer. It is detached as it would be across threads, but only after the whole value is validated.
+ */
 function copyMoved(copier: Copier, { buffer }: Moved): object {
   const taken = copier.moves?.get(buffer);
   if (taken === undefined) copier.rules.movable(buffer);

@@ -1,4 +1,6 @@
-/** The extensions: each of the objects that are not plain and dense, out of bytes that are not trusted. */
+/**
+ * Decodes MessagePack extensions from untrusted bytes. They cover everything other than plain objects and dense arrays.
+ */
 
 import type { Decoder } from './decoder.ts';
 import { addErrorProperty, newError } from './error-parts.ts';
@@ -7,7 +9,7 @@ import { Malformed } from './malformed.ts';
 import { holes } from './rules.ts';
 import { Ext, Token } from './wire.ts';
 
-/** Reads the extension's `length` bytes, which are also all that the decoder lets be read. */
+/** Decodes an extension of `length` bytes. The decoder prevents reads beyond them. */
 export function decodeExtension(decoder: Decoder, type: number, length: number): unknown {
   switch (type) {
     case Ext.Undefined:
@@ -52,7 +54,7 @@ function readNumber(decoder: Decoder): number {
   return value;
 }
 
-/** A whole number from 0 to `max`. */
+/** Reads an integer from 0 to `max`. */
 function readCount(decoder: Decoder, max: number): number {
   const value = readNumber(decoder);
   if (!Number.isInteger(value) || value < 0 || value > max) throw new Malformed(`the count ${value}`);
@@ -136,7 +138,7 @@ function decodeView(decoder: Decoder): ArrayBufferView {
 }
 
 function decodeNodeBuffer(decoder: Decoder): Uint8Array {
-  // Read as its bytes alone, which are no container of their own.
+  // Read the bytes directly, because the encoder did not number them as a separate object.
   if (decoder.uint8() !== Token.Bin32) throw new Malformed('a Buffer without bytes');
   const bytes = decoder.binary(decoder.uint32());
   return decoder.track(NodeBuffer === undefined ? new Uint8Array(bytes) : NodeBuffer.from(bytes));

@@ -1,7 +1,8 @@
 /**
- * The shapes that a decoder was told of, each with the function that builds its objects. After a few uses the function is
- * generated: an object literal is the only way to make an object of a known shape at full speed. Where the host forbids
- * code from strings, and beyond a bound, the slower loop goes on.
+ * The shapes that have been announced to a decoder, each with a function that builds its objects.
+ *
+ * The function is generated after a few uses, because an object literal is the fastest way to create an object of a
+ * known shape. A slower loop is used if the host forbids code generation or too many functions have been generated.
  */
 
 import type { ByteReader } from './byte-reader.ts';
@@ -11,14 +12,17 @@ import { sparse } from './rules.ts';
 import { sameKeys } from './shape-trie.ts';
 import { SHAPE_KEY_LENGTH_MAX, SHAPES_MAX, Token } from './wire.ts';
 
-/** What a shape's function reads field by field. */
+/** The part of the decoder that a generated function reads from. */
 interface FieldSource extends Pick<ByteReader, 'view' | 'position' | 'end' | 'text'> {
   read(): unknown;
 }
 
-/** Uses after which a function is generated. */
+/** The number of uses after which a function is generated for a shape. */
 const USES_BEFORE_CODE = 8;
-/** Functions that one decoder generates; only a faulty peer announces shapes more often than there are numbers. */
+/**
+ * The maximum number of functions that one decoder generates. It bounds the cost of a peer that keeps announcing
+ * shapes.
+ */
 const CODE_MAX = 2 * SHAPES_MAX;
 
 export class DecoderShape {
@@ -32,7 +36,7 @@ export class DecoderShape {
     this.isSparse = keys.some((key) => isFarIndex(key, keys.length));
   }
 
-  /** Reads its fields, in order, into an object that has none. */
+  /** Reads this shape's fields in order into an empty object. */
   readInto(object: object, source: FieldSource): void {
     if (this.isSparse) sparse(object);
     for (const key of this.keys) setOwn(object, key, source.read());
@@ -41,11 +45,11 @@ export class DecoderShape {
 
 export class DecoderShapes {
   private readonly shapes: (DecoderShape | undefined)[] = [];
-  /** By their keys: a stream that begins anew announces what it did before, for which functions have been generated. */
+  /** Shapes by key list. After a reset, the same shapes are announced again and reuse their generated functions. */
   private readonly known = new Map<string, DecoderShape>();
-  /** By the number that they had last: mostly it announces them in the same order, too. */
+  /** Shapes by their last id. After a reset, they are usually announced in the same order. */
   private readonly former: (DecoderShape | undefined)[] = [];
-  /** What the current frame announced, and what stood there before. */
+  /** The entries that the current frame changed, with their previous values. */
   private readonly journal: { id: number; before: DecoderShape | undefined }[] = [];
   private generated = 0;
 
@@ -58,14 +62,14 @@ export class DecoderShapes {
     this.shapes[id] = shape;
   }
 
-  /** The shape of these keys: as it was announced before, where it was. @throws Malformed */
+  /** Returns the shape with these keys, reusing an earlier one if possible. @throws Malformed */
   announced(id: number, keys: readonly string[]): DecoderShape {
     const former = this.former[id];
     return former !== undefined && sameKeys(former.keys, keys) ? former : (this.former[id] = this.of(keys));
   }
 
   private of(keys: readonly string[]): DecoderShape {
-    // They are kept for as long as this decoder is.
+    // Limit the key length, because keys stay in memory for the decoder's lifetime.
     if (keys.some((key) => key.length > SHAPE_KEY_LENGTH_MAX)) throw new Malformed('a shape with a long key');
     if (new Set(keys).size !== keys.length) throw new Malformed('a shape with a key twice');
     const name = JSON.stringify(keys);
@@ -76,19 +80,19 @@ export class DecoderShapes {
     return shape;
   }
 
-  /** Forgets which shape has which number. */
+  /** Clears the mapping from ids to shapes. */
   reset(): void {
     for (let id = 0; id < this.shapes.length; id++) if (this.shapes[id] !== undefined) this.set(id, undefined);
   }
 
-  /** Keeps what the frame announced. */
+  /** Makes the current frame's announcements permanent. */
   commit(): void {
     if (this.journal.length !== 0) this.journal.length = 0;
   }
 
   /**
-   * Takes back what the frame announced: in a malformed frame any key may be wrong. Where another shape had that number before,
-   * the encoder has forgotten it and gives the number anew: to go back to it would be to misread the frames that follow.
+   * Discards the announcements of a malformed frame, whose keys may be corrupt. An id's previous shape is not restored:
+   * the encoder has reassigned the id, so the old shape would misread later frames.
    */
   rollback(): void {
     for (let entry = this.journal.pop(); entry !== undefined; entry = this.journal.pop()) {
@@ -96,7 +100,7 @@ export class DecoderShapes {
     }
   }
 
-  /** An object of this shape, its fields read from `source` in order. */
+  /** Builds an object of this shape from the next fields of `source`. */
   build(shape: DecoderShape, source: FieldSource): object {
     if (shape.build !== undefined) return shape.build(source);
     if (++shape.uses === USES_BEFORE_CODE && this.generated < CODE_MAX) {
@@ -109,7 +113,7 @@ export class DecoderShapes {
   }
 }
 
-/** Sets an own property even where the key is `__proto__`. */
+/** Sets an own property, even if the key is `__proto__`. */
 export function setOwn(object: object, key: string, value: unknown): void {
   if (key === '__proto__') {
     Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
@@ -119,19 +123,21 @@ export function setOwn(object: object, key: string, value: unknown): void {
 }
 
 /**
- * Whether the key is an index so far on that an object of a few bytes would take kilobytes: V8 makes room for all elements up to it.
- * For those from 10,000 on it makes none by itself.
+ * Returns whether `key` is an array index large enough to make a tiny object take kilobytes. V8 allocates storage for
+ * all elements up to such an index. It does not do so for indices of 10,000 or more.
  *
- * @param count of the object's keys
+ * @param count The number of keys in the object.
  */
 export function isFarIndex(key: string, count: number): boolean {
   return key.length < 5 && key.charCodeAt(0) < 0x3a && Number(key) > 4 * count + 8;
 }
 
 type Build = (source: FieldSource) => object;
-/** Decoders of this thread share what was generated, by its keys: it is compiled, and learns to be fast, once. */
+/**
+ * Generated functions by key list. All decoders in a thread share them, so each is compiled and optimized only once.
+ */
 const generated = new Map<string, Build>();
-/** Of more than so many shapes those that came first are generated again. */
+/** The size of that cache. The oldest entry is evicted first. */
 const GENERATED_MAX = 1_024;
 
 function generate(keys: readonly string[]): Build | undefined {
@@ -145,9 +151,11 @@ function generate(keys: readonly string[]): Build | undefined {
   return made;
 }
 
-/** Keys are quoted by JSON.stringify, so that none can be more than a key, and computed, so that `__proto__` is one too. */
+/**
+ * Keys are quoted with `JSON.stringify` to prevent code injection. `__proto__` is a computed key, so it stays a field.
+ */
 function generateNew(keys: readonly string[]): Build | undefined {
-  // Counts, indices and short texts are most fields, and each place soon knows which of them it has.
+  // Inline the most common field types: small integers and short strings. Each field gets its own type feedback.
   const reads = keys.map(
     (_, index) => `let field${index};
 token = at < end ? view.getUint8(at) : ${Token.Nil};

@@ -10,7 +10,7 @@ import { difference } from './testing/difference.fixture.ts';
 import { nodeInspector as inspector } from './testing/node-inspector.fixture.ts';
 import { Ext, Token } from './wire.ts';
 
-/** Decodes, and says whether the bytes were a frame; anything but the one error is a failure. */
+/** Returns whether the bytes decode. Rethrows any error other than TROUPE_FRAME_MALFORMED. */
 function accepts(decoder: Decoder, bytes: Uint8Array, start = 0, end = bytes.length): boolean {
   try {
     decoder.decode(bytes, start, end);
@@ -25,14 +25,14 @@ const small = (n: number) => ({ type: 'inc', id: 7, n });
 const u32 = (value: number) => [value >>> 24, (value >>> 16) & 255, (value >>> 8) & 255, value & 255];
 const ext = (type: number, ...payload: number[]) => [Token.Ext32, ...u32(payload.length), type, ...payload];
 
-describe('bytes that are no frame', () => {
-  test('are refused or decoded, whatever they are: 60,000 random ones', () => {
+describe('malformed frames', () => {
+  test('never crash the decoder: 60,000 random byte strings', () => {
     const random = new Random(1);
     const decoder = new Decoder();
     let accepted = 0;
     for (let round = 0; round < 60_000; round++) {
       const bytes = Uint8Array.from({ length: random.below(24) }, () => random.below(256));
-      // Half of them begin as extensions do, which is where most of the decoder is.
+      // Start half of them with an extension header, because most of the decoder's code handles extensions.
       if (round % 2 === 0 && bytes.length > 6)
         bytes.set([Token.Ext32, 0, 0, 0, bytes.length - 6, 1 + random.below(17)]);
       if (accepts(decoder, bytes)) accepted++;
@@ -40,7 +40,7 @@ describe('bytes that are no frame', () => {
     expect(accepted).toBeGreaterThan(1000);
   });
 
-  test('are refused or decoded, whatever they are: 60,000 mutated frames', () => {
+  test('never crash the decoder: 60,000 mutated frames', () => {
     const random = new Random(2);
     const decoder = new Decoder();
     const frames = fc
@@ -55,7 +55,7 @@ describe('bytes that are no frame', () => {
     expect(refused).toBeGreaterThan(10_000);
   });
 
-  test('do not end a stream: after a reset it goes on', () => {
+  test('do not prevent the stream from continuing after a reset', () => {
     const random = new Random(3);
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
@@ -72,7 +72,7 @@ describe('bytes that are no frame', () => {
     }
   });
 
-  test('are refused when a frame is cut off anywhere, or goes on after its end', () => {
+  test('include every truncated frame, and a frame with trailing bytes', () => {
     for (const value of fc.sample(sendable, { numRuns: 100, seed: 5 })) {
       const frame = new Encoder({ inspector }).encode(value);
       const decoder = new Decoder();
@@ -83,7 +83,7 @@ describe('bytes that are no frame', () => {
     }
   });
 
-  test('can not ask for more memory than they have bytes', () => {
+  test('cannot allocate memory out of proportion to their length', () => {
     const huge = u32(0xffff_fff0);
     const bombs = [
       [Token.Array32, ...huge],
@@ -99,7 +99,7 @@ describe('bytes that are no frame', () => {
     ];
     const decoder = new Decoder();
     for (const bomb of bombs) expect(accepts(decoder, Uint8Array.from(bomb))).toBe(false);
-    // A long array without elements is a value, and takes no memory.
+    // A long array of holes is valid, and must take almost no memory.
     const before = process.memoryUsage().heapUsed;
     for (const [length, count] of [
       [30_000_000, 4],
@@ -112,7 +112,7 @@ describe('bytes that are no frame', () => {
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(50_000_000);
   });
 
-  test('can not make objects large by keys that are indices far apart', () => {
+  test('cannot inflate objects with large index keys', () => {
     const text = (key: string) => [0xa0 + key.length, ...Buffer.from(key)];
     const count = 20_000;
     const array = (item: readonly number[]) => [Token.Array32, ...u32(count), ...Array(count).fill(item).flat()];
@@ -131,7 +131,7 @@ describe('bytes that are no frame', () => {
     }
   });
 
-  test('are guarded against without loss to a frame whose first far index follows key 4095', () => {
+  test('are guarded against without losing the value at index 4095 of a valid frame', () => {
     const entries = Array.from({ length: 1_500 }, (_, at) => [5 * at, at]);
     for (const prototype of [Object.prototype, null]) {
       const sent = Object.assign(Object.create(prototype) as object, Object.fromEntries(entries));
@@ -142,7 +142,7 @@ describe('bytes that are no frame', () => {
     }
   });
 
-  test('can not make a decoder keep long texts, nor forget the names of others’ errors', () => {
+  test('cannot make the decoder retain long strings or lose later error class names', () => {
     const text = (length: number) => [Token.Str32, ...u32(length), ...Array(length).fill(0x61)];
     expect(accepts(new Decoder(), Uint8Array.from([Token.FixExt1, Ext.Record, 0x40, 0x91, ...text(128), 0]))).toBe(
       true,
@@ -158,12 +158,12 @@ describe('bytes that are no frame', () => {
     };
     for (let n = 0; n < 3_000; n++) errorNamed(`Error${n}`);
     expect(errorNamed('MineError').constructor.name).toBe('MineError');
-    // A name that is inherited is as good as a class’s own: only the former is that long.
+    // The length limit also applies to an inherited name. Here the class name is short.
     const long = ext(Ext.Error, 0xa1, 0x45, 0xa5, ...Buffer.from('Error'), ...text(257), 0xa0, 0);
     expect(decoder.decode(Uint8Array.from(long), 0, long.length)).toHaveProperty('name', 'Error');
   });
 
-  test('can not use up the stack', () => {
+  test('cannot overflow the stack', () => {
     const decoder = new Decoder();
     for (const [opening, rest] of [
       [[0x91], [0]],
@@ -209,11 +209,11 @@ describe('bytes that are no frame', () => {
     ['a value that reaches beyond its extension', [0x92, ...ext(Ext.Map, 1, 0xa5), 0x61, 0x61]],
     ['a key that is no string', [0x81, 1, 1]],
     ['null without prototype', ext(Ext.NullPrototype, Token.Nil)],
-  ])('are refused with a reason: %s', (_name, bytes) => {
+  ])('are rejected: %s', (_name, bytes) => {
     expect(accepts(new Decoder(), Uint8Array.from(bytes))).toBe(false);
   });
 
-  test('take nothing with them but the shapes that they announced', () => {
+  test('affect only the shapes that they announced', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     const send = (value: unknown, mutate = false) => {
@@ -234,7 +234,7 @@ describe('bytes that are no frame', () => {
   test.each([
     ['a rewind', (encoder: Encoder) => encoder.rewind(0)],
     ['a reset', (encoder: Encoder) => encoder.reset()],
-  ])('do not have later ones read by the shapes of before %s', (_name, beginAnew) => {
+  ])('do not make later frames use the shapes from before %s', (_name, beginAnew) => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     const credit = { credit: 1, account: 1 };
@@ -257,7 +257,7 @@ test('decoded bytes do not alias the source', () => {
   expect(difference(arrived, value)).toBeUndefined();
 });
 
-test('one decoder reads from any source, and from a part of a larger memory', () => {
+test('one decoder reads from different buffers, and from part of a larger buffer', () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
   for (let n = 0; n < 20; n++) {
@@ -267,7 +267,7 @@ test('one decoder reads from any source, and from a part of a larger memory', ()
   }
 });
 
-test('the text of short strings is right when their cache is full of others', () => {
+test('short strings decode correctly when the string cache is full', () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
   for (let n = 0; n < 30_000; n++) {
@@ -277,7 +277,7 @@ test('the text of short strings is right when their cache is full of others', ()
   }
 });
 
-test('msgpack of other writers is read: the scalars that this encoder never writes', () => {
+test('decodes the MessagePack forms that only other encoders write', () => {
   const decoder = new Decoder();
   const decode = (...bytes: number[]) => decoder.decode(Uint8Array.from(bytes), 0, bytes.length);
   expect(decode(Token.Int8, 0x80)).toBe(-128);

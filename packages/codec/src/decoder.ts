@@ -1,10 +1,4 @@
-/**
- * Decodes frames, in the order in which their encoder made them. The bytes are not trusted: whatever they are, decoding
- * ends, within a stack and memory bounded by the frame's own length, in a value or in TROUPE_FRAME_MALFORMED.
- *
- * A malformed frame takes nothing else with it but the shapes that it announced: later frames of those shapes are refused
- * too (and not misread) until the encoder is reset. Decoded values never alias the source.
- */
+/** Decoding of the frames that an `Encoder` writes. */
 
 import { TroupeError } from '@troupe/protocol';
 import { ByteReader } from './byte-reader.ts';
@@ -15,28 +9,43 @@ import { Malformed } from './malformed.ts';
 import { DEPTH_MAX, REFERENCE_DEPTH_MAX, sparse } from './rules.ts';
 import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, SHAPE_KEYS_MAX, SHAPES_MAX, Token } from './wire.ts';
 
+/** Options for `Decoder`. */
 export interface DecoderOptions {
+  /** Turns encoded references back into objects. Without it, a frame that contains a reference is malformed. */
   readonly references?: ReferenceHook;
 }
 
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
 const NOTHING = new Uint8Array(0);
-/** A larger frame is let go of once it is decoded. */
+/** The decoder releases a source buffer larger than this after decoding it. */
 const KEPT_BYTES = 1024 * 1024;
 
+/**
+ * Decodes frames. They must be decoded in the order in which their `Encoder` produced them.
+ *
+ * The input is untrusted. Decoding always terminates with a value or with `TROUPE_FRAME_MALFORMED`. Its stack depth is
+ * bounded, and its memory use is bounded by the frame's length. Decoded values never share memory with the source.
+ *
+ * A malformed frame loses only itself and the shapes that it announced. Later frames that use those shapes are
+ * rejected, never misread, until the encoder is reset.
+ *
+ * Use `decode` and `reset`. The other members serve the codec's own modules.
+ */
 export class Decoder extends ByteReader {
   readonly references: ReferenceHook | undefined;
-  /** The buffers that came with the frame. */
+  /** The buffers that were transferred with the current frame. */
   transfers: readonly ArrayBuffer[] = NO_TRANSFERS;
   private readonly shapes: DecoderShapes = new DecoderShapes();
-  /** In a frame whose objects occur more than once, the containers so far; undefined while one is being built. */
+  /**
+   * The containers decoded so far, in a frame with repeated objects. An entry is `undefined` until `fill` supplies it.
+   */
   private tracked: (object | undefined)[] | undefined = undefined;
   private depth = 0;
   private depthMax: number = DEPTH_MAX;
-  /** The frame has said that the stream begins anew. */
-  private isAnew = false;
-  /** The frame has another source than the last, transfers, marks or announcements: it leaves something to be put away. */
-  private isEventful = false;
+  /** Whether the current frame contained a reset marker. */
+  private hasReset = false;
+  /** Whether `finish` must run, because the frame had a new source, transfers, markers or announcements. */
+  private needsCleanup = false;
 
   constructor(options: DecoderOptions = {}) {
     super();
@@ -44,9 +53,10 @@ export class Decoder extends ByteReader {
   }
 
   /**
-   * The value in `source` from `start` to `end`; `transfers` are the buffers that came with the frame, in order.
+   * Decodes the frame in `source` from offset `start` to offset `end`.
    *
-   * @throws TroupeError TROUPE_FRAME_MALFORMED
+   * @param transfers The buffers that were transferred with the frame, in the order of `Encoder.transfers`.
+   * @throws TROUPE_FRAME_MALFORMED if the bytes are not a valid frame of this stream.
    */
   decode(source: Uint8Array, start: number, end: number, transfers?: readonly ArrayBuffer[]): unknown {
     if (source !== this.source || transfers !== undefined) this.prepare(source, transfers);
@@ -58,17 +68,17 @@ export class Decoder extends ByteReader {
     } catch (thrown) {
       throw this.refuse(thrown, start, end);
     }
-    if (this.isEventful) this.finish();
+    if (this.needsCleanup) this.finish();
     return value;
   }
 
   private prepare(source: Uint8Array, transfers = NO_TRANSFERS): void {
     this.bind(source);
     this.transfers = transfers;
-    this.isEventful = true;
+    this.needsCleanup = true;
   }
 
-  /** Most are of a shape that has its function. */
+  /** Reads the root value, with a fast path for a shape that has a generated function. */
   private readOutermost(start: number): unknown {
     const token = start < this.end ? (this.bytes[start] as number) : 0;
     const build = token >= 0x40 && token < 0x40 + ONE_BYTE_SHAPES ? this.shapes.get(token - 0x40)?.build : undefined;
@@ -85,11 +95,11 @@ export class Decoder extends ByteReader {
 
   private finish(): void {
     this.shapes.commit();
-    this.isEventful = false;
+    this.needsCleanup = false;
     this.tracked = undefined;
-    this.isAnew = false;
+    this.hasReset = false;
     this.transfers = NO_TRANSFERS;
-    // It would hold a large frame until the next. A ring's memory is shared, and stays anyway.
+    // Do not keep a large frame alive until the next one. Shared ring buffers stay allocated anyway.
     if (this.size > KEPT_BYTES && this.source.buffer instanceof ArrayBuffer) this.bind(NOTHING);
   }
 
@@ -101,7 +111,7 @@ export class Decoder extends ByteReader {
     return malformedError(thrown, start, end);
   }
 
-  /** Begins the stream anew, where what comes next stands by itself: no shape is known that was announced before. */
+  /** Forgets all announced shapes. Call it before decoding the first frame of an independent stream. */
   reset(): void {
     this.shapes.reset();
     this.shapes.commit();
@@ -166,7 +176,7 @@ export class Decoder extends ByteReader {
     }
   }
 
-  /** Goes down into a container. Whoever leaves it calls `leave`; a throw needs not. */
+  /** Enters a container. The caller must call `leave` afterwards, unless it throws. */
   enter(): void {
     if (++this.depth > this.depthMax) throw new Malformed(`more than ${this.depthMax} nested levels`);
   }
@@ -175,7 +185,7 @@ export class Decoder extends ByteReader {
     this.depth--;
   }
 
-  /** What names a reference. */
+  /** Reads the data that identifies a reference. */
   readReferred(): unknown {
     this.depthMax = REFERENCE_DEPTH_MAX;
     this.enter();
@@ -185,13 +195,13 @@ export class Decoder extends ByteReader {
     return data;
   }
 
-  /** Numbers a container; one that can only be built from its parts is given later, by `fill`. */
+  /** Gives a container the next number, so that pointers can refer to it. */
   track<T extends object | undefined>(container: T): T {
     this.tracked?.push(container);
     return container;
   }
 
-  /** The number of a container that is about to be built. */
+  /** Reserves a number for a container that `fill` supplies after its parts have been decoded. */
   reserve(): number {
     return this.tracked === undefined ? -1 : this.tracked.push(undefined) - 1;
   }
@@ -217,7 +227,7 @@ export class Decoder extends ByteReader {
   }
 
   private readMap(length: number): object {
-    // An entry takes two bytes at least; so a short frame can not ask for a long loop.
+    // An entry takes at least two bytes. This check keeps a short frame from causing a long loop.
     if (2 * length > this.end - this.position) throw new Malformed('more entries than bytes');
     const object = this.track({});
     this.enter();
@@ -238,7 +248,7 @@ export class Decoder extends ByteReader {
     }
   }
 
-  /** Reads a record's or a map's fields into an object of another prototype. */
+  /** Reads the fields of a record or a map into an existing object, such as one with a null prototype. */
   readFieldsInto(object: object): void {
     const token = this.uint8();
     this.enter();
@@ -268,7 +278,7 @@ export class Decoder extends ByteReader {
   private readArray(length: number): unknown[] {
     if (length > this.end - this.position) throw new Malformed('more elements than bytes');
     this.enter();
-    // An array that grows makes room for seventeen.
+    // Start from an array literal, because pushing onto an empty array makes V8 allocate 17 slots.
     const array = this.tracked === undefined && length > 0 ? this.readFirst(length) : this.track<unknown[]>([]);
     for (let index = array.length; index < length; index++) array.push(this.read());
     this.leave();
@@ -305,21 +315,21 @@ export class Decoder extends ByteReader {
     return decodeExtension(this, type, 0);
   }
 
-  /** A frame that begins with a mark about all of it. */
+  /** Handles a graph or reset marker at the start of a frame, then reads the value. */
   private readMarked(type: number, end: number): unknown {
     if (this.depth !== 0 || this.tracked !== undefined) throw new Malformed('a mark within a value');
     this.position = end;
-    this.isEventful = true;
+    this.needsCleanup = true;
     if (type === Ext.Graph) this.tracked = [];
-    else if (this.isAnew) throw new Malformed('a second reset');
+    else if (this.hasReset) throw new Malformed('a second reset');
     else {
-      this.isAnew = true;
+      this.hasReset = true;
       this.shapes.reset();
     }
     return this.read();
   }
 
-  /** Reads a shape's number and keys. */
+  /** Reads a shape announcement: its id and its keys. */
   private announced(length: number): DecoderShape {
     const token = this.uint8();
     if (token < 0x40 || token >= 0x80) throw new Malformed(`the shape number ${token}`);
@@ -327,7 +337,7 @@ export class Decoder extends ByteReader {
     const id = this.shapeId(token);
     if (id >= SHAPES_MAX) throw new Malformed(`the shape number ${id}`);
     const shape = this.shapes.announced(id, this.readKeys());
-    this.isEventful = true;
+    this.needsCleanup = true;
     this.shapes.set(id, shape);
     return shape;
   }
@@ -341,7 +351,7 @@ export class Decoder extends ByteReader {
     return keys;
   }
 
-  /** The container that a pointer means. */
+  /** Returns the container that a pointer refers to. */
   pointed(number: number): object {
     const container = this.tracked?.[number];
     if (container === undefined) throw new Malformed('a pointer to nothing');
@@ -353,7 +363,7 @@ function malformedError(thrown: unknown, start: number, end: number): TroupeErro
   const what = thrown instanceof Malformed ? thrown.what : String(thrown);
   return new TroupeError(
     'TROUPE_FRAME_MALFORMED',
-    `Expected a frame of this stream in bytes ${start} to ${end}, got ${what}. The frame is dropped; count it, and go on with the next.`,
+    `Cannot decode the frame in bytes ${start} to ${end}, got ${what}. Skip this frame and continue with the next.`,
     { data: { start, end, what }, ...(thrown instanceof Malformed ? {} : { cause: thrown }) },
   );
 }

@@ -16,7 +16,7 @@ const codeOf = (attempt: () => unknown): unknown => {
   }
 };
 
-test('a value arrives equal, however small the parts, among frames that were encoded whole', () => {
+test('a value round-trips with any part size, interleaved with ordinary frames', () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
   fc.assert(
@@ -32,7 +32,7 @@ test('a value arrives equal, however small the parts, among frames that were enc
   );
 });
 
-test('what is refused whole is refused in parts, and leaves no trace', () => {
+test('encodeInParts rejects the same values as encode, and leaves the stream intact', () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
   fc.assert(
@@ -50,7 +50,7 @@ test('what is refused whole is refused in parts, and leaves no trace', () => {
   );
 });
 
-test('parts have about the size that was asked for, and one that is left off in the middle leaves no trace', () => {
+test('parts have about the requested size, and an abandoned frame leaves the stream intact', () => {
   const encoder = new Encoder({ inspector });
   const value = {
     byId: new Map(Array.from({ length: 5_000 }, (_, id) => [id, { id, name: `name ${id}` }])),
@@ -67,7 +67,7 @@ test('parts have about the size that was asked for, and one that is left off in 
   expect(decoder.decode(frame, 0, frame.length)).toEqual({ shape: 1, of: 2 });
 });
 
-test('objects that occur in several parts are one', () => {
+test('an object that occurs in several parts keeps its identity', () => {
   const shared = { deep: [1] };
   const value = { first: new Map([['a', shared]]), filler: 'x'.repeat(500), second: [shared, new Set([shared.deep])] };
   const frame = joined(new Encoder({ inspector }).encodeInParts(value, 64));
@@ -76,7 +76,7 @@ test('objects that occur in several parts are one', () => {
   expect([...(arrived.second[1] as Set<unknown>)][0]).toBe(arrived.first.get('a')?.deep);
 });
 
-test('between two parts the encoder takes nothing else', () => {
+test('the encoder rejects other values between two parts', () => {
   const encoder = new Encoder({ inspector });
   const parts = encoder.encodeInParts('x'.repeat(100), 10);
   parts.next();
@@ -85,7 +85,7 @@ test('between two parts the encoder takes nothing else', () => {
   expect(encoder.encode(1)).toEqual(new Uint8Array([1]));
 });
 
-test('what says that it has no end, and is no collection, is malformed', () => {
+test('an open-ended extension that is not a valid collection is malformed', () => {
   for (let type = 0; type < 256; type++) {
     const frame = new Uint8Array([0xc9, 0xff, 0xff, 0xff, 0xff, type, 0, 0, 0]);
     const decode = (): unknown => new Decoder().decode(frame, 0, frame.length);

@@ -1,8 +1,9 @@
 /**
- * A value of any size, encoded in parts, so that whoever copies much need not hold up others meanwhile.
+ * Encodes a value of any size incrementally, so that the caller can yield to other work between parts.
  *
- * What is short is written as ever. What is longer is opened: its header is written, and then each of its members in the same way.
- * So between two parts lies the work of one, or that of a member that can't be opened: a long text, or an ArrayBuffer.
+ * A small value is written as usual. For a larger container, the header is written first and then each member in the
+ * same way. One step therefore encodes about one part, or one indivisible member such as a long string or an
+ * ArrayBuffer.
  */
 
 import type { Encoder } from './encoder.ts';
@@ -14,9 +15,9 @@ import { Ext, Token } from './wire.ts';
 
 export type Parts = Generator<Uint8Array<ArrayBuffer>, void, undefined>;
 
-/** There is room for any header. */
+/** The minimum part size, which is enough for any header. */
 const PART_MIN = 32;
-/** What is short takes no more than this share of a part: whether it does is found by writing it. */
+/** A value is short if it fits in this fraction of a part. The writer finds out by trying to write it. */
 const SHORT_SHARE = 1 / 8;
 const OPENED: ReadonlySet<Kind> = new Set([Kind.Plain, Kind.NullPrototype, Kind.Array, Kind.Map, Kind.Set]);
 
@@ -34,21 +35,21 @@ export class PartWriter {
     this.resize(this.partBytes);
   }
 
-  /** @param start writes what the frame begins with */
+  /** @param start Writes the markers at the start of the frame. */
   *frame(start: (at: number) => number, value: unknown): Parts {
     this.at = start(this.at);
     if (!this.isShort(value)) yield* this.writeLong(value);
     if (this.at > 0) yield this.cut();
   }
 
-  /** Writes it, if it is, and there is room. */
+  /** Writes the value and returns true if it is short and fits in the current part. */
   private isShort(value: unknown): boolean {
     return this.fits(value, this.at + this.shortBytes);
   }
 
-  /** Writes it, if there is room for all of it. */
+  /** Writes the value and returns true if all of it fits below `limit`. */
   private fits(value: unknown, limit: number): boolean {
-    // Before it is written a long array is looked at whole.
+    // Fail early, because the encoder scans a whole array before it writes any of it.
     if (Array.isArray(value) && value.length > limit - this.at) return false;
     this.encoder.out.bind(this.bytes, limit);
     const end = this.encoder.writeWhole(value, this.at);
@@ -134,7 +135,7 @@ export class PartWriter {
     checkSize(index, size);
   }
 
-  /** What has no members, or can't be opened: if need be, in one part with all of it. */
+  /** Writes an indivisible value, in an oversized part if necessary. */
   private *writeClosed(value: unknown): Parts {
     if (this.fits(value, this.bytes.length)) return;
     if (this.at > 0) yield this.cut();

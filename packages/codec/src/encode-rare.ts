@@ -1,4 +1,4 @@
-/** The kinds of objects that are not plain and dense, each written as an extension. */
+/** Encodes everything other than plain objects and dense arrays, as MessagePack extensions. */
 
 import type { Encoder } from './encoder.ts';
 import { takeErrorApart } from './error-parts.ts';
@@ -12,7 +12,7 @@ export function encodeRare(encoder: Encoder, kind: Kind, value: object, at: numb
   if (kind === Kind.Reference) return encodeReference(encoder, value, at);
   if (kind === Kind.Shared) return encoder.write((value as Shared<unknown>).value, at);
   if (kind === Kind.Moved) return encodeMoved(encoder, value as Moved, at);
-  // Sparse arrays have been numbered already, before they were known to be sparse.
+  // A sparse array was already numbered before it was found to be sparse.
   if (kind === Kind.Array) return encodeSparse(encoder, value as unknown[], at);
   const pointed = encoder.meet(value, at);
   if (pointed !== -1) return pointed;
@@ -45,7 +45,7 @@ function encodeReference(encoder: Encoder, value: object, at: number): number {
   return encoder.out.closeExt(start, encoder.writeReferred(data, start));
 }
 
-/** A moved buffer is numbered as its ArrayBuffer, so that views of it in the same value stay views of it. */
+/** The underlying ArrayBuffer gets the number, so that views of it in the same value still refer to it. */
 function encodeMoved(encoder: Encoder, { buffer }: Moved, at: number): number {
   encoder.rules.movable(buffer);
   const pointed = encoder.meet(buffer, at);

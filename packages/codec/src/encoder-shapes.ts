@@ -1,40 +1,42 @@
 /**
  * The shapes that an encoder has announced in its stream.
  *
- * A shape is announced at its second sighting: objects with keys of their own each (dictionaries) would otherwise use up
- * the table.
+ * A shape is announced only the second time it is seen. Otherwise, dictionaries with unique keys would fill the table.
  */
 
 import type { ShapeWriter } from './shape-code.ts';
 import { Shape, type ShapeSite, ShapeTrie } from './shape-trie.ts';
 import { SHAPES_MAX, Token } from './wire.ts';
 
-/** Where announcements go that must outlive the decoder. */
+/** Stores an encoder's shape announcements, so that a new decoder can read them and join the stream later. */
 export interface AnnouncementLog {
-  /** `record` is a frame that announces the same, whatever its value is. False where there is no room: then it is not announced. */
+  /**
+   * Stores `record`, a frame that announces one shape. Returns false if the log is full, which cancels the
+   * announcement.
+   */
   append(record: Uint8Array): boolean;
-  /** What was announced since there were `mark` announcements is taken back. */
+  /** Removes every announcement after the first `mark`. */
   rewind(mark: number): void;
 }
 
-/** Stands for the shape of an object that is not written as a record. */
+/** The placeholder shape of an empty object, which is always written as a map. */
 const NO_SHAPE: Shape<ShapeWriter> = new Shape([]);
 
 export class EncoderShapes {
   private readonly trie = new ShapeTrie<ShapeWriter>();
   private readonly announced: Shape<ShapeWriter>[] = [];
   private max = SHAPES_MAX;
-  /** Keeps announcements for decoders to come. */
+  /** Stores announcements for future decoders. */
   log: AnnouncementLog | undefined = undefined;
-  /** How many are announced: each frame asks. */
+  /** The number of announced shapes. It is a plain field because it is read for every frame. */
   size = 0;
 
-  /** The shape of these keys; its number is -1 where their object is to be written as a map. */
+  /** Returns the shape with these keys. Its id is -1 if it has not been announced. */
   find(site: ShapeSite<ShapeWriter>, keys: readonly string[]): Shape<ShapeWriter> {
     return keys.length === 0 ? NO_SHAPE : this.trie.find(site, keys);
   }
 
-  /** Whether to announce this shape now; if so, it has its number from here on. */
+  /** Returns whether to announce this shape now, and assigns its id if so. */
   announce(shape: Shape<ShapeWriter>): boolean {
     if (shape === NO_SHAPE || this.announced.length >= this.max) return false;
     if (shape.uses === 0) {
@@ -48,8 +50,8 @@ export class EncoderShapes {
   }
 
   /**
-   * Logs the announcement of the newest shape: the bytes that name it, and as its first object one of nothing but `null`.
-   * False where there is no room: then it is taken back, and no other will be announced.
+   * Logs the newest shape's announcement, followed by an object whose fields are all `null`. If the log is full, undoes
+   * the announcement, disables further ones and returns false.
    */
   keep(announcement: Uint8Array): boolean {
     if (this.log === undefined) return true;
@@ -63,12 +65,14 @@ export class EncoderShapes {
     return false;
   }
 
-  /** Has all shapes announced anew. Their numbers are used up: a decoder that misses the new ones knows other shapes by the old. */
+  /**
+   * Makes all shapes be announced again under new ids. A decoder that missed an announcement would misread a reused id.
+   */
   forget(): void {
     for (const shape of this.announced) shape.id = -1;
   }
 
-  /** Takes back what was announced since there were `size` shapes. */
+  /** Undoes every announcement after the first `size`. */
   rollback(size: number): void {
     for (; this.size > size; this.size--) {
       const last = this.announced.pop();

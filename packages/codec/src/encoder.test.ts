@@ -14,7 +14,7 @@ const small = (n: number) => ({ type: 'inc', id: 7, n });
 const record = (shape: number, n: number) => ({ [`key${shape}`]: n, n: { [`inner${shape}`]: [n, 'é'] } });
 const refused = { code: 'TROUPE_VALUE_REFUSED' };
 
-test('a reference may stand as deep as any leaf', () => {
+test('a reference can be nested as deeply as any other leaf', () => {
   const ref = new (class Ref {})();
   const references = { is: (value: object) => value === ref, encode: () => [1, [2, ['a']]], decode: () => ref };
   let value: unknown = ref;
@@ -24,7 +24,7 @@ test('a reference may stand as deep as any leaf', () => {
   expect(() => new Encoder({ inspector, references }).encode([value])).toThrow(expect.objectContaining(refused));
 });
 
-test('what occurs twice is found once code writes its shape, and where it is the outermost object too', () => {
+test('generated code detects repeated objects, including the root', () => {
   interface Node {
     name: string;
     left: unknown;
@@ -49,7 +49,7 @@ test('what occurs twice is found once code writes its shape, and where it is the
 });
 
 describe('a stream', () => {
-  test('names the shapes of objects instead of repeating their keys', () => {
+  test('refers to shapes by id instead of repeating their keys', () => {
     const encoder = new Encoder({ inspector });
     const lengths = [1, 2, 3, 4].map((n) => encoder.encode(small(n)).length);
     expect(lengths[2]).toBeLessThan(lengths[0] as number);
@@ -57,7 +57,7 @@ describe('a stream', () => {
     expect(encoder.mark).toBe(1);
   });
 
-  test('takes rows of numbers unchecked, and nothing else in their place', () => {
+  test('encodes arrays of numbers without validation, and declines other arrays', () => {
     const encoder = new Encoder({ inspector });
     const bytes = new Uint8Array(256);
     const row = [0, 1, -0, 300, 2 ** 31, 2 ** 40, 0.5, -7, Number.NaN, ...Array.from({ length: 20 }, () => 5)];
@@ -69,7 +69,7 @@ describe('a stream', () => {
       expect(encoder.encodeNumbers(other, bytes, 0, bytes.length)).toBeUndefined();
   });
 
-  test('goes on with maps when there are more shapes than numbers', () => {
+  test('falls back to maps when the shape ids run out', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     for (let round = 0; round < 4; round++) {
@@ -81,7 +81,7 @@ describe('a stream', () => {
     expect(encoder.mark).toBe(SHAPES_MAX);
   });
 
-  test('that logs its announcements can be read from anywhere by who has read the log', () => {
+  test('with an announcement log can be joined at any point by a decoder that has read the log', () => {
     const encoder = new Encoder({ inspector });
     const log: Uint8Array[] = [];
     encoder.logTo({ append: (entry) => log.push(entry) > 0, rewind: (mark) => void log.splice(mark) });
@@ -96,11 +96,11 @@ describe('a stream', () => {
       const frame = encoder.encode(record(shape, 1));
       expect(decoder.decode(frame, 0, frame.length)).toEqual(record(shape, 1));
     }
-    // Keys alone.
+    // The log holds only keys, not values.
     for (const entry of log) expect(entry.length).toBeLessThan(40);
   });
 
-  test('announces nothing more once its log has no room', () => {
+  test('stops announcing shapes once its log is full', () => {
     const encoder = new Encoder({ inspector });
     const log: Uint8Array[] = [];
     let asked = 0;
@@ -118,7 +118,7 @@ describe('a stream', () => {
       expect(decoder.decode(frames[n] as Uint8Array, 0, (frames[n] as Uint8Array).length)).toEqual(record(n % 40, n));
   });
 
-  test('does not spend its numbers on objects with keys of their own each', () => {
+  test('does not spend shape ids on objects with unique keys', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     for (let id = 0; id < 20_000; id++) {
@@ -130,7 +130,7 @@ describe('a stream', () => {
     expect(encoder.mark).toBe(1);
   });
 
-  test('takes back what a refused value announced', () => {
+  test('undoes the announcements of a rejected value', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     for (let n = 0; n < 60; n++) {
@@ -146,7 +146,7 @@ describe('a stream', () => {
     }
   });
 
-  test('takes back what a value that did not fit announced, wherever the limit was', () => {
+  test('undoes the announcements of a value that does not fit, at every limit', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     const target = new Uint8Array(new SharedArrayBuffer(600));
@@ -174,7 +174,7 @@ describe('a stream', () => {
     }
   });
 
-  test('writes a text whole or not at all, wherever the limit cuts it', () => {
+  test('writes a string completely or returns -1, at every limit', () => {
     const encoder = new Encoder({ inspector });
     const target = new Uint8Array(new SharedArrayBuffer(1_200));
     for (const length of [19, 30, 31, 32, 100, 250, 254, 255, 256])
@@ -206,7 +206,7 @@ describe('a stream', () => {
     }
   });
 
-  test('can be begun anew after frames were lost', () => {
+  test('can be reset after frames were lost', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     for (let n = 0; n < 30; n++) encoder.encode(small(n));
@@ -221,7 +221,7 @@ describe('a stream', () => {
     }
   });
 
-  test('can be begun anew for each of many parts, which are read in any order', () => {
+  test('can be reset between segments, which can then be decoded in any order', () => {
     const encoder = new Encoder({ inspector });
     const parts = Array.from({ length: 200 }, (_, part) => {
       encoder.reset();
@@ -245,7 +245,7 @@ describe('a stream', () => {
     );
   });
 
-  test('is read alike by msgpackr, where the value is plain', () => {
+  test('of plain values can be decoded by msgpackr', () => {
     const encoder = new Encoder({ inspector });
     const reader = new Unpackr({ sequential: true, mapsAsObjects: true, int64AsType: 'bigint' } as never);
     const values = Array.from({ length: 400 }, (_, n) => ({
@@ -267,7 +267,7 @@ describe('a stream', () => {
     expect(encoder.mark).toBeGreaterThan(64);
   });
 
-  test('refuses to be written by a getter of the value that it is writing', () => {
+  test('rejects a reentrant call from a getter', () => {
     const encoder = new Encoder({ inspector });
     const value = {
       get a() {
@@ -278,7 +278,7 @@ describe('a stream', () => {
     expect(encoder.encode(1)).toEqual(new Uint8Array([1]));
   });
 
-  test('survives a walk in which its candidates for shapes are forgotten', () => {
+  test('keeps working when unannounced shapes are evicted', () => {
     const encoder = new Encoder({ inspector });
     const decoder = new Decoder();
     const send = (value: unknown) => {
@@ -298,14 +298,14 @@ describe('a stream', () => {
   });
 });
 
-test('a value larger than maxBytes is refused, and a smaller one is not', () => {
+test('a value is rejected only if it is larger than maxBytes', () => {
   const encoder = new Encoder({ inspector, maxBytes: 100_000 });
   expect(encoder.encode('x'.repeat(99_000)).length).toBe(99_005);
   expect(() => encoder.encode('x'.repeat(100_000))).toThrow(expect.objectContaining(refused));
   expect(encoder.encode([1]).length).toBe(2);
 });
 
-test('a moved buffer goes with the frame instead of in it, and its views stay views of it', () => {
+test('a moved buffer is transferred alongside the frame, and its views still refer to it', () => {
   const encoder = new Encoder({ inspector });
   const buffer = new Uint8Array([1, 2, 3]).buffer;
   const frame = encoder.encode({ bytes: move(buffer), again: move(buffer), view: new Uint8Array(buffer, 1) });
@@ -323,14 +323,14 @@ test('a moved buffer goes with the frame instead of in it, and its views stay vi
   expect(encoder.transfers).toEqual([]);
 });
 
-test('nothing is moved by a value that is refused', () => {
+test('a rejected value transfers no buffers', () => {
   const encoder = new Encoder({ inspector });
   const buffer = new ArrayBuffer(1);
   expect(() => encoder.encode([move(buffer), () => 1])).toThrow(expect.objectContaining(refused));
   expect(encoder.transfers).toEqual([]);
 });
 
-test('a shared value is encoded as itself', () => {
+test('a shared value is encoded like an unwrapped one', () => {
   const encoder = new Encoder({ inspector });
   const value = { a: 1 };
   const frame = encoder.encode([share(value), value, share(1)]);
@@ -357,7 +357,7 @@ describe('a reference', () => {
     },
   };
 
-  test('arrives as what its name means to the receiver, in all of its places', () => {
+  test('resolves to the object of the receiver at every occurrence', () => {
     const encoder = new Encoder({ inspector, references });
     const decoder = new Decoder({ references });
     for (let id = 0; id < 5; id++) refs.set(id, new Ref(id));
@@ -373,7 +373,7 @@ describe('a reference', () => {
     }
   });
 
-  test('to nothing, or without a hook, makes the frame malformed', () => {
+  test('makes the frame malformed if it cannot be resolved or there is no hook', () => {
     const frame = new Encoder({ inspector, references }).encode(new Ref(99));
     for (const decoder of [new Decoder({ references }), new Decoder()]) {
       let caught: unknown;
@@ -386,7 +386,7 @@ describe('a reference', () => {
     }
   });
 
-  test('may be a proxy, if its hook says so', () => {
+  test('can be a proxy that the hook recognizes', () => {
     const proxies = new WeakSet<object>();
     const proxy = new Proxy({}, { get: () => expect.unreachable() });
     proxies.add(proxy);

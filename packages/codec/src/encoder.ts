@@ -1,9 +1,4 @@
-/**
- * Checks and encodes a value in one walk, straight into the caller's bytes.
- *
- * An encoder and a decoder form a stream: frames must be decoded in the order in which they were encoded, because an object's
- * shape is announced once and then named by number. A frame that was refused, or did not fit, leaves no trace in the stream.
- */
+/** Validation and encoding of messages that cross threads. */
 
 import { TroupeError } from '@troupe/protocol';
 import { ByteWriter, OVERFLOW } from './byte-writer.ts';
@@ -31,31 +26,57 @@ import { MISS, Trees } from './tree-code.ts';
 import type { PathStep } from './value-path.ts';
 import { Ext, ONE_BYTE_SHAPES, Token } from './wire.ts';
 
+/** Options for `Encoder`. */
 export interface EncoderOptions {
+  /** The host's type checks. See `valueInspector`. */
   readonly inspector: ValueInspector;
+  /** Identifies and encodes references, such as actor refs. */
   readonly references?: ReferenceHook;
-  /** Bytes of one frame made by `encode`; a value that needs more is refused. */
+  /**
+   * The maximum size in bytes of a frame from `encode`. A larger value is rejected.
+   *
+   * @default 256 MiB
+   */
   readonly maxBytes?: number;
-  /** What a refused value is called where its path begins. */
+  /**
+   * The name of the value in error paths.
+   *
+   * @default 'value'
+   */
   readonly root?: string;
 }
 
+/** The default values of `EncoderOptions`. */
 export const ENCODER_DEFAULTS = { maxBytes: 256 * 1024 * 1024, root: 'value' } as const;
 
 const NUMBER_BYTES_MAX = 9;
 const SCRATCH_BYTES = 16 * 1024;
-/** A larger scratch is not kept for the next frame. */
+/** A scratch buffer larger than this is released after use. */
 const SCRATCH_KEPT_BYTES = 1024 * 1024;
 
-/** Thrown at the first object that occurs twice in a value: the frame is begun again, with its containers numbered. */
+/** Thrown at the first repeated object in a value. The encoder then restarts the frame with numbered containers. */
 const OCCURS_TWICE: unique symbol = Symbol('occurs twice');
 
 type Site = ShapeSite<ShapeWriter>;
 
+/**
+ * Validates and encodes values as MessagePack in a single traversal.
+ *
+ * An encoder and a `Decoder` form a stream. An object's shape (its ordered list of keys) is announced once and then
+ * referred to by id, so frames must be decoded in the order in which they were encoded. A value that is rejected or
+ * does not fit leaves the stream unchanged.
+ *
+ * @example
+ * import util from 'node:util';
+ *
+ * const encoder = new Encoder({ inspector: valueInspector(util) });
+ * const frame = encoder.encode({ type: 'add', amount: 2 });
+ * const value = new Decoder().decode(frame, 0, frame.length);
+ */
 export class Encoder {
   declare readonly rules: ValueRules;
   readonly out: ByteWriter = new ByteWriter();
-  /** The steps to the part being walked, for the path of a refusal; those below `depth` are valid. */
+  /** The path to the current part of the value, for error messages. Only the first `depth` entries are valid. */
   readonly steps: PathStep[] = [];
   depth = 0;
   private depthMax: number = DEPTH_MAX;
@@ -66,7 +87,7 @@ export class Encoder {
   private readonly seen = new SeenObjects();
   private readonly site = new ShapeSite<ShapeWriter>();
   declare private readonly trees: Trees;
-  /** `encodeUsual` has left a value, which is then most likely the next one that comes. */
+  /** Set when `encodeUsual` missed. The next call is probably for the same value, so it skips the fast path. */
   private hasMissed = false;
   private moved: ArrayBuffer[] = [];
   private scratch: Uint8Array = new Uint8Array(0);
@@ -82,17 +103,17 @@ export class Encoder {
   }
 
   /**
-   * The buffers that the last frame moves, in order: transfer them to the receiving thread and hand them to `decode` with the
-   * frame. They are detached here only when you transfer them.
+   * The buffers that the last frame moves, in order. Transfer them to the receiving thread and pass them to `decode`
+   * with the frame. They are not detached until you transfer them.
    */
   get transfers(): readonly ArrayBuffer[] {
     return this.moved;
   }
 
   /**
-   * `transfers`, detached here and now: for who has no port to send them through yet.
+   * Detaches the buffers in `transfers` now and returns their replacements. Use it if they cannot be sent yet.
    *
-   * @throws TroupeError TROUPE_VALUE_REFUSED where one can't be; then none is
+   * @throws TROUPE_VALUE_REFUSED if a buffer cannot be detached. In that case, none is detached.
    */
   takeTransfers(): readonly ArrayBuffer[] {
     try {
@@ -102,49 +123,55 @@ export class Encoder {
     }
   }
 
-  /** Shapes announced so far. A mark for `rewind`. */
+  /** The number of shapes announced so far. Pass it to `rewind` to return to this point. */
   get mark(): number {
     return this.shapes.size;
   }
 
-  /** Drops the frames encoded since `mark`, none of which may be sent any more. */
+  /** Undoes the announcements made since `mark`. The frames encoded since then must not be sent. */
   rewind(mark: number): void {
     this.shapes.rollback(mark);
   }
 
   /**
-   * After frames that were not understood, while others are on their way: announces all anew, and gives no number twice, so that
-   * a frame whose shapes were missed is refused and not misread. When there are no more numbers, objects are written with their keys.
+   * Announces all shapes again under new ids. Use it after the decoder has rejected frames while others are still in
+   * flight.
+   *
+   * Ids are not reused, so a frame whose announcement was missed is rejected rather than misread. When the ids run out,
+   * objects are written with their keys.
    */
   announceAnew(): void {
     this.shapes.forget();
   }
 
-  /** Before the first frame: from then on nothing is announced that finds no room in the log. */
+  /**
+   * Records announcements in `log`. Call it before the first frame. Once the log is full, no more shapes are announced.
+   */
   logTo(log: AnnouncementLog): void {
     this.shapes.log = log;
   }
 
   /**
-   * For whoever is about to write something else where this encoder writes.
+   * Checks that no value is being encoded. Call it before writing anything else to this encoder's target buffer.
    *
-   * @throws TroupeError TROUPE_CODEC_REENTERED while a value is being encoded, whose getter or reference hook led here
+   * @throws TROUPE_CODEC_REENTERED if called from a getter or a reference hook during encoding.
    */
   assertIdle(): void {
     if (this.busy) throw reentered();
   }
 
-  /** Begins the stream anew, after frames were lost: the next frame tells its decoder to forget what was announced. */
+  /** Restarts the stream after frames were lost. The next frame makes the decoder forget all announced shapes. */
   reset(): void {
     this.shapes.rollback(0);
     this.resetDue = true;
   }
 
   /**
-   * Encodes into `target` from `position`; returns the end offset, or -1 when it does not fit below `limit`, in which case
-   * nothing is announced and nothing kept. What stands between the end and `limit` afterwards is unspecified.
+   * Encodes `value` into `target`, starting at `position`. The bytes between the frame's end and `limit` may be
+   * overwritten.
    *
-   * @throws TroupeError TROUPE_VALUE_REFUSED
+   * @returns The end offset, or -1 if the frame does not fit below `limit`. In that case, the stream is unchanged.
+   * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent.
    */
   encodeInto(value: unknown, target: Uint8Array, position: number, limit: number): number {
     this.assertIdle();
@@ -157,8 +184,10 @@ export class Encoder {
   }
 
   /**
-   * As `encodeInto`, for a number, or what is like the last values (`tree-code.ts`): it announces nothing, and `transfers` is not
-   * of this frame. -1 for all else, and where it does not fit; it never throws.
+   * Tries only the fast path of `encodeInto`, which handles numbers and objects with the same structure as recent ones.
+   * It never throws, announces no shapes and does not update `transfers`.
+   *
+   * @returns The end offset, or -1 if the value needs the general path or does not fit.
    */
   encodeUsual(value: unknown, target: Uint8Array, position: number, limit: number): number {
     if (this.busy || this.resetDue) return MISS;
@@ -171,7 +200,7 @@ export class Encoder {
     try {
       end = this.trees.write(out, value, position);
     } catch {
-      // The walk comes to the same, and knows what to say.
+      // The general path will hit the same problem and report it properly.
     }
     this.busy = false;
     if (end === MISS) this.hasMissed = true;
@@ -193,13 +222,14 @@ export class Encoder {
       if (thrown === OCCURS_TWICE) return this.encodeGraph(value, position, announced);
       throw this.failure(thrown);
     } finally {
-      this.letGo();
+      this.endFrame();
     }
   }
 
   /**
-   * As `encodeInto`, for a dense array that the caller has made itself, so that there is nothing to check. Undefined, and nothing
-   * encoded, where not all of it are numbers.
+   * Like `encodeInto`, but for a dense array of numbers that the caller built itself and that needs no validation.
+   *
+   * @returns The end offset, -1 if the array does not fit, or `undefined` if an element is not a number.
    */
   encodeNumbers(numbers: readonly unknown[], target: Uint8Array, position: number, limit: number): number | undefined {
     const { out } = this;
@@ -239,9 +269,9 @@ export class Encoder {
   }
 
   /**
-   * Encodes into a fresh buffer; the frame belongs to the same stream.
+   * Encodes `value` as the next frame of the stream, and returns it in a new buffer.
    *
-   * @throws TroupeError TROUPE_VALUE_REFUSED
+   * @throws TROUPE_VALUE_REFUSED if part of the value cannot be sent, or if the frame would exceed `maxBytes`.
    */
   encode(value: unknown): Uint8Array {
     if (this.scratch.length === 0) this.scratch = new Uint8Array(Math.min(SCRATCH_BYTES, this.maxBytes));
@@ -258,11 +288,13 @@ export class Encoder {
   }
 
   /**
-   * Encodes in steps, of which each gives the next bytes of one frame, about `partBytes` of them; it can be decoded when all are
-   * there, in one piece. A part is larger where a text or an ArrayBuffer is. Until the last was taken, or `return` called, nothing
-   * may change the value, and this encoder encodes nothing else.
+   * Encodes one frame incrementally, yielding about `partBytes` bytes at a time. Concatenate the parts to decode them.
+   * A part is larger if it holds a long string or ArrayBuffer.
    *
-   * @throws TroupeError TROUPE_VALUE_REFUSED, by the step that comes to what is refused
+   * Until the generator finishes or its `return` is called, do not change the value or encode anything else with this
+   * encoder.
+   *
+   * @throws TROUPE_VALUE_REFUSED from the step that reaches a part that cannot be sent.
    */
   *encodeInParts(value: unknown, partBytes: number): Parts {
     this.assertIdle();
@@ -282,11 +314,11 @@ export class Encoder {
       throw this.failure(thrown);
     } finally {
       if (!isWhole) this.shapes.rollback(announced);
-      this.letGo();
+      this.endFrame();
     }
   }
 
-  /** Within a frame of parts: as `write`, but -1 for what does not fit, of which no trace is left. */
+  /** Like `write`, but returns -1 and undoes its bookkeeping if the value does not fit. Used by `encodeInParts`. */
   writeWhole(value: unknown, at: number): number {
     const { depth, shapes, seen, memory, moved } = this;
     const announced = shapes.size;
@@ -306,7 +338,7 @@ export class Encoder {
     }
   }
 
-  private letGo(): void {
+  private endFrame(): void {
     this.depth = 0;
     this.seen.clear();
     this.memory.clear();
@@ -315,7 +347,7 @@ export class Encoder {
 
   private dropScratch(): void {
     this.scratch = new Uint8Array(0);
-    // It would hold the former one until the next frame.
+    // Otherwise the writer would keep the old buffer alive until the next frame.
     this.out.bind(this.scratch, 0);
   }
 
@@ -330,10 +362,10 @@ export class Encoder {
     return failedWalk(thrown, this.root, this.steps.slice(0, this.depth));
   }
 
-  /** Writes one value, of any type. */
+  /** Writes one value of any type. */
   write(value: unknown, at: number, site: Site = this.site): number {
     const { out } = this;
-    // No `switch`: for that the engine would make the name of the type.
+    // A `switch` on `typeof` would make V8 compute the type's name as a string.
     if (typeof value === 'object') return value === null ? out.byte(Token.Nil, at) : this.writeObject(value, at, site);
     if (typeof value === 'number') return out.number(value, at);
     if (typeof value === 'string') return out.string(value, at);
@@ -342,7 +374,7 @@ export class Encoder {
     return typeof value === 'bigint' ? out.bigint(value, at) : refusePrimitive(value);
   }
 
-  /** Most objects are lists, or of the shape that the last one in their place had. */
+  /** Has fast paths for arrays, and for objects with the same shape as the last one at this site. */
   private writeObject(value: object, at: number, site: Site): number {
     const { rules } = this;
     if (rules.inspector.isProxy(value)) return this.writeByKind(value, at, site);
@@ -363,17 +395,19 @@ export class Encoder {
     return before === -1 ? this.writePlain(value, at, site) : this.pointer(before, at);
   }
 
-  /** Has `buffer` moved with this frame; returns its place among the frame's transfers. */
+  /** Adds `buffer` to this frame's transfers and returns its index. */
   transfer(buffer: ArrayBuffer): number {
     return this.moved.push(buffer) - 1;
   }
 
-  /** For generated code: the outermost container is about to be left for one in it. */
+  /** Registers the root object for cycle detection. Generated code calls it before descending into a nested object. */
   hold(outermost: object): void {
     this.seen.hold(outermost);
   }
 
-  /** Numbers an object other than a plain one or an array; for the first occurrence returns -1, else writes a pointer. */
+  /**
+   * Numbers an object and returns -1 on its first occurrence. On a repeat, writes a pointer and returns the end offset.
+   */
   meet(value: object, at: number): number {
     const before = this.seen.meet(value);
     return before === -1 ? -1 : this.pointer(before, at);
@@ -384,13 +418,13 @@ export class Encoder {
     return this.out.pointer(index, at);
   }
 
-  /** Goes down into a container. Whoever leaves it decrements `depth`; a throw needs not. */
+  /** Enters a container. The caller must restore `depth` afterwards, unless it throws. */
   enter(): number {
     if (this.depth >= this.depthMax) refuseDepth();
     return this.depth++;
   }
 
-  /** What names a reference. */
+  /** Writes the data that identifies a reference. */
   writeReferred(data: unknown, at: number): number {
     this.depthMax = REFERENCE_DEPTH_MAX;
     try {
@@ -431,7 +465,7 @@ export class Encoder {
     }
   }
 
-  /** What was thrown while the fields of `value` were written, with the key where only a look at the fields can tell it. */
+  /** Identifies the getter that threw while the fields of `value` were written. Returns any other error unchanged. */
   private located(thrown: unknown, value: object, level: number): unknown {
     const refusal = brokenGetter(thrown, value);
     if (refusal !== undefined) this.depth = level;
@@ -444,7 +478,7 @@ export class Encoder {
     const level = this.enter();
     let at = start;
     let index = 0;
-    // Own keys come before inherited ones, so the first `length` are own; one that is missing among them is not enumerable.
+    // `for...in` lists own keys before inherited ones. An own key missing from the first `length` is non-enumerable.
     try {
       for (const key in value) {
         if (index === length || key !== keys[index]) break;
@@ -487,7 +521,9 @@ export class Encoder {
     return end;
   }
 
-  /** Names a shape from here on, in msgpackr's way: the record extension with the number, the keys, then the first object. */
+  /**
+   * Announces a shape in msgpackr's format: the record extension with the id, then the keys. The first object follows.
+   */
   private announcement(shape: Shape<ShapeWriter>, start: number): number {
     const { out } = this;
     const rest = shape.id - ONE_BYTE_SHAPES;
@@ -504,6 +540,6 @@ export class Encoder {
 function reentered(): TroupeError {
   return new TroupeError(
     'TROUPE_CODEC_REENTERED',
-    'Expected no sending while a value is being encoded, but a getter or a reference hook in the value sent another. Compute such values before sending.',
+    'Cannot send a value while another value is being encoded, for example from a getter or a reference hook. Compute such properties before sending.',
   );
 }

@@ -1,9 +1,9 @@
 /**
- * Errors taken apart and put together again.
+ * Converts errors to serializable fields and back.
  *
- * A builtin error arrives as an instance of its class. An error of the user's own class arrives as an instance of a class of
- * the same name, made here, below the builtin class that it descends from: its own class is code, which does not travel.
- * Within a thread it is the same, so that nothing depends on where the receiver is.
+ * A built-in error arrives as an instance of its own class. A user-defined class is code and cannot be sent. Its errors
+ * arrive as instances of a stand-in class with the same name and the same built-in base. Copies within a thread behave
+ * the same way, so the result does not depend on where the receiver runs.
  */
 
 import { className, DOMExceptionClass, SuppressedErrorClass } from './kinds.ts';
@@ -17,9 +17,9 @@ interface ErrorProperty {
 
 interface ErrorParts {
   readonly className: string;
-  /** The builtin class that it is, or descends from. */
+  /** The name of the nearest built-in error class in the prototype chain. */
   readonly base: string;
-  /** The name it inherits, where that is not its base's. */
+  /** The inherited `name` property, if it differs from the base class's. */
   readonly name: string | undefined;
   readonly message: string;
   readonly properties: readonly ErrorProperty[];
@@ -43,12 +43,12 @@ const baseNames = new Map<object, string>([...BASES].map(([name, { prototype }])
 
 const INHERITED_KEYS = ['message', 'code', 'cause'] as const;
 
-/** Classes made for the user's own; of more the oldest are made anew, should their errors come again. */
+/** The number of stand-in classes that are cached. The oldest is evicted first and recreated if needed. */
 const CLASSES_MAX = 1024;
 const NAME_LENGTH_MAX = 256;
 const classes = new Map<string, ErrorClass>();
 
-/** @throws Refusal for symbol keys, and accessors that throw */
+/** @throws Refusal if the error has a symbol key or a getter that throws. */
 export function takeErrorApart(error: Error): ErrorParts {
   const prototype = Object.getPrototypeOf(error) as object;
   const base = baseOf(prototype);
@@ -56,19 +56,19 @@ export function takeErrorApart(error: Error): ErrorParts {
   const properties: ErrorProperty[] = [];
   for (const key of Reflect.ownKeys(error)) {
     if (typeof key === 'symbol') {
-      // Node's mark on its SystemErrors, which nobody else can read.
+      // Skip the private symbol with which Node.js marks its SystemErrors.
       if (key.description === 'kIsNodeError') continue;
       throw new Refusal(`an error with the symbol key ${String(key)}`, 'Use a string key.');
     }
     const descriptor = Object.getOwnPropertyDescriptor(error, key) as PropertyDescriptor;
-    // V8 keeps the stack behind an accessor of each error's own.
+    // V8 implements `stack` as an own accessor on each error.
     const value = 'value' in descriptor ? (descriptor.value as unknown) : read(error, key);
     properties.push({ key, enumerable: descriptor.enumerable === true, value });
   }
-  // A DOMException is made with its message, and has its code by its name.
+  // A DOMException takes its message in the constructor and derives its code from its name.
   if (base !== 'DOMException') properties.push(...inheritedProperties(error, base));
   return {
-    // Node's errors with a code have a getter for `constructor`, which gives the builtin.
+    // Node.js errors that have a code define `constructor` as a getter, so they fall back to the built-in's name.
     className: className(prototype, base).slice(0, NAME_LENGTH_MAX),
     base,
     name: base === 'DOMException' ? error.name : inherited === BASES.get(base)?.prototype.name ? undefined : inherited,
@@ -77,7 +77,9 @@ export function takeErrorApart(error: Error): ErrorParts {
   };
 }
 
-/** What its class gives it, by property or by getter, arrives as its own: the class stays behind. So do its methods. */
+/**
+ * Returns the `message`, `code` and `cause` that the error inherits from its class. They are sent as own properties.
+ */
 function inheritedProperties(error: Error, base: string): ErrorProperty[] {
   const builtin = errorBase(base).prototype as object;
   return INHERITED_KEYS.filter((key) => !Object.hasOwn(error, key))
@@ -90,7 +92,7 @@ function read(error: Error, key: string): unknown {
   try {
     return get();
   } catch (thrown) {
-    // Only own getters are looked for, and this one may be inherited.
+    // `brokenGetter` checks only own getters, and this one may be inherited.
     throw brokenGetter(thrown, Object.defineProperty({}, key, { get })) ?? thrown;
   }
 }
@@ -103,16 +105,18 @@ function baseOf(prototype: object): string {
   return 'Error';
 }
 
-/** The name that the error's class gives it, by property or by getter. */
+/** Returns the `name` that the error's class defines, as a property or a getter. */
 function inheritedName(error: Error, prototype: object): string {
   const name: unknown = Reflect.get(prototype, 'name', error);
   return typeof name === 'string' ? name.slice(0, NAME_LENGTH_MAX) : 'Error';
 }
 
-/** The error without its properties; the caller adds them with `addErrorProperty`, as they may refer to it. */
+/**
+ * Creates an error with no properties. Add them afterwards with `addErrorProperty`, since they may refer to the error.
+ */
 export function newError(parts: Omit<ErrorParts, 'properties'>): Error {
   const limit = Error.stackTraceLimit;
-  // Its own stack arrives as a property; the one made here would name the codec. An assignment would throw where `Error` is frozen.
+  // Skip the stack capture, because the original stack arrives as a property. `Reflect.set` tolerates a frozen `Error`.
   Reflect.set(Error, 'stackTraceLimit', 0);
   try {
     if (parts.base === 'DOMException' && DOMExceptionClass !== undefined) {

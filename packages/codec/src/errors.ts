@@ -1,12 +1,14 @@
-/** The codes of this package's errors: what each means, and what to do. The documentation's table is made from it. */
+/** The source of this package's entries in the error reference. */
 
+/** The error codes of `@troupe/codec`, each with its meaning and remedy. */
 export const CODEC_ERRORS = {
   TROUPE_VALUE_REFUSED:
-    'A value can not arrive equal, so it was refused where it was sent; `data.path` names the offending part. Send data or refs: leave that part out, or turn it into data.',
+    'The value cannot be copied faithfully, so it was not sent. `data.path` locates the part that was rejected. Remove that part or convert it to plain data.',
   TROUPE_FRAME_MALFORMED:
-    'Received bytes are not a frame of this stream. The frame was dropped; count it. If later frames of the stream are refused too, ask the sender to call `Encoder.reset()`.',
+    'The received bytes are not a valid frame of this stream, and the frame was dropped. If later frames are rejected too, have the sender call `Encoder.reset()`.',
   TROUPE_CODEC_REENTERED:
-    'A getter or a reference hook of a value sent another value while the first was being walked. Compute such values before sending.',
+    'A getter or a reference hook sent a value while another value was being copied or encoded. Compute such properties before sending.',
 } as const;
 
+/** An error code of `@troupe/codec`. */
 export type CodecErrorCode = keyof typeof CODEC_ERRORS;

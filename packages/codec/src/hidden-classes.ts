@@ -1,21 +1,23 @@
 /**
- * V8's hidden classes. Objects of one have the same prototype and the same named properties, symbols and those that are not
- * enumerable included: one comparison tells what JavaScript tells only by listing them.
+ * Compares V8 hidden classes. Objects with the same hidden class have the same prototype and the same named properties,
+ * including symbols and non-enumerable ones. One comparison therefore replaces listing the properties.
  *
- * Only an intrinsic of V8 compares them, and source that names one is read only under the flag `--allow-natives-syntax`. That is
- * the whole process's, so it is on for no longer than two functions take to compile. Where they don't compile, or don't answer
- * as expected, there are no hidden classes, and properties are listed.
+ * The comparison is a V8 intrinsic, which compiles only under `--allow-natives-syntax`. That flag affects the whole
+ * process, so it is enabled only while two functions compile. If they fail to compile or misbehave, the codec lists
+ * properties instead.
  */
 
-/** For ordinary objects and arrays: V8 may end the process for anything else, such as a proxy. */
+/** Queries about V8 hidden classes. Pass only ordinary objects and arrays: V8 may abort the process on a proxy. */
 export interface HiddenClasses {
-  /** False also where it can't tell. */
+  /** Returns whether two objects have the same hidden class. Returns false if that cannot be determined. */
   areSame(one: object, other: object): boolean;
-  /** Whether its hidden class has its properties. That of an object which has become a dictionary is shared by any keys. */
+  /**
+   * Returns whether the hidden class describes the object's properties. It does not for an object in dictionary mode.
+   */
   isDescribed(value: object): boolean;
 }
 
-/** `setFlagsFromString` of `node:v8`. */
+/** The type of `setFlagsFromString` from `node:v8`. */
 export type SetFlags = (flags: string) => void;
 
 interface Intrinsics {
@@ -23,7 +25,7 @@ interface Intrinsics {
   readonly hasFastProperties: (value: object) => boolean;
 }
 
-/** Another thread may turn the flag off between this one's turning it on and compiling. */
+/** Retries are needed because another thread may clear the flag before this thread has compiled. */
 const ATTEMPTS = 3;
 
 export function hiddenClasses(setFlags: SetFlags): HiddenClasses | undefined {
@@ -56,7 +58,10 @@ class V8HiddenClasses implements HiddenClasses {
     }
   }
 
-  /** The collector drops the code of a function that was not called for long, and V8 then reads its source again. */
+  /**
+   * Recompiles the intrinsics. V8 discards the bytecode of idle functions, and then fails to parse them without the
+   * flag.
+   */
   private reload(thrown: unknown): false {
     if (!(thrown instanceof SyntaxError)) throw thrown;
     this.intrinsics = load(this.setFlags) ?? { haveSameMap: () => false, hasFastProperties: () => false };
@@ -65,7 +70,7 @@ class V8HiddenClasses implements HiddenClasses {
 }
 
 function load(setFlags: SetFlags): Intrinsics | undefined {
-  // A flag that the program has set is left as it is.
+  // Try without changing the flag first, in case the program has enabled it itself.
   let compiled = compile();
   for (let attempt = 0; compiled === 'unreadable' && attempt < ATTEMPTS; attempt++) {
     try {

@@ -4,7 +4,7 @@ import { copyOfBytes, hostBytes, putBytes, strictUtf8, utf8Length, withBufferMet
 
 const text = fc.oneof(fc.string({ unit: 'binary', maxLength: 60 }), fc.string({ maxLength: 60 }));
 
-test('a host without Buffer writes and reads the bytes that one with Buffer does', () => {
+test('the fallback for hosts without Buffer reads and writes the same bytes as Buffer', () => {
   fc.assert(
     fc.property(text, fc.nat(7), fc.nat(200), (value, offset, room) => {
       const own = new Uint8Array(new SharedArrayBuffer(400));
@@ -19,7 +19,7 @@ test('a host without Buffer writes and reads the bytes that one with Buffer does
   );
 });
 
-test('bytes come into shared memory, and out of it, as they are, short or long, wherever they stand', () => {
+test('bytes are copied to and from shared memory intact, at any length and offset', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 600 }), fc.nat(20), fc.nat(20), (bytes, before, at) => {
       const source = new Uint8Array([...new Uint8Array(before), ...bytes]).subarray(before);
@@ -36,7 +36,7 @@ test('bytes come into shared memory, and out of it, as they are, short or long, 
   );
 });
 
-test('the length in UTF-8 is that of the bytes', () => {
+test('utf8Length equals the encoded length', () => {
   fc.assert(
     fc.property(text, (value) => {
       expect(utf8Length(value)).toBe(new TextEncoder().encode(value).length);
@@ -44,7 +44,7 @@ test('the length in UTF-8 is that of the bytes', () => {
   );
 });
 
-test('strict decoding keeps a byte order mark and throws at what is not UTF-8', () => {
+test('strict decoding keeps a byte order mark and throws on invalid UTF-8', () => {
   const bytes = new Uint8Array([0xef, 0xbb, 0xbf, 0x41, 0xff]);
   expect(strictUtf8(bytes, 0, 4)).toBe('\ufeffA');
   expect(() => strictUtf8(bytes, 0, 5)).toThrow(TypeError);

@@ -1,14 +1,14 @@
 /**
- * Text to bytes and back, and bytes to other bytes, with what the host has: Node's Buffer, whose methods take offsets and shared
- * memory, or the web's TextEncoder and TextDecoder.
+ * String conversion and byte copying. Uses Node.js's Buffer if available, because its methods accept offsets and shared
+ * memory. Otherwise uses TextEncoder and TextDecoder.
  */
 
-/** The methods of Node's Buffer that are used here. */
+/** The Buffer methods that the codec uses. */
 export interface HostBytes extends Uint8Array {
   utf8Write(text: string, offset: number, length?: number): number;
   latin1Slice(start: number, end: number): string;
   utf8Slice(start: number, end: number): string;
-  /** Takes the bytes from `start` to `end` into `target`. */
+  /** Copies the bytes from `start` to `end` into `target`. */
   copy(target: Uint8Array, targetStart: number, start: number, end: number): void;
   fill(value: number | Uint8Array, start?: number, end?: number): this;
 }
@@ -23,22 +23,22 @@ const HostBuffer = (globalThis as unknown as { Buffer?: BufferStatics }).Buffer;
 const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The same bytes as a Buffer where there is one. */
+/** Returns a view of the same memory that has the `HostBytes` methods. */
 export function hostBytes(bytes: Uint8Array): HostBytes {
   if (HostBuffer !== undefined) return HostBuffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return withBufferMethods(bytes);
 }
 
-/** Up to this length `set` takes less time than a call of the host's. */
+/** Up to this length, `set` is faster than a native call. */
 const SET_BYTES_MAX = 256;
 
-/** Puts `source` at `at`. Where one of the two is shared memory, the engine's own `set` goes byte by byte, and takes ten times as long. */
+/** Copies `source` to offset `at`. Long copies avoid `set`, which is much slower when either side is shared memory. */
 export function putBytes(bytes: HostBytes, source: Uint8Array, at: number): void {
   if (HostBuffer === undefined || source.length <= SET_BYTES_MAX) bytes.set(source, at);
   else bytes.fill(source, at, at + source.length);
 }
 
-/** In memory of its own, which is not shared. */
+/** Copies a range of bytes into a new, unshared ArrayBuffer. */
 export function copyOfBytes(bytes: HostBytes, start: number, end: number): ArrayBuffer {
   const length = end - start;
   const copy = HostBuffer === undefined ? new Uint8Array(length) : HostBuffer.allocUnsafeSlow(length);
@@ -46,18 +46,18 @@ export function copyOfBytes(bytes: HostBytes, start: number, end: number): Array
   return copy.buffer as ArrayBuffer;
 }
 
-/** Length of well-formed text in UTF-8, in bytes. */
+/** Returns the UTF-8 length in bytes of a well-formed string. */
 export function utf8Length(text: string): number {
   return HostBuffer === undefined ? encoder.encode(text).length : HostBuffer.byteLength(text);
 }
 
-/** @throws TypeError when the bytes are not UTF-8 */
+/** @throws TypeError if the bytes are not valid UTF-8. */
 export function strictUtf8(bytes: Uint8Array, start: number, end: number): string {
-  // A copy, because decoders may refuse shared memory.
+  // Copy first, because a TextDecoder may reject shared memory.
   return strictDecoder.decode(bytes.slice(start, end));
 }
 
-/** The same bytes with the methods that Buffer has, for hosts without one. */
+/** Adds the `HostBytes` methods to a view of the same memory, for hosts without Buffer. */
 export function withBufferMethods(bytes: Uint8Array): HostBytes {
   const own = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return Object.assign(own, {

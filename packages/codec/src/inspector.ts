@@ -1,31 +1,38 @@
 /**
- * What only the host can tell about a value. The codec imports no `node:*`: production hosts pass Node's `util` to
- * `valueInspector`, tests may pass a stub.
+ * Checks that need help from the host. The codec imports no `node:*` modules, so production hosts pass Node.js's `util`
+ * to `valueInspector`. Tests can pass a stub.
  */
 
 import { type HiddenClasses, hiddenClasses, type SetFlags } from './hidden-classes.ts';
 
+/** Host-specific checks that the codec needs to validate values. Create one with `valueInspector`. */
 export interface ValueInspector {
-  /** No trap of a proxy may run while a value is walked, so this is asked before anything else. */
+  /** Returns whether `value` is a proxy. The codec calls this first, so that no proxy trap runs during a traversal. */
   isProxy(value: object): boolean;
   /**
-   * Whether `value`, an array or a typed array, has own properties besides its elements; `clean` is a fresh one of the same
-   * class and length, and a typed array has the same memory. Enumerating the keys of a long array makes a string for each index;
-   * this avoids it. A false alarm costs time only, as the answer `true` is verified by enumeration.
+   * Returns whether an array or a typed array has own properties other than its elements. This avoids listing the keys
+   * of a long array, which creates a string per index. A false positive only costs time, because the codec verifies it.
+   *
+   * @param clean A new object of the same class and length. For a typed array, it views the same memory.
    */
   hasExtraProperties?(value: object, clean: object): boolean;
-  /** Asked for only once many values have been checked; without them each has its properties listed, to the same result. */
+  /**
+   * Returns hidden class queries, which speed up validation without changing its result. Called only after many values.
+   */
   hiddenClasses?(): HiddenClasses | undefined;
 }
 
-/** The part of Node's `util` module that an inspector is made of. */
+/** The part of Node.js's `util` module that `valueInspector` needs. */
 export interface InspectionUtil {
   readonly types: { isProxy(value: unknown): boolean };
   inspect(value: unknown, options: Readonly<Record<string, unknown>>): string;
   isDeepStrictEqual(one: unknown, other: unknown): boolean;
 }
 
-/** No elements, no nested values, no user code: what remains of the text depends on class, length and extra properties. */
+/**
+ * `inspect` options that omit elements and nested values and run no user code. Only class, length and extra keys
+ * remain.
+ */
 const OUTLINE = {
   maxArrayLength: 0,
   depth: 0,
@@ -37,17 +44,17 @@ const OUTLINE = {
 } as const;
 
 /**
- * An inspector from Node's `util`: `valueInspector(await import('node:util'))`.
+ * Creates a `ValueInspector` from Node.js's `util` module: `valueInspector(await import('node:util'))`.
  *
- * @param setFlags `setFlagsFromString` of `node:v8`, by which hidden classes are compared: that is faster, and turns
- *   `--allow-natives-syntax` on for a moment, in the whole process
+ * @param setFlags `setFlagsFromString` from `node:v8`. If given, validation is faster because it compares hidden
+ * classes. This briefly enables `--allow-natives-syntax` for the whole process.
  */
 export function valueInspector(util: InspectionUtil, setFlags?: SetFlags): ValueInspector {
   const { inspect, isDeepStrictEqual } = util;
   let loaded: { readonly classes: HiddenClasses | undefined } | undefined;
   return {
     isProxy: util.types.isProxy,
-    // Memory is compared with itself at once, while to describe a Buffer takes 0.1 ms.
+    // Comparing two views of the same memory is immediate, whereas inspecting a Buffer is slow.
     hasExtraProperties: (value, clean) =>
       ArrayBuffer.isView(value)
         ? !isDeepStrictEqual(value, clean)
@@ -56,14 +63,19 @@ export function valueInspector(util: InspectionUtil, setFlags?: SetFlags): Value
   };
 }
 
-/** Reference values (actor refs): opaque to the codec. */
+/** Tells the codec how to send references, such as actor refs, which it treats as opaque. */
 export interface ReferenceHook {
-  /** Of instances of a class, and of proxies: a plain object or an array may be taken for data without asking. */
+  /**
+   * Returns whether `value` is a reference. Use class instances or proxies: plain objects and arrays may skip this
+   * check.
+   */
   is(value: object): boolean;
-  /** Why this one can not be sent: what came, as a noun phrase, and what to do instead. Undefined where it can. */
+  /**
+   * Returns `undefined` if the reference can be sent. Otherwise returns a noun phrase for it and a sentence of advice.
+   */
   refusal?(value: object): readonly [got: string, advice: string] | undefined;
-  /** Plain data that names what is referred to. */
+  /** Returns plain data that identifies the reference. */
   encode(value: object): unknown;
-  /** The one object for that name; must throw when the data names nothing. */
+  /** Returns the object that `data` identifies. It must throw if there is none. */
   decode(data: unknown): object;
 }

@@ -1,8 +1,8 @@
 /**
- * The kinds of objects that can arrive equal, told by prototype and by brand. Whatever is none of them is refused.
+ * Classifies objects into the kinds that can be sent. Any other object is rejected.
  *
- * A prototype alone proves nothing (`Object.create(Map.prototype)` is no Map), so each builtin is also asked for its
- * internal slots.
+ * A prototype alone is not proof (`Object.create(Map.prototype)` is not a Map), so built-ins also get a brand check of
+ * their internal slots.
  */
 
 import { Moved, Shared } from './marks.ts';
@@ -38,7 +38,7 @@ interface BufferConstructor {
   from(buffer: ArrayBuffer, byteOffset?: number, length?: number): Uint8Array;
 }
 
-/** Undefined where the host lacks them. */
+/** Each of these is `undefined` if the host lacks it. */
 export const {
   Buffer: NodeBuffer,
   DOMException: DOMExceptionClass,
@@ -51,7 +51,10 @@ export const {
   SuppressedError?: new () => Error;
 };
 
-/** Every view, at the number that names it on the wire: append only. `null` where this engine lacks it. */
+/**
+ * The view classes, indexed by their id on the wire. Only append to this list. An entry is `null` if the engine lacks
+ * it.
+ */
 export const VIEW_CLASSES = [
   DataView,
   Int8Array,
@@ -76,7 +79,7 @@ const dateTime = Date.prototype.getTime;
 const regExpSource = getter(RegExp.prototype, 'source');
 const bufferLength = getter(ArrayBuffer.prototype, 'byteLength');
 
-/** The prototypes that are known, with a function that throws unless its object has the internal slots. */
+/** The supported prototypes. Each `brand` function throws if an object lacks the internal slots. */
 const builtins = new Map<object, { kind: Kind; brand: (value: object) => unknown }>([
   [Map.prototype, { kind: Kind.Map, brand: (value) => mapSize.call(value) }],
   [Set.prototype, { kind: Kind.Set, brand: (value) => setSize.call(value) }],
@@ -97,12 +100,12 @@ const isError = errorBrand ?? ((value: unknown) => value instanceof Error);
 
 const asyncGenerator: object = Object.getPrototypeOf(Object.getPrototypeOf(async function* () {}).prototype);
 
-/** The kind of an object that is neither a proxy, nor plain, nor an array, nor a reference. */
+/** Classifies an object that is not a proxy, a plain object, an array or a reference. */
 export function rareKind(value: object, prototype: object | null): Kind {
   if (prototype === null) {
     const tagged = Object.hasOwn(value, Symbol.toStringTag);
     if (tagged || Object.prototype.toString.call(value) === '[object Object]') return Kind.NullPrototype;
-    throw new Refusal('a builtin whose prototype was removed', 'Leave the prototypes of builtins as they are.');
+    throw new Refusal('a builtin whose prototype was removed', 'Do not change the prototypes of built-in objects.');
   }
   const builtin = builtins.get(prototype);
   if (builtin !== undefined) {
@@ -119,31 +122,31 @@ export function rareKind(value: object, prototype: object | null): Kind {
 
 function describeRefused(value: object, prototype: object): [got: string, advice: string] {
   if (typeof SharedArrayBuffer !== 'undefined' && prototype === SharedArrayBuffer.prototype) {
-    return ['a SharedArrayBuffer', 'Shared memory can not be sent by value: copy it into an ArrayBuffer.'];
+    return ['a SharedArrayBuffer', 'Copy the shared memory into an ArrayBuffer first.'];
   }
   const name = className(prototype);
   if (isGenerator(value))
-    return ['an async generator', 'A handler that is a stream is declared as one: `async *name(…) { … }`.'];
-  if (prototype === Promise.prototype) return ['a promise', 'Await it, and send what it resolves to.'];
+    return ['an async generator', 'To return a stream, declare the handler as `async *name(…) { … }`.'];
+  if (prototype === Promise.prototype) return ['a promise', 'Await it and send the result.'];
   if (Array.isArray(value)) return [`an array of class ${name}`, 'Send a plain array: `Array.from(value)`.'];
-  return [`an instance of class ${name}`, 'Send plain data, and rebuild the instance where it arrives.'];
+  return [`an instance of class ${name}`, 'Send plain data and rebuild the instance in the receiver.'];
 }
 
-/** Looks at prototypes only: no user code runs. */
+/** Returns whether `value` is async iterable, without running user code. */
 function isGenerator(value: object): boolean {
   for (let at: object | null = value; at !== null; at = Object.getPrototypeOf(at))
     if (at === asyncGenerator || Object.getOwnPropertyDescriptor(at, Symbol.asyncIterator) !== undefined) return true;
   return false;
 }
 
-/** The class that a prototype belongs to, without running user code. */
+/** Returns the class name for a prototype, without running user code. */
 export function className(prototype: object | null, nameless = '(anonymous)'): string {
   const owner = prototype === null ? undefined : ownData(prototype, 'constructor');
   const name = typeof owner === 'function' ? ownData(owner, 'name') : undefined;
   return typeof name === 'string' && name !== '' ? name : nameless;
 }
 
-/** An own data property's value; undefined for an accessor. */
+/** Returns the value of an own data property, or `undefined` for an accessor. */
 function ownData(value: object, key: string): unknown {
   return Object.getOwnPropertyDescriptor(value, key)?.value;
 }

@@ -1,25 +1,28 @@
 /**
- * The decoder's side of a `TextSite`: a field where the same short text usually stands. To know it again takes a comparison of two
- * or three words, where `ShortStrings` would hash it first.
+ * Caches the short string that a field usually holds, as the decoding counterpart of `TextSite`. A hit costs two or
+ * three 32-bit comparisons, whereas `ShortStrings` would have to hash the bytes first.
  */
 
 import type { ByteReader } from './byte-reader.ts';
 
-/** With their one byte of header these fill one word, and three. */
+/** With the one-byte header, these lengths fill one and three 32-bit words. */
 const LENGTH_MIN = 3;
 const LENGTH_MAX = 11;
-/** A field whose text keeps changing gains nothing: after so many changes it keeps the text that it has. */
+/** The cached string stops being updated after this many changes, because caching a varying field does not help. */
 const CHANGES_MAX = 8;
 
 export class KnownText {
   private text = '';
-  /** Words of the header and the text, which may overlap. */
+  /** The header and the string as 32-bit words, which may overlap. */
   private first = 0;
   private middle = 0;
   private last = 0;
   private changes = 0;
 
-  /** The text of `length` bytes behind a header of one, which stands at `at`. The position is the caller's to set. @throws Malformed */
+  /**
+   * Reads a string of `length` bytes whose one-byte header is at `at`. The caller updates the position. @throws
+   * Malformed
+   */
   read(source: Pick<ByteReader, 'position' | 'end' | 'text'>, view: DataView, at: number, length: number): string {
     const end = at + 1 + length;
     if (
@@ -37,7 +40,10 @@ export class KnownText {
     return text;
   }
 
-  /** From the text, which is ASCII: its bytes are another thread's to change, and the decoders of a thread share their code. */
+  /**
+   * Rebuilds the words from the ASCII string. Another thread could change the source bytes, and decoders share this
+   * cache.
+   */
   private keep(text: string): void {
     const view = new DataView(new ArrayBuffer(1 + LENGTH_MAX));
     view.setUint8(0, 0xa0 | text.length);

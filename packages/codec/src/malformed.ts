@@ -1,7 +1,9 @@
-/** Thrown while decoding; the decoder makes the error of it. Not an Error: malformed frames may come in floods. */
+/**
+ * Thrown internally and converted to a `TroupeError` by the decoder. It is not an Error, so that throwing it is cheap.
+ */
 
 export class Malformed {
-  /** What came instead, as a noun phrase. */
+  /** What the decoder found, as a noun phrase. */
   readonly what: string;
 
   constructor(what: string) {

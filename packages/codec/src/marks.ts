@@ -1,6 +1,6 @@
-/** The two ways of sending without a copy: sharing an immutable value within a thread, and moving a buffer across threads. */
+/** Two ways to send without copying: share an immutable value within a thread, or move a buffer across threads. */
 
-/** A value whose sender promises that nobody changes it any more. Made by `share`. */
+/** The wrapper that `share` returns. */
 export class Shared<T> {
   readonly value: T;
 
@@ -9,7 +9,7 @@ export class Shared<T> {
   }
 }
 
-/** A buffer that its sender gives away. Made by `move`. */
+/** The wrapper that `move` returns. */
 export class Moved {
   readonly buffer: ArrayBuffer;
 
@@ -19,19 +19,23 @@ export class Moved {
 }
 
 /**
- * Opts out of the copy within a thread: the receiver gets `value` itself, unchecked. Across threads it is checked and encoded
- * as usual. Neither side may change it afterwards.
+ * Marks a value to be passed by reference within a thread, without being copied or validated. Across threads, it is
+ * validated and encoded as usual. Neither the sender nor the receiver may change the value afterwards.
  *
- * @returns what stands for it in a message, anywhere in a payload, and is of no other use: hence its type, that of what arrives
+ * @returns A wrapper to put anywhere in a message. It is typed as the value that arrives, but has no other use.
+ * @example
+ * const message = { table: share(Object.freeze([1, 2, 3])) };
  */
 export function share<T>(value: T): T {
   return new Shared(value) as unknown as T;
 }
 
 /**
- * Transfers `buffer` instead of copying it. Once sent, it is detached (of length 0) here.
+ * Marks a buffer to be transferred instead of copied. Sending it detaches the sender's buffer, whose length becomes 0.
  *
- * @returns what stands for it in a message, as with `share`
+ * @returns A wrapper to put anywhere in a message. It is typed as the buffer that arrives, but has no other use.
+ * @example
+ * const message = { pixels: move(new ArrayBuffer(1024)) };
  */
 export function move(buffer: ArrayBuffer): ArrayBuffer {
   return new Moved(buffer) as unknown as ArrayBuffer;

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MemoryRanges } from './memory-ranges.ts';
 
-it('finds every part that shares memory with another, in whatever order they come, and forgets the last', () => {
+it('detects overlapping ranges in any order, and can forget the latest ones', () => {
   const part = fc.tuple(fc.nat(40), fc.nat(5));
   fc.assert(
     fc.property(fc.array(fc.oneof(part, fc.constant('forget' as const)), { maxLength: 40 }), (acts) => {

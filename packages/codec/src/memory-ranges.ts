@@ -1,9 +1,9 @@
 /**
- * The memory that the Buffers of one value lie in.
+ * Detects overlapping memory within one value.
  *
- * A typed array arrives with its whole ArrayBuffer, so that what shared memory shares memory again. Node's Buffers are parts
- * of a pool that is nobody's business, so each arrives alone; two of them with bytes in common would come apart, and are
- * refused.
+ * A typed array is sent with its whole ArrayBuffer, so views that shared memory still share it on arrival. A Node.js
+ * Buffer may be a slice of a private pool, so only its own bytes are sent. Overlapping Buffers would arrive as separate
+ * copies, and are therefore rejected.
  */
 
 import { Refusal } from './refusal.ts';
@@ -14,35 +14,35 @@ interface Range {
 }
 
 export class MemoryRanges {
-  /** By buffer, in the order of their places. */
+  /** The ranges of each buffer, sorted by start offset. */
   private ranges: Map<ArrayBufferLike, Range[]> | undefined = undefined;
-  /** All of them, as they were noted. */
+  /** All ranges, in the order in which they were recorded. */
   private noted: { readonly buffer: ArrayBufferLike; readonly start: number }[] = [];
 
   get count(): number {
     return this.noted.length;
   }
 
-  /** Notes a part of a buffer that is sent by itself. @throws Refusal when another part has some of it */
+  /** Records a range that is sent on its own. @throws Refusal if it overlaps an earlier range. */
   note(buffer: ArrayBufferLike, start: number, end: number): void {
     if (start === end) return;
     this.ranges ??= new Map();
     const ranges = this.ranges.get(buffer);
     if (ranges === undefined) this.ranges.set(buffer, [{ start, end }]);
     else {
-      const place = placeOf(ranges, start);
-      if ((ranges[place - 1]?.end ?? 0) > start || (ranges[place]?.start ?? end) < end)
+      const index = insertionIndex(ranges, start);
+      if ((ranges[index - 1]?.end ?? 0) > start || (ranges[index]?.start ?? end) < end)
         throw new Refusal('a Buffer that shares memory with another part', 'Send a copy: `Buffer.from(buffer)`.');
-      ranges.splice(place, 0, { start, end });
+      ranges.splice(index, 0, { start, end });
     }
     this.noted.push({ buffer, start });
   }
 
-  /** Those from that number on were not noted. */
+  /** Removes every range recorded after the first `from`. */
   forget(from: number): void {
     for (const { buffer, start } of this.noted.splice(from)) {
       const ranges = this.ranges?.get(buffer);
-      ranges?.splice(placeOf(ranges, start), 1);
+      ranges?.splice(insertionIndex(ranges, start), 1);
     }
   }
 
@@ -53,8 +53,10 @@ export class MemoryRanges {
   }
 }
 
-/** How many begin before it. Those that are cut off one after the other come to the end. */
-function placeOf(ranges: readonly Range[], start: number): number {
+/**
+ * Counts the ranges that begin before `start`. Consecutive slices of a pool take the fast path at the end of the list.
+ */
+function insertionIndex(ranges: readonly Range[], start: number): number {
   let low = 0;
   let high = ranges.length;
   if ((ranges[high - 1]?.start ?? 0) < start) return high;

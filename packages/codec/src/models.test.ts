@@ -1,4 +1,4 @@
-/** Comparing hidden classes against listing properties: the same values arrive, and the same are refused. */
+/** Checks that comparing hidden classes accepts and rejects the same values as listing properties. */
 import * as util from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -26,7 +26,7 @@ const WALKERS: Readonly<Record<string, (inspector: ValueInspector) => Send>> = {
   },
 };
 
-/** An object, an array and another object. */
+/** A message with three containers: an object, an array and a nested object. */
 const message = (n = 1) => ({ type: 'append', n, entries: [{ term: 1, data: 'x' }] });
 const partsOf = (value: ReturnType<typeof message>): object[] => [value, value.entries, ...value.entries];
 
@@ -35,7 +35,7 @@ const define = (key: PropertyKey, descriptor: PropertyDescriptor) => (part: obje
 const SYMBOL = Symbol('added');
 const KEYS = ['added', 'n', 'term', '0', '5', '4294967294', SYMBOL];
 
-/** What a program can do to an object or an array. */
+/** Mutations that a program can apply to an object or an array. */
 const CHANGES: readonly ((part: object) => unknown)[] = [
   ...KEYS.flatMap((key) => [
     define(key, { value: 1, enumerable: true, writable: true }),
@@ -61,7 +61,7 @@ function outcome(send: Send, value: unknown): unknown {
 }
 
 describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
-  /** Has sent so many that it has models; `spared` tells how many parts of a value it did not list. */
+  /** Sends enough values to build models. `spared` counts the parts of a value that matched a model. */
   function practised(make: () => unknown = message) {
     const classes = nodeInspector.hiddenClasses?.() as HiddenClasses;
     const models = new Set<object>();
@@ -88,23 +88,23 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     return { send, practise, spared, models };
   }
 
-  test('asks for no hidden classes while it has sent little', () => {
+  test('does not load hidden classes for the first few values', () => {
     const send = walker({ ...nodeInspector, hiddenClasses: () => expect.unreachable() });
     for (let sent = 1; sent < LISTINGS_PER_MODEL; sent++) expect(send(message(sent))).toEqual(message(sent));
   });
 
-  test('lists nothing of what is like many before it', () => {
+  test('skips listing properties for a value like many earlier ones', () => {
     expect(practised().spared(message())).toBe(3);
   });
 
-  test('and soon again, when a field of whole numbers has had a fraction', () => {
+  test('rebuilds its model after an integer field starts holding fractions', () => {
     const reading = (level: number) => ({ gauge: walker.name, level });
     const { practise, spared } = practised(() => reading(1));
     practise(() => reading(0.5));
     expect([spared(reading(0.25)), spared(reading(2))]).toEqual([1, 1]);
   });
 
-  test('takes and refuses what one does that lists all, whatever was done to a message', () => {
+  test('accepts and rejects the same mutated messages as the listing path', () => {
     const { send } = practised();
     const listing = walker(valueInspector(util));
     const changes = fc.array(fc.tuple(fc.nat(2), fc.constantFrom(...CHANGES)), { minLength: 1, maxLength: 3 });
@@ -112,7 +112,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
       const value = message();
       const parts = partsOf(value);
       for (const [part, change] of made) change(parts[part] as object);
-      // As text: a matcher would walk the whole length of a sparse array.
+      // Compare strings, because a matcher would iterate over the whole length of a sparse array.
       expect(util.inspect(outcome(send, value), { depth: 5 })).toBe(
         util.inspect(outcome(listing, value), { depth: 5 }),
       );
@@ -121,7 +121,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     fc.assert(fc.property(changes, agree), { numRuns: 2_000 });
   });
 
-  test('refuses what is added to the very object that it has learnt from', () => {
+  test('rejects a property added to the object that its model was built from', () => {
     const value = message();
     const { send } = practised(() => value);
     for (const part of partsOf(value)) {
@@ -131,7 +131,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     }
   });
 
-  test('refuses what is added to a dictionary, whose hidden class tells no keys', () => {
+  test('rejects a property added to an object in dictionary mode', () => {
     const dictionary = () => {
       const value: { gone?: number; kept: number; too: number } = { gone: 0, kept: 1, too: 2 };
       delete value.gone;
@@ -141,7 +141,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     expect(() => send(Object.assign(dictionary(), { [SYMBOL]: 1 }))).toThrow(/symbol key/);
   });
 
-  test('takes nothing that a prototype was given for a part of the value', () => {
+  test('does not treat properties added to a prototype as part of the value', () => {
     const { send } = practised(() => ({ own: 1, given: [1, 2, 3] }));
     const posing = Object.defineProperty({ own: 1 }, 'hidden', { value: 0 });
     const holey = Object.assign(new Array(3), { 0: 1, 2: 3 });
@@ -159,7 +159,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     expect(outcomes).toEqual([{ refused: expect.stringContaining('non-enumerable') }, ['0', '2']]);
   });
 
-  test('reads an accessor no more often for it', () => {
+  test('does not run a getter again to build a model', () => {
     let [made, read] = [0, 0];
     const getter = { enumerable: true, get: () => ++read };
     practised(() => Object.defineProperty({ made: ++made }, 'read', getter));

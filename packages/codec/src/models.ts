@@ -1,18 +1,19 @@
 /**
- * Objects and arrays of the codec's own that are known to carry nothing which would have to be refused. Nor does any value of the
- * same hidden class, and its properties need not be listed. A model is never the sender's object, to which more may be added later.
+ * Models are objects and arrays that the codec owns and knows to be valid. A value with the same hidden class as a
+ * model is valid too, so its properties need not be listed. A model is never the sender's own object, which could gain
+ * properties later.
  */
 
 import type { HiddenClasses } from './hidden-classes.ts';
 import type { ValueInspector } from './inspector.ts';
 import { sameKeys } from './shape-trie.ts';
 
-/** Values whose properties are listed before a model is made, or made anew: who sends few never asks for hidden classes. */
+/** The number of values checked by listing before a model is built or rebuilt. Light use never loads hidden classes. */
 export const LISTINGS_PER_MODEL = 1_024;
 
 const { getOwnPropertyDescriptors, getOwnPropertyNames, getOwnPropertySymbols } = Object;
 
-/** Of the plain objects of one shape. */
+/** The model for plain objects of one shape. */
 export class ObjectModel {
   declare private readonly inspector: ValueInspector;
   declare private readonly keys: readonly string[];
@@ -20,19 +21,27 @@ export class ObjectModel {
   private known: { readonly classes: HiddenClasses; readonly model: object } | undefined = undefined;
   private listings = 0;
 
-  /** @param spread of this shape alone: V8 gives a copy the hidden class of its original where it has seen few others */
+  /**
+   * @param spread A copy function used only for this shape. V8 preserves the hidden class if the function sees few
+   * others.
+   */
   constructor(inspector: ValueInspector, keys: readonly string[], spread: (value: object) => object) {
     this.inspector = inspector;
     this.keys = keys;
     this.spread = spread;
   }
 
-  /** Once there is one. An object of its hidden class has the shape's keys as its named properties, and none is an accessor. */
+  /**
+   * The model, if built. An object with its hidden class has exactly the shape's named properties, and no accessors.
+   */
   get object(): object | undefined {
     return this.known?.model;
   }
 
-  /** Whether a plain object with as many enumerable keys as the shape has these, in their order, and no others. */
+  /**
+   * Returns whether a plain object has exactly the shape's keys, in order. The caller has already compared the key
+   * count.
+   */
   isMatch(value: object): boolean {
     const { known } = this;
     return known?.classes.areSame(value, known.model) === true || this.isListedMatch(value);
@@ -47,26 +56,26 @@ export class ObjectModel {
     return true;
   }
 
-  /** An object has turned out to have the shape's keys, all enumerable, and no others. */
+  /** Counts an object that was found by listing to have exactly the shape's keys, all enumerable. */
   listed(value: object): void {
     if (++this.listings === LISTINGS_PER_MODEL) this.learn(value);
   }
 
   private hasNoMore(value: object): boolean {
-    // By name: a loop also shows what somebody has added to Object.prototype.
+    // Compare own names, because `for...in` also lists properties added to Object.prototype.
     return sameKeys(this.keys, getOwnPropertyNames(value)) && getOwnPropertySymbols(value).length === 0;
   }
 
-  /** Also where there is a model: V8 gives up a hidden class when a field of whole numbers has its first fraction. */
+  /** Builds or rebuilds the model. V8 replaces a hidden class when an integer field first holds a fraction. */
   private learn(value: object): void {
     this.listings = 0;
-    // A hidden class does not tell which indices its objects have; and to copy an accessor would run it once more.
+    // A hidden class does not cover index keys. Accessors are excluded because copying them would run them again.
     if (this.keys.some(beginsWithDigit)) return;
     const classes = this.inspector.hiddenClasses?.();
     if (classes === undefined || !Object.values(getOwnPropertyDescriptors(value)).every(isData)) return;
     const model = this.spread(value) as Record<string, unknown>;
     for (const key of this.keys) {
-      // It must not keep the message alive.
+      // The model must not keep the message's contents alive.
       if (typeof model[key] !== 'number') model[key] = null;
     }
     if (classes.isDescribed(model)) this.known = { classes, model };
@@ -76,10 +85,13 @@ export class ObjectModel {
 const beginsWithDigit = (key: string): boolean => /^\d/.test(key);
 const isData = (descriptor: PropertyDescriptor): boolean => Object.hasOwn(descriptor, 'value');
 
-/** One of each kind of elements that V8 tells apart: any values, whole numbers, fractions. None may have holes, which a prototype can fill. */
+/**
+ * One array per packed V8 elements kind: any values, integers and doubles. Holes are excluded, as a prototype can fill
+ * them.
+ */
 const ARRAYS: readonly (readonly unknown[])[] = [[null], [0], [0.5]];
 
-/** Of plain arrays. */
+/** The models for plain arrays. */
 export class ArrayModels {
   declare private readonly inspector: ValueInspector;
   private classes: HiddenClasses | undefined = undefined;
@@ -89,7 +101,10 @@ export class ArrayModels {
     this.inspector = inspector;
   }
 
-  /** Whether an array has no properties but its elements and `length`. False also where it can't tell: then they are listed. */
+  /**
+   * Returns true if the array is known to have only elements and `length`. Otherwise the caller must list its
+   * properties.
+   */
   isBare(value: readonly unknown[]): boolean {
     const { classes } = this;
     if (classes === undefined) {

@@ -11,7 +11,7 @@ const kinds: Readonly<Record<string, (at: number) => object>> = {
   pairs: (at) => [at, 'same'],
 };
 
-test.each(Object.entries(kinds))('%s are spread over Maps, none of which takes long to grow', (_, make) => {
+test.each(Object.entries(kinds))('%s are spread over the Maps, so that each stays small', (_, make) => {
   const numbers = new ObjectNumbers();
   const objects = Array.from({ length: COUNT }, (_, at) => make(at));
   for (const [number, object] of objects.entries()) numbers.set(object, number);
@@ -21,7 +21,7 @@ test.each(Object.entries(kinds))('%s are spread over Maps, none of which takes l
   expect(numbers.get(objects[7] as object)).toBeUndefined();
 });
 
-test('any object has a number, whatever is in it', () => {
+test('any object can be numbered, whatever it contains', () => {
   const numbers = new ObjectNumbers();
   const broken = {
     get part(): never {

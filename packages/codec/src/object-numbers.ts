@@ -1,19 +1,19 @@
 /**
- * Numbers of objects, of which there may be very many. A Map that has to grow is made anew in one go: at 131,072 objects that takes
- * 11 ms. So there are several here, each of another size, that grow one after the other.
+ * Maps a very large number of objects to their numbers without long pauses. A Map rehashes all of its entries whenever
+ * it grows, so the objects are spread over several Maps of different sizes, which grow at different times.
  */
 
 const PARTS = 16;
-/** Of one object. Those that differ in none of them are numbered in one part. */
+/** The number of fields that are hashed. Objects that are equal in these fields go to the same Map. */
 const FIELDS_LOOKED_AT = 4;
-/** So that what differs in one field differs still after the next. */
+/** A multiplier that keeps a difference in one field from being cancelled by the next. */
 const SPREAD = 8_191;
 const GOLDEN = (Math.sqrt(5) - 1) / 2;
 
 export class ObjectNumbers {
   private readonly parts: Map<object, number>[] = Array.from({ length: PARTS }, () => new Map());
 
-  /** Of what its largest Map holds. */
+  /** The size of the largest Map. */
   get largest(): number {
     return Math.max(...this.parts.map(({ size }) => size));
   }
@@ -30,14 +30,16 @@ export class ObjectNumbers {
     this.partOf(value).delete(value);
   }
 
-  /** Their sizes are those of a scale from 1 to 2 with equal ratios, so that they double in turn. */
+  /** Picks a Map so that the sizes form a geometric series from 1 to 2. The Maps then double one after another. */
   private partOf(value: object): Map<object, number> {
-    // The sum may be rounded up to 2.
+    // The sum can round up to 2, hence the modulo.
     return this.parts[Math.trunc(PARTS * Math.log2(1 + hashOf(value))) % PARTS] as Map<object, number>;
   }
 }
 
-/** Of an object a program sees no number, but most differ in what they begin with. That must not change meanwhile. */
+/**
+ * Hashes the first few fields, since JavaScript has no identity hash. They must not change while the object is stored.
+ */
 function hashOf(value: object): number {
   let hash = 0;
   let left = FIELDS_LOOKED_AT;
@@ -45,7 +47,7 @@ function hashOf(value: object): number {
     for (let index = 0; index < value.length && left > 0; index++, left--) hash = mixed(hash, value[index]);
     return mixed(hash, value.length);
   }
-  // A loop first lists all keys: of a view, one for each element.
+  // `for...in` would first create a key for every element of a view.
   if (ArrayBuffer.isView(value)) return mixed(0, value.byteLength);
   try {
     for (const key in value) {
@@ -53,12 +55,12 @@ function hashOf(value: object): number {
       hash = mixed(hash, (value as Record<string, unknown>)[key]);
     }
   } catch {
-    // A getter: whoever reads it next says which.
+    // A getter threw. The encoder reports it when it reads that field.
   }
   return hash;
 }
 
-/** @returns from 0 up, below 1 */
+/** Mixes a field into the hash, which stays in the range [0, 1). */
 function mixed(hash: number, field: unknown): number {
   const number = typeof field === 'string' ? numberOf(field) : field;
   return typeof number === 'number' && Number.isFinite(number) ? Math.abs((hash * SPREAD + number) * GOLDEN) % 1 : hash;

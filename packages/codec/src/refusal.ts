@@ -1,15 +1,19 @@
-/** How a value is refused: the rules throw a bare Refusal, and the walker, which knows the path, makes the error of it. */
+/**
+ * Validation errors. A rule throws a `Refusal`, and the copier or encoder adds the path and makes it a `TroupeError`.
+ */
 
 import { TroupeError } from '@troupe/protocol';
 import { formatPath, type PathStep } from './value-path.ts';
 
-/** Not an Error: it never leaves this package, and needs no stack. */
+/**
+ * An internal validation failure. It is not an Error, because it never leaves this package and needs no stack trace.
+ */
 export class Refusal {
-  /** What came, as a noun phrase. */
+  /** What was found, as a noun phrase. */
   readonly got: string;
   /** What to do instead, as a sentence. */
   readonly advice: string;
-  /** The offending property of the object being looked at, when it is not that object itself. */
+  /** The offending property of the current object, or `undefined` if the object itself is at fault. */
   readonly step: PathStep | undefined;
   readonly cause: unknown;
 
@@ -21,7 +25,10 @@ export class Refusal {
   }
 }
 
-/** Frames between who sends a value and its refusal, at the most: without them a stack would end before the sender's line. */
+/**
+ * The maximum number of stack frames between the sender and the error. The trace is extended to reach the sender's
+ * line.
+ */
 const FRAMES_WITHIN = 20;
 
 export function refusedError(refusal: Refusal, root: string, steps: readonly PathStep[]): TroupeError {
@@ -31,7 +38,7 @@ export function refusedError(refusal: Refusal, root: string, steps: readonly Pat
     () =>
       new TroupeError(
         'TROUPE_VALUE_REFUSED',
-        `Expected a value that can arrive equal at ${path}, got ${refusal.got}. ${refusal.advice}`,
+        `Cannot send the value at ${path}, got ${refusal.got}. ${refusal.advice}`,
         {
           data: { path, got: refusal.got },
           ...(refusal.cause === undefined ? {} : { cause: refusal.cause }),
@@ -40,7 +47,7 @@ export function refusedError(refusal: Refusal, root: string, steps: readonly Pat
   );
 }
 
-/** V8's limit; other engines have none, and where it can't be set it stays. */
+/** Raises V8's `Error.stackTraceLimit` temporarily. Has no effect if the limit is missing or read-only. */
 function withDeeperStack<E extends Error>(make: () => E): E {
   const before: unknown = Reflect.get(Error, 'stackTraceLimit');
   if (typeof before !== 'number') return make();
@@ -52,9 +59,9 @@ function withDeeperStack<E extends Error>(make: () => E): E {
   }
 }
 
-/** When a getter of `value` ended the walk: which one. Undefined when it was something else. */
+/** Finds the getter of `value` that threw during a traversal. Returns `undefined` if the error had another cause. */
 export function brokenGetter(thrown: unknown, value: object): Refusal | undefined {
-  // Symbols are the walkers' own signals.
+  // Thrown symbols are the encoder's own control signals.
   if (thrown instanceof Refusal || thrown instanceof TroupeError || typeof thrown === 'symbol') return undefined;
   if (isStackOverflow(thrown)) return undefined;
   for (const [key, descriptor] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
@@ -71,11 +78,11 @@ function isStackOverflow(thrown: unknown): boolean {
   return thrown instanceof RangeError && thrown.message.includes('call stack');
 }
 
-/** The error for whatever ended a walk. */
+/** Converts anything thrown during a traversal to a `TroupeError`. */
 export function failedWalk(thrown: unknown, root: string, steps: readonly PathStep[]): TroupeError {
   if (thrown instanceof Refusal) return refusedError(thrown, root, steps);
   if (thrown instanceof TroupeError) return thrown;
-  // The caller may have used up almost all of the stack.
+  // Even a shallow value overflows if the caller has used most of the stack.
   if (isStackOverflow(thrown)) {
     return refusedError(new Refusal('more nested levels than the stack holds', 'Flatten the value.'), root, []);
   }

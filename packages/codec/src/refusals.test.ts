@@ -27,7 +27,7 @@ const deep = (levels: number) => {
 };
 const ofTypedArray = (length: number, extra: object) => Object.assign(new Uint8Array(length), extra);
 
-/** What is refused, where, and what the error says came. */
+/** Unsendable values, each with the expected path and description in the error. */
 const REFUSED: readonly [name: string, make: () => unknown, path: string, got: RegExp][] = [
   ['a function', () => () => 1, 'value', /a function/],
   ['a class', () => ({ items: [0, { make: Account }] }), 'value.items[1].make', /a function/],
@@ -54,7 +54,7 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
   ['a hidden property alone', () => ({ a: hidden({}) }), 'value.a.hidden', /non-enumerable/],
   ['an accessor that throws', () => ({ a: throwing() }), 'value.a.b', /accessor that throws/],
   [
-    'an error whose stack, written when it is first read, has a name that is no text',
+    'an error whose lazily formatted stack throws because its name is not a string',
     () => ({ a: Object.assign(new Error(), { name: Object.create(null) }) }),
     'value.a.stack',
     /accessor that throws/,
@@ -202,7 +202,7 @@ const inspectors: readonly [string, ValueInspector][] = [
 ];
 
 describe.each(inspectors)('with an inspector of %s', (_, inspector) => {
-  test.each(REFUSED)('%s is refused by both walkers, with its path', (_name, make, path, got) => {
+  test.each(REFUSED)('%s is rejected by the encoder and the copier, with its path', (_name, make, path, got) => {
     const expected = {
       code: 'TROUPE_VALUE_REFUSED',
       message: expect.stringMatching(got),
@@ -212,12 +212,12 @@ describe.each(inspectors)('with an inspector of %s', (_, inspector) => {
     const copier = new Copier({ inspector });
     expect(() => encoder.encode(make())).toThrow(expect.objectContaining(expected));
     expect(() => copier.copy(make())).toThrow(expect.objectContaining(expected));
-    // The walkers are as before.
+    // Both still work afterwards.
     expect(copier.copy({ a: [1] })).toEqual({ a: [1] });
     expect(encoder.encode([1])).toEqual(new Uint8Array([0x91, 1]));
   });
 
-  test('a value with a shape that is known is looked at as closely', () => {
+  test('a value with a known shape is validated just as strictly', () => {
     const encoder = new Encoder({ inspector });
     const copier = new Copier({ inspector });
     for (let time = 0; time < 50; time++) {
@@ -253,14 +253,14 @@ describe.each(inspectors)('with an inspector of %s', (_, inspector) => {
   });
 });
 
-test('the root of the path is what the caller calls it', () => {
+test('the caller can name the root of the error path', () => {
   const refused = (path: string) => expect.objectContaining({ data: expect.objectContaining({ path }) });
   const inspector = nodeInspector;
   expect(() => new Encoder({ inspector, root: 'payload' }).encode({ f() {} })).toThrow(refused('payload.f'));
   expect(() => new Copier({ inspector }).copy({ f() {} }, 'payload')).toThrow(refused('payload.f'));
 });
 
-test('values as deep as the bound are sent, and stacks that are almost used up refuse instead of overflowing', () => {
+test('values at the depth limit are sent, and a stack overflow becomes a validation error', () => {
   const inspector = nodeInspector;
   expect(() => new Encoder({ inspector }).encode(deep(DEPTH_MAX))).not.toThrow();
   expect(() => new Copier({ inspector }).copy(deep(DEPTH_MAX))).not.toThrow();
@@ -269,7 +269,7 @@ test('values as deep as the bound are sent, and stacks that are almost used up r
     try {
       descend();
     } catch {
-      // Each frame on the way back has a little more stack; sooner or later one succeeds.
+      // Each frame on the way back up has a little more stack, so one eventually succeeds.
     }
     for (const walk of [
       () => new Encoder({ inspector }).encode(deep(60)),
@@ -285,19 +285,19 @@ test('values as deep as the bound are sent, and stacks that are almost used up r
   try {
     descendOnce(descend);
   } catch {
-    // The overflow itself.
+    // Ignore the deliberate stack overflow.
   }
   codes.delete('RangeError');
   expect([...codes].every((code) => code === 'TROUPE_VALUE_REFUSED')).toBe(true);
 });
 
-/** Runs `descend` where little of the stack is left, once. */
+/** Calls `descend` once from deep in the stack. */
 function descendOnce(descend: () => void, depth = 0): void {
   if (depth > 3000) return descend();
   return descendOnce(descend, depth + 1);
 }
 
-test('a reference that its hook refuses is refused by both walkers, with the path and what the hook says', () => {
+test('a reference that the hook rejects fails in the encoder and the copier, with the path and the advice', () => {
   const references = {
     is: (value: object) => value instanceof Ref,
     refusal: () => ['a reference from afar', 'Stay near.'] as const,

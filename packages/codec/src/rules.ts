@@ -1,9 +1,9 @@
 /**
- * The rules of what may be sent, used alike by the copier and by the encoder, so that a value which may be sent within a
- * thread may be sent across threads. They look only at the object in hand; the walkers go down.
+ * The rules for what can be sent. The copier and the encoder share them, so a value that can be sent within a thread
+ * can also be sent across threads. Each rule checks one object, and the caller does the recursion.
  *
- * Attributes are no part of a value: a frozen object arrives thawed, and an enumerable accessor arrives as the data that it
- * returned when it was last read: a value that is walked anew has its accessors read anew.
+ * Property attributes are not preserved. A frozen object arrives unfrozen, and an enumerable getter arrives as the
+ * value that it last returned. A getter runs again whenever the value is traversed again.
  */
 
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
@@ -12,16 +12,16 @@ import { ArrayModels } from './models.ts';
 import { Refusal } from './refusal.ts';
 
 /**
- * Containers inside containers, the outermost counted as 1. Walks are recursive; this many levels fit on the smallest stack
- * that threads get by default.
+ * The maximum nesting depth of a message, counting the outermost container as 1. The codec is recursive, and this depth
+ * fits on the smallest default thread stack.
  */
 export const DEPTH_MAX = 500;
-/** A reference is a leaf, wherever it stands; what names it is data, which may go so much deeper. */
+/** A reference counts as a leaf at any depth, so the data that identifies it gets a few extra levels. */
 export const REFERENCE_DEPTH_MAX: number = DEPTH_MAX + 8;
 
-/** Up to this length, listing the keys of a view is cheaper than asking the host for extra properties. */
+/** Up to this length, listing a view's keys is cheaper than calling `hasExtraProperties`. */
 const LISTED_LENGTH_MAX = 8;
-/** And listing its values, up to this one. */
+/** Up to this length, listing an array's values is cheaper than calling `hasExtraProperties`. */
 const VALUES_LENGTH_MAX = 4_096;
 
 const { getPrototypeOf, getOwnPropertyNames, getOwnPropertySymbols, values: valuesOf } = Object;
@@ -32,10 +32,10 @@ const ArrayPrototype = Array.prototype;
 
 export interface ViewParts {
   readonly view: ViewConstructor;
-  /** Its class, as a place in VIEW_CLASSES. */
+  /** The index of its class in `VIEW_CLASSES`. */
   readonly number: number;
   readonly byteOffset: number;
-  /** In elements; of a DataView, in bytes. */
+  /** The length in elements, or in bytes for a DataView. */
   readonly length: number;
 }
 
@@ -50,10 +50,10 @@ export class ValueRules {
     this.arrays = new ArrayModels(inspector);
   }
 
-  /** Which kind of object this is. Runs no user code. @throws Refusal */
+  /** Classifies an object without running user code. @throws Refusal */
   kindOf(value: object): Kind {
     if (this.inspector.isProxy(value)) return this.proxyKind(value);
-    // Before it is asked for its prototype, which takes longer.
+    // Check for a reference first, because getting the prototype is slower.
     if (this.references?.is(value) === true) return this.referenceKind(value);
     const prototype = getPrototypeOf(value) as object | null;
     if (prototype === ObjectPrototype) return Kind.Plain;
@@ -63,7 +63,7 @@ export class ValueRules {
 
   private proxyKind(value: object): Kind {
     if (this.references?.is(value) === true) return this.referenceKind(value);
-    throw new Refusal('a proxy', 'Send a copy of what it stands for: `{ ...value }`.');
+    throw new Refusal('a proxy', 'Send a plain copy instead: `{ ...value }`.');
   }
 
   private referenceKind(value: object): Kind {
@@ -72,13 +72,16 @@ export class ValueRules {
     return Kind.Reference;
   }
 
-  /** For objects that are no proxies. */
+  /** `value` must not be a proxy. */
   isPlainArray(value: object): value is unknown[] {
-    // By `length` the optimizing compiler knows the hidden class, and with that the prototype.
+    // Reading `length` tells the optimizing compiler the hidden class, which makes the prototype a constant.
     return isArray(value) && value.length >= 0 && getPrototypeOf(value) === ArrayPrototype;
   }
 
-  /** The keys of a plain object, in order. The walker checks that each is enumerable (`refuseHidden`). @throws Refusal */
+  /**
+   * Returns a plain object's keys in order. The caller checks that they are enumerable (`refuseHidden`). @throws
+   * Refusal
+   */
   plainKeys(value: object): string[] {
     const symbols = getOwnPropertySymbols(value);
     if (symbols.length !== 0) refuseSymbol(symbols[0] as symbol);
@@ -87,18 +90,18 @@ export class ValueRules {
     return names;
   }
 
-  /** Whether an array has an element at each index. @throws Refusal for properties that are no elements */
+  /** Returns whether an array has no holes. @throws Refusal if it has properties other than its elements. */
   isDense(value: readonly unknown[]): boolean {
     return (isFull(value) && (this.arrays.isBare(value) || this.isBareArray(value))) || this.isDenseByKeys(value);
   }
 
-  /** False also where it can't tell. */
+  /** Returns true if a quick check finds no extra properties. False is inconclusive. */
   private isBareArray(value: readonly unknown[]): boolean {
     const { length } = value;
     if (length > VALUES_LENGTH_MAX && this.inspector.hasExtraProperties !== undefined)
       return !this.inspector.hasExtraProperties(value, holes(length));
-    // Listing the values is several times cheaper than listing the keys, for which each index is made a string. It shows
-    // whatever is enumerable; of what is not, the language itself adds only `raw`, to the arrays of template literals.
+    // Listing values is much cheaper than listing keys, which creates a string per index. It finds every enumerable
+    // property. The only non-enumerable one that the language adds is `raw`, on template literal arrays.
     const isListed = valuesOf(value).length === length && getOwnPropertySymbols(value).length === 0;
     return isListed && (value as { raw?: unknown }).raw === undefined;
   }
@@ -106,18 +109,18 @@ export class ValueRules {
   private isDenseByKeys(value: readonly unknown[]): boolean {
     const keys = ownKeys(value);
     const last = keys[keys.length - 1] as string | symbol;
-    // In key order indices come first, then `length`, then whatever was added.
+    // Own keys are ordered as indices, then `length`, then added properties.
     if (last !== 'length') refuseExtra(last, 'an array');
     return keys.length === value.length + 1;
   }
 
-  /** Checks that a builtin other than an array carries nothing but its contents. @throws Refusal */
+  /** Checks that a built-in other than an array has no added properties. @throws Refusal */
   bare(value: object, what: string, expected = 0): void {
     const keys = ownKeys(value);
     if (keys.length > expected) refuseExtra(keys[keys.length - 1] as string | symbol, what);
   }
 
-  /** What a view is of. @throws Refusal */
+  /** Validates a view and returns its class, offset and length. @throws Refusal */
   viewParts(value: ArrayBufferView): ViewParts {
     const number = VIEW_CLASSES.findIndex((view) => view?.prototype === getPrototypeOf(value));
     const view = VIEW_CLASSES[number] as ViewConstructor;
@@ -128,13 +131,13 @@ export class ValueRules {
     return { view, number, byteOffset: value.byteOffset, length };
   }
 
-  /** Checks one of Node's Buffers. @throws Refusal */
+  /** Validates a Node.js Buffer. @throws Refusal */
   nodeBuffer(value: Uint8Array): void {
     checkBuffer(value.buffer);
     this.bareView(value, NodeBuffer as unknown as ViewConstructor, value.length, value.length);
   }
 
-  /** Checks what is to be moved. @throws Refusal */
+  /** Validates the argument of `move`. @throws Refusal */
   movable(value: ArrayBuffer): void {
     if (this.kindOf(value) !== Kind.ArrayBuffer) {
       throw new Refusal('something moved that is no ArrayBuffer', 'Move the ArrayBuffer itself: `move(view.buffer)`.');
@@ -148,7 +151,7 @@ export class ValueRules {
     checkBuffer(value);
   }
 
-  /** `bare` for a typed array, whose indices are keys too. */
+  /** Like `bare`, for a typed array, whose indices also count as keys. */
   private bareView(value: ArrayBufferView, view: ViewConstructor, length: number, keys: number): void {
     const { inspector } = this;
     if (keys > LISTED_LENGTH_MAX && inspector.hasExtraProperties !== undefined) {
@@ -165,28 +168,28 @@ export class ValueRules {
 
 function checkBuffer(buffer: ArrayBufferLike): void {
   if (typeof SharedArrayBuffer !== 'undefined' && buffer instanceof SharedArrayBuffer) {
-    throw new Refusal('shared memory', 'It can not be sent by value: copy it into an ArrayBuffer.');
+    throw new Refusal('shared memory', 'Copy the shared memory into an ArrayBuffer first.');
   }
   const own = buffer as ArrayBuffer;
-  if (own.detached) throw new Refusal('a detached ArrayBuffer', 'It was moved before: keep no part of what is moved.');
+  if (own.detached) throw new Refusal('a detached ArrayBuffer', 'Do not use a buffer or its views after moving it.');
   if (own.resizable) throw new Refusal('a resizable ArrayBuffer', 'Send a copy of fixed length: `buffer.slice()`.');
 }
 
-/** Refuses a plain object not all of whose keys a loop shows. */
+/** Rejects a plain object that has a non-enumerable property. */
 export function refuseHidden(value: object, keys: readonly string[]): never {
   const key = keys.find((name) => !Object.prototype.propertyIsEnumerable.call(value, name));
   throw new Refusal('a non-enumerable property', 'Make it enumerable, or leave it out.', key);
 }
 
-/** A collection to which a getter in it has added, or from which it has removed, during the walk. */
+/** Rejects a collection whose size a getter changed during the traversal. */
 export function checkSize(now: number, before: number): void {
   if (now !== before) throw new Refusal('a collection that changes while it is read', 'Send data without accessors.');
 }
 
-/** Refuses what is no object and no data. */
+/** Rejects a function or a symbol. */
 export function refusePrimitive(value: unknown): never {
-  if (typeof value === 'function') throw new Refusal('a function', 'Send data, or a ref: code does not cross actors.');
-  throw new Refusal('a symbol', 'A symbol is unique to its thread: send a string.');
+  if (typeof value === 'function') throw new Refusal('a function', 'Send data or an actor ref instead.');
+  throw new Refusal('a symbol', 'Send a string instead.');
 }
 
 export function refuseDepth(): never {
@@ -194,27 +197,26 @@ export function refuseDepth(): never {
 }
 
 function refuseSymbol(key: symbol, what = 'a plain object'): never {
-  throw new Refusal(
-    `${what} with the symbol key ${String(key)}`,
-    'A symbol is unique to its thread: use a string key.',
-  );
+  throw new Refusal(`${what} with the symbol key ${String(key)}`, 'Use a string key instead.');
 }
 
 function refuseExtra(key: string | symbol, what: string): never {
   if (typeof key === 'symbol') refuseSymbol(key, what);
-  throw new Refusal(`a property added to ${what}`, 'Send the property beside it, in a plain object.', key);
+  throw new Refusal(`a property added to ${what}`, 'Send the property separately, in a plain object.', key);
 }
 
-/** An empty object may be a builtin (a Date, an Error) that was given Object.prototype: its contents would be lost. */
+/**
+ * Rejects a built-in, such as a Date, whose prototype was set to Object.prototype. It would arrive as an empty object.
+ */
 function checkEmpty(value: object): void {
   if (ObjectPrototype.toString.call(value) !== '[object Object]') {
-    throw new Refusal('a builtin whose prototype was replaced', 'Leave the prototypes of builtins as they are.');
+    throw new Refusal('a builtin whose prototype was replaced', 'Do not change the prototypes of built-in objects.');
   }
 }
 
 const FAR = 4_096;
 
-/** The indices that a sparse array has, once it is known to have nothing else. Also those that enumerating does not show. */
+/** Returns the indices of a sparse array, including non-enumerable ones. The array must have no other properties. */
 export function elementsOf(value: readonly unknown[]): string[] {
   return Object.getOwnPropertyNames(value).slice(0, -1);
 }
@@ -222,22 +224,22 @@ export function elementsOf(value: readonly unknown[]): string[] {
 export function refuseLateMove(): never {
   throw new Refusal(
     'a buffer to be moved that stands before as a copy',
-    'Put `move(buffer)` first, and its views after it.',
+    'Put `move(buffer)` before any view of that buffer in the message.',
   );
 }
 
-/** An array of that length without elements, and without memory for them. */
+/** Creates an array of `length` holes without allocating storage for them. */
 export function holes(length: number): unknown[] {
   const array = sparse<unknown[]>([], length);
   array.length = length;
   return array;
 }
 
-/** V8 keeps the elements to come in a dictionary, and else makes room for all up to the last. Those that it has stay. */
+/** Makes V8 store the object's elements in a dictionary, so that a high index allocates no slots below it. */
 export function sparse<T extends object>(object: T, length = 0): T {
-  // Assigning far past the end does that; assigning an array's `length` would allocate them.
+  // Assigning far past the end switches to dictionary mode. Setting an array's `length` would allocate the slots.
   const last = Math.max(length, FAR) - 1;
-  // That index has been assigned: it is data, and has done to the object what it can.
+  // If that index holds real data, it must not be deleted, and assigning it has already had the same effect.
   if (Object.hasOwn(object, last)) return object;
   Reflect.set(object, last, undefined);
   Reflect.deleteProperty(object, last);
@@ -245,8 +247,8 @@ export function sparse<T extends object>(object: T, length = 0): T {
 }
 
 /**
- * Where there are few, no element is a symbol either: to tell, each is looked at, so that those not in the processor's cache come into
- * it side by side.
+ * Returns true if the array has no holes and, for a short array, no symbols. The symbol check touches every element, so
+ * the CPU loads uncached elements in parallel before they are encoded.
  */
 function isFull(value: readonly unknown[]): boolean {
   const { length } = value;

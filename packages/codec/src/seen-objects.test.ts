@@ -17,7 +17,7 @@ test('objects are numbered in order of appearance, however many there are', () =
   }
 });
 
-test('those met since a mark are forgotten, and get new numbers', () => {
+test('objects visited since a mark can be forgotten and renumbered', () => {
   for (const before of [0, 1, 5, 24, 25, 26, 100]) {
     const seen = new SeenObjects();
     seen.mark();

@@ -1,9 +1,9 @@
 /**
- * The containers met so far in one walk, numbered in order of appearance, with what a copier made of each. Messages are
- * small: the first few are compared one by one, which is several times cheaper than a Map.
+ * The containers visited in one traversal, numbered in order, along with the copier's copy of each. Most messages are
+ * small, so the first few containers are searched linearly, which is much cheaper than a Map.
  *
- * The list is made anew for each value that has parts. A list that is kept would be old for the garbage collector, and noting
- * each young object that an old one holds costs more than a new list.
+ * The list is reallocated for each value. A reused list would be in the old generation, where the write barrier for
+ * each young object costs more than a new list.
  */
 
 import { ObjectNumbers } from './object-numbers.ts';
@@ -14,16 +14,16 @@ const NONE: (object | undefined)[] = [];
 export class SeenObjects {
   count = 0;
   private first: object | undefined = undefined;
-  /** Those after the first, up to LINEAR_MAX. */
+  /** The containers after the first, up to `LINEAR_MAX` of them. */
   private few = NONE;
   private many: Map<object, number> | ObjectNumbers | undefined = undefined;
-  /** Those met since `mark`, of `many`: where there is one, some may be forgotten again. */
+  /** The containers added to `many` since the last `mark`, so that `forget` can remove them. */
   private recent: object[] | undefined = undefined;
   private recentCount = 0;
   private firstMade: object | undefined = undefined;
   private laterMade = NONE;
 
-  /** The number of an object met before, or -1: then it has got the next number. */
+  /** Returns the number of an object that was already visited. Otherwise assigns it the next number and returns -1. */
   meet(value: object): number {
     const { count } = this;
     if (count === 0) {
@@ -46,8 +46,8 @@ export class SeenObjects {
   }
 
   /**
-   * As `meet`, for a container that is handed to `hold` before any in it is met. To hold a young object in this old one costs the
-   * garbage collector's bookkeeping more time than to write a small message, and most have one container.
+   * Like `meet`, but does not store the root object. The caller must pass the root to `hold` before visiting a nested
+   * one. Most messages have a single container, and the write barrier for storing it costs more than encoding it.
    */
   meetUnheld(value: object): number {
     if (this.count > 0) return this.meet(value);
@@ -55,7 +55,7 @@ export class SeenObjects {
     return -1;
   }
 
-  /** The first, where it was met unheld. */
+  /** Stores the root object that `meetUnheld` skipped. */
   hold(first: object): void {
     this.first = first;
   }
@@ -72,14 +72,14 @@ export class SeenObjects {
     return -1;
   }
 
-  /** From here on they may be forgotten. Before the first one is met, and then as often as need be. */
+  /** Sets a checkpoint for `forget`. To use checkpoints, set the first one before visiting any object. */
   mark(): number {
     this.recent ??= [];
     this.recentCount = 0;
     return this.count;
   }
 
-  /** Those since the mark were not met. */
+  /** Removes the objects visited since the latest checkpoint. */
   forget(mark: number): void {
     if (mark <= LINEAR_MAX + 1) this.many = undefined;
     else for (const value of this.recent?.slice(0, this.recentCount) ?? []) this.many?.delete(value);
@@ -87,7 +87,7 @@ export class SeenObjects {
     this.count = mark;
   }
 
-  /** Notes what was made of the object with that number. */
+  /** Records the copy of the object with this number. */
   make(number: number, made: object): void {
     if (number === 0) this.firstMade = made;
     else if (this.laterMade === NONE) {
@@ -100,7 +100,7 @@ export class SeenObjects {
     return number === 0 ? this.firstMade : this.laterMade[number - 1];
   }
 
-  /** Lets go of all of them. */
+  /** Releases all objects. */
   clear(): void {
     if (this.count > 1) {
       this.few = NONE;

@@ -10,14 +10,14 @@ type Data = {
   e?: Error;
 };
 
-test('data may be sent as it is', () => {
+test('Sendable accepts plain data types', () => {
   expectTypeOf<Data>().toExtend<Sendable<Data>>();
   expectTypeOf<Sendable<[number, string]>>().toEqualTypeOf<[number, string]>();
   expectTypeOf<Sendable<unknown>>().toEqualTypeOf<unknown>();
   expectTypeOf<Uint8Array | bigint | null | undefined>().toExtend<Sendable<Uint8Array | bigint | null | undefined>>();
 });
 
-test('functions, symbols, promises and weak collections are never', () => {
+test('Sendable maps functions, symbols, promises and weak collections to never', () => {
   expectTypeOf<Sendable<() => void>>().toBeNever();
   expectTypeOf<Sendable<symbol>>().toBeNever();
   expectTypeOf<Sendable<{ a: { f(): void } }>['a']['f']>().toBeNever();

@@ -1,4 +1,7 @@
-/** What of the rules types can say cheaply. What they can't see (class instances, proxies, hidden keys) is refused at run time. */
+/**
+ * Compile-time checks for sendable values. Class instances, proxies and non-enumerable keys are rejected only at run
+ * time.
+ */
 
 import type { Moved } from './marks.ts';
 
@@ -25,8 +28,8 @@ type Whole =
   | Moved;
 
 /**
- * `T` where all of it may be sent, with `never` in the place of each part that may not: `tell(value: Sendable<T>)`.
- * A part of type `unknown` is left to the check at run time.
+ * `T` with `never` in place of each part that cannot be sent. Use it as a parameter type, as in `tell(value:
+ * Sendable<T>)`. Parts of type `unknown` are checked only at run time.
  */
 export type Sendable<T> = unknown extends T
   ? T

@@ -1,8 +1,8 @@
 /**
- * Generates the functions that write, or copy, the fields of the objects of one shape. Unlike a loop over keys, such a
- * function has type feedback of its own for each field, and a site of its own for what stands there.
+ * Generates functions that encode or copy the fields of one shape. Unlike a loop over keys, such a function has
+ * separate type feedback and a separate `ShapeSite` for each field.
  *
- * Where the host forbids code from strings, the loops go on.
+ * If the host forbids code generation, the codec keeps using its loops.
  */
 
 import type { Copier } from './copier.ts';
@@ -14,28 +14,30 @@ import { TextSite } from './text-site.ts';
 import type { TreeWriter } from './tree-code.ts';
 import { Token } from './wire.ts';
 
-/** Objects of one shape that the loop handles before code is generated. */
+/** The number of objects of a shape that the loop handles before code is generated. */
 export const USES_BEFORE_CODE = 16;
 
 interface Matcher {
-  /** Whether the object is plain, and has these enumerable keys in this order, and no others. For objects that are no proxies. */
+  /**
+   * Returns whether the object is plain and has exactly the shape's keys, enumerable and in order. Do not pass a proxy.
+   */
   readonly matches: (value: object) => boolean;
 }
 
 export interface ShapeWriter extends Matcher {
-  /** Writes the fields of an object of this shape at `at`; returns the end. */
+  /** Writes the fields of an object of this shape at `at`, and returns the end offset. */
   readonly write: (encoder: Encoder, out: Encoder['out'], value: object, at: number, level: number) => number;
   readonly model: ObjectModel;
-  /** Of each field. */
+  /** One site per field. */
   readonly sites: readonly ShapeSite<ShapeWriter>[];
   readonly texts: readonly TextSite[];
-  /** Where objects of this shape have been the outermost. */
+  /** The fast path for values whose root object has this shape. */
   tree: TreeWriter | undefined;
 }
 
 export interface ShapeCopier extends Matcher {
   readonly shallow: (value: object) => object;
-  /** Checks the fields of a shallow copy, and copies those that are objects. */
+  /** Validates the fields of a shallow copy, and deep-copies those that are objects. */
   readonly deepen: (copier: Copier, copy: object, level: number) => void;
 }
 
@@ -58,12 +60,11 @@ model, sites: [${keys.map((_, index) => `site${index}`)}], texts: [${keys.map((_
 }
 
 /**
- * Source that writes a value at `at`, where there are `out` with its `view` and `limit`, and a variable `field`. Counts and indices,
- * the commonest numbers, need no call; their bytes are those that `out.number` writes. `at` is said to be a whole number,
- * so that V8 does not box it.
+ * Returns source code that writes `value` at `at`. The variables `out`, `view`, `limit` and `field` must be in scope.
+ * Small positive integers are inlined, with the same bytes as `out.number`. `at |= 0` keeps V8 from boxing the offset.
  *
- * @param text for a `field` that is a text
- * @param other for a `field` that is no number and no text
+ * @param text The code to run if `field` is a string.
+ * @param other The code to run if `field` is neither a number nor a string.
  */
 export function writeField(value: string, text: string, other: string): string {
   return `field = ${value};
@@ -102,17 +103,20 @@ deepen: (copier, copy, level) => { let field;\n${fields.join('\n')}\n},`,
   );
 }
 
-/** Quoting by JSON.stringify keeps a key from being anything but a key. */
+/** Quotes a key for generated code. `JSON.stringify` prevents code injection. */
 export function quoted(key: string): string {
   return JSON.stringify(key);
 }
 
-/** Declares what `isNotPlain` needs. */
+/** The declarations that the code from `isNotPlain` needs. */
 export const PLAIN = 'const { getPrototypeOf, prototype } = Object, absent = Symbol();';
 
 /**
- * To look for a key that nobody has tells the optimizing compiler the object's hidden class, and with that its prototype: what
- * would be a call becomes a constant. Objects of other classes, such as refs, would spoil that: the first key turns them away before.
+ * Returns source code that tests whether `object` is not a plain object with this shape's first key.
+ *
+ * Looking up an absent key tells the optimizing compiler the hidden class, which turns `getPrototypeOf` into a
+ * constant. The first key is tested earlier so that objects of other classes, such as refs, do not pollute that type
+ * feedback.
  */
 export function isNotPlain(object: string, keys: readonly string[]): string {
   return `!(${quoted(keys[0] as string)} in ${object}) || absent in ${object} || getPrototypeOf(${object}) !== prototype`;
@@ -123,7 +127,7 @@ function compile<Code extends Matcher>(
   inspector: ValueInspector,
   methods: string,
 ): Code | undefined {
-  // The loop comes last, since it first lists all keys: of a buffer that stands where such an object did, a text for each byte.
+  // The loop comes last because it lists all keys. For a buffer at this site, that would create a string per byte.
   const source = `'use strict';
 ${PLAIN}
 const model = new ObjectModel(inspector, keys, (value) => ({ ...value }));

@@ -13,7 +13,7 @@ afterEach(() => {
 });
 
 function heldBytes(): number {
-  // What was used last is let go of by the second.
+  // The most recently used objects survive the first collection.
   for (let times = 0; times < 3; times++) collect();
   return process.memoryUsage().heapUsed;
 }
@@ -21,7 +21,7 @@ function heldBytes(): number {
 test.each([
   ['a copier', new Copier({ inspector })],
   ['an encoder', new Encoder({ inspector })],
-])('%s holds no keys of dictionaries that have passed', (name, walker) => {
+])('%s does not retain the keys of dictionaries', (name, walker) => {
   const pass = (value: object) => (walker instanceof Copier ? walker.copy(value) : walker.encode(value));
   const passAll = () => {
     for (let n = 0; n < 1_000; n++) pass({ [`${name} ${n}`.padEnd(20_000)]: n });
@@ -32,7 +32,7 @@ test.each([
   expect(heldBytes() - before).toBeLessThan(5_000_000);
 });
 
-test('a copier generates code for a shape once, however many dictionaries pass', () => {
+test('a copier generates code for a shape once, however many dictionaries it copies', () => {
   let generated = 0;
   const HostFunction = Function;
   vi.stubGlobal('Function', function count(...source: string[]) {

@@ -1,17 +1,17 @@
 /**
- * Finds the shape (ordered list of keys) of an object, by walking a trie key by key. A site (a place where objects of one
- * shape usually stand) remembers the last two shapes found there, so that a run of like objects costs a comparison of pointers
- * a key.
+ * Finds the shape of an object, which is its ordered list of keys, by walking a trie. A site is a position in a
+ * message, such as one field. It caches the last two shapes seen there, so a run of similar objects costs one pointer
+ * comparison per key.
  */
 
 import { SHAPE_KEY_LENGTH_MAX, SHAPE_KEYS_MAX } from './wire.ts';
 
-/** Keys whose objects are dictionaries rather than records would make the trie grow without end. */
+/** Bounds the trie, which the keys of dictionary-like objects would otherwise grow without limit. */
 const CANDIDATE_NODES_MAX = 8192;
 
 export class Shape<Code> {
   readonly keys: readonly string[];
-  /** Its number among those that are kept, under which an encoder announces it; or -1. */
+  /** The id under which an encoder announced this shape, or -1. */
   id = -1;
   uses = 0;
   /** A function generated for objects of this shape. */
@@ -25,7 +25,7 @@ export class Shape<Code> {
 export class ShapeSite<Code> {
   last: Shape<Code> | undefined = undefined;
   other: Shape<Code> | undefined = undefined;
-  /** For an encoder: a list has stood there, whose elements share the site. */
+  /** Whether the encoder has seen an array at this site. The array's elements share the site. */
   hasList = false;
 }
 
@@ -47,13 +47,13 @@ export class ShapeTrie<Code> {
       site.other = last;
       return other;
     }
-    // Nothing is kept of a dictionary's keys: they may be as large as its contents.
+    // Do not retain a dictionary's keys, which can be as large as its contents.
     if (!mayNameFields(keys)) return new Shape<Code>(keys);
     site.other = last;
     return (site.last = this.walk(keys));
   }
 
-  /** Remembers a shape for as long as it has a number. */
+  /** Protects a shape from eviction for as long as it has an id. */
   keep(shape: Shape<Code>): void {
     this.kept.add(shape);
   }
@@ -78,7 +78,7 @@ export class ShapeTrie<Code> {
     return node;
   }
 
-  /** Starts again with the shapes kept. Sites may still hold others; they work as before, and are found again as new. */
+  /** Rebuilds the trie from the shapes that have ids. Evicted shapes that are still cached in sites keep working. */
   private forgetCandidates(): void {
     this.root = new Node();
     for (const shape of this.kept) {

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { hostBytes } from './host-bytes.ts';
 import { SHORT_LENGTH_MAX, ShortStrings } from './short-strings.ts';
 
-/** From bytes that hold nothing else: a look beyond the text would throw. */
+/** Reads from a buffer that holds only the string, so that a read past its end throws. */
 function read(strings: ShortStrings, text: string): string | undefined {
   const bytes = Uint8Array.from(text, (character) => character.charCodeAt(0));
   return strings.read(hostBytes(bytes), new DataView(bytes.buffer), 0, bytes.length);
 }
 
-test.each(['a', '\0'])('texts of %j that differ in their length, or in any one place, are told apart', (filler) => {
+test.each(['a', '\0'])('strings of %j that differ in length or in one character are distinguished', (filler) => {
   const strings = new ShortStrings();
   for (let length = 1; length <= SHORT_LENGTH_MAX; length++) {
     for (let place = 0; place < length; place++) {
@@ -19,7 +19,7 @@ test.each(['a', '\0'])('texts of %j that differ in their length, or in any one p
   }
 });
 
-test('texts that take one another’s slots are read as they are', () => {
+test('strings that collide in the cache are read correctly', () => {
   const strings = new ShortStrings();
   for (let word = 0; word < SHORT_LENGTH_MAX / 4; word++) {
     const texts = Array.from({ length: 5_000 }, (_, n) => `${'....'.repeat(word)}${n}`.padEnd(SHORT_LENGTH_MAX, '.'));

@@ -1,16 +1,16 @@
 /**
- * Short ASCII strings out of bytes, by way of a cache: messages repeat their keys and tags, and finding a string is several
- * times cheaper than making one. A found string is also the same object as before, so comparing it is a comparison of pointers.
+ * A cache for decoding short ASCII strings. Messages repeat their keys and tags, and a lookup is much cheaper than
+ * creating a string. A hit also returns the same string object, so later comparisons are pointer comparisons.
  */
 
 import type { HostBytes } from './host-bytes.ts';
 
-/** Strings remembered, as a power of two; a new one takes the place of whichever had its hash. */
+/** The base-2 logarithm of the number of slots. A new string replaces the one with the same hash. */
 const SLOT_BITS = 11;
 /** Longer strings rarely repeat. */
 export const SHORT_LENGTH_MAX = 24;
 const WORDS = SHORT_LENGTH_MAX / 4;
-/** Up to this length joining characters beats a call of the host's decoder. */
+/** Up to this length, `fromCharCode` is faster than a call to the host's decoder. */
 const JOINED_LENGTH_MAX = 12;
 const NOT_ASCII = 0x8080_8080 | 0;
 /** Knuth's multiplicative hash. */
@@ -21,20 +21,22 @@ const { imul } = Math;
 
 export class ShortStrings {
   private readonly texts: string[] = new Array<string>(1 << SLOT_BITS).fill('');
-  /** The bytes of each: to compare four takes less time than to look at one character. */
+  /** The bytes of each cached string as 32-bit words. Comparing a word is cheaper than reading one character. */
   private readonly words = new Int32Array(WORDS << SLOT_BITS);
 
-  /** The text at `start`, or undefined where it is not ASCII. `length` is from 1 to SHORT_LENGTH_MAX; `view` is of `bytes`. */
+  /**
+   * Returns the string at `start`, or `undefined` if it is not ASCII. `length` must be from 1 to `SHORT_LENGTH_MAX`.
+   */
   read(bytes: HostBytes, view: DataView, start: number, length: number): string | undefined {
     const end = start + length;
-    // From both ends inwards, so that none reaches beyond the text. In the middle they may overlap.
+    // Read words from both ends inwards so that none extends past the string. They may overlap in the middle.
     const a = length < 4 ? view.getUint8(start) | (view.getUint8(start + (length >> 1)) << 8) : view.getInt32(start);
     const b = length < 4 ? view.getUint8(end - 1) : view.getInt32(end - 4);
     const c = length > 8 ? view.getInt32(start + 4) : 0;
     const d = length > 12 ? view.getInt32(end - 8) : 0;
     const e = length > 16 ? view.getInt32(start + 8) : 0;
     const f = length > 20 ? view.getInt32(end - 12) : 0;
-    // No sums: beyond 32 bits they would be made in floating point.
+    // Avoid addition, which would fall back to floating point beyond 32 bits.
     const slot =
       imul(imul(imul(a ^ e, SPREAD) ^ c ^ (d << 1) ^ (f << 2) ^ length, SPREAD) ^ b, SPREAD) >>> (32 - SLOT_BITS);
     const { texts, words } = this;
@@ -57,7 +59,7 @@ export class ShortStrings {
   }
 }
 
-/** Spelt out up to JOINED_LENGTH_MAX: to spread a list of codes takes several calls more. */
+/** Unrolled up to `JOINED_LENGTH_MAX`, because spreading an array of character codes is slower. */
 function joined(view: DataView, start: number, length: number): string {
   const a = view.getUint8(start);
   if (length === 1) return fromCharCode(a);

@@ -1,4 +1,4 @@
-/** Where encoder and decoder skip their bookkeeping: in one memory, frame after frame, as in a ring. */
+/** Tests the fast paths that skip bookkeeping when consecutive frames use the same buffer, as in a ring buffer. */
 import { expect, test } from 'vitest';
 import { Decoder } from './decoder.ts';
 import { Encoder } from './encoder.ts';
@@ -22,14 +22,14 @@ function stream() {
   return { encoder, decoder, memory, encode, send, forge };
 }
 
-test('a malformed frame takes back nothing that an earlier one announced', () => {
+test('a malformed frame does not undo the announcements of earlier frames', () => {
   const { send, forge } = stream();
   for (let n = 0; n < 2; n++) send({ n });
   expect(() => forge([0xc1])).toThrow(MALFORMED);
   expect(send({ n: 2 })).toEqual({ n: 2 });
 });
 
-test('the buffers that came with a frame are not for the next', () => {
+test('the buffers transferred with a frame are not available to the next frame', () => {
   const { encoder, decoder, memory, encode } = stream();
   const buffer = new ArrayBuffer(8);
   const end = encode(move(buffer));
@@ -37,7 +37,7 @@ test('the buffers that came with a frame are not for the next', () => {
   expect(() => decoder.decode(memory, 0, end)).toThrow(MALFORMED);
 });
 
-test('an outermost object of a known shape counts as a level', () => {
+test('a root object of a known shape counts towards the depth limit', () => {
   const { send, forge } = stream();
   for (let n = 0; n < 20; n++) send({ next: null });
   const nested = (levels: number): number[] => [...new Array<number>(levels).fill(FIRST_SHAPE), Token.Nil];
@@ -45,7 +45,7 @@ test('an outermost object of a known shape counts as a level', () => {
   expect(() => forge(nested(DEPTH_MAX + 1))).toThrow(MALFORMED);
 });
 
-test('a number is not encoded in the midst of another value, nor beyond its limit', () => {
+test('a number is not encoded during another value or past the limit', () => {
   const { encoder, memory, send } = stream();
   const value = {
     get end(): number {
@@ -56,7 +56,7 @@ test('a number is not encoded in the midst of another value, nor beyond its limi
   expect([8, 9].map((limit) => encoder.encodeInto(0.5, memory, 0, limit))).toEqual([-1, 9]);
 });
 
-test('a number begins a stream anew like any value', () => {
+test('a frame that holds only a number still carries a pending reset', () => {
   const { encoder, send, forge } = stream();
   for (let n = 0; n < 2; n++) send({ n });
   expect(forge([FIRST_SHAPE, 7])).toEqual({ n: 7 });

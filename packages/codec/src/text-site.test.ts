@@ -18,7 +18,7 @@ function written(write: (out: ByteWriter, at: number) => number, limit: number):
   }
 }
 
-test('the bytes of a text are the same whether it stood there before or not, at every length and limit', () => {
+test('a string encodes to the same bytes whether or not it is cached, at every length and limit', () => {
   for (let length = 0; length <= 17; length++) {
     for (const text of ['abcdefghijklmnopqrst'.slice(0, length), 'é'.repeat(length)]) {
       const site = new TextSite();
@@ -43,7 +43,7 @@ test('the bytes of a text are the same whether it stood there before or not, at 
   }
 });
 
-test('texts that change are written as they are', () => {
+test('strings that keep changing are encoded correctly', () => {
   const site = new TextSite();
   for (let round = 0; round < 200; round++) {
     const text = round % 3 === 0 ? 'tag' : `text ${round % 50}`;
@@ -68,7 +68,7 @@ test('nothing is written at or beyond the limit', () => {
   }
 });
 
-test('holds no text of which the one it keeps was a part', () => {
+test('a cached substring does not keep its original string alive', () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const site = new TextSite();

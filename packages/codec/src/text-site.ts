@@ -1,20 +1,20 @@
 /**
- * A place where the same short text usually stands: the tag of a message, the name of a node. Its bytes are kept as words, so
- * that writing it again takes a comparison of pointers and up to four stores, instead of a look at each character.
+ * Caches the short string that a field usually holds, such as a message tag or a node name. The encoded bytes are kept
+ * as 32-bit words, so a hit costs one pointer comparison and up to four stores instead of a loop over the characters.
  */
 
 import type { ByteWriter } from './byte-writer.ts';
 
-/** With their one byte of header these fill four words. */
+/** With the one-byte header, this length fills four 32-bit words. */
 const LENGTH_MAX = 15;
-/** From this length on V8 makes a part of a text as a view of the whole, which is held with it. */
+/** From this length, V8 represents a substring as a slice that keeps the whole original string alive. */
 const SLICE_LENGTH_MIN = 13;
-/** A place whose text keeps changing gains nothing: after so many changes it keeps the text that it has. */
+/** The cached string stops being updated after this many changes, because caching a varying field does not help. */
 const CHANGES_MAX = 8;
 
 export class TextSite {
   private text = '';
-  /** Of the text with its header, in bytes; 0 where none is kept. */
+  /** The encoded length in bytes, including the header. It is 0 if nothing is cached. */
   private length = 0;
   private word0 = 0;
   private word1 = 0;
@@ -22,7 +22,9 @@ export class TextSite {
   private word3 = 0;
   private changes = 0;
 
-  /** Source that does what `write` does, but learns no more: for `field` and `at`, where there are `out`, `view` and `limit`. */
+  /**
+   * Source code equivalent to `write` for the cached string. `field`, `at`, `out`, `view` and `limit` must be in scope.
+   */
   get source(): string {
     const { length } = this;
     const other = 'at = out.string(field, at);';
@@ -36,7 +38,7 @@ export class TextSite {
     const { length } = this;
     if (text !== this.text || length === 0 || at + 16 > out.limit) return this.writeOther(out, text, at);
     const { view } = out;
-    // The last word may reach beyond the text: what it writes there is written over, or lies after the frame's end.
+    // The last word may extend past the string. Those bytes are overwritten later or lie beyond the frame's end.
     view.setInt32(at, this.word0);
     if (length > 4) {
       view.setInt32(at + 4, this.word1);
@@ -69,7 +71,7 @@ export class TextSite {
   }
 }
 
-/** The same text, as the engine keeps it once for all names: it is part of no other, and where `text` is a literal, it is that. */
+/** Interns a string by using it as a property key. The result is not a slice, and is identical to an equal literal. */
 function nameOf(text: string): string {
   return Object.keys({ [text]: 0 })[0] as string;
 }

@@ -1,4 +1,6 @@
-/** The fast path against the walk: the same bytes, the same refusals; and what the decoder knows again is what was sent. */
+/**
+ * Checks that the fast path and the walk produce the same bytes and errors, and that cached strings decode correctly.
+ */
 import * as util from 'node:util';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -36,7 +38,7 @@ function outcome(encoder: Encoder, value: unknown, limit: number): Uint8Array | 
   }
 }
 
-/** Two encoders with one past, of which the second knows no hidden classes, and so always walks. */
+/** Warms up two encoders with the same values. The second has no hidden classes, so it always uses the walk. */
 function practised() {
   const [fast, walking] = [new Watched({ inspector: nodeInspector }), new Encoder({ inspector: valueInspector(util) })];
   const decoder = new Decoder();
@@ -49,7 +51,7 @@ function practised() {
     }
   };
   practise(2 * WALKS_BEFORE_CODE);
-  /** @returns whether it went the fast path */
+  /** Checks that both encoders agree, and returns whether the fast path was used. */
   const agree = (value: unknown, limit = 4_096): boolean => {
     practise(PAUSE_AFTER_MISS + 4);
     fast.hasWalked = false;
@@ -61,7 +63,7 @@ function practised() {
   return { fast, walking, agree };
 }
 
-test('what is like many before it is not walked, and has the bytes of the walk', () => {
+test('a value like many earlier ones takes the fast path and encodes to the same bytes', () => {
   const { agree } = practised();
   const edges = fc.constantFrom(0, -0, 63, 64, 255, 256, 65_535, 65_536, 2 ** 31 - 1, 2 ** 31, null, undefined, true);
   const scalar = fc.oneof(edges, fc.integer(), fc.double(), fc.string({ unit: 'binary', maxLength: 14 }));
@@ -78,7 +80,7 @@ test('what is like many before it is not walked, and has the bytes of the walk',
   );
 });
 
-test('a text that differs from the usual one in any one place arrives as it is', () => {
+test('a string that differs from the cached one in any single character decodes correctly', () => {
   for (const usual of ['abc', 'abcdefg', 'abcdefgh', 'abcdefghijk']) {
     const [encoder, decoder] = [new Encoder({ inspector: nodeInspector }), new Decoder()];
     const send = (text: string): void => {
@@ -86,7 +88,7 @@ test('a text that differs from the usual one in any one place arrives as it is',
       expect(decoder.decode(frame, 0, frame.length)).toEqual({ [usual]: text });
     };
     for (let sent = 0; sent < 20; sent++) send(usual);
-    // From the middle outwards: a field follows only its first few changes.
+    // Start in the middle, because the cache follows only the first few changes.
     for (let step = 0; step < usual.length; step++) {
       const at = (4 + step) % usual.length;
       send(usual);
@@ -95,7 +97,7 @@ test('a text that differs from the usual one in any one place arrives as it is',
   }
 });
 
-test('anything else is left to the walk', () => {
+test('any other value falls back to the walk', () => {
   const { agree } = practised();
   const twice = entry();
   const cycle = message();
@@ -118,13 +120,13 @@ test('anything else is left to the walk', () => {
   for (const other of others) expect([agree(message()), agree(other)]).toEqual([true, false]);
 });
 
-test('it keeps to every limit', () => {
+test('the fast path respects every limit', () => {
   const { agree } = practised();
   for (let limit = 0; limit < 48; limit++) agree(message(70_000), limit);
   expect(agree(message(70_000), 48)).toBe(true);
 });
 
-test('it names no shape that has to be announced anew', () => {
+test('the fast path does not use a shape that must be announced again', () => {
   const { fast, walking, agree } = practised();
   for (const renew of ['announceAnew', 'reset'] as const) {
     fast[renew]();
@@ -133,15 +135,17 @@ test('it names no shape that has to be announced anew', () => {
   }
 });
 
-/** Sends what `make` makes until it is known. @returns which of the next `count` went the fast path */
+/** Warms up with values from `make`, then returns which of the next `count` values took the fast path. */
 function unwalked(make: (n: number) => unknown, count: number, before: readonly object[] = []): boolean[] {
   const [fast, walking] = [new Watched({ inspector: nodeInspector }), new Encoder({ inspector: valueInspector(util) })];
   const decoder = new Decoder();
   const send = (value: unknown): boolean => {
     fast.hasWalked = false;
     const frame = fast.encode(value);
-    if (Buffer.compare(frame, walking.encode(value)) !== 0) throw new Error('The two ways have made other bytes.');
-    if (!util.isDeepStrictEqual(decoder.decode(frame, 0, frame.length), value)) throw new Error('It has changed.');
+    if (Buffer.compare(frame, walking.encode(value)) !== 0)
+      throw new Error('The fast path and the walk produced different bytes.');
+    if (!util.isDeepStrictEqual(decoder.decode(frame, 0, frame.length), value))
+      throw new Error('The decoded value differs from the original.');
     return !fast.hasWalked;
   };
   for (const value of before) send(value);
@@ -149,39 +153,39 @@ function unwalked(make: (n: number) => unknown, count: number, before: readonly 
   return Array.from({ length: known + count }, (_, n) => send(make(n))).slice(known);
 }
 
-/** Each shape is a literal of its own, as in a program; the first key is the same. */
+/** Each shape comes from its own object literal, as in a real program. All have the same first key. */
 const kinds = (count: number) =>
   Array.from({ length: count }, (_, kind) => new Function('n', `return { type: 'k${kind}', f${kind}: n }`));
 
-test('values of a few shapes that take turns are not walked, in whatever order', () => {
+test('a few alternating shapes all take the fast path, in any order', () => {
   const makers = kinds(TREES_MAX);
   for (const step of [1, TREES_MAX - 1])
     expect(unwalked((n) => makers[(n * step) % TREES_MAX]?.(n), TREES_MAX)).not.toContain(false);
 });
 
-test('of more shapes, some are', () => {
+test('only TREES_MAX shapes take the fast path at a time', () => {
   const makers = kinds(TREES_MAX + 1);
   const fast = unwalked((n) => makers[n % makers.length]?.(n), makers.length);
   expect(fast.filter((isFast) => isFast).length).toBe(TREES_MAX);
 });
 
-test('a shape with a number of two bytes is not walked', () => {
+test('a shape with a two-byte id takes the fast path', () => {
   const others = kinds(40).flatMap((make) => [make(0), make(0)]);
   expect(unwalked((n) => message(n), 1, others)).toEqual([true]);
 });
 
-test('values that have changed for good get another function', () => {
+test('the function is regenerated when the values change permanently', () => {
   const former = Array.from({ length: 2 * WALKS_BEFORE_CODE }, () => message());
   expect(unwalked((n) => message(n, [{ other: n }]), 1, former)).toEqual([true]);
 });
 
-test('a shape that stands in itself is walked only where it is deep', () => {
+test('a recursive shape takes the fast path unless it is deeply nested', () => {
   const chain = (length: number): object | null => (length === 0 ? null : { n: length, next: chain(length - 1) });
   expect(unwalked((n) => chain(n < 8 * WALKS_BEFORE_CODE ? 5 : 40), 1)).toEqual([true]);
   expect(unwalked((n) => chain(n < 8 * WALKS_BEFORE_CODE ? 5 : 60), 1)).toEqual([false]);
 });
 
-test('a short text arrives as it is, whatever stands in any one place of it', () => {
+test('a short string round-trips with any character at any position', () => {
   const [encoder, decoder] = [new Encoder({ inspector: nodeInspector }), new Decoder()];
   for (let length = 1; length <= 20; length++) {
     const ascii = 'abcdefghijklmnopqrstuvwxyz'.slice(0, length);

@@ -1,10 +1,11 @@
 /**
- * The encoder's fast path: one function for a whole value, generated from what the encoder's walk has learnt of the values with
- * that outermost shape: which shape stands where, alone or in a list, and which hidden class its objects have.
+ * The encoder's fast path: one generated function that encodes a whole value. It is built from what the general path
+ * (the "walk") has seen under one root shape: the shape at each position, whether it is in an array, and its hidden
+ * class.
  *
- * A value that is like those has no accessor, and nothing in it can be refused or is news to the decoder. So no path is kept for an
- * error, and nothing for taking back: at the first part that is otherwise, what was written is just left, and the walk begins. Both
- * make the same bytes.
+ * A matching value has no accessors, cannot be rejected and needs no announcements. The function therefore tracks no
+ * error path and needs no rollback. At the first mismatch, it abandons its output and the walk starts over. Both paths
+ * produce the same bytes.
  */
 
 import type { ByteWriter } from './byte-writer.ts';
@@ -16,35 +17,40 @@ import type { Shape, ShapeSite } from './shape-trie.ts';
 import { TextSite } from './text-site.ts';
 import { ONE_BYTE_SHAPES, Token } from './wire.ts';
 
-/** In the place of an offset: the value is for the walk. */
+/** Returned instead of an offset when the value needs the walk. */
 export const MISS = -1;
-/** The same, seen in its outermost object, so that the attempt has cost next to nothing. */
+/** Like `MISS`, but the mismatch was in the root object, so the attempt cost almost nothing. */
 const OTHER = -2;
-/** Values that are walked before a function is made, so that their models are there; twice as many before each next one. */
+/**
+ * The number of values walked before code is generated, enough for their models to exist. It doubles after each
+ * generation.
+ */
 export const WALKS_BEFORE_CODE: number = 2 * LISTINGS_PER_MODEL;
-/** Values that are not tried after one that missed half-way: where all do, few are gone through twice. */
+/**
+ * The number of values that skip the fast path after a miss in a nested part. It limits the work that is done twice.
+ */
 export const PAUSE_AFTER_MISS = 16;
-/** Functions of one stream: a value that none is for pays for a look by each. */
+/** The maximum number of functions per stream. A value that matches none is tested against all of them. */
 export const TREES_MAX = 6;
-/** Fields of one function: a shape may stand in itself. With a list in each, its levels stay within the codec's bound. */
+/** The maximum number of fields per function. It ends recursive shapes, and keeps the nesting below `DEPTH_MAX`. */
 const FIELDS_MAX = 96;
 
 type TreeCode = (out: ByteWriter, value: object, at: number) => number;
 type Site = ShapeSite<ShapeWriter>;
 
-/** Of one stream, whose values are mostly of a few kinds, in any order. */
+/** The generated functions of one stream, which usually carries a few kinds of value in any order. */
 export class Trees {
   declare private readonly rules: ValueRules;
-  /** Those that have a function, the newest last. */
+  /** The writers that have a generated function, oldest first. */
   private readonly all: TreeWriter[] = [];
-  /** The one that is tried first. */
+  /** The writer to try first. */
   private last: TreeWriter | undefined = undefined;
 
   constructor(rules: ValueRules) {
     this.rules = rules;
   }
 
-  /** Writes any object. @returns the end, or MISS @throws OVERFLOW */
+  /** Writes an object and returns the end offset, or `MISS`. @throws OVERFLOW */
   write(out: ByteWriter, value: object, at: number): number {
     const { last } = this;
     if (last === undefined) return MISS;
@@ -52,7 +58,9 @@ export class Trees {
     return end === OTHER ? this.writeOther(last, out, value, at) : end;
   }
 
-  /** In the order in which they came first: where values take turns, the next one is theirs. */
+  /**
+   * Tries the other writers in order of creation. If value kinds alternate, the next writer is usually the right one.
+   */
   private writeOther(last: TreeWriter, out: ByteWriter, value: object, at: number): number {
     const { all } = this;
     const first = all.indexOf(last);
@@ -66,7 +74,7 @@ export class Trees {
     return MISS;
   }
 
-  /** A value went the other way; most likely its outermost object has this shape. */
+  /** Counts a value that needed the walk. `shape` is probably the shape of its root object. */
   walked(shape: Shape<ShapeWriter> | undefined): void {
     if (shape?.code === undefined) return;
     const tree = (shape.code.tree ??= new TreeWriter(shape, this.rules));
@@ -77,7 +85,7 @@ export class Trees {
   }
 }
 
-/** Of the values whose outermost object has one shape. */
+/** The fast path for values with one root shape. */
 export class TreeWriter {
   declare private readonly shape: Shape<ShapeWriter>;
   declare private readonly rules: ValueRules;
@@ -92,7 +100,7 @@ export class TreeWriter {
     this.rules = rules;
   }
 
-  /** @returns the end, MISS or OTHER @throws OVERFLOW */
+  /** Returns the end offset, `MISS` or `OTHER`. @throws OVERFLOW */
   write(out: ByteWriter, value: object, at: number): number {
     const { code } = this;
     if (code === undefined || this.pause > 0) return OTHER;
@@ -101,7 +109,7 @@ export class TreeWriter {
     return end;
   }
 
-  /** @returns whether it has a function, and has been walked so often that others should make way for it */
+  /** Counts a walk. Returns true if this writer has a function and is used often enough to evict another writer. */
   walked(): boolean {
     if (this.pause > 0) this.pause--;
     if (++this.walks < this.walksMax) return false;
@@ -109,7 +117,7 @@ export class TreeWriter {
     return this.code !== undefined;
   }
 
-  /** Where the walk knows something new. */
+  /** Regenerates the function if the walk has learned something new. */
   private generate(): void {
     this.walks = 0;
     const source = new TreeSource(this.shape);
@@ -122,14 +130,14 @@ export class TreeWriter {
 
 const GIVE_UP = `return ${MISS};`;
 
-/** The source of a function, and the shapes and models that it names. */
+/** The source code of a function, with the shapes and models that it refers to. */
 class TreeSource {
   private readonly given: object[] = [];
   private readonly body: string | undefined;
   private parts = 0;
   private fields = 0;
 
-  /** The outermost object is not met: where it is a part of itself the value has no end, and the function has. */
+  /** The root needs no cycle check. A cycle through it has infinite depth, so it cannot match a finite function. */
   constructor(shape: Shape<ShapeWriter>) {
     this.body = this.record(shape, 'value', `return ${OTHER};`);
   }
@@ -162,7 +170,10 @@ return at;
     return `given${this.given.push(object) - 1}`;
   }
 
-  /** For an object that is no proxy. Undefined where too little is known of the shape, or the function is long enough. */
+  /**
+   * Returns code for a non-proxy object, or `undefined` if the shape has no model yet or the function is at its size
+   * limit.
+   */
   private record(shape: Shape<ShapeWriter> | undefined, object: string, otherwise: string): string | undefined {
     if (shape?.code === undefined || this.fields + shape.keys.length > FIELDS_MAX) return undefined;
     const { keys } = shape;
@@ -173,7 +184,8 @@ return at;
       const site = sites[index] as Site;
       return this.part(`${object}[${quoted(key)}]`, texts[index] as TextSite, site, site.hasList);
     });
-    // A hidden class does not tell whether its object has indices. Where it has, they are its first keys.
+    // A hidden class does not cover index keys. They would come first in `for...in`, so checking the first key is
+    // enough.
     return `if (${isNotPlain(object, keys)} || !classes.areSame(${object}, ${this.name(model.object)})) ${otherwise}
 for (const key in ${object}) if (key === ${quoted(keys[0] as string)}) break; else ${otherwise}
 field = ${this.name(shape)}.id;
@@ -183,7 +195,7 @@ else at = out.recordHeader(field, at);
 ${fields.join('\n')}`;
   }
 
-  /** A field, or an element. */
+  /** Returns code for a field or an array element. */
   private part(value: string, text: TextSite, site: Site, isList: boolean): string {
     const object = `object${this.parts++}`;
     const container = isList ? this.list(site, object) : this.record(site.last, object, GIVE_UP);

@@ -1,9 +1,9 @@
 /**
- * Where a walk stands inside a value. Only nested containers pay for it: a walker writes the key of a part here before it
- * goes down, and text is made only when something is refused.
+ * Paths into a value, for error messages. A traversal records a key only before it descends into a nested part, and
+ * formats the path only when it rejects something.
  */
 
-/** A part that no key names: a member of a Set, a key of a Map. */
+/** A path step that is not a property key, such as a Set member or a Map key. */
 export class PathNote {
   readonly text: string;
 
@@ -28,7 +28,7 @@ export function formatPath(root: string, steps: readonly PathStep[]): string {
   return text;
 }
 
-/** Names a Map's entry in a path. */
+/** Returns the path step for a Map entry's value. */
 export function entryNote(key: unknown, index: number): PathNote {
   if (typeof key === 'string') return new PathNote(`.get(${JSON.stringify(key.slice(0, KEY_SHOWN_MAX))})`);
   if (typeof key === 'number' || typeof key === 'boolean') return new PathNote(`.get(${key})`);

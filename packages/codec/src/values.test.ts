@@ -9,7 +9,7 @@ import { nodeInspector as inspector } from './testing/node-inspector.fixture.ts'
 
 const RUNS = 3000;
 
-/** One stream over shared memory, as a ring has it. */
+/** Creates a stream over shared memory, like a ring buffer's. */
 function stream() {
   const memory = new Uint8Array(new SharedArrayBuffer(1 << 20));
   const encoder = new Encoder({ inspector });
@@ -32,12 +32,12 @@ const refusal = (attempt: () => unknown): unknown => {
 };
 
 describe('a value', () => {
-  test('arrives equal through an encoder and a decoder', () => {
+  test('round-trips through an encoder and a decoder', () => {
     const send = stream();
     fc.assert(
       fc.property(sendable, (value) => {
         expect(difference(send(value), value)).toBeUndefined();
-        // A second time the shapes of its objects are announced, and a third time they are known.
+        // The second send announces its shapes, and the third refers to them by id.
         expect(difference(send(value), value)).toBeUndefined();
         expect(difference(send(value), value)).toBeUndefined();
       }),
@@ -45,7 +45,7 @@ describe('a value', () => {
     );
   });
 
-  test('arrives equal through a copier', () => {
+  test('is copied faithfully by a copier', () => {
     const copier = new Copier({ inspector });
     fc.assert(
       fc.property(sendable, (value) => {
@@ -55,7 +55,7 @@ describe('a value', () => {
     );
   });
 
-  test('arrives equal when the code generated for its shapes is used', () => {
+  test('round-trips when generated code handles its shapes', () => {
     const send = stream();
     const copier = new Copier({ inspector });
     fc.assert(
@@ -71,7 +71,7 @@ describe('a value', () => {
     );
   });
 
-  test('is refused by the encoder with the words that the copier refuses it with', () => {
+  test('gets the same error message from the encoder and the copier', () => {
     const encoder = new Encoder({ inspector });
     const copier = new Copier({ inspector });
     let refused = 0;

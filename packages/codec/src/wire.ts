@@ -1,7 +1,9 @@
 /**
- * The bytes: msgpack, with msgpackr's records (an object's shape is announced once in a stream, then named by one or two
- * bytes), and these extension types for what msgpack lacks. An extension's length covers all of it, so any msgpack reader
- * can skip it; but for collections that were opened by who encodes in parts.
+ * The wire format: MessagePack with msgpackr's records, plus extension types for the values that MessagePack lacks.
+ * With records, an object's shape is announced once per stream and then referred to by an id of one or two bytes.
+ *
+ * An extension's length covers all of its contents, so any MessagePack reader can skip it. The exception is the
+ * open-ended collections that `encodeInParts` writes.
  */
 
 export const Token = {
@@ -53,22 +55,24 @@ export const Ext = {
   Moved: 0x0b,
   Utf16: 0x0c,
   BigInt: 0x0d,
-  /** First in a frame in which some object occurs more than once: containers are numbered in order of appearance. */
+  /** Starts a frame that may contain repeated objects. Its containers are numbered in order of appearance. */
   Graph: 0x0e,
-  /** The container of that number. */
+  /** Refers to an earlier container by its number. */
   Pointer: 0x0f,
-  /** First in a frame: every shape announced before is forgotten. */
+  /** Starts a frame and makes the decoder forget all announced shapes. */
   Reset: 0x10,
 } as const;
 
-/** In the place of an extension's length: what is in it tells where it ends. Of Maps, Sets and objects without prototype. */
+/** The length of an extension whose contents determine its end. Valid for Maps, Sets and null-prototype objects. */
 export const OPEN_ENDED = 0xffff_ffff;
 
-/** Shapes with numbers below this take one byte, the others two. */
+/** Shape ids below this take one byte. Higher ids take two. */
 export const ONE_BYTE_SHAPES = 32;
-/** Shapes a stream announces; objects of further shapes are written as maps, keys and all. */
+/**
+ * The maximum number of shapes that a stream announces. Objects of further shapes are written as maps, with their keys.
+ */
 export const SHAPES_MAX = 1024;
-/** Objects with more keys are dictionaries rather than records, and are written as maps. */
+/** An object with more keys than this is treated as a dictionary and written as a map. */
 export const SHAPE_KEYS_MAX = 64;
-/** Keys longer than this are data rather than names: their objects are written as maps. */
+/** An object with a key longer than this is treated as a dictionary and written as a map. */
 export const SHAPE_KEY_LENGTH_MAX = 128;

@@ -1,4 +1,4 @@
-/** Arbitrary values out of all that may be sent, shared parts and cycles included, and parts that may not. */
+/** Generators of random values, both sendable ones (with shared parts and cycles) and unsendable ones. */
 
 import fc from 'fast-check';
 
@@ -128,7 +128,7 @@ function trees(extra: fc.Arbitrary<unknown>[] = []): fc.Arbitrary<unknown> {
         .tuple(fc.constantFrom(...errorClasses), fc.string(), fc.option(tie('tree')), fields)
         .map(([errorClass, message, cause, all]) => {
           const error = cause === null ? new errorClass(message) : new errorClass(message, { cause });
-          // V8 writes it when it is first read, with the name of that time: which throws for some values.
+          // V8 formats the stack on first read, using the current name, and that throws for some names.
           void error.stack;
           for (const [key, value] of all) if (key !== 'stack') define(error, key, value, key !== 'b');
           return error;
@@ -140,7 +140,7 @@ function trees(extra: fc.Arbitrary<unknown>[] = []): fc.Arbitrary<unknown> {
 
 export const sendableTree: fc.Arbitrary<unknown> = trees();
 
-/** As above, with parts of it put in further places, also in themselves. */
+/** Like `sendableTree`, but with repeated references and cycles. */
 export const sendable: fc.Arbitrary<unknown> = fc
   .tuple(sendableTree, fc.array(fc.tuple(fc.nat(), fc.nat(), keys), { maxLength: 3 }))
   .map(([tree, links]) => {
@@ -175,7 +175,7 @@ class Account {
   balance = 1;
 }
 
-/** Values with a part, somewhere, that may not be sent. Most of them are refused; none may crash. */
+/** Values that may contain an unsendable part. The codec may reject them, but must never crash. */
 export const dubious: fc.Arbitrary<unknown> = trees([
   fc.constant(() => 1),
   fc.constant(Symbol('s')),

@@ -18,7 +18,7 @@ const unrolled = () => {
   return object;
 };
 
-/** The oracle must see each of these, or the property tests prove nothing. */
+/** The property tests are meaningful only if the oracle detects each of these differences. */
 test.each<[string, unknown, unknown]>([
   ['minus zero', 0, -0],
   ['null and undefined', null, undefined],
@@ -47,6 +47,6 @@ test.each<[string, unknown, unknown]>([
   ['a message', new Error('a'), new Error('b')],
   ['a class of error', new RangeError(), new TypeError()],
   ['a cause', new Error('a', { cause: undefined }), new Error('a')],
-])('the oracle sees %s', (_name, actual, expected) => {
+])('the oracle detects a difference in %s', (_name, actual, expected) => {
   expect(difference(actual, expected)).toEqual(expect.any(String));
 });

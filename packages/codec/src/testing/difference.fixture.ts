@@ -1,6 +1,6 @@
 /**
- * The oracle of the property tests: whether two values are equal in everything that the codec promises. It sees -0, holes,
- * prototypes, key order, enumerability, and which objects are the same one.
+ * The oracle for the property tests. It compares everything that the codec preserves, including -0, holes, prototypes,
+ * key order, enumerability and object identity.
  */
 
 const intrinsic = (value: object): string => {
@@ -19,7 +19,7 @@ function identify(prototype: object): string {
   return name;
 }
 
-/** Where and how `actual` differs from `expected`, or undefined. */
+/** Describes the first difference between `actual` and `expected`, or returns `undefined` if there is none. */
 export function difference(actual: unknown, expected: unknown): string | undefined {
   return compare(actual, expected, 'value', new Map(), new Map());
 }
@@ -53,7 +53,7 @@ function contents(actual: object, expected: object, down: Down, path: string): s
   if (ArrayBuffer.isView(actual)) {
     const other = expected as ArrayBufferView;
     if (actual.byteLength !== other.byteLength) return `${path}: of another length`;
-    // What of a Buffer's memory lies around it is the allocator's business.
+    // Ignore the pool memory around a Buffer.
     if (Buffer.isBuffer(actual)) return actual.equals(other as Buffer) ? undefined : `${path}: other bytes`;
     return down(actual.byteOffset, other.byteOffset, 'byteOffset') ?? down(actual.buffer, other.buffer, 'buffer');
   }
