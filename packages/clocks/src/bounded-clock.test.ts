@@ -9,7 +9,7 @@ const n1 = nodeId('n1');
 const drift = 300;
 const offset = 4;
 const clock = boundedClock({ driftPerMillionMax: drift, uncertaintyTicks: offset as Ticks });
-/** Up to what the clock's options allow; the reading is rounded down, by less than a tick. */
+/** Drift and offset stay within the clock's options, with a margin for rounding the reading down. */
 const physical = (node: number, time: number) =>
   readPhysical({ driftPerMillion: node % 2 === 0 ? drift : -drift, offset: (node % 3) - 1 }, time);
 
@@ -25,7 +25,7 @@ describe('a clock of bounded uncertainty', () => {
     );
   });
 
-  it('contains it however long a clock drifts as much as it may', () => {
+  it('contains the true time after any duration at the maximum drift', () => {
     fc.assert(
       fc.property(
         fc.nat(500_000),
@@ -38,7 +38,7 @@ describe('a clock of bounded uncertainty', () => {
           const synced = readPhysical(model, start);
           synchronise(state, synced, { earliest: start, latest: start });
           const { earliest, latest } = intervalAt(state, readPhysical(model, start + later));
-          // But for what is lost by rounding.
+          // Allow for rounding errors.
           expect(earliest).toBeLessThanOrEqual(start + later + 1e-3);
           expect(latest).toBeGreaterThanOrEqual(start + later - 1e-3);
         },
@@ -46,7 +46,7 @@ describe('a clock of bounded uncertainty', () => {
     );
   });
 
-  it('orders events only as they were in true time', () => {
+  it('orders events only in agreement with true time', () => {
     let ordered = 0;
     for (const [e, f] of pairs(execute(clock, { seed: 5, events: 200, physical }))) {
       if (clock.compare(e.stamp, f.stamp) !== 'before') continue;
@@ -56,7 +56,7 @@ describe('a clock of bounded uncertainty', () => {
     expect(ordered).toBeGreaterThan(100);
   });
 
-  it('is surely past a stamp once it has waited for that, and not before', () => {
+  it('reports a timestamp as past after the commit wait, and not before', () => {
     const drifts = fc.nat(500_000);
     fc.assert(
       fc.property(drifts, fc.nat(1e9), fc.nat(1e6), (driftPerMillionMax, start, later) => {
@@ -72,12 +72,12 @@ describe('a clock of bounded uncertainty', () => {
     );
   });
 
-  it('is as sure as its last synchronisation, less what it has drifted since', () => {
+  it('has the uncertainty of its last synchronisation plus the drift since then', () => {
     const state = boundedClock({ driftPerMillionMax: 500_000, uncertaintyTicks: 50 as Ticks }).init(n1);
     expect(intervalAt(state, 100)).toEqual({ earliest: 50, latest: 150 });
     synchronise(state, 200, { earliest: 300, latest: 304 });
     expect(intervalAt(state, 200)).toEqual({ earliest: 300, latest: 304 });
-    // 900 ticks of a clock that is off by half took 600 to 1,800.
+    // With 50% drift, 900 local ticks take 600 to 1,800 true ticks.
     expect(intervalAt(state, 1_100)).toEqual({ earliest: 900, latest: 2_104 });
     expect([isBefore(state, 2_105, 1_100), isBefore(state, 2_104, 1_100)]).toEqual([true, false]);
     for (const [earliest, latest] of [
@@ -90,7 +90,7 @@ describe('a clock of bounded uncertainty', () => {
     expect(intervalAt(state, 200)).toEqual({ earliest: 300, latest: 304 });
   });
 
-  it('refuses what is no interval', () => {
+  it('rejects malformed intervals and invalid options', () => {
     for (const stamp of [undefined, {}, { earliest: 2, latest: 1, node: n1 }, { earliest: 'a', latest: 'b', node: n1 }])
       expect(clock.refusal(clock.init(n1), stamp, 0 as Ticks)).toBe('a malformed stamp');
     expect(() => boundedClock({ driftPerMillionMax: 1e6 })).toThrow('Expected driftPerMillionMax');

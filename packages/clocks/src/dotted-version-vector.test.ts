@@ -14,9 +14,9 @@ import type { Vector } from './vector-clock.ts';
 
 const servers = ['a', 'b', 'c'].map(nodeId);
 
-/** The oracle: every version with all that its writer had read, as sets. */
+/** The oracle stores each version with the set of versions that its writer had read. */
 interface Known {
-  /** Versions known of, superseded or not, by what each has superseded. */
+  /** Maps every known version to the versions that it superseded. */
   readonly history: Map<number, ReadonlySet<number>>;
 }
 
@@ -60,7 +60,7 @@ describe('dotted version vectors', () => {
                 servers[server] as (typeof servers)[number],
                 ++version,
               );
-              // What it had read it knew of; where that is news here, it is superseded at once.
+              // Versions that the client read but this server has not seen are superseded immediately.
               for (const one of client.read) if (!known.history.has(one)) known.history.set(one, new Set());
               known.history.set(version, new Set(client.read));
             }
@@ -74,7 +74,7 @@ describe('dotted version vectors', () => {
     );
   });
 
-  it('leave one version where every writer has read, through whatever servers', () => {
+  it('leave one version if every writer reads first, on any server', () => {
     let store = emptyVersions<number>();
     for (let i = 0; i < 100; i++)
       store = writeVersion(store, contextOf(store), servers[i % 3] as (typeof servers)[number], i);
@@ -82,7 +82,7 @@ describe('dotted version vectors', () => {
     expect(store.size).toBe(3);
   });
 
-  it('keep two writes that had read the same, on one server', () => {
+  it('keep two concurrent writes through the same server as siblings', () => {
     const base = writeVersion(emptyVersions<string>(), new Map(), servers[0] as (typeof servers)[number], 'base');
     const read = contextOf(base);
     const first = writeVersion(base, read, servers[0] as (typeof servers)[number], 'mine');
@@ -91,7 +91,7 @@ describe('dotted version vectors', () => {
     expect([isSuperseded(base, both), isSuperseded(both, base)]).toEqual([true, false]);
   });
 
-  it('agree whichever way they are synchronised', () => {
+  it('merge commutatively, associatively and idempotently', () => {
     fc.assert(
       fc.property(steps, (taken) => {
         const stores: VersionSet<number>[] = servers.map(() => emptyVersions());

@@ -1,17 +1,17 @@
 import type { ErrorCode } from '@troupe/protocol';
 
-/** The codes of this package: what each means, and what to do. */
+/** The error codes of `@troupe/clocks`, each with its meaning and remedy. */
 export const CLOCK_ERRORS = {
   TROUPE_CLOCK_BACKWARD:
-    'The clock that ids are made from went back by more than is waited for: ids made now could repeat earlier ones. Wait until it has caught up, or take another machine id.',
+    'The clock moved back by more than `backwardMax`, so new ids could repeat earlier ones. Wait until the clock catches up, or use another machine id.',
   TROUPE_CLOCK_FULL:
-    'A vector or matrix clock was given a stamp with which it would name more nodes than others take. Let it forget those that have left: `raiseFloor` of a vector clock, `forgetNode` of a matrix clock.',
+    'Merging a timestamp would make a vector or matrix clock track too many nodes. Remove nodes that have left, with `raiseFloor` for a vector clock or `forgetNode` for a matrix clock.',
   TROUPE_CLOCK_RANGE:
-    'A time is outside of what an id can hold. Correct the epoch of the layout, or give its time more bits.',
-  TROUPE_ID_MALFORMED: 'A text or number is no id of this kind. The data shows what was expected.',
+    'The time is outside the range that an id can hold. Check the clock. For Snowflake ids, correct `epoch` or increase `timeBits`.',
+  TROUPE_ID_MALFORMED: 'The value is not a valid id of this kind. The message describes the expected format.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-/** What came, in an error's words: it may be anything, and of any length. */
+/** Describes a value of any type or size briefly, for an error message. */
 export function shown(value: unknown): string {
   const type = typeof value;
   return type === 'object' || type === 'function' ? type : `${type} ${String(value).slice(0, 64)}`;

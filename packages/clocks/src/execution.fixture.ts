@@ -1,4 +1,4 @@
-/** Random executions of nodes that do something, send and receive, whose happened-before relation is known. */
+/** Generates random executions of local, send and receive events, with their true happened-before relation. */
 import { clonePlain, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
 import type { Clock } from './clock.ts';
@@ -6,12 +6,12 @@ import type { Clock } from './clock.ts';
 export interface Happening<State, Stamp> {
   readonly node: NodeId;
   readonly stamp: Stamp;
-  /** What the node's clock showed, and the true time. */
+  /** The local time. `time` is the true time. */
   readonly now: number;
   readonly time: number;
-  /** All events that happened before this one, by their numbers. */
+  /** The indices of all events that happened before this one. */
   readonly past: ReadonlySet<number>;
-  /** After it, as a copy. */
+  /** A copy of the clock's state after the event. */
   readonly state: State;
 }
 
@@ -19,19 +19,19 @@ export interface ExecutionOptions<State> {
   readonly seed: number;
   readonly nodes?: number;
   readonly events?: number;
-  /** What a node's own clock shows at a true time. */
+  /** Returns a node's local time at a given true time. */
   readonly physical?: (node: number, time: number) => number;
-  /** After each event. */
+  /** Called after each event. */
   readonly after?: (state: State, node: NodeId) => void;
 }
 
-interface UnderWay<Stamp> {
+interface InFlight<Stamp> {
   readonly to: number;
   readonly stamp: Stamp;
   readonly from: number;
 }
 
-/** Messages arrive in any order, or never; nothing is refused, or it throws. */
+/** Runs a random execution. Some messages never arrive. Throws if the clock rejects a timestamp. */
 export function execute<State, Stamp>(
   clock: Clock<State, Stamp>,
   { seed, nodes = 4, events = 60, physical = (_node, time) => time, after }: ExecutionOptions<State>,
@@ -40,13 +40,13 @@ export function execute<State, Stamp>(
   const ids = Array.from({ length: nodes }, (_, index) => nodeId(`n${index + 1}`));
   const states = ids.map((id) => clock.init(id));
   const latest: (number | undefined)[] = ids.map(() => undefined);
-  const underWay: UnderWay<Stamp>[] = [];
+  const inFlight: InFlight<Stamp>[] = [];
   const happened: Happening<State, Stamp>[] = [];
   for (let time = 1; happened.length < events; time += random.below(4)) {
     const at = random.below(nodes);
     const state = states[at] as State;
     const now = Math.max(0, Math.floor(physical(at, time))) as Ticks;
-    const arrival = underWay.findIndex(({ to }) => to === at);
+    const arrival = inFlight.findIndex(({ to }) => to === at);
     const past = new Set<number>();
     const addPast = (event: number | undefined) => {
       if (event === undefined) return;
@@ -56,14 +56,14 @@ export function execute<State, Stamp>(
     addPast(latest[at]);
     let stamp: Stamp;
     if (arrival >= 0 && random.below(3) > 0) {
-      const [message] = underWay.splice(arrival, 1) as [UnderWay<Stamp>];
+      const [message] = inFlight.splice(arrival, 1) as [InFlight<Stamp>];
       const refusal = clock.refusal(state, message.stamp, now);
       if (refusal !== undefined) throw new Error(`refused: ${refusal}`);
       addPast(message.from);
       stamp = clock.receive(state, message.stamp, now);
     } else {
       stamp = clock.tick(state, now);
-      if (random.below(2) === 0) underWay.push({ to: random.below(nodes), stamp, from: happened.length });
+      if (random.below(2) === 0) inFlight.push({ to: random.below(nodes), stamp, from: happened.length });
     }
     latest[at] = happened.length;
     happened.push({ node: ids[at] as NodeId, stamp, now, time, past, state: clonePlain(state) });
@@ -72,7 +72,7 @@ export function execute<State, Stamp>(
   return happened;
 }
 
-/** What the node of an event had really seen by then: how many events of each node are in its past, and itself. */
+/** Counts, per node, the events in this event's causal past, including the event itself. */
 export function seenBy<State, Stamp>(
   happened: readonly Happening<State, Stamp>[],
   { node, past }: Happening<State, Stamp>,
@@ -85,7 +85,7 @@ export function seenBy<State, Stamp>(
   return counts;
 }
 
-/** Every ordered pair of different events, and whether the first happened before the second. */
+/** Yields every ordered pair of distinct events, and whether the first happened before the second. */
 export function* pairs<State, Stamp>(
   happened: readonly Happening<State, Stamp>[],
 ): Generator<[Happening<State, Stamp>, Happening<State, Stamp>, boolean]> {

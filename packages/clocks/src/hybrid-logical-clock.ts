@@ -1,48 +1,62 @@
-/**
- * Hybrid logical clock: as near to physical time as the nodes' clocks are to one another, and ordered as Lamport's. A stamp
- * is (l, c): the greatest physical time heard of, and a counter for events within it.
- *
- * |l − pt| ≤ ε, where ε bounds how far clocks are apart: a stamp that is further ahead than that is refused, so that one bad
- * clock does not drag along all others. A clock that jumps back stops l until it has caught up, and c counts meanwhile. One that
- * has jumped further than ε shows it by that: until it is mended, others are judged by what it would show without the jump. A clock
- * that has come within ε of l again counts as mended, also where only time has passed, and nobody was heard.
- *
- * Deviates where c would pass `HLC_COUNTER_MAX`: l then goes on by one tick, which keeps stamps in 64 bits and in order.
- *
- * @paper Kulkarni, Demirbas et al.: Logical physical clocks and consistent snapshots in globally distributed databases (2014)
- */
+/** The hybrid logical clock (HLC). */
 import { assertOption, compareIds, type NodeId, type Ticks } from '@troupe/protocol';
 import { type Clock, isCounter, isNodeId, MALFORMED, type Order, orderOf } from './clock.ts';
 
-/** As in the paper's 16 bits. */
+/** The maximum value of an HLC counter, which has 16 bits as in the paper. */
 export const HLC_COUNTER_MAX = 65_535;
 
+/** The state of a `hybridLogicalClock` on one node. `l` and `c` are those of its latest timestamp. */
 export interface HybridState {
   readonly self: NodeId;
   l: number;
   c: number;
-  /** How far the physical clock has jumped back; 0 where that is within ε, or mended. @units ticks */
+  /** How far the physical clock has jumped back. It is 0 if the clock is within ε of `l`. @units ticks */
   behind: number;
 }
 
+/** A timestamp from a `hybridLogicalClock`. */
 export interface HybridStamp {
-  /** @units ticks */
+  /** The greatest physical time that the node had seen. @units ticks */
   readonly l: number;
+  /** A counter that orders events with the same `l`. */
   readonly c: number;
   readonly node: NodeId;
 }
 
+/** Options for `hybridLogicalClock`. */
 export interface HybridOptions {
-  /** ε: how far another clock may be ahead of this one. @units ticks */
+  /**
+   * The maximum amount (ε) by which another node's clock may be ahead of this one.
+   *
+   * @units ticks
+   * @default 500
+   */
   readonly offsetTicksMax: Ticks;
 }
 
+/** The default values of `HybridOptions`. */
 export const HYBRID_DEFAULTS: HybridOptions = { offsetTicksMax: 500 as Ticks };
 
+/**
+ * Creates a hybrid logical clock. It orders events like a Lamport clock, and stays within ε of physical time, where ε
+ * is the maximum clock skew. A timestamp more than ε ahead is rejected, so one bad clock cannot drag the others
+ * forward.
+ *
+ * If the physical clock jumps back, `l` holds still and `c` keeps counting until it catches up. After a jump of more
+ * than ε, received timestamps are checked against the time that the clock would show without the jump. That correction
+ * ends once the physical clock is within ε of `l` again, even if only because time passed without any message.
+ *
+ * Unlike in the paper, `l` advances by one tick when `c` would exceed `HLC_COUNTER_MAX`. Timestamps thus stay ordered
+ * and fit in 64 bits.
+ *
+ * @paper Kulkarni, Demirbas et al.: Logical physical clocks and consistent snapshots in globally distributed databases
+ * (2014)
+ * @throws TROUPE_CORE_OPTIONS if `offsetTicksMax` is not a non-negative integer.
+ */
 export function hybridLogicalClock(options: Partial<HybridOptions> = {}): Clock<HybridState, HybridStamp> {
   const { offsetTicksMax } = { ...HYBRID_DEFAULTS, ...options };
-  assertOption(isCounter(offsetTicksMax), 'offsetTicksMax in whole ticks from 0 up', offsetTicksMax);
-  /** What others say brings l to ε above physical time at most, and a counter that they have nearly spent one further. */
+  assertOption(isCounter(offsetTicksMax), 'offsetTicksMax to be a non-negative integer', offsetTicksMax);
+  /** A received timestamp can put `l` at most ε ahead of physical time, plus one tick if its counter overflows. */
   const aheadMax = offsetTicksMax + 1;
   const behindAt = ({ l, behind }: HybridState, now: number): number => {
     const ahead = l - now;
@@ -78,7 +92,7 @@ export function hybridLogicalClock(options: Partial<HybridOptions> = {}): Clock<
   };
 }
 
-/** The total order: by l, then c, then the id of the node. */
+/** Orders timestamps totally: by `l`, then by `c`, then by node id. */
 export function compareHybrid(a: HybridStamp, b: HybridStamp): Order {
   return orderOf(a.l - b.l || a.c - b.c || compareIds(a.node, b.node));
 }

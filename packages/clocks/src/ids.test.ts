@@ -13,7 +13,7 @@ const layouts = fc
   .filter(({ timeBits, machineBits, sequenceBits }) => timeBits + machineBits + sequenceBits <= 63);
 
 describe('Snowflake ids', () => {
-  it('say when, where and in what place they were made, in any layout', () => {
+  it('encode their time, machine id and sequence number in any layout', () => {
     fc.assert(
       fc.property(layouts, fc.nat(), fc.nat(2 ** 30 - 1), (layout, machineDraw, time) => {
         const machine = machineDraw % 2 ** layout.machineBits;
@@ -30,7 +30,7 @@ describe('Snowflake ids', () => {
     );
   });
 
-  it('differ also where machine and sequence need more bits than a number has', () => {
+  it('stay distinct when machine id and sequence exceed 53 bits', () => {
     const layout = { timeBits: 2, machineBits: 31, sequenceBits: 30, epoch: 0 };
     const machine = 2 ** 31 - 1;
     const ids = new Snowflake({ ...layout, machine });
@@ -38,7 +38,7 @@ describe('Snowflake ids', () => {
       expect(decodeSnowflake(ids.take(1) as bigint, layout)).toEqual({ time: 1, machine, sequence });
   });
 
-  it('grow, and none comes twice, whatever the clock does within its bound', () => {
+  it('strictly increase while the clock stays within backwardMax', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: -10, max: 3 }), { maxLength: 200 }), (jumps) => {
         const ids = new Snowflake({ machine: 3, sequenceBits: 2, backwardMax: 2_000 });
@@ -55,7 +55,7 @@ describe('Snowflake ids', () => {
     );
   });
 
-  it('wait for the next millisecond when the sequence is spent', () => {
+  it('wait for the next millisecond when the sequence is exhausted', () => {
     const ids = new Snowflake({ machine: 0 });
     const now = epoch + 1_000;
     for (let i = 0; i < 4_096; i++) expect(ids.take(now)).toBeDefined();
@@ -63,7 +63,7 @@ describe('Snowflake ids', () => {
     expect(decodeSnowflake(ids.take(now + 1) as bigint)).toEqual({ time: now + 1, machine: 0, sequence: 0 });
   });
 
-  it('wait for a clock that went back a little, and refuse one that went back far', () => {
+  it('wait out a small backward clock jump, and throw on a large one', () => {
     const ids = new Snowflake({ machine: 0, backwardMax: 10 });
     const now = epoch + 1_000;
     ids.take(now);
@@ -72,7 +72,7 @@ describe('Snowflake ids', () => {
     expect(ids.take(now)).toBeDefined();
   });
 
-  it('refuse times and options that do not fit', () => {
+  it('reject out-of-range times and options', () => {
     expect(() => new Snowflake({ machine: 0 }).take(epoch - 1)).toThrow(
       expect.objectContaining({ code: 'TROUPE_CLOCK_RANGE' }),
     );
@@ -91,25 +91,25 @@ describe('Snowflake ids', () => {
 });
 
 describe('UUIDs of version 7', () => {
-  const chance = () => {
+  const randomBytes = () => {
     let byte = 0;
     return (bytes: Uint8Array) => {
       for (let i = 0; i < bytes.length; i++) bytes[i] = byte = (byte * 167 + 13) & 0xff;
     };
   };
 
-  it('say when they were made, and are of the standard form', () => {
+  it('encode their time and have the standard form', () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat(65_535), (high, low) => {
         const time = high * 65_536 + low;
-        const id = new UuidV7(chance()).take(time);
+        const id = new UuidV7(randomBytes()).take(time);
         expect(id).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
         expect(decodeUuidV7(id).time).toBe(time);
       }),
     );
   });
 
-  it('reads the example of RFC 9562', () => {
+  it('decode the example from RFC 9562', () => {
     expect(decodeUuidV7('017F22E2-79B0-7CC3-98C4-DC0C0C07398F')).toEqual({
       time: 1_645_557_742_000,
       counter: 0xcc3,
@@ -117,8 +117,8 @@ describe('UUIDs of version 7', () => {
     });
   });
 
-  it('grow, also when the counter is spent and when the clock goes back', () => {
-    const ids = new UuidV7(chance());
+  it('increase even when the counter overflows or the clock moves back', () => {
+    const ids = new UuidV7(randomBytes());
     let last = '';
     for (let i = 0; i < 10_000; i++) {
       const id = ids.take(1_000_000 - (i % 7));
@@ -127,7 +127,7 @@ describe('UUIDs of version 7', () => {
     }
   });
 
-  it('and Snowflake ids are told from anything else, in few words', () => {
+  it('and Snowflake ids reject other values with a short message', () => {
     for (const other of [Object.create(null), { toString: 5 }, 'x'.repeat(1e6), Symbol('x'), 1n << 99_999n, undefined])
       for (const decode of [decodeSnowflake, decodeUuidV7] as ((id: unknown) => unknown)[])
         expect(() => decode(other)).toThrow(
@@ -135,15 +135,15 @@ describe('UUIDs of version 7', () => {
         );
   });
 
-  it('refuse times that do not fit, and texts that are none', () => {
-    const ids = new UuidV7(chance());
+  it('reject out-of-range times and malformed strings', () => {
+    const ids = new UuidV7(randomBytes());
     expect(() => ids.take(-1)).toThrow(expect.objectContaining({ code: 'TROUPE_CLOCK_RANGE' }));
     expect(() => ids.take(2 ** 48)).toThrow(expect.objectContaining({ code: 'TROUPE_CLOCK_RANGE' }));
     let last = '';
     const takeAll = () => {
       for (let id = ids.take(2 ** 48 - 1); id > last; id = ids.take(2 ** 48 - 1)) last = id;
     };
-    // The last millisecond has no next one to go on in.
+    // The last millisecond has no successor to overflow into.
     for (let turn = 0; turn < 2; turn++)
       expect(takeAll).toThrow(expect.objectContaining({ code: 'TROUPE_CLOCK_RANGE' }));
     expect(() => decodeUuidV7('017F22E2-79B0-4CC3-98C4-DC0C0C07398F')).toThrow(

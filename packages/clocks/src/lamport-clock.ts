@@ -1,22 +1,25 @@
-/**
- * Lamport's logical clock: if e happened before f, then L(e) < L(f); not the other way round. With the node's id it is a
- * total order of all events.
- *
- * @paper Lamport: Time, clocks, and the ordering of events in a distributed system (CACM 1978)
- */
+/** Lamport's logical clock. */
 import { compareIds, type NodeId } from '@troupe/protocol';
 import { type Clock, isCounter, isNodeId, MALFORMED, mergeCounts, nextCount, type Order, orderOf } from './clock.ts';
 
+/** The state of a `lamportClock` on one node. */
 export interface LamportState {
   readonly self: NodeId;
   time: number;
 }
 
+/** A timestamp from a `lamportClock`. */
 export interface LamportStamp {
   readonly time: number;
   readonly node: NodeId;
 }
 
+/**
+ * A Lamport clock. If event e happened before event f, then e has the smaller timestamp. The converse does not hold.
+ * Ties are broken by node id, which orders all events totally.
+ *
+ * @paper Lamport: Time, clocks, and the ordering of events in a distributed system (CACM 1978)
+ */
 export const lamportClock: Clock<LamportState, LamportStamp> = {
   name: 'lamport-clock',
   init: (self) => ({ self, time: 0 }),
@@ -32,7 +35,7 @@ export const lamportClock: Clock<LamportState, LamportStamp> = {
   compare: compareLamport,
 };
 
-/** The total order: by time, then by the id of the node. */
+/** Orders timestamps totally: by time, then by node id. */
 export function compareLamport(a: LamportStamp, b: LamportStamp): Order {
   return orderOf(a.time - b.time || compareIds(a.node, b.node));
 }

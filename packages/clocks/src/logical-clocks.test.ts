@@ -23,30 +23,30 @@ const n1 = nodeId('n1');
 const n2 = nodeId('n2');
 const at = (now: number) => now as Ticks;
 
-/** If e happened before f, the stamps are in that order. */
+/** Checks that e's timestamp is before f's if e happened before f. */
 function expectClockCondition<State, Stamp>(clock: Clock<State, Stamp>, seed: number): void {
   for (const [e, f, isBefore] of pairs(execute(clock, { seed })))
     if (isBefore) expect(clock.compare(e.stamp, f.stamp)).toBe('before');
 }
 
-/** And only then. */
+/** Checks that e's timestamp is before f's if and only if e happened before f. */
 function expectCharacterization<State, Stamp>(clock: Clock<State, Stamp>, seed: number): void {
   for (const [e, f, isBefore] of pairs(execute(clock, { seed })))
     expect(clock.compare(e.stamp, f.stamp) === 'before').toBe(isBefore);
 }
 
 describe('a Lamport clock', () => {
-  it('orders what happened before', () => {
+  it('respects the happened-before relation', () => {
     fc.assert(fc.property(seeds, (seed) => expectClockCondition(lamportClock, seed)));
   });
 
-  it('orders any two events of an execution, one way', () => {
+  it('orders all events totally', () => {
     const { compare } = lamportClock;
     for (const [{ stamp: e }, { stamp: f }] of pairs(execute(lamportClock, { seed: 7 })))
       expect([compare(e, f), compare(f, e)].sort()).toEqual(['after', 'before']);
   });
 
-  it('refuses what is no stamp', () => {
+  it('rejects malformed timestamps', () => {
     const state = lamportClock.init(n1);
     const stamps = [
       { time: COUNTER_MAX + 1, node: n2 },
@@ -61,11 +61,11 @@ describe('a Lamport clock', () => {
 });
 
 describe('a vector clock', () => {
-  it('tells exactly what happened before', () => {
+  it('captures the happened-before relation exactly', () => {
     fc.assert(fc.property(seeds, (seed) => expectCharacterization(vectorClock, seed)));
   });
 
-  it('gives stamps that do not change afterwards', () => {
+  it('returns timestamps that later events do not mutate', () => {
     const state = vectorClock.init(n1);
     const first = vectorClock.tick(state, at(0));
     vectorClock.tick(state, at(0));
@@ -76,7 +76,7 @@ describe('a vector clock', () => {
     .dictionary(fc.constantFrom('n1', 'n2', 'n3', 'n4'), fc.integer({ min: 1, max: 4 }))
     .map((counts): Vector => new Map(Object.entries(counts).map(([node, count]) => [nodeId(node), count])));
 
-  it('compares above a floor what is cut there as in full', () => {
+  it('compares compacted vectors like the full ones', () => {
     fc.assert(
       fc.property(vectors, vectors, vectors, (a, b, floor) => {
         const [highA, highB] = [mergeVectors(a, floor), mergeVectors(b, floor)];
@@ -89,7 +89,7 @@ describe('a vector clock', () => {
     );
   });
 
-  it('does not cut what is below the floor', () => {
+  it('rejects a floor that a vector has not reached', () => {
     expect(() => compactVector(new Map([[n1, 1]]), new Map([[n1, 2]]))).toThrow(
       'Expected a stamp at or above the floor',
     );
@@ -98,16 +98,16 @@ describe('a vector clock', () => {
     );
   });
 
-  it('says no more of a node that has left, once all have heard of its end', () => {
+  it('omits a departed node once the floor covers its last event', () => {
     const state = vectorClock.init(n1);
     vectorClock.receive(state, new Map([[n2, 5]]), at(0));
     raiseFloor(state, new Map([[n2, 5]]));
     expect([...vectorClock.tick(state, at(0)).keys()]).toEqual([n1]);
-    // A late message of before is no news.
+    // A late message does not add the node back.
     expect([...vectorClock.receive(state, new Map([[n2, 4]]), at(0)).keys()]).toEqual([n1]);
   });
 
-  it('tells exactly what happened before above a floor that rises, whatever comes late from below it', () => {
+  it('captures happened-before above a rising floor, despite late messages from below it', () => {
     let ordered = 0;
     fc.assert(
       fc.property(seeds, (seed) => {
@@ -142,7 +142,7 @@ describe('a vector clock', () => {
     expect(ordered).toBeGreaterThan(1_000);
   });
 
-  it('takes in no more nodes than others take from it, and says what to do', () => {
+  it('rejects new nodes at VECTOR_ENTRIES_MAX, with an error that names the remedy', () => {
     const state = vectorClock.init(n1);
     const one = (index: number): Vector => new Map([[nodeId(`other${index}`), 1]]);
     const others = Array.from({ length: VECTOR_ENTRIES_MAX - 1 }, (_, index) => [...one(index + 1)]);
@@ -154,14 +154,14 @@ describe('a vector clock', () => {
     expect(() => vectorClock.receive(state, next, at(0))).toThrow(
       expect.objectContaining({ code: 'TROUPE_CLOCK_FULL', message: expect.stringContaining('raiseFloor') }),
     );
-    // Those that it knows are heard as before, and others again once some have left.
+    // Known nodes are still accepted, and new ones are accepted again after the floor is raised.
     expect(vectorClock.refusal(state, one(1), at(0))).toBeUndefined();
     raiseFloor(state, one(1));
     expect(vectorClock.refusal(state, next, at(0))).toBeUndefined();
     expect(vectorClock.receive(state, next, at(0)).size).toBe(VECTOR_ENTRIES_MAX);
   });
 
-  it('refuses vectors without end', () => {
+  it('rejects oversized and malformed vectors', () => {
     const many = new Map(Array.from({ length: 5_000 }, (_, index) => [nodeId(`n${index}`), 1]));
     for (const stamp of [many, new Map([['', 1]]), new Map([[n1, -1]]), {}, undefined])
       expect(vectorClock.refusal(vectorClock.init(n1), stamp, at(0))).toBe('a malformed stamp');
@@ -169,11 +169,11 @@ describe('a vector clock', () => {
 });
 
 describe('a matrix clock', () => {
-  it('tells exactly what happened before', () => {
+  it('captures the happened-before relation exactly', () => {
     fc.assert(fc.property(seeds, (seed) => expectCharacterization(matrixClock, seed)));
   });
 
-  it('knows of nobody that he has heard of more than he has, and learns what all have heard of', () => {
+  it('finds a stable cut that never exceeds what any node has seen', () => {
     let stable = 0;
     for (let seed = 0; seed < 100; seed++) {
       const happened = execute(matrixClock, { seed, nodes: 3, events: 120 });
@@ -198,11 +198,11 @@ describe('a matrix clock', () => {
     const other = matrixClock.init(n2);
     matrixClock.receive(state, matrixClock.tick(other, at(0)), at(0));
     forgetNode(state, n2);
-    expect(() => forgetNode(state, n1)).toThrow('Expected another node');
+    expect(() => forgetNode(state, n1)).toThrow('Expected a node other than the local node');
     expect(matrixClock.tick(state, at(0))).toEqual({ node: n1, rows: new Map([[n1, new Map([[n1, 2]])]]) });
   });
 
-  it('keeps the order of events when it forgets a node, whose late messages bring it back no more', () => {
+  it('keeps events ordered after forgetting a node, and late messages do not add the node back', () => {
     const [state, left, third] = [matrixClock.init(n1), matrixClock.init(n2), matrixClock.init(nodeId('n3'))];
     const last = matrixClock.tick(left, at(0));
     const before = matrixClock.receive(state, last, at(0));
@@ -217,7 +217,7 @@ describe('a matrix clock', () => {
     expect(names).not.toContain(n2);
   });
 
-  it('takes in no more nodes than others take from it', () => {
+  it('rejects new nodes at MATRIX_ROWS_MAX', () => {
     const state = matrixClock.init(n1);
     const other = (index: number) => matrixClock.tick(matrixClock.init(nodeId(`other${index}`)), at(0));
     for (let index = 1; index < MATRIX_ROWS_MAX; index++) matrixClock.receive(state, other(index), at(0));
@@ -232,13 +232,13 @@ describe('a matrix clock', () => {
     expect(matrixClock.refusal(state, next, at(0))).toBeUndefined();
   });
 
-  it('refuses what is no matrix', () => {
+  it('rejects malformed matrices', () => {
     for (const stamp of [{}, { node: n1, rows: new Map([[n2, 1]]) }, { node: n1, rows: {} }, undefined])
       expect(matrixClock.refusal(matrixClock.init(n1), stamp, at(0))).toBe('a malformed stamp');
   });
 });
 
-describe('counters near the end of their numbers', () => {
+describe('received counters near COUNTER_MAX', () => {
   const clocks = [
     [lamportClock, (time: number) => ({ time, node: n2 })],
     [vectorClock, (count: number) => new Map([[n1, count]])],
@@ -246,7 +246,7 @@ describe('counters near the end of their numbers', () => {
   ] as unknown as readonly (readonly [Clock<unknown, unknown>, (count: number) => unknown])[];
 
   it.each(clocks.map(([clock, stampOf]) => [clock.name, clock, stampOf] as const))(
-    'which somebody claims end no order of a %s',
+    'do not stop a %s from ordering events',
     (_name, clock, stampOf) => {
       for (const claimed of [COUNTER_MAX, COUNTER_MERGED_MAX + 1, COUNTER_MERGED_MAX]) {
         const state = clock.init(n1);
@@ -255,7 +255,7 @@ describe('counters near the end of their numbers', () => {
         for (let event = 0; event < 3; event++) {
           const next = clock.tick(state, at(0));
           expect(clock.compare(last, next)).toBe('before');
-          // Whoever has come there is heard.
+          // Peers still accept this clock's timestamps.
           expect(clock.refusal(clock.init(n2), next, at(0))).toBeUndefined();
           last = next;
         }
@@ -265,11 +265,11 @@ describe('counters near the end of their numbers', () => {
 });
 
 describe('a hybrid logical clock', () => {
-  /** Clocks that are off by up to so much, and now and then jump within that. */
+  /** Clocks with a skew of at most `most`, which occasionally jump within that range. */
   const skewed = (seed: number, most: number) => (node: number, time: number) =>
     time + most + (((node * 7_919 + seed + Math.floor(time / 20) * node) % (2 * most + 1)) - most);
 
-  it('orders what happened before, whatever the clocks show', () => {
+  it('respects the happened-before relation despite clock skew', () => {
     const clock = hybridLogicalClock({ offsetTicksMax: at(100) });
     fc.assert(
       fc.property(seeds, (seed) => {
@@ -279,7 +279,7 @@ describe('a hybrid logical clock', () => {
     );
   });
 
-  it('stays as near to physical time as the clocks are to one another', () => {
+  it('stays within the clock skew of physical time', () => {
     const most = 50;
     const clock = hybridLogicalClock({ offsetTicksMax: at(2 * most) });
     fc.assert(
@@ -292,7 +292,7 @@ describe('a hybrid logical clock', () => {
     );
   });
 
-  it('goes on in order while its clock has jumped back, and when its counter is spent', () => {
+  it('keeps increasing after a backward jump and when its counter overflows', () => {
     const clock = hybridLogicalClock();
     const state = clock.init(n1);
     let last = clock.tick(state, at(1_000));
@@ -305,7 +305,7 @@ describe('a hybrid logical clock', () => {
     expect(last.l).toBe(1_001);
   });
 
-  it('goes on hearing others when its clock has jumped back, and judges them again once that is mended', () => {
+  it('accepts timestamps from peers after a backward jump, and restores the normal bound once the clock is corrected', () => {
     const clock = hybridLogicalClock({ offsetTicksMax: at(10) });
     const state = clock.init(n1);
     const hour = 3_600_000;
@@ -321,7 +321,7 @@ describe('a hybrid logical clock', () => {
     expect(clock.refusal(state, { l: mended + 11, c: 0, node: n2 }, mended)).toBeDefined();
   });
 
-  it('takes no stamp of a year ahead because its clock has jumped back', () => {
+  it('still rejects a timestamp a year ahead after a backward jump', () => {
     const clock = hybridLogicalClock({ offsetTicksMax: at(500) });
     const state = clock.init(n1);
     const [hour, year] = [3_600_000, 31_536_000_000];
@@ -329,7 +329,7 @@ describe('a hybrid logical clock', () => {
     clock.tick(state, at(2 * hour));
     for (let later = 0; later < hour; later += hour / 60) {
       expect(bad(hour + later)).toBe('a stamp further ahead than clocks may be apart');
-      // As far ahead as may be, again and again: it does not add up.
+      // Repeated timestamps at the maximum offset do not accumulate.
       const ahead = { l: 2 * hour + later + 500, c: 0, node: n2 };
       expect(clock.refusal(state, ahead, at(hour + later))).toBeUndefined();
       clock.receive(state, ahead, at(hour + later));
@@ -337,7 +337,7 @@ describe('a hybrid logical clock', () => {
     }
   });
 
-  it('refuses a stamp that is further ahead than clocks may be apart', () => {
+  it('rejects a timestamp more than offsetTicksMax ahead', () => {
     const clock = hybridLogicalClock({ offsetTicksMax: at(10) });
     const state = clock.init(n1);
     expect(clock.refusal(state, { l: 111, c: 0, node: n2 }, at(100))).toBe(
@@ -350,7 +350,7 @@ describe('a hybrid logical clock', () => {
 });
 
 describe('a physical clock', () => {
-  it('is αt + β, and puts effects before causes where clocks differ', () => {
+  it('follows αt + β, and can order an effect before its cause under skew', () => {
     expect(readPhysical({ driftPerMillion: 100, offset: 5 }, 1e6)).toBe(1e6 + 100 + 5);
     expect(physicalDuration({ driftPerMillion: -500_000, offset: 0 }, 10)).toBe(20);
     const off = execute(physicalClock, { seed: 3, events: 300, physical: (node, time) => time + 100 - node * 30 });

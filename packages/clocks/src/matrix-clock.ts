@@ -1,32 +1,35 @@
-/**
- * Matrix clock: a node's vector, and what it knows of every other node's vector. So it knows what all have heard of
- * (`stableCut`): what may be forgotten, and the floor to which vectors can be cut.
- *
- * @paper Wuu, Bernstein: Efficient solutions to the replicated log and dictionary problems (PODC 1984); Raynal, Singhal:
- *   Logical time: capturing causality in distributed systems (1996)
- */
+/** The matrix clock. */
 import { assertOption, type NodeId } from '@troupe/protocol';
 import { type Clock, isNodeId, MALFORMED, nextCount, type Order } from './clock.ts';
 import { clockFull, FULL, isVector, mergeInto, outgrows, type Vector } from './vector-clock.ts';
 
+/** The state of a `matrixClock` on one node. */
 export interface MatrixState {
   readonly self: NodeId;
-  /** By node: the vector that it had when it was last heard of, directly or through others. */
+  /** The latest known vector of each node, learned directly or through other nodes. */
   readonly rows: Map<NodeId, Map<NodeId, number>>;
-  /** The last events of nodes that were forgotten. */
+  /** The final event count of each node removed with `forgetNode`. */
   readonly floor: Map<NodeId, number>;
 }
 
+/** A timestamp from a `matrixClock`: the node and a copy of its matrix. */
 export interface MatrixStamp {
   readonly node: NodeId;
   readonly rows: ReadonlyMap<NodeId, Vector>;
 }
 
-/** Rows of a stamp; each has as many entries at most. */
+/** The maximum number of rows in a matrix, and of entries in each row. */
 export const MATRIX_ROWS_MAX = 256;
 
 const NOTHING: Vector = new Map();
 
+/**
+ * A matrix clock. Each node keeps its own vector clock and the latest known vector of every other node. `stableCut`
+ * uses them to find the events that all nodes have seen, so that logs and vectors can be pruned.
+ *
+ * @paper Wuu, Bernstein: Efficient solutions to the replicated log and dictionary problems (PODC 1984); Raynal,
+ * Singhal: Logical time: capturing causality in distributed systems (1996)
+ */
 export const matrixClock: Clock<MatrixState, MatrixStamp> = {
   name: 'matrix-clock',
   init: (self) => ({ self, rows: new Map([[self, new Map([[self, 0]])]]), floor: new Map() }),
@@ -38,11 +41,11 @@ export const matrixClock: Clock<MatrixState, MatrixStamp> = {
     const { node, rows } = (stamp ?? {}) as Partial<MatrixStamp>;
     if (!isNodeId(node) || !(rows instanceof Map) || rows.size > MATRIX_ROWS_MAX) return MALFORMED;
     for (const [of, row] of rows) if (!isNodeId(of) || !isVector(row) || row.size > MATRIX_ROWS_MAX) return MALFORMED;
-    return isTooMuch(state, { node, rows }) ? FULL : undefined;
+    return exceedsLimit(state, { node, rows }) ? FULL : undefined;
   },
   /** @throws TROUPE_CLOCK_FULL */
   receive(state, stamp) {
-    if (isTooMuch(state, stamp)) throw clockFull(MATRIX_ROWS_MAX);
+    if (exceedsLimit(state, stamp)) throw clockFull(MATRIX_ROWS_MAX);
     const { floor } = state;
     for (const [of, row] of stamp.rows) if (!isForgotten(state, of, row)) mergeInto(rowOf(state, of), row, floor);
     mergeInto(rowOf(state, state.self), vectorOf(stamp), floor);
@@ -53,10 +56,10 @@ export const matrixClock: Clock<MatrixState, MatrixStamp> = {
 };
 
 /**
- * An event happened before another exactly where the other's node had heard of it.
+ * Compares two matrix timestamps by the happened-before relation.
  *
- * @param floor that of a clock which has forgotten nodes: without it, their own events are related to none that come later. With it,
- *   compare those with events that had heard of the node's end, and with no others
+ * @param floor The `floor` of a clock that has forgotten nodes. Without it, a forgotten node's events appear unrelated
+ * to later events. With it, compare them only with events that came after that node's last event.
  */
 export function compareMatrices(a: MatrixStamp, b: MatrixStamp, floor: Vector = NOTHING): Order {
   const isHeardOf = hasHeardOf(b, a, floor);
@@ -64,7 +67,7 @@ export function compareMatrices(a: MatrixStamp, b: MatrixStamp, floor: Vector = 
   return isHeardOf ? 'before' : 'concurrent';
 }
 
-/** How many events of each node all of these nodes have heard of, as far as this one knows. */
+/** Returns, for each node, the number of its events that all of `nodes` are known to have seen. */
 export function stableCut({ rows }: MatrixState, nodes: readonly NodeId[]): Vector {
   const cut = new Map<NodeId, number>();
   for (const of of rows.keys()) {
@@ -76,12 +79,13 @@ export function stableCut({ rows }: MatrixState, nodes: readonly NodeId[]): Vect
 }
 
 /**
- * Drops a node that has left, once all have heard of its last event. What still comes of before is no news.
+ * Removes a node that has left. Call it only after all nodes have seen that node's last event. Late timestamps that
+ * mention its old events do not add it back.
  *
- * @throws TROUPE_CORE_OPTIONS where it is this one, which would count from 0 again
+ * @throws TROUPE_CORE_OPTIONS if `node` is the local node, whose count would restart from 0.
  */
 export function forgetNode({ self, rows, floor }: MatrixState, node: NodeId): void {
-  assertOption(node !== self, 'another node, which has left', node);
+  assertOption(node !== self, 'a node other than the local node', node);
   const last = rows.get(self)?.get(node);
   if (last !== undefined) floor.set(node, last);
   rows.delete(node);
@@ -90,18 +94,18 @@ export function forgetNode({ self, rows, floor }: MatrixState, node: NodeId): vo
 
 const vectorOf = ({ node, rows }: MatrixStamp): Vector => rows.get(node) ?? NOTHING;
 
-/** Whether who gave out stamp `a` had heard of the event of `b`. */
+/** Returns whether the event stamped `b` is, or is in the causal past of, the event stamped `a`. */
 function hasHeardOf(a: MatrixStamp, b: MatrixStamp, floor: Vector): boolean {
   return (vectorOf(a).get(b.node) ?? floor.get(b.node) ?? 0) >= (vectorOf(b).get(b.node) ?? 0);
 }
 
-/** A row that says nothing of its node since that was forgotten. */
+/** Returns whether a row belongs to a forgotten node and has no newer event from that node. */
 function isForgotten({ floor }: MatrixState, of: NodeId, row: Vector): boolean {
   const last = floor.get(of);
   return last !== undefined && (row.get(of) ?? 0) <= last;
 }
 
-function isTooMuch(state: MatrixState, stamp: MatrixStamp): boolean {
+function exceedsLimit(state: MatrixState, stamp: MatrixStamp): boolean {
   const { rows, floor, self } = state;
   let room = MATRIX_ROWS_MAX - rows.size;
   for (const [of, row] of stamp.rows) {

@@ -1,39 +1,44 @@
-/**
- * A physical clock as the literature models it: C(t) = αt + β. α is its rate, off 1 by the drift; β its offset, which
- * synchronisation and jumps change. And the same as a clock that stamps: what every program does that compares times of
- * different machines, and what the others are measured against.
- */
+/** Physical clocks: a model of a drifting clock, and a `Clock` that uses local time alone. */
 import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
 import { type Clock, isCounter, isNodeId, MALFORMED, orderOf } from './clock.ts';
 
+/** Models a physical clock as C(t) = αt + β, where α is its rate and β is its offset. */
 export interface PhysicalModel {
-  /** α − 1. @units parts per million */
+  /** The drift, α − 1. @units parts per million */
   readonly driftPerMillion: number;
-  /** β at time 0. @units ticks */
+  /** The offset β at time 0. @units ticks */
   readonly offset: number;
 }
 
-/** What a clock of this model shows at time t. @units ticks, not rounded */
+/** Returns the reading of a modelled clock at true time `t`. @units ticks, not rounded */
 export function readPhysical({ driftPerMillion, offset }: PhysicalModel, t: number): number {
   return t + (t * driftPerMillion) / 1e6 + offset;
 }
 
-/** How long it takes until a clock of this model has advanced by so much. */
+/**
+ * Returns the true time that a modelled clock takes to advance by `ticks`.
+ *
+ * @throws TROUPE_CORE_OPTIONS if the drift is so negative that the clock does not advance.
+ */
 export function physicalDuration({ driftPerMillion }: PhysicalModel, ticks: number): number {
-  assertOption(driftPerMillion > -1e6, 'a clock that goes forward: driftPerMillion above -1000000', driftPerMillion);
+  assertOption(driftPerMillion > -1e6, 'driftPerMillion to be greater than -1000000', driftPerMillion);
   return ticks / (1 + driftPerMillion / 1e6);
 }
 
+/** The state of a `physicalClock` on one node. */
 export interface PhysicalState {
   readonly self: NodeId;
 }
 
+/** A timestamp from a `physicalClock`: a local time and the node that read it. */
 export interface PhysicalStamp {
   readonly at: number;
   readonly node: NodeId;
 }
 
-/** It merges nothing: an effect may bear an earlier stamp than its cause. */
+/**
+ * A clock that uses local time alone, as a baseline. With clock skew, an effect can be timestamped before its cause.
+ */
 export const physicalClock: Clock<PhysicalState, PhysicalStamp> = {
   name: 'physical-clock',
   init: (self) => ({ self }),

@@ -1,32 +1,38 @@
-/**
- * Snowflake ids: whole numbers that grow with time and need no coordination but a machine's number. 41 bits of milliseconds
- * since an epoch, 10 of the machine, 12 of a sequence within the millisecond; or another layout of up to 63 bits.
- *
- * No id repeats and none is less than one before it, as long as no two generators have one machine number at the same time.
- * A spent sequence waits for the next millisecond. A clock that goes back is waited for up to a bound, and refused beyond.
- *
- * @source Twitter's Snowflake (2010)
- */
+/** Snowflake id generation and decoding. */
 import { assertOption, TroupeError } from '@troupe/protocol';
 import { shown } from './errors.ts';
 
-/** Bits of each part, and the time from which they count. */
+/** The bit widths of a Snowflake id's fields, at most 63 in total, and the epoch of its time field. */
 export interface SnowflakeLayout {
+  /** @default 41 */
   readonly timeBits: number;
+  /** @default 10 */
   readonly machineBits: number;
+  /** @default 12 */
   readonly sequenceBits: number;
-  /** @units milliseconds since 1970 */
+  /**
+   * The time that the time field counts from.
+   *
+   * @units milliseconds since 1970
+   * @default 2020-01-01T00:00:00Z
+   */
   readonly epoch: number;
 }
 
+/** Options for `Snowflake`. */
 export interface SnowflakeOptions extends SnowflakeLayout {
-  /** This generator's own number: nobody else may use it meanwhile. */
+  /** This generator's machine id. No other generator may use it at the same time. */
   readonly machine: number;
-  /** How far the clock may go back and be waited for; further is refused. @units milliseconds */
+  /**
+   * The largest backward clock jump that the generator waits out. A larger jump makes `take` throw.
+   *
+   * @units milliseconds
+   * @default 10
+   */
   readonly backwardMax: number;
 }
 
-/** The usual layout, counted from the beginning of 2020. It lasts until 2089. */
+/** The default values of `SnowflakeOptions`. The standard layout with an epoch of 2020 lasts until 2089. */
 export const SNOWFLAKE_DEFAULTS = {
   timeBits: 41,
   machineBits: 10,
@@ -35,7 +41,7 @@ export const SNOWFLAKE_DEFAULTS = {
   backwardMax: 10,
 } as const;
 
-/** What an id says. */
+/** The fields of a decoded Snowflake id. */
 export interface SnowflakeParts {
   /** @units milliseconds since 1970 */
   readonly time: number;
@@ -43,20 +49,33 @@ export interface SnowflakeParts {
   readonly sequence: number;
 }
 
+/**
+ * Generates Snowflake ids: integers that increase with time and need no coordination except a unique machine id. By
+ * default, an id has 41 bits of milliseconds, 10 bits of machine id and 12 bits of sequence number.
+ *
+ * A generator's ids strictly increase. They are globally unique as long as no two generators use the same machine id at
+ * the same time.
+ *
+ * @source Twitter's Snowflake (2010)
+ * @example
+ * const ids = new Snowflake({ machine: 1 });
+ * const id = ids.take(Date.now());
+ * if (id !== undefined) console.log(decodeSnowflake(id));
+ */
 export class Snowflake {
-  /** When `take` gives an id again, after it gave none. @units milliseconds since 1970 */
+  /** The time at which to retry after `take` returned `undefined`. @units milliseconds since 1970 */
   readyAt = 0;
   readonly #options: SnowflakeOptions;
   readonly #machineShifted: number;
   readonly #sequenceEnd: number;
   readonly #timeEnd: number;
-  /** An id whose machine and sequence fit in 32 bits is written as two words, and read as one. */
+  /** If machine id and sequence fit in 32 bits, an id is written as two 32-bit words and read back as one bigint. */
   readonly #words = new Uint32Array(2);
   readonly #id = new BigUint64Array(this.#words.buffer);
   #last = Number.NEGATIVE_INFINITY;
   #sequence: number;
 
-  /** @throws TROUPE_CORE_OPTIONS */
+  /** @throws TROUPE_CORE_OPTIONS if the layout, the machine id or `backwardMax` is out of range. */
   constructor(options: Partial<SnowflakeOptions> & Pick<SnowflakeOptions, 'machine'>) {
     const all = { ...SNOWFLAKE_DEFAULTS, ...options };
     checkLayout(all);
@@ -66,21 +85,22 @@ export class Snowflake {
       `a machine from 0 to ${machines - 1}`,
       all.machine,
     );
-    assertOption(all.backwardMax >= 0, 'backwardMax in milliseconds from 0 up', all.backwardMax);
+    assertOption(all.backwardMax >= 0, 'backwardMax to be a non-negative number of milliseconds', all.backwardMax);
     this.#options = all;
     this.#sequenceEnd = 2 ** all.sequenceBits;
-    // Before the first time there is none to go on in.
+    // Start with an exhausted sequence, because there is no current millisecond yet.
     this.#sequence = this.#sequenceEnd;
     this.#machineShifted = all.machine * this.#sequenceEnd;
     this.#timeEnd = 2 ** all.timeBits;
   }
 
   /**
-   * The next id; undefined where it has to wait until `readyAt`: the sequence of this millisecond is spent, or the clock
-   * went back a little.
+   * Returns the next id, or `undefined` if the caller must wait until `readyAt`. That happens when this millisecond's
+   * sequence numbers are exhausted, or when the clock has moved back slightly.
    *
-   * @param now milliseconds since 1970
-   * @throws TROUPE_CLOCK_BACKWARD, TROUPE_CLOCK_RANGE
+   * @param now The current time in milliseconds since 1970.
+   * @throws TROUPE_CLOCK_BACKWARD if the clock has moved back by more than `backwardMax`.
+   * @throws TROUPE_CLOCK_RANGE if the time does not fit the layout.
    */
   take(now: number): bigint | undefined {
     const time = Math.floor(now) - this.#options.epoch;
@@ -97,7 +117,7 @@ export class Snowflake {
     return this.#wait(time, now);
   }
 
-  /** Nothing for now, and why. */
+  /** Sets `readyAt`, or throws if the time is invalid or too far back. */
   #wait(time: number, now: number): undefined {
     const { epoch, backwardMax } = this.#options;
     if (!(time >= 0)) throw this.#outOfRange(now);
@@ -105,7 +125,7 @@ export class Snowflake {
     if (back > backwardMax) {
       throw new TroupeError(
         'TROUPE_CLOCK_BACKWARD',
-        `Expected a clock that goes back by at most ${backwardMax} ms, got one that went back by ${back} ms. Wait, or take another machine id.`,
+        `Cannot generate an id: the clock moved back by ${back} ms, and backwardMax is ${backwardMax} ms. Wait for the clock to catch up, or use another machine id.`,
         { data: { last: this.#last + epoch, now, backwardMax } },
       );
     }
@@ -113,11 +133,11 @@ export class Snowflake {
     return undefined;
   }
 
-  /** time, machine and sequence side by side; the upper and the lower word of that, in little-endian memory. */
+  /** Packs the time, the machine id and the sequence number into an id. */
   #compose(): bigint {
     const { machineBits, sequenceBits } = this.#options;
     const lowBits = machineBits + sequenceBits;
-    // Both together may need more than the 53 bits of a number.
+    // Use bigint arithmetic, because machine id and sequence together can exceed the 53 bits of a number.
     if (lowBits > 32)
       return (BigInt(this.#last) << BigInt(lowBits)) + BigInt(this.#machineShifted) + BigInt(this.#sequence);
     const low = this.#machineShifted + this.#sequence;
@@ -131,17 +151,20 @@ export class Snowflake {
     const { epoch } = this.#options;
     return new TroupeError(
       'TROUPE_CLOCK_RANGE',
-      `Expected a time from ${epoch} up to but without ${epoch + this.#timeEnd} ms, got ${now}. Correct the layout's epoch, or give its time more bits.`,
+      `Cannot generate an id for time ${now}: the layout covers ${epoch} to ${epoch + this.#timeEnd - 1} ms. Correct the epoch or increase timeBits.`,
       { data: { now, epoch } },
     );
   }
 }
 
-/** Which of two words is the lower one in memory. */
+/** The index of the low 32-bit word of a 64-bit integer in this platform's byte order. */
 const LOW = new Uint8Array(Uint32Array.of(1).buffer)[0] === 1 ? 0 : 1;
 
 /**
- * Reads an id. @throws TROUPE_ID_MALFORMED where it is none of this layout, TROUPE_CORE_OPTIONS
+ * Splits a Snowflake id into its time, machine id and sequence number.
+ *
+ * @throws TROUPE_ID_MALFORMED if `id` is not a bigint that fits the layout.
+ * @throws TROUPE_CORE_OPTIONS if the layout is invalid.
  */
 export function decodeSnowflake(id: bigint, layout: Partial<SnowflakeLayout> = {}): SnowflakeParts {
   const all = { ...SNOWFLAKE_DEFAULTS, ...layout };
@@ -169,7 +192,7 @@ function checkLayout({ timeBits, machineBits, sequenceBits, epoch }: SnowflakeLa
   ] as const)
     assertOption(
       Number.isSafeInteger(bits) && bits >= (name === 'timeBits' ? 1 : 0) && bits <= most,
-      `${name} up to ${most}`,
+      `${name} to be an integer from ${name === 'timeBits' ? 1 : 0} to ${most}`,
       bits,
     );
   assertOption(timeBits + machineBits + sequenceBits <= 63, 'a layout of at most 63 bits', {

@@ -1,34 +1,36 @@
-/**
- * Vector clock: e happened before f exactly where V(e) < V(f).
- *
- * A vector grows with every node that ever was. What keeps it small is a floor: a vector that all nodes have reached, as
- * a matrix clock knows it. What a stamp shows at the floor need not be said: a node that has left, and whose last event
- * all have heard of, costs nothing any more. Stamps above one floor compare as they would in full. Only who knows all nodes can
- * tell where it is: a clock that has no room for another name takes in no more of them until its floor is raised.
- *
- * A restarted node that has forgotten its count must come back under another id.
- *
- * @paper Fidge: Timestamps in message-passing systems that preserve the partial ordering (1988); Mattern: Virtual time and
- *   global states of distributed systems (1989)
- */
+/** The vector clock, and operations on vectors. */
 import { assertOption, type NodeId, TroupeError } from '@troupe/protocol';
 import { type Clock, isCounter, isNodeId, MALFORMED, mergeCounts, nextCount, type Order } from './clock.ts';
 
-/** How many events of each node are known; what is missing is at the floor, or 0 without one. */
+/** The number of known events of each node. A missing entry has the floor's value, or 0 if there is no floor. */
 export type Vector = ReadonlyMap<NodeId, number>;
 
+/** The state of a `vectorClock` on one node. */
 export interface VectorState {
   readonly self: NodeId;
   readonly counts: Map<NodeId, number>;
-  /** All nodes have reached it. */
+  /** A vector that all nodes have reached. See `raiseFloor`. */
   floor: Vector;
 }
 
-/** Nodes that a stamp names. */
+/** The maximum number of nodes in a vector. */
 export const VECTOR_ENTRIES_MAX = 4_096;
 
 const NOTHING: Vector = new Map();
 
+/**
+ * A vector clock. Event e happened before event f if and only if V(e) < V(f).
+ *
+ * A vector gains an entry for every node that has ever taken part. To keep it small, call `raiseFloor` with a vector
+ * that all nodes have reached, such as a matrix clock's `stableCut`. Entries at the floor are omitted, so a node that
+ * has left costs nothing. A clock with `VECTOR_ENTRIES_MAX` entries rejects timestamps from new nodes until its floor
+ * is raised.
+ *
+ * A node that restarts without its count must use a new id.
+ *
+ * @paper Fidge: Timestamps in message-passing systems that preserve the partial ordering (1988); Mattern: Virtual time
+ * and global states of distributed systems (1989)
+ */
 export const vectorClock: Clock<VectorState, Vector> = {
   name: 'vector-clock',
   init: (self) => ({ self, counts: new Map([[self, 0]]), floor: new Map() }),
@@ -52,7 +54,7 @@ export const vectorClock: Clock<VectorState, Vector> = {
 
 export const FULL = 'a stamp that names more nodes than this clock has room for';
 
-/** Whether `counts` would name more than `most` nodes, were it merged with `other`. */
+/** Returns whether merging `other` into `counts` would result in more than `most` entries. */
 export function outgrows(counts: Vector, other: Vector, floor: Vector, most: number): boolean {
   let room = most - counts.size;
   if (other.size <= room) return false;
@@ -63,19 +65,23 @@ export function outgrows(counts: Vector, other: Vector, floor: Vector, most: num
 export function clockFull(most: number): TroupeError {
   return new TroupeError(
     'TROUPE_CLOCK_FULL',
-    `Expected a stamp of at most ${most} nodes together with those that this clock knows, got one of more. Let it go of nodes that have left, and whose end all have heard of: by raiseFloor, or forgetNode of a matrix clock.`,
+    `Cannot merge the timestamp: the clock would track more than ${most} nodes. Remove departed nodes whose last event all nodes have seen, with raiseFloor (vector clock) or forgetNode (matrix clock).`,
     { data: { most } },
   );
 }
 
-/** Whether it is a vector of bounded size. */
+/** Returns whether `value` is a valid vector with at most `VECTOR_ENTRIES_MAX` entries. */
 export function isVector(value: unknown): value is Vector {
   if (!(value instanceof Map) || value.size > VECTOR_ENTRIES_MAX) return false;
   for (const [node, count] of value) if (!isNodeId(node) || !isCounter(count)) return false;
   return true;
 }
 
-/** @param floor what entries that are missing stand at, where stamps were compacted */
+/**
+ * Compares two vectors by the happened-before relation.
+ *
+ * @param floor The values of missing entries, if the vectors were compacted.
+ */
 export function compareVectors(a: Vector, b: Vector, floor: Vector = NOTHING): Order {
   const below = isSomewhereBelow(a, b, floor);
   const above = isSomewhereBelow(b, a, floor);
@@ -83,14 +89,14 @@ export function compareVectors(a: Vector, b: Vector, floor: Vector = NOTHING): O
   return below ? 'before' : above ? 'after' : 'equal';
 }
 
-/** The least vector that is at or above both. */
+/** Returns the entry-wise maximum of two vectors. */
 export function mergeVectors(a: Vector, b: Vector): Vector {
   const merged = new Map(a);
   mergeInto(merged, b);
   return merged;
 }
 
-/** @param floor what entries that are missing in `counts` stand at: a late stamp from below it is no news */
+/** @param floor The values of entries missing from `counts`. A late entry at or below the floor is not added back. */
 export function mergeInto(counts: Map<NodeId, number>, other: Vector, floor: Vector = NOTHING): void {
   for (const [node, count] of other) {
     const known = counts.get(node) ?? floor.get(node) ?? 0;
@@ -99,9 +105,9 @@ export function mergeInto(counts: Map<NodeId, number>, other: Vector, floor: Vec
 }
 
 /**
- * The same stamp without what stands at the floor.
+ * Returns a copy of `stamp` without the entries that equal the floor.
  *
- * @throws TROUPE_CORE_OPTIONS where the stamp is not at or above the floor: it can't be said by less
+ * @throws TROUPE_CORE_OPTIONS if an entry is below the floor, because omitting it would change its meaning.
  */
 export function compactVector(stamp: Vector, floor: Vector): Vector {
   assertOption(!isSomewhereBelow(stamp, floor, NOTHING), 'a stamp at or above the floor', {
@@ -112,16 +118,16 @@ export function compactVector(stamp: Vector, floor: Vector): Vector {
 }
 
 /**
- * From here on this clock's stamps leave out what stands at the floor, which must be the same on all nodes before they
- * compare stamps by it. A floor never sinks.
+ * Raises the clock's floor, so that later timestamps omit other nodes' entries that are at the floor. The floor never
+ * decreases. Nodes must have the same floor before they use it to compare timestamps.
  *
- * @throws TROUPE_CORE_OPTIONS where this node has not reached it
+ * @throws TROUPE_CORE_OPTIONS if this node has not reached `floor`.
  */
 export function raiseFloor(state: VectorState, floor: Vector): void {
   const { counts } = state;
   for (const [node, count] of floor) {
     const known = counts.get(node) ?? state.floor.get(node) ?? 0;
-    assertOption(known >= count, `a floor that this node has reached: ${known} of ${node}`, count);
+    assertOption(known >= count, `a floor that this node has reached (at most ${known} for ${node})`, count);
   }
   state.floor = mergeVectors(state.floor, floor);
   for (const [node, count] of counts)
@@ -132,7 +138,7 @@ function advance({ self, counts }: VectorState): void {
   counts.set(self, nextCount(counts.get(self) ?? 0));
 }
 
-/** Whether a has seen less than b of some node. */
+/** Returns whether any entry of `a` is less than the same entry of `b`. */
 function isSomewhereBelow(a: Vector, b: Vector, floor: Vector): boolean {
   for (const [node, count] of b) if ((a.get(node) ?? floor.get(node) ?? 0) < count) return true;
   if (floor.size === 0) return false;

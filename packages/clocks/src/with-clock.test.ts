@@ -31,7 +31,7 @@ function play<S extends Chatter | WithClock<Chatter, unknown, unknown>>(network:
 }
 
 describe.each(clocks.map((clock) => [clock.name, clock] as const))('a core with a %s', (_name, clock) => {
-  it('does what it does without', () => {
+  it('behaves like the core without a clock', () => {
     for (let seed = 0; seed < 20; seed++) {
       const plain = new TestNetwork<Chatter>(chatter('c'), { seed, nodes: 3, options, machine, faults });
       const clocked = new TestNetwork(withClock(chatter('c'), clock), { seed, nodes: 3, options, machine, faults });
@@ -41,14 +41,14 @@ describe.each(clocks.map((clock) => [clock.name, clock] as const))('a core with 
     }
   });
 
-  it('is a core by the rules', () => {
+  it('is a conforming core', () => {
     const core = withClock(chatter('c'), clock);
     const network = new TestNetwork(core, { seed: 1, nodes: 3, options, machine, faults, record: true });
     play(network);
     checkCore(core, network.runs);
   });
 
-  it('ignores a message without a proper stamp, for a reason that is counted', () => {
+  it('ignores a message without a valid timestamp, and reports the reason', () => {
     const core = withClock(chatter('c'), clock);
     const n1 = nodeId('n1');
     const state = core.init({ self: n1, nodes: [n1] }, undefined);
@@ -62,7 +62,7 @@ describe.each(clocks.map((clock) => [clock.name, clock] as const))('a core with 
 });
 
 describe('a core with a clock', () => {
-  it('refuses a node whose stamps everybody would refuse', () => {
+  it('rejects a node id that is too long for a timestamp', () => {
     const init = (self: string) =>
       withClock(chatter('c'), vectorClock).init({ self: nodeId(self), nodes: [] }, undefined);
     expect(() => init('n'.repeat(257))).toThrow(expect.objectContaining({ code: 'TROUPE_CORE_OPTIONS' }));
@@ -70,8 +70,8 @@ describe('a core with a clock', () => {
   });
 });
 
-describe('stamps of messages', () => {
-  it('are in the order of their sending and receipt', () => {
+describe('message timestamps', () => {
+  it('follow the order of sends and receives', () => {
     const core = withClock(chatter('c'), vectorClock);
     const [n1, n2] = [nodeId('n1'), nodeId('n2')];
     const sent: { readonly stamp: Vector }[] = [];

@@ -1,14 +1,4 @@
-/**
- * `withClock(core, clock)`: the core as it is, whose messages bear the stamps of a clock. Each step is an event, and so is
- * each send in it; a receipt takes in the stamp that came. The core sees none of this; whoever looks at the state sees
- * the stamp of the last event (`state.stamp`).
- *
- * A clock is not durable: a restarted incarnation begins anew. What must not repeat a stamp after that needs a core that
- * does not come back (`crashStop`), or a clock that physical time carries on (hybrid, bounded).
- *
- * A message whose stamp is refused (malformed, or further ahead than clocks may be apart) is ignored with its stamp: it
- * counts as lost.
- */
+/** The `withClock` operator, which timestamps a core's messages. */
 import {
   type AnyShape,
   assertDefined,
@@ -25,25 +15,37 @@ import {
 } from '@troupe/protocol';
 import { type Clock, isNodeId, NODE_ID_LENGTH_MAX } from './clock.ts';
 
+/** A message together with the timestamp of its send event. */
 export interface Stamped<Message, Stamp> {
   readonly stamp: Stamp;
   readonly message: Message;
 }
 
-/** The shape of a core with a clock: its messages are stamped, and its state is the core's and the clock's. */
+/** The shape of the core that `withClock` returns. Its messages are timestamped, and its state includes the clock's. */
 export type WithClock<S extends CoreShape, ClockState, Stamp> = Omit<S, 'Options' | 'State' | 'Message' | 'Layers'> & {
   Options: S['Options'] & { readonly self: NodeId };
   State: ClockedState<S['State'], ClockState, Stamp>;
   Message: [S['Message']] extends [never] ? never : Stamped<S['Message'], Stamp>;
 };
 
+/** The state of the core that `withClock` returns. */
 export interface ClockedState<State, ClockState, Stamp> {
   readonly core: State;
   readonly clock: ClockState;
-  /** Of the last event of this node; undefined before the first. */
+  /** The timestamp of this node's latest event, or `undefined` before the first. */
   stamp: Stamp | undefined;
 }
 
+/**
+ * Adds a clock to a core without changing its behaviour. Every step and every send counts as an event. Outgoing
+ * messages carry a timestamp, and incoming timestamps are merged. The inner core sees none of this. Read the latest
+ * timestamp from `state.stamp`.
+ *
+ * A message whose timestamp the clock rejects is ignored, as if it were lost.
+ *
+ * The clock is not durable, so it starts again after a restart. If timestamps must not repeat, use `crashStop` or a
+ * clock based on physical time, such as `hybridLogicalClock` or `boundedClock`.
+ */
 export function withClock<S extends CoreShape, ClockState, Stamp>(
   core: Core<S>,
   clock: Clock<ClockState, Stamp>,
@@ -71,7 +73,7 @@ class ClockedCore implements Core<AnyShape> {
   }
 
   init(options: { readonly self: NodeId }, durable: unknown): AnyState {
-    // Of any other, no stamp would be taken in anywhere.
+    // With an invalid id, every peer would reject this node's timestamps.
     assertOption(isNodeId(options.self), `self, a node id of up to ${NODE_ID_LENGTH_MAX} characters`, options.self);
     return { core: this.#core.init(options, durable), clock: this.#clock.init(options.self), stamp: undefined };
   }
