@@ -1,17 +1,17 @@
-/** Every small case there is, for oracles. */
+/** Exhaustive enumerations of small inputs, for comparison with oracles. */
 import { type NodeId, nodeId } from '@troupe/protocol';
 
-/** n1 up to n`count`. */
+/** Returns the ids `n1`, `n2` and so on. */
 export function nodes(count: number): NodeId[] {
   return Array.from({ length: count }, (_, index) => nodeId(`n${index + 1}`));
 }
 
-/** Every subset, the empty one first. */
+/** Yields every subset, starting with the empty one. */
 export function* subsets<T>(all: readonly T[]): Generator<T[]> {
   for (let bits = 0; bits < 2 ** all.length; bits++) yield all.filter((_, index) => (bits >> index) & 1);
 }
 
-/** Every map from `keys` to `values`. */
+/** Yields every function from `keys` to `values`. */
 export function* assignments<T>(keys: readonly NodeId[], values: readonly T[]): Generator<(node: NodeId) => T> {
   for (let code = 0; code < values.length ** keys.length; code++) {
     const assigned = new Map<NodeId, T>();

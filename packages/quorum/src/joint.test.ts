@@ -8,7 +8,7 @@ const INDICES = [0, 1, 2];
 const isMajority = (some: readonly NodeId[], all: readonly NodeId[]) =>
   all.length === 0 || 2 * all.filter((node) => some.includes(node)).length > all.length;
 
-/** Every pair of voter sets among four nodes, `incoming` not empty. */
+/** Yields every pair of voter sets among four nodes in which `incoming` is not empty. */
 function* pairs(): Generator<[readonly NodeId[], readonly NodeId[]]> {
   for (const incoming of subsets(FOUR)) {
     if (incoming.length > 0) for (const outgoing of subsets(FOUR)) yield [incoming, outgoing];
@@ -16,7 +16,7 @@ function* pairs(): Generator<[readonly NodeId[], readonly NodeId[]]> {
 }
 
 describe('a joint configuration', () => {
-  it('commits what a majority of each half has', () => {
+  it('commits the highest index that a majority of each half has stored', () => {
     for (const [incoming, outgoing] of pairs()) {
       for (const matchOf of assignments(FOUR, INDICES)) {
         const has = (index: number) => FOUR.filter((node) => matchOf(node) >= index);
@@ -26,7 +26,7 @@ describe('a joint configuration', () => {
     }
   });
 
-  it('has won or lost where no vote that is missing can change it', () => {
+  it('is won or lost exactly when the missing votes cannot change the outcome', () => {
     for (const [incoming, outgoing] of pairs()) {
       for (const voteOf of assignments(FOUR, [true, false, undefined])) {
         const granted = FOUR.filter((node) => voteOf(node) === true);
@@ -43,7 +43,7 @@ describe('a joint configuration', () => {
     }
   });
 
-  it('without old voters is decided by the new ones, and without any by nobody', () => {
+  it('is decided by the new voters if there are no old ones, and agrees to everything if both sets are empty', () => {
     expect(jointCommittedIndex(nodes(3), [], () => 7)).toBe(7);
     expect(jointVoteResult(nodes(3), [], () => undefined)).toBe('pending');
     expect(jointCommittedIndex([], [], () => 7)).toBe(Number.POSITIVE_INFINITY);

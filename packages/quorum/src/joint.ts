@@ -1,13 +1,13 @@
 /**
- * The same of a joint configuration, where a majority of the old voters and one of the new must agree, each on its own. An
- * empty `outgoing` agrees to all: then `incoming` decides alone.
+ * Quorums for a joint configuration, which needs separate majorities of the old and the new voters. If `outgoing` is
+ * empty, `incoming` decides alone.
  *
  * @paper Raft §6; Ongaro's thesis §4.3
  */
 import type { NodeId } from '@troupe/protocol';
 import { committedIndex, type VoteResult, voteResult } from './majority.ts';
 
-/** The greatest index that both majorities have. A node in both sets counts in each. */
+/** Returns the highest log index that majorities of both voter sets have stored. A node in both sets counts in each. */
 export function jointCommittedIndex(
   incoming: readonly NodeId[],
   outgoing: readonly NodeId[],
@@ -16,7 +16,7 @@ export function jointCommittedIndex(
   return Math.min(committedIndex(incoming, matchOf), committedIndex(outgoing, matchOf));
 }
 
-/** Won where both have won; lost as soon as one has. */
+/** Tallies a joint election. It is won if both voter sets are won, and lost as soon as either is lost. */
 export function jointVoteResult(
   incoming: readonly NodeId[],
   outgoing: readonly NodeId[],

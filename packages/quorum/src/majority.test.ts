@@ -7,7 +7,7 @@ const INDICES = [0, 1, 2, 3];
 const VOTES = [true, false, undefined];
 const isMajority = (some: number, all: number) => some > all - some;
 
-/** By counting: the greatest index that more have than have not. */
+/** The oracle for commits: finds the highest index that more than half of the voters have. */
 function committedByCounting(voters: readonly NodeId[], matchOf: (node: NodeId) => number): number {
   let committed = 0;
   for (const index of INDICES) {
@@ -16,7 +16,7 @@ function committedByCounting(voters: readonly NodeId[], matchOf: (node: NodeId) 
   return committed;
 }
 
-/** By enumeration: what every way to fill in the missing votes comes to. */
+/** The oracle for elections: tries every way to fill in the missing votes. */
 function resultByEnumeration(voters: readonly NodeId[], voteOf: (node: NodeId) => boolean | undefined) {
   const missing = voters.filter((voter) => voteOf(voter) === undefined);
   const outcomes = new Set<boolean>();
@@ -38,7 +38,7 @@ describe('a majority', () => {
   });
 
   for (const count of [1, 2, 3, 4, 5, 6]) {
-    it(`of ${count} commits what counting says, whatever each has`, () => {
+    it(`of ${count} commits the same index as the oracle for all match indices`, () => {
       const voters = nodes(count);
       for (const matchOf of assignments(voters, INDICES)) {
         expect(committedIndex(voters, matchOf)).toBe(committedByCounting(voters, matchOf));
@@ -47,7 +47,7 @@ describe('a majority', () => {
   }
 
   for (const count of [1, 2, 3, 4, 5, 6, 7]) {
-    it(`of ${count} votes as every outcome of the missing votes says`, () => {
+    it(`of ${count} gives the same election result as the oracle for all votes`, () => {
       const voters = nodes(count);
       for (const voteOf of assignments(voters, VOTES)) {
         expect(voteResult(voters, voteOf)).toBe(resultByEnumeration(voters, voteOf));
@@ -55,7 +55,7 @@ describe('a majority', () => {
     });
   }
 
-  it('of more voters than there is scratch space for commits the same', () => {
+  it('commits correctly with more voters than the scratch array holds', () => {
     for (const count of [8, 9, 10, 11, 30]) {
       const voters = nodes(count);
       for (let having = 0; having <= count; having++) {
@@ -65,17 +65,17 @@ describe('a majority', () => {
     }
   });
 
-  it('takes indices as large as a log can have', () => {
+  it('handles the largest safe log index', () => {
     expect(committedIndex(nodes(3), () => Number.MAX_SAFE_INTEGER)).toBe(Number.MAX_SAFE_INTEGER);
   });
 
-  it('asks nobody but the voters, and each once', () => {
+  it('queries each voter exactly once', () => {
     const asked: NodeId[] = [];
     committedIndex(nodes(5), (node) => asked.push(node));
     expect(asked).toEqual(nodes(5));
   });
 
-  it('of nobody agrees to everything', () => {
+  it('of no voters agrees to everything', () => {
     expect(committedIndex([], () => 0)).toBe(Number.POSITIVE_INFINITY);
     expect(voteResult([], () => false)).toBe('won');
   });

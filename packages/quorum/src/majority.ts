@@ -1,30 +1,32 @@
 /**
- * What a majority of voters has agreed on. Pure functions over what the caller knows of each voter; they are called at
- * every acknowledgement, and make nothing for up to `SCRATCH_VOTERS` voters.
+ * Majority quorums. These pure functions run on every acknowledgement, so they allocate nothing for up to
+ * `SCRATCH_VOTERS` voters.
  *
- * Without voters everyone agrees: any index is committed and any vote won, so that the empty half of a joint configuration
- * never holds up the other. Who may have no voters at all must look for that itself.
+ * An empty voter set agrees to everything, so the empty half of a joint configuration never blocks the other. A caller
+ * that can have no voters at all must check for that case itself.
  */
 import type { NodeId } from '@troupe/protocol';
 
+/** The state of an election. It is `'pending'` while the missing votes can still change the outcome. */
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** More voters than this cost an array a call. */
+/** With more voters than this, each call allocates an array. */
 const SCRATCH_VOTERS = 9;
 const scratch = new Float64Array(SCRATCH_VOTERS);
 
-/** How many of so many voters are a majority. */
+/** Returns the size of the smallest majority of `voters` voters. */
 export function majorityOf(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
 /**
- * The greatest index that a majority has; `Infinity` without voters.
+ * Returns the highest log index that a majority has stored, or `Infinity` if there are no voters. The caller must check
+ * that the entry at that index is from the leader's current term (§5.4.2).
  *
- * @param voters each id once
- * @param matchOf up to where this voter's log is known to be durable and equal to the leader's; 0 for nothing. Must not
- *   ask for a quorum itself
- * @paper Raft §5.3. That the entry there is of the leader's own term (§5.4.2) is the caller's to check
+ * @param voters The voters, without duplicates.
+ * @param matchOf Returns the index up to which a voter's log is durable and matches the leader's, or 0 if none. It must
+ * not call `committedIndex`, which reuses a scratch array.
+ * @paper Raft §5.3
  */
 export function committedIndex(voters: readonly NodeId[], matchOf: (node: NodeId) => number): number {
   const count = voters.length;
@@ -32,32 +34,33 @@ export function committedIndex(voters: readonly NodeId[], matchOf: (node: NodeId
   const descending = count <= SCRATCH_VOTERS ? scratch : new Float64Array(count);
   for (let filled = 0; filled < count; filled++) {
     const match = matchOf(voters[filled] as NodeId);
-    let place = filled;
-    for (; place > 0 && (descending[place - 1] as number) < match; place--) {
-      descending[place] = descending[place - 1] as number;
+    let index = filled;
+    for (; index > 0 && (descending[index - 1] as number) < match; index--) {
+      descending[index] = descending[index - 1] as number;
     }
-    descending[place] = match;
+    descending[index] = match;
   }
   return descending[majorityOf(count) - 1] as number;
 }
 
 /**
- * Whether a majority has granted its vote, or so many have refused that none can any more. Without voters: won.
+ * Tallies an election. It is won once a majority has granted its vote, and lost once that is no longer possible. An
+ * election with no voters is won.
  *
- * @param voters each id once; votes of others are not asked for
- * @param voteOf granted, refused, or not yet heard of
+ * @param voters The voters, without duplicates. Votes from other nodes are not counted.
+ * @param voteOf Returns true if the node granted its vote, false if it rejected, or `undefined` if it has not replied.
  * @paper Raft §5.2
  */
 export function voteResult(voters: readonly NodeId[], voteOf: (node: NodeId) => boolean | undefined): VoteResult {
   if (voters.length === 0) return 'won';
   let granted = 0;
-  let refused = 0;
+  let rejected = 0;
   for (const voter of voters) {
     const vote = voteOf(voter);
     if (vote === true) granted++;
-    else if (vote === false) refused++;
+    else if (vote === false) rejected++;
   }
   const needed = majorityOf(voters.length);
   if (granted >= needed) return 'won';
-  return voters.length - refused < needed ? 'lost' : 'pending';
+  return voters.length - rejected < needed ? 'lost' : 'pending';
 }
