@@ -1,9 +1,11 @@
-/** The coordinator's side: it asks for votes, decides, writes it down, and answers for it from then on. */
+/** The coordinator collects votes, persists its decision, and then answers inquiries about it. */
 import type { Effects, Event, NodeId, RequestEvent, RequestId } from '@troupe/protocol';
 import type { CommitMessage, CommitRequest, Decision, Vote } from './messages.ts';
 import type { CoordinatorState, TwoPhaseCommit } from './state.ts';
 
-/** Requests that wait for one outcome; more are refused. */
+/**
+ * The maximum number of `begin` requests that can wait for one transaction's outcome. Further requests are rejected.
+ */
 export const WAITING_MAX = 64;
 
 type Out = Effects<TwoPhaseCommit>;
@@ -64,8 +66,9 @@ function onMessage(state: CoordinatorState, from: NodeId, message: CommitMessage
 }
 
 /**
- * Presumed abort. Who asks has voted yes, and a coordinator that has not begun can't tell whether it had before it crashed:
- * without a durable decision it has sent none. So it may abort, and does, since nobody else may ever begin.
+ * Presumed abort. An inquiry comes from a participant that voted yes. An idle coordinator may have begun before a
+ * crash, but it has no durable decision and so has sent none. Aborting is therefore safe. It is also necessary, because
+ * `begin` may never be requested again.
  */
 function onInquiry(state: CoordinatorState, from: NodeId, out: Out): void {
   if (state.phase === 'idle') becomeDeciding(state, 'abort', out);
@@ -108,8 +111,11 @@ function becomeDeciding(state: CoordinatorState, decision: Decision, out: Out): 
 }
 
 /**
- * 1. The coordinator sends `commit` to n2, which commits; 2. it crashes before its record is on disk; 3. it comes back,
- * finds no decision and aborts; 4. n3 hears of that. Hence: no decision is sent before it is durable.
+ * Sends the decision only after it is durable. Otherwise:
+ * 1. The coordinator sends `commit` to n2, which commits.
+ * 2. The coordinator crashes before its record is durable.
+ * 3. It restarts, finds no decision and aborts.
+ * 4. n3 aborts, although n2 has committed.
  */
 function writeDecision(state: CoordinatorState, out: Out): void {
   const { decision } = state;

@@ -1,43 +1,49 @@
-/** What the nodes of a transaction say to one another, what they write down, and what they are asked and answer. */
+/** The messages, durable records, requests and replies of two-phase commit. */
 
 import type { Answered } from '@troupe/protocol';
 
+/** A participant's vote. `'yes'` promises that it can commit. */
 export type Vote = 'yes' | 'no';
+/** The outcome of a transaction. */
 export type Decision = 'commit' | 'abort';
 
+/** A message between the nodes of a transaction. */
 export type CommitMessage =
   /** The coordinator asks for a vote. */
   | { readonly kind: 'prepare' }
-  /** A participant's answer: durable before it is sent. */
+  /** A participant's vote, sent only after it is durable. */
   | { readonly kind: 'vote'; readonly vote: Vote }
-  /** What came of it: durable before it is sent. Also the answer to `inquire`, by whoever knows. */
+  /** The outcome, sent only after it is durable. Any node that knows it also sends it in reply to `inquire`. */
   | { readonly kind: 'decision'; readonly decision: Decision }
-  /** A participant that is in doubt asks everyone else. */
+  /** An in-doubt participant asks another node for the outcome. */
   | { readonly kind: 'inquire' };
 
+/** A record that a node persists. */
 export type CommitRecord =
   | { readonly kind: 'vote'; readonly vote: Vote }
   | { readonly kind: 'decision'; readonly decision: Decision };
 
-/** What survives a crash. */
+/** The state that survives a crash. */
 export interface CommitDurable {
   vote: Vote | undefined;
   decision: Decision | undefined;
 }
 
+/** A request from the application to its local node. */
 export type CommitRequest =
-  /** To the coordinator: have the transaction decided. */
+  /** Starts the transaction on the coordinator. The reply carries the outcome. */
   | Answered<{ readonly kind: 'begin' }, Outcome | Refused>
-  /** To a participant: it can commit, or it can't. At any time, once; `prepare` tells when it is waited for. */
+  /** Casts a participant's vote. It can be cast once, before or after the `prepare` indication. */
   | Answered<{ readonly kind: 'vote'; readonly vote: Vote }, Voted | Refused>;
 
+/** The reply to a `CommitRequest`. */
 export type CommitReply = Outcome | Voted | Refused;
-/** It is durable. */
+/** The transaction's outcome, which is durable. */
 interface Outcome {
   readonly kind: 'outcome';
   readonly decision: Decision;
 }
-/** It is durable, and from now on this node may not go back on it. */
+/** Confirms that the vote is durable. The node can no longer change it. */
 interface Voted {
   readonly kind: 'voted';
   readonly vote: Vote;
@@ -47,6 +53,7 @@ interface Refused {
   readonly reason: RefusalReason;
 }
 
+/** The reason that a request was rejected. */
 export type RefusalReason =
   | 'begin is for the coordinator'
   | 'vote is for participants'
@@ -54,13 +61,14 @@ export type RefusalReason =
   | 'it is decided already'
   | 'too many wait for the outcome';
 
+/** A notification from a node to the application. */
 export type CommitIndication =
-  /** The coordinator waits for this node's vote: make a request `vote`. */
+  /** The coordinator is waiting for this node's vote. Respond with a `vote` request. */
   | { readonly kind: 'prepare' }
-  /** Durable, and the same on every node. */
+  /** The outcome, which is durable and the same on every node. */
   | { readonly kind: 'decided'; readonly decision: Decision };
 
-/** Whether a peer's message is one of these. */
+/** Validates an untrusted message from a peer. */
 export function isCommitMessage(value: CommitMessage): boolean {
   if (typeof value !== 'object' || value === null) return false;
   switch (value.kind) {

@@ -1,4 +1,4 @@
-/** A participant's side: it votes once, and asks while it is in doubt. */
+/** A participant votes once. After voting yes, it asks for the outcome until it learns it. */
 import { type Effects, type Event, type NodeId, type RequestEvent, type RequestId, ticks } from '@troupe/protocol';
 import type { CommitMessage, CommitRequest, Decision, Vote } from './messages.ts';
 import type { ParticipantState, TwoPhaseCommit } from './state.ts';
@@ -24,13 +24,13 @@ export function stepParticipant(state: ParticipantState, event: Event<TwoPhaseCo
       else becomeDecided(state, out);
       break;
     case 'persist-failed':
-      // A vote that a decision has overtaken is not written again.
+      // Do not retry writing a vote once a decision has arrived.
       if (event.token === 'decision' || state.phase === 'voting') out.setTimer('retry', state.retryTicks);
       break;
   }
 }
 
-/** Whoever comes back in doubt asks the coordinator at once. */
+/** A participant that restarts in doubt asks the coordinator immediately. */
 function onStart(state: ParticipantState, out: Out): void {
   if (state.decision !== undefined) {
     out.indicate({ kind: 'decided', decision: state.decision });
@@ -67,11 +67,11 @@ function onMessage(state: ParticipantState, from: NodeId, message: CommitMessage
 
 function onPrepare(state: ParticipantState, out: Out): void {
   state.asked = true;
-  // Only now does the time for votes begin.
+  // The coordinator's vote timeout has only just started, so restart the inquiry timer.
   if (state.phase === 'prepared') becomePrepared(state, out);
   if (state.vote !== undefined) sendVote(state, state.vote, out);
   else if (state.phase === 'working') out.indicate({ kind: 'prepare' });
-  // It has heard of an abort, and so never votes yes.
+  // The participant learned of an abort before voting, so it must vote no.
   else out.send(state.coordinator, { kind: 'vote', vote: 'no' }, 'decision');
 }
 
@@ -82,8 +82,8 @@ function onDecision(state: ParticipantState, decision: Decision, out: Out): void
 }
 
 /**
- * Who is in doubt asks everyone; who has not voted yet takes the doubt away, by voting no. What is not durable yet is not
- * told: whoever asks does so again, and would only make a queue.
+ * Cooperative termination. A participant that has not voted yet resolves the inquiry by voting no. An inquiry about an
+ * outcome that is not durable yet is ignored rather than queued, because the sender retries.
  */
 function onInquiry(state: ParticipantState, from: NodeId, out: Out): void {
   if (state.phase === 'working') {
@@ -118,8 +118,10 @@ function writeVote(state: ParticipantState, out: Out): void {
 }
 
 /**
- * 1. A participant sends its yes and crashes before that is on disk; 2. the coordinator commits; 3. the participant comes
- * back, knows of no vote, and votes no. Hence: no vote is sent before it is durable.
+ * Sends the vote only after it is durable. Otherwise:
+ * 1. A participant sends yes and crashes before the vote is durable.
+ * 2. The coordinator commits.
+ * 3. The participant restarts, finds no vote and votes no.
  */
 function sendVote(state: ParticipantState, vote: Vote, out: Out): void {
   out.send(state.coordinator, { kind: 'vote', vote }, 'vote');
@@ -134,15 +136,17 @@ function onVoted(state: ParticipantState, out: Out): void {
   if (vote === 'yes') {
     becomePrepared(state, out);
   } else {
-    // Without its vote nobody commits: its own no is the decision.
+    // A commit needs every vote, so voting no decides the transaction.
     state.decision = 'abort';
     becomeDecided(state, out);
   }
 }
 
 /**
- * 1. A participant votes yes, and soon asks the others; 2. one that still works must answer, and so votes no; 3. the
- * coordinator, which would have waited for its yes, aborts. Hence: the others are asked when the time for votes is over.
+ * Waits until the coordinator's vote timeout has passed before asking the other participants. Otherwise:
+ * 1. A participant votes yes and soon asks the others.
+ * 2. One of them is still working, and votes no in order to answer.
+ * 3. The coordinator aborts, although that participant would have voted yes in time.
  */
 function becomePrepared(state: ParticipantState, out: Out): void {
   state.phase = 'prepared';
@@ -170,7 +174,7 @@ function writeDecision(state: ParticipantState, out: Out): void {
 function becomeDecided(state: ParticipantState, out: Out): void {
   if (state.decision === undefined) return;
   state.phase = 'decided';
-  // Its vote could not be written before the decision was.
+  // A vote request is still pending here if the decision became durable before the vote did.
   out.reply(state.voter, { kind: 'refused', reason: 'it is decided already' });
   state.voter = null;
   out.indicate({ kind: 'decided', decision: state.decision });

@@ -1,4 +1,4 @@
-/** What a node of a transaction knows, by its role; and the shape of the core. */
+/** The options, state and shape of the two-phase commit core. */
 import type { NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
 import type {
   CommitDurable,
@@ -11,53 +11,76 @@ import type {
   Vote,
 } from './messages.ts';
 
+/** Options for `twoPhaseCommit`. */
 export interface CommitOptions {
+  /** The id of this node. */
   readonly self: NodeId;
-  /** All nodes of the transaction; those that aren't the coordinator are its participants. */
+  /** All nodes of the transaction. Every node other than the coordinator is a participant. */
   readonly nodes: readonly NodeId[];
+  /** The node that collects the votes and decides. */
   readonly coordinator: NodeId;
-  /** How long the coordinator waits for votes before it aborts. @units ticks */
+  /**
+   * How long the coordinator waits for votes before it aborts.
+   *
+   * @units ticks
+   * @default 100
+   */
   readonly voteTicks?: Ticks;
-  /** How long a participant in doubt waits after the time for votes before it asks all others, again and again. @units ticks */
+  /**
+   * The interval at which an in-doubt participant asks all other nodes for the outcome, once `voteTicks` has passed.
+   *
+   * @units ticks
+   * @default 50
+   */
   readonly askTicks?: Ticks;
-  /** How long after a failed write it is tried again. @units ticks */
+  /**
+   * The delay before a failed write is retried.
+   *
+   * @units ticks
+   * @default 20
+   */
   readonly retryTicks?: Ticks;
 }
 
-interface Place {
+interface Settings {
   readonly self: NodeId;
   readonly coordinator: NodeId;
-  /** In the one order of ids. */
+  /** Sorted by id. */
   readonly participants: readonly NodeId[];
   readonly voteTicks: Ticks;
   readonly askTicks: Ticks;
   readonly retryTicks: Ticks;
 }
 
-export interface CoordinatorState extends Place {
+/** The state of a transaction's coordinator. */
+export interface CoordinatorState extends Settings {
   readonly role: 'coordinator';
-  /** `deciding`: the decision is made, and being written. */
+  /** In `deciding`, the decision has been made but is not durable yet. */
   phase: 'idle' | 'preparing' | 'deciding' | 'decided';
+  /** The participants that have voted yes. */
   readonly yes: Set<NodeId>;
-  /** Whoever is to be told the outcome. */
+  /** The `begin` requests that are waiting for the outcome. */
   readonly waiting: RequestId[];
   decision: Decision | undefined;
 }
 
-export interface ParticipantState extends Place {
+/** The state of a transaction's participant. */
+export interface ParticipantState extends Settings {
   readonly role: 'participant';
-  /** `voting`: the vote is being written. `prepared`: it has voted yes, is in doubt, and may not decide alone. */
+  /** In `voting`, the vote is not durable yet. In `prepared`, the node has voted yes and cannot decide on its own. */
   phase: 'working' | 'voting' | 'prepared' | 'deciding' | 'decided';
-  /** The coordinator waits for its vote. */
+  /** Whether the coordinator has asked for this node's vote. */
   asked: boolean;
   vote: Vote | undefined;
-  /** Whom to tell that the vote is durable. */
+  /** The `vote` request to reply to once the vote is durable. */
   voter: RequestId | null;
   decision: Decision | undefined;
 }
 
+/** The state of one node in a transaction. */
 export type CommitState = CoordinatorState | ParticipantState;
 
+/** The shape of the `twoPhaseCommit` core. */
 export type TwoPhaseCommit = Shape<{
   Options: CommitOptions;
   Durable: CommitDurable;

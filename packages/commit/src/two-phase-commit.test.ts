@@ -44,7 +44,7 @@ const replies = (net: TestNetwork<TwoPhaseCommit>): CommitReply[] =>
   net.log.flatMap((entry) => (entry.kind === 'reply' ? [entry.reply] : []));
 
 describe('two-phase commit', () => {
-  it('commits where all vote yes, and answers whoever began', () => {
+  it('commits if all participants vote yes, and replies to the begin request', () => {
     const net = network();
     net.request(n1, { kind: 'begin' });
     vote(net, n2, 'yes');
@@ -54,7 +54,7 @@ describe('two-phase commit', () => {
     expect(replies(net)).toContainEqual({ kind: 'outcome', decision: 'commit' });
   });
 
-  it('aborts where one votes no', () => {
+  it('aborts if one participant votes no', () => {
     const net = network();
     net.request(n1, { kind: 'begin' });
     vote(net, n2, 'yes');
@@ -63,7 +63,7 @@ describe('two-phase commit', () => {
     expect(decisions(net)).toEqual(everyone('abort'));
   });
 
-  it('asks whoever has not voted, and aborts when no vote comes in time', () => {
+  it('asks for missing votes, and aborts when they time out', () => {
     const net = network();
     net.request(n1, { kind: 'begin' });
     vote(net, n2, 'yes');
@@ -77,7 +77,7 @@ describe('two-phase commit', () => {
     expect(decisions(net).get(n2)).toEqual(new Set(['abort']));
   });
 
-  it('gives every participant its time to vote, also where another has voted early, or comes back in doubt', () => {
+  it('gives every participant the full vote timeout, even if another voted early or restarted in doubt', () => {
     for (const crashes of [false, true]) {
       const net = network();
       vote(net, n2, 'yes');
@@ -90,7 +90,7 @@ describe('two-phase commit', () => {
     }
   });
 
-  it('takes one vote of a participant, and none of its coordinator', () => {
+  it('rejects a second vote, a vote on the coordinator and a begin on a participant', () => {
     const net = network();
     vote(net, n2, 'yes');
     vote(net, n2, 'no');
@@ -107,9 +107,9 @@ describe('two-phase commit', () => {
     );
   });
 
-  it('lets a participant in doubt hear of the decision from another, while the coordinator is down', () => {
+  it('lets an in-doubt participant learn the decision from a peer while the coordinator is down', () => {
     const net = network();
-    // The question comes through; the decision does not.
+    // n3 receives the prepare message, but not the decision.
     net.connected = (from, to) => !(from === n1 && to === n3 && net.now > 0);
     net.request(n1, { kind: 'begin' });
     vote(net, n2, 'yes');
@@ -121,7 +121,7 @@ describe('two-phase commit', () => {
     expect(decisions(net)).toEqual(everyone('commit'));
   });
 
-  it('aborts when its coordinator comes back without a decision', () => {
+  it('aborts when the coordinator restarts without a decision', () => {
     const net = network();
     net.request(n1, { kind: 'begin' });
     vote(net, n2, 'yes');
@@ -134,7 +134,7 @@ describe('two-phase commit', () => {
     expect(decisions(net).get(n2)).toEqual(new Set(['abort']));
   });
 
-  it('lets a coordinator that came back begin again, as it begins others', () => {
+  it('lets a restarted coordinator begin both an interrupted transaction and a new one', () => {
     const net = new TestNetwork(keyed(twoPhaseCommit), {
       seed: 1,
       nodes: 3,
@@ -159,7 +159,7 @@ describe('two-phase commit', () => {
       );
   });
 
-  it('answers for no transaction that was retired, also after a restart', () => {
+  it('ignores inquiries about a retired transaction, even after a restart', () => {
     const net = new TestNetwork(keyed(twoPhaseCommit, { numbered: true }), {
       seed: 1,
       nodes: 3,
@@ -174,7 +174,7 @@ describe('two-phase commit', () => {
     net.run(5);
     net.crash(n1);
     net.restart(n1);
-    // A vote of another life makes this node ask for what is long decided.
+    // A new instance on n2 votes again, and then asks about the retired transaction.
     net.request(n2, { kind: 'remove', key: '0' });
     ask(n2, { kind: 'vote', vote: 'yes' });
     net.run(500);
@@ -183,7 +183,7 @@ describe('two-phase commit', () => {
     expect([...net.ignored(n1).keys()]).toEqual(['a message for a key that is retired']);
   });
 
-  it('agrees under crashes, loss, doubling and slow disks, and commits as well as aborts', () => {
+  it('agrees under crashes, loss, duplication and slow disks, and reaches both outcomes', () => {
     const outcomes = new Set<Decision>();
     for (let seed = 0; seed < 60; seed++) {
       const net = network({ delayMax: 8, lossPerMille: 100, duplicatePerMille: 100, persistDelayMax: 8 }, seed);
@@ -201,7 +201,7 @@ describe('two-phase commit', () => {
     expect(outcomes).toEqual(new Set(['commit', 'abort']));
   });
 
-  it('keeps the rules of cores', () => {
+  it('is a conforming core', () => {
     const net = network({ delayMax: 5, lossPerMille: 50, duplicatePerMille: 100, persistDelayMax: 4 }, 7);
     net.request(n1, { kind: 'begin' });
     vote(net, n2, 'yes');
@@ -212,7 +212,7 @@ describe('two-phase commit', () => {
     checkCore(twoPhaseCommit, net.runs);
   });
 
-  it('sets aside what is malformed, and what strangers say', () => {
+  it('ignores malformed messages and messages from unexpected senders', () => {
     const bad = [
       null,
       'vote',
@@ -235,7 +235,7 @@ describe('two-phase commit', () => {
     expect(ignoredBy(n1, n2, { kind: 'vote', vote: 'yes' })).toBe(true);
   });
 
-  /** A participant whose host is this test. */
+  /** Runs one participant with this test as its host. */
   function alone() {
     const [sent, timers, told]: [[NodeId, CommitMessage][], number[], unknown[]] = [[], [], []];
     const driver = new CoreDriver<TwoPhaseCommit>(
@@ -257,7 +257,7 @@ describe('two-phase commit', () => {
     return { driver, sent, timers, told };
   }
 
-  it('answers a vote that an abort has overtaken, though its write failed, and decides once', () => {
+  it('replies to a vote request whose write failed around an abort, and decides only once', () => {
     for (const failsFirst of [true, false]) {
       const { driver, timers, told } = alone();
       driver.request(1 as Ticks, 7 as RequestId, { kind: 'vote', vote: 'yes' });
@@ -273,7 +273,7 @@ describe('two-phase commit', () => {
     }
   });
 
-  it('tries a write again that failed, and sends nothing on its word before', () => {
+  it('retries a failed write, and holds back the vote until it is durable', () => {
     const { driver, sent, timers } = alone();
     driver.message(1 as Ticks, n1, { kind: 'prepare' });
     driver.request(2 as Ticks, null, { kind: 'vote', vote: 'yes' });
@@ -284,7 +284,7 @@ describe('two-phase commit', () => {
     expect(sent).toEqual([[n1, { kind: 'vote', vote: 'yes' }]]);
   });
 
-  it('refuses options that are out of range', () => {
+  it('rejects invalid options', () => {
     const start = (options: Partial<TwoPhaseCommit['Options']>) => () =>
       twoPhaseCommit.init({ self: n1, nodes: [n1, n2], coordinator: n1, ...options }, undefined);
     for (const wrong of [{ self: n3 }, { coordinator: n3 }, { askTicks: 0 as Ticks }])

@@ -1,30 +1,31 @@
-/**
- * Two-phase commit of one transaction: either every node commits or every node aborts, and it commits only where all
- * participants voted yes. Many transactions are `keyed(twoPhaseCommit, { numbered: true })`.
- *
- * Votes and the decision are durable before they are sent. A coordinator that comes back without a decision has sent none:
- * it may begin again, and aborts where it is asked before (presumed abort). A participant in doubt asks the coordinator and
- * the other participants; one that has not voted yet then votes no, so that the answer is known (cooperative termination).
- * While all that are up are in doubt, they wait: two-phase commit blocks. Nothing is forgotten: a node answers for its
- * decision while it lives.
- *
- * Assumes crash-recovery with durable records; links may lose, repeat and reorder.
- *
- * @paper Gray: Notes on data base operating systems (1978); Bernstein, Hadzilacos, Goodman (1987), §7.4
- */
+/** The two-phase commit core. */
 import { assertOption, type Core, sortedIds, type Ticks } from '@troupe/protocol';
 import { stepCoordinator } from './coordinator.ts';
 import { type CommitDurable, isCommitMessage } from './messages.ts';
 import { stepParticipant } from './participant.ts';
 import type { CommitOptions, CommitState, TwoPhaseCommit } from './state.ts';
 
-/** @units ticks */
+/** The default timeouts of `CommitOptions`. @units ticks */
 export const COMMIT_DEFAULTS = {
   voteTicks: 100 as Ticks,
   askTicks: 50 as Ticks,
   retryTicks: 20 as Ticks,
 } as const satisfies Partial<CommitOptions>;
 
+/**
+ * Two-phase commit for one transaction. All nodes reach the same outcome, and they commit only if every participant
+ * voted yes. For many transactions, use `keyed(twoPhaseCommit, { numbered: true })`.
+ *
+ * Votes and the decision are durable before they are sent. A coordinator that restarts without a decision can begin
+ * again, and aborts if a participant asks first (presumed abort). An in-doubt participant asks the coordinator and the
+ * other participants. A participant that has not voted yet then votes no (cooperative termination).
+ *
+ * The protocol blocks while all reachable nodes are in doubt. A node keeps its decision indefinitely in order to answer
+ * inquiries. Nodes may crash and recover from their durable records, and links may lose, duplicate and reorder
+ * messages.
+ *
+ * @paper Gray: Notes on data base operating systems (1978); Bernstein, Hadzilacos, Goodman (1987), §7.4
+ */
 export const twoPhaseCommit: Core<TwoPhaseCommit> = {
   name: 'two-phase-commit',
 
@@ -34,10 +35,14 @@ export const twoPhaseCommit: Core<TwoPhaseCommit> = {
     assertOption(nodes.includes(coordinator), 'options.nodes to include options.coordinator', { coordinator, nodes });
     const { voteTicks, askTicks, retryTicks } = { ...COMMIT_DEFAULTS, ...options };
     for (const ticks of [voteTicks, askTicks, retryTicks])
-      assertOption(Number.isSafeInteger(ticks) && ticks >= 1, 'timeouts in whole ticks from 1 up', ticks);
+      assertOption(
+        Number.isSafeInteger(ticks) && ticks >= 1,
+        'voteTicks, askTicks and retryTicks to be positive integers',
+        ticks,
+      );
     const participants = sortedIds(nodes).filter((node) => node !== coordinator);
-    const place = { self, coordinator, participants, voteTicks, askTicks, retryTicks };
-    return self === coordinator ? asCoordinator(place, durable) : asParticipant(place, durable);
+    const settings = { self, coordinator, participants, voteTicks, askTicks, retryTicks };
+    return self === coordinator ? asCoordinator(settings, durable) : asParticipant(settings, durable);
   },
 
   step(state, event, out) {
@@ -58,17 +63,17 @@ export const twoPhaseCommit: Core<TwoPhaseCommit> = {
   },
 };
 
-type Place = Pick<CommitState, 'self' | 'coordinator' | 'participants' | 'voteTicks' | 'askTicks' | 'retryTicks'>;
+type Settings = Pick<CommitState, 'self' | 'coordinator' | 'participants' | 'voteTicks' | 'askTicks' | 'retryTicks'>;
 
-function asCoordinator(place: Place, durable: CommitDurable | undefined): CommitState {
+function asCoordinator(settings: Settings, durable: CommitDurable | undefined): CommitState {
   const decision = durable?.decision;
   const phase = decision === undefined ? 'idle' : 'decided';
-  return { role: 'coordinator', ...place, phase, yes: new Set(), waiting: [], decision };
+  return { role: 'coordinator', ...settings, phase, yes: new Set(), waiting: [], decision };
 }
 
-function asParticipant(place: Place, durable: CommitDurable | undefined): CommitState {
+function asParticipant(settings: Settings, durable: CommitDurable | undefined): CommitState {
   const vote = durable?.vote;
   const decision = durable?.decision ?? (vote === 'no' ? 'abort' : undefined);
   const phase = decision !== undefined ? 'decided' : vote === 'yes' ? 'prepared' : 'working';
-  return { role: 'participant', ...place, phase, asked: false, vote, voter: null, decision };
+  return { role: 'participant', ...settings, phase, asked: false, vote, voter: null, decision };
 }
