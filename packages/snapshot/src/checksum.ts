@@ -1,6 +1,6 @@
-/** CRC-32 (IEEE 802.3, reflected, as in gzip), by a table: pure code has no host to ask for one. */
+/** Table-driven CRC-32 (IEEE 802.3, reflected, as in gzip). This package cannot import `node:zlib`. */
 
-/** Signed, as all that is computed with it: numbers above 2^31 would be made on the heap, one for each byte. */
+/** The arithmetic uses signed integers, because V8 would allocate every value above 2^31 on the heap. */
 const TABLE = Int32Array.from({ length: 256 }, (_, index) => {
   let value = index;
   for (let bit = 0; bit < 8; bit++) value = (value & 1) === 1 ? (value >>> 1) ^ 0xedb88320 : value >>> 1;

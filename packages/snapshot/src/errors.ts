@@ -1,8 +1,10 @@
-/** The error codes of `@troupe/snapshot`: what each means, and what to do. The documentation's table is made from this. */
+/** The source of this package's entries in the error reference. */
 
+/** The error codes of `@troupe/snapshot`, each with its meaning and remedy. */
 export const SNAPSHOT_ERRORS = {
   TROUPE_SNAPSHOT_BYTES:
-    'Bytes that should be a snapshot are none: of something else, cut off, changed since, of another version, or of a snapshot of another sort. data.what says which. Read them from where they were written, or take another snapshot.',
+    'The bytes are not a readable snapshot. They are truncated, corrupt, not a snapshot, or of another version or kind, as `data.what` indicates. Use an intact copy, or take a new snapshot.',
 } as const satisfies Record<`TROUPE_${string}`, string>;
 
+/** An error code of `@troupe/snapshot`. */
 export type SnapshotErrorCode = keyof typeof SNAPSHOT_ERRORS;

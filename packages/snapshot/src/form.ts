@@ -1,9 +1,9 @@
 /**
- * Whether a value has the form of a snapshot of cores: it may come from a file, and its parts from peers. What cores have put into it
- * is theirs to judge.
+ * Validates the structure of a snapshot read from a file, or of a part received from a peer. The cores' own state and
+ * messages are not validated.
  */
 
-/** The place below `path` that is not as it must be; undefined where all are. */
+/** Returns the path of the first invalid part at or below `path`, or `undefined` if the value is valid. */
 type Check = (value: unknown, path: string) => string | undefined;
 
 const is =
@@ -37,7 +37,7 @@ const ticks = is((value) => typeof value === 'number' && value >= 0);
 const label = is((value) => typeof value === 'string' || typeof value === 'number');
 const name = is((value) => isName(value));
 
-/** Layers that a name may lie below: a ring has no end. */
+/** The maximum nesting depth of a name. It stops the check on a cyclic value. */
 const LAYERS_MAX = 100;
 
 function isName(value: unknown, layers = LAYERS_MAX): boolean {
@@ -57,8 +57,8 @@ const channel = fields({ from: text, messages: list(anything) });
 const part = fields({ node: text, core, channels: list(channel) });
 const snapshot = fields({ id: text, core: text, initiator: text, parts: list(part) });
 
-/** Of what a peer has sent. */
+/** Returns whether an untrusted value is a well-formed `LocalSnapshot`. */
 export const isPart = (value: unknown): boolean => part(value, '') === undefined;
 
-/** The first place that is not as it must be, as in `snapshot.parts[0].core`; undefined: it has the form of one. */
+/** Returns the path of the first invalid part, such as `snapshot.parts[0].core`, or `undefined` if there is none. */
 export const malformedAt = (value: unknown): string | undefined => snapshot(value, 'snapshot');

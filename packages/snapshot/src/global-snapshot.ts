@@ -1,47 +1,54 @@
-/** What a snapshot is, as a value: plain data, which can be encoded, looked into, checked and restored. */
+/** The data types of a global snapshot. They are plain data, so a snapshot can be encoded, inspected and restored. */
 import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
 
-/** Raised whenever the form of a snapshot changes. */
+/** The version of the `GlobalSnapshot` structure. It increases whenever that structure changes. */
 export const SNAPSHOT_VERSION = 2;
 
+/** A consistent snapshot of all nodes that run a core, including the messages in flight between them. */
 export interface GlobalSnapshot<State = unknown, Message = unknown> {
   readonly version: typeof SNAPSHOT_VERSION;
+  /** Identifies the snapshot. It starts with the initiator's node id. */
   readonly id: string;
-  /** The name of the core: another's state means nothing to it. */
+  /** The core's name. Only a core with the same name can restore the snapshot. */
   readonly core: string;
+  /** The node that requested the snapshot. */
   readonly initiator: NodeId;
-  /** In order of node; one for each. */
+  /** One part per node, sorted by node id. */
   readonly parts: readonly LocalSnapshot<State, Message>[];
 }
 
-/** What one node recorded at one instant, and what then still came along its inbound channels. */
+/** One node's part of a snapshot: its state at one instant, and the messages that were in flight to it. */
 export interface LocalSnapshot<State = unknown, Message = unknown> {
   readonly node: NodeId;
   readonly core: CoreSnapshot<State, Message>;
-  /** In order of sender: messages sent before its instant, and received after this node's, in the order of their coming. */
+  /** The recorded inbound channels, sorted by sender. */
   readonly channels: readonly ChannelSnapshot<Message>[];
 }
 
+/** The state of one node's core, together with its pending effects. */
 export interface CoreSnapshot<State, Message> {
+  /** The core's in-memory state. */
   readonly state: State;
-  /** Those that were set, and how long they still had. */
+  /** The active timers, each with its remaining time. */
   readonly timers: readonly { readonly timer: unknown; readonly left: Ticks }[];
-  /** The fold of what was durable; undefined where nothing was. */
+  /** The fold of the durable records, or `undefined` if there were none. */
   readonly durable: unknown;
-  /** Written and not yet durable, oldest first. */
+  /** The persists in flight, oldest first. */
   readonly persists: readonly { readonly token: unknown; readonly record: unknown }[];
-  /** Labels of those that failed and were not tried again: what is to be sent after one of them is not. */
+  /** The labels of persists that failed and were not retried. Sends that depend on them are dropped. */
   readonly failed: readonly (string | number)[];
-  /** Sends that waited for one of those that are written: as good as in the state, since nobody can have received them. */
+  /** The sends that were waiting for a persist. They count as local state, because they had not left the node. */
   readonly held: readonly { readonly to: NodeId; readonly message: Message; readonly after: unknown }[];
 }
 
+/** The messages in flight on one channel: sent before the sender's snapshot, and received after the receiver's. */
 export interface ChannelSnapshot<Message> {
   readonly from: NodeId;
+  /** The messages in order of arrival. */
   readonly messages: readonly Message[];
 }
 
-/** Every message that was under way, with its ends. */
+/** Returns every message that was in flight in the snapshot, with its sender and receiver. */
 export function messagesInFlight<Message>(
   snapshot: GlobalSnapshot<unknown, Message>,
 ): { readonly from: NodeId; readonly to: NodeId; readonly message: Message }[] {
@@ -51,12 +58,13 @@ export function messagesInFlight<Message>(
 }
 
 /**
- * Whether a cut is consistent: nobody has seen more of a node than that node itself had done. By the vector that each node had
- * when it was recorded: `withSnapshots(withClock(core, vectorClock))` puts it into `state.stamp`, a system of actors with a vector
- * clock into the `stamp` of each of a snapshot's `nodes`.
+ * Returns whether a cut is consistent, meaning that no node has seen an event that its origin had not yet recorded.
  *
+ * @param stamps Each node's vector timestamp at the cut. With `withSnapshots(withClock(core, vectorClock))`, it is the
+ * `state.stamp` of each part's core. For an actor system with a vector clock, it is the `stamp` of each of the
+ * snapshot's `nodes`.
  * @paper Mattern: Virtual time and global states of distributed systems (1989), theorem 6
- * @throws TROUPE_CORE_OPTIONS where a stamp is no vector
+ * @throws TROUPE_CORE_OPTIONS if a timestamp is not a vector.
  */
 export function isConsistentCut(stamps: ReadonlyMap<string, unknown>): boolean {
   const vectors = new Map([...stamps].map(([node, stamp]) => [node, vectorOf(node, stamp)]));

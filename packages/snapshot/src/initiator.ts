@@ -1,4 +1,6 @@
-/** What the initiator does: it begins, gathers the parts, and says when it is over. */
+/**
+ * The initiator starts a snapshot, collects the parts and announces when the snapshot has completed or been aborted.
+ */
 import { compareIds, type NodeId, type RequestId } from '@troupe/protocol';
 import type { LocalSnapshot } from './global-snapshot.ts';
 import { SNAPSHOT_VERSION } from './global-snapshot.ts';
@@ -15,7 +17,7 @@ export function take(step: Step, request: RequestId | null): void {
   state.takings.set(id, taking);
   out.setTimer({ scope: OWN, name: id }, state.snapshotTicks);
   record(step, id, state.self);
-  // Where no way along channels leads, no marker comes: such a node begins by itself.
+  // No marker reaches a node that has no channel path from here, so tell those nodes to start directly.
   for (const node of rules.toBeBegun(state)) out.send(node, { kind: 'begin', id, initiator: state.self });
 }
 
@@ -31,7 +33,7 @@ export function onPart(step: Step, from: NodeId, id: string, part: LocalSnapshot
   out.reply(taking.request, { kind: 'global-snapshot', snapshot });
 }
 
-/** To the initiator, from a node that can't go on with it. */
+/** Tells the initiator that this node cannot complete the snapshot. */
 export function object({ state, out }: Step, id: string, initiator: NodeId, reason: AbortReason): void {
   remember(state, id);
   out.send(initiator, { kind: 'objection', id, reason });
@@ -48,7 +50,7 @@ export function abort(step: Step, id: string, reason: AbortReason): void {
   refuse(step, taking, reason, [state.self, ...marked.map(([from]) => from)]);
 }
 
-/** A node came back: what it had recorded is lost, and what it was sent meanwhile. */
+/** Aborts the snapshots in progress, because the restarted node has lost its recordings and missed messages. */
 export function onPeerRestarted(step: Step): void {
   const { state, rules } = step;
   if (!rules.mindsRestarts()) return;
@@ -72,7 +74,7 @@ function end({ state, out }: Step, { id }: Taking): void {
   remember(state, id);
 }
 
-/** @param heard those that are known to have begun */
+/** @param heard The nodes that are known to have started the snapshot. */
 function refuse(
   { state, out }: Step,
   { id, request, parts }: Taking,

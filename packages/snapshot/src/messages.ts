@@ -1,45 +1,50 @@
-/** What nodes say to one another beside, and around, what their cores say. */
+/** The messages of the snapshot protocol. */
 import type { NodeId } from '@troupe/protocol';
 import { isPart } from './form.ts';
 import type { LocalSnapshot } from './global-snapshot.ts';
 
+/** A message between nodes that run `withSnapshots`: either a wrapped message of the core, or a control message. */
 export type SnapshotMessage<Message> =
-  /** The core's own. Over channels that are not FIFO it names the snapshots that its sender had recorded (its colour). */
+  /**
+   * A message of the core. On non-FIFO channels, `recorded` lists the snapshots that its sender had recorded (its
+   * colour).
+   */
   | { readonly kind: 'payload'; readonly message: Message; readonly recorded: readonly string[] }
-  /** All that was sent on this channel before it belongs to the cut: so many messages, ever. */
+  /** Marks the cut on a channel. `sent` is the total number of messages sent on the channel before it. */
   | { readonly kind: 'marker'; readonly id: string; readonly initiator: NodeId; readonly sent: number }
-  /** To a node that no marker of the initiator reaches: begin, too. */
+  /** Tells a node that no marker can reach to start recording. */
   | { readonly kind: 'begin'; readonly id: string; readonly initiator: NodeId }
-  /** To the initiator: what one node has recorded. */
+  /** Carries one node's part to the initiator. */
   | { readonly kind: 'part'; readonly id: string; readonly part: LocalSnapshot<unknown, Message> }
-  /** To the initiator: this snapshot can't be. */
+  /** Tells the initiator that the sender cannot complete the snapshot. */
   | { readonly kind: 'objection'; readonly id: string; readonly reason: AbortReason }
-  /** Of the initiator: it is complete, or given up. */
+  /** Announces that the initiator has completed or aborted the snapshot. */
   | { readonly kind: 'ended'; readonly id: string }
-  /** Of a node that came back: what it had recorded, and counted, is lost. */
+  /** Announces that the sender has restarted and lost its recordings and message counts. */
   | { readonly kind: 'restarted' };
 
 const ABORT_REASONS = [
-  /** A node crashed and came back while it was taken. */
+  /** A node restarted during the snapshot. */
   'a node restarted',
-  /** Not all nodes answered in time: one is down, or cut off. */
+  /** Some parts did not arrive in time, for example because a node is down or partitioned. */
   'timed out',
-  /** More came along the channels than a node keeps. */
+  /** A node would have had to record more than `IN_FLIGHT_MAX` messages. */
   'too many messages under way',
-  /** More snapshots at once than a node keeps. */
+  /** A node was already taking part in `SNAPSHOTS_MAX` snapshots. */
   'too many snapshots at once',
-  /** Over channels that are not FIFO messages are counted, and a node that restarted has lost its counts. */
+  /** Non-FIFO channels rely on message counts, which a restarted node has lost. */
   'messages can’t be counted after a restart',
 ] as const;
+/** The reason that a snapshot was aborted. */
 export type AbortReason = (typeof ABORT_REASONS)[number];
 
-/** Characters of a node's name, with which the ids of its snapshots begin. */
+/** The maximum length of a node id. Snapshot ids start with one. */
 export const NODE_LENGTH_MAX = 256;
-/** Characters of a snapshot's id. */
+/** The maximum length of a snapshot id. */
 const ID_LENGTH_MAX = NODE_LENGTH_MAX + 44;
 const RECORDED_MAX = 64;
 
-/** Whether a peer's message is one of these; its payload is the core's to judge. */
+/** Validates an untrusted message from a peer. The core validates the payload itself. */
 export function isSnapshotMessage(value: unknown): value is SnapshotMessage<unknown> {
   if (typeof value !== 'object' || value === null) return false;
   const { kind, id, initiator, sent, recorded, part, reason } = value as Record<string, unknown>;

@@ -1,4 +1,4 @@
-/** A token that goes round, and is with somebody or under way: never nowhere, never twice. */
+/** A test core that passes a token around a ring. Exactly one token exists, either at a node or in flight. */
 import { type Core, type NodeId, type Shape, sortedIds, type Ticks } from '@troupe/protocol';
 import { TestNetwork } from '@troupe/protocol/testing';
 import { type GlobalSnapshot, messagesInFlight } from './global-snapshot.ts';

@@ -1,10 +1,11 @@
 /**
- * What each node does: at its first sight of a snapshot it records its own state, and marks all its channels, at one
- * instant; then it keeps what still comes along each inbound channel until that channel's marker says that it is all.
+ * Recording on each node. When a node first learns of a snapshot, it records its state and sends a marker on every
+ * outbound channel in the same step. It then records the messages on each inbound channel until that channel is
+ * complete.
  *
- * Over FIFO channels the marker itself divides what belongs to the cut from what does not. Over others it says how many
- * messages there are, and each message names the snapshots that its sender had recorded: one that names a snapshot unknown
- * here is no part of it, and is received after recording.
+ * On a FIFO channel, the marker's position defines the cut. On other channels, the marker carries the number of
+ * messages sent before it, and each message lists the snapshots that its sender had recorded. A message that lists an
+ * unknown snapshot was sent after the cut, so the receiver records its state before handling it.
  *
  * @paper Chandy, Lamport: Distributed snapshots (TOCS 1985) §3.2; Lai, Yang: On distributed snapshots (IPL 1987)
  */
@@ -22,21 +23,23 @@ export function onMarker(step: Step, from: NodeId, id: string, initiator: NodeId
   if (recording === undefined || channel === undefined) return;
   if (channel.expected !== null) return out.ignore('a second marker of one channel');
   if (isFirst && !rules.isFirstChannelClosed()) return;
-  // Over FIFO channels all that was sent before it has come, whatever was lost with an earlier incarnation.
+  // On a FIFO channel, every earlier message has either arrived or been lost with a previous incarnation.
   channel.expected = state.order === 'fifo' ? channel.received : sent;
   finish(step, recording);
 }
 
 /**
- * Records this node, now. What it says next is after the cut, so the markers leave first: 1. n1 records, and sends 5 coins to
- * n2; 2. its marker leaves; 3. n2 receives the coins before the marker, and counts them in. They would be in both states.
+ * Records this node's state and sends its markers before any further message. Otherwise:
+ * 1. n1 records its state, sends 5 coins to n2, and only then sends its marker.
+ * 2. n2 receives the coins before the marker and includes them in its state.
+ * 3. The coins appear in both recorded states.
  */
 export function record(step: Step, id: string, initiator: NodeId): Recording | undefined {
   const { state, out, rules, now } = step;
-  const isStrange = !state.topology.nodes.includes(initiator);
-  // One of an earlier incarnation of this node is over, too: 1. n1 begins it, and comes back; 2. a marker of n2 comes.
-  if (isStrange || state.ended.has(id) || (initiator === state.self && !state.takings.has(id))) {
-    out.ignore(isStrange ? 'a snapshot of a stranger' : 'a snapshot that is over');
+  const isUnknownInitiator = !state.topology.nodes.includes(initiator);
+  // A snapshot that an earlier incarnation of this node started is also over, although its markers may still arrive.
+  if (isUnknownInitiator || state.ended.has(id) || (initiator === state.self && !state.takings.has(id))) {
+    out.ignore(isUnknownInitiator ? 'a snapshot of a stranger' : 'a snapshot that is over');
     return undefined;
   }
   forgetOld(step);
@@ -51,7 +54,7 @@ export function record(step: Step, id: string, initiator: NodeId): Recording | u
       .map((from) => [from, { messages: [], received: state.received.get(from) ?? 0, expected: null }]),
   );
   const before = rules.recordsAgain(state) ? undefined : [...state.recordings.values()][0];
-  const core = before?.core ?? photograph(step);
+  const core = before?.core ?? captureCore(step);
   const until = (now + 2 * state.snapshotTicks) as Ticks;
   const recording: Recording = { id, initiator, until, core, channels, inFlight: 0, isSent: false };
   state.recordings.set(rules.keyOf(id), recording);
@@ -61,7 +64,7 @@ export function record(step: Step, id: string, initiator: NodeId): Recording | u
   return recording;
 }
 
-/** A message of the core has come: it belongs to every cut whose channel is still open. */
+/** Adds an incoming message of the core to every recording whose channel is still open. */
 export function onPayload(step: Step, from: NodeId, message: unknown, recorded: readonly string[]): void {
   const { state, out } = step;
   const received = (state.received.get(from) ?? 0) + 1;
@@ -83,27 +86,32 @@ export function onPayload(step: Step, from: NodeId, message: unknown, recorded: 
   }
 }
 
-/** What this node's sends name, over channels that are not FIFO. */
+/** Returns the snapshot ids to attach to outgoing messages. FIFO channels need none. */
 export function coloursOf({ order, recordings }: SnapshotState): readonly string[] {
   return order === 'fifo' ? NONE : [...recordings.values()].map(({ id }) => id);
 }
 
 const NONE: readonly string[] = [];
 
-/** Nothing of it is recorded any more. */
+/** Discards this node's recording of a snapshot. */
 export function giveUp(state: SnapshotState, id: string): void {
   for (const [key, recording] of state.recordings) if (recording.id === id) state.recordings.delete(key);
 }
 
 /**
- * Of some nobody says that they are over: 1. n1 begins one, and crashes; 2. it comes back, and says so; 3. n2 hears that, and only
- * then of the snapshot, by a marker of n3.
+ * Expires recordings whose end may never be announced. For example:
+ * 1. n1 starts a snapshot and crashes.
+ * 2. n1 restarts and announces that.
+ * 3. n2 receives the announcement, and only then learns of the snapshot through a marker from n3.
  */
 function forgetOld(step: Step): void {
   for (const { id, until } of step.state.recordings.values()) if (until < step.now) onEnded(step, id);
 }
 
-/** Its part is whole once all channels are. The recording stays until the end is announced: sends name it. */
+/**
+ * Sends this node's part once all channels are complete. The recording stays until the end, since messages must list
+ * it.
+ */
 function finish({ state, out }: Step, recording: Recording): void {
   if (recording.isSent) return;
   for (const { received, expected } of recording.channels.values()) if (received !== expected) return;
@@ -118,8 +126,8 @@ function reasonAgainst(state: SnapshotState) {
   return state.isRestarted && state.order === 'any' ? 'messages can’t be counted after a restart' : undefined;
 }
 
-/** All that this node knows, as copies. */
-function photograph({ state, now, rules }: Step): CoreSnapshot<unknown, unknown> {
+/** Returns a deep copy of the core's state and pending effects. */
+function captureCore({ state, now, rules }: Step): CoreSnapshot<unknown, unknown> {
   const itself = rules.recordsItself();
   return {
     state: rules.copy(state.core),

@@ -14,14 +14,14 @@ function takenAt(seed: number, at: number): Taken {
 }
 
 describe('a restored snapshot', () => {
-  it('goes on from there in a fresh system, with the messages that were under way', () => {
-    let underWay = 0;
+  it('resumes in a new system, including the messages that were in flight', () => {
+    let inFlight = 0;
     for (let seed = 0; seed < 100; seed++) {
       const restore = takenAt(seed, 40 + (seed % 7));
-      underWay += messagesInFlight(restore).length;
+      inFlight += messagesInFlight(restore).length;
       const rounds = restore.parts.map(({ core: { state } }) => state.rounds);
       const second = network(seed + 1_000, { restore });
-      // A second photograph at once finds what has not been received yet.
+      // An immediate second snapshot must include the resent messages that have not arrived yet.
       second.after(0, () => second.request(nodeId('n1'), TAKE));
       second.after(60, () => second.request(nodeId('n1'), TAKE));
       second.run(200);
@@ -31,13 +31,13 @@ describe('a restored snapshot', () => {
       expect(later.every((count, index) => count >= (rounds[index] as number))).toBe(true);
       expect(later.reduce((sum, count) => sum + count)).toBeGreaterThan(rounds.reduce((sum, count) => sum + count));
     }
-    expect(underWay).toBeGreaterThan(10);
+    expect(inFlight).toBeGreaterThan(10);
   });
 
-  it('is gone on from once: a node that crashes and comes back begins as after any crash', () => {
+  it('is applied only once: a node that restarts does not restore it again', () => {
     for (let seed = 0; seed < 100; seed++) {
       const system = network(seed + 1_000, { restore: takenAt(seed, 40) });
-      // The first alone begins with a token.
+      // Do not restart the first node, because it would create a new token.
       for (const id of system.ids.slice(1)) {
         system.after(20, () => system.crash(id));
         system.after(21, () => system.restart(id));
@@ -48,7 +48,7 @@ describe('a restored snapshot', () => {
     }
   });
 
-  it('is of this version, of this core and of these nodes', () => {
+  it('must match the version, the core and the nodes', () => {
     const taken = takenAt(1, 10);
     const [n1, n2, n3, n4] = taken.parts.map(({ node }) => node) as [NodeId, NodeId, NodeId, NodeId];
     const restoring = (restore: object, nodes = [n1, n2, n3, n4], more = {}) => {
@@ -80,7 +80,7 @@ describe('a restored snapshot', () => {
   });
 });
 
-/** What is durable is a sum of its records. */
+/** A core whose durable state is the sum of its records. */
 type Summing = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   State: { sum: number };
@@ -101,7 +101,7 @@ const summing: Core<Summing> = {
   },
 };
 
-test('what was durable is so again before anything that builds on it, also where the disk refuses it first', () => {
+test('the restored durable state is persisted before later records, even if its first write fails', () => {
   const summed = withSnapshots(summing);
   const n1 = nodeId('n1');
   const core = { state: { sum: 100 }, timers: [], durable: 100, persists: [], failed: [], held: [] };
@@ -127,7 +127,7 @@ test('what was durable is so again before anything that builds on it, also where
   expect(written).toEqual([]);
 });
 
-/** Says that its vote is durable, whenever it is asked. */
+/** On each request, sends a message that depends on its vote being durable. */
 type Voting = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   State: { readonly self: NodeId };
@@ -148,7 +148,7 @@ const voting: Core<Voting> = {
   },
 };
 
-test('what the disk had refused is not promised by a node that goes on from there, either', () => {
+test('a restored node still drops sends that depend on a persist that had failed', () => {
   const voted = withSnapshots(voting);
   const self = nodeId('n1');
   const live = (restore?: GlobalSnapshot) => {
@@ -177,7 +177,7 @@ test('what the disk had refused is not promised by a node that goes on from ther
   }
 });
 
-/** One node counts aloud, several numbers at once, to the others; what each hears it keeps. */
+/** One node sends consecutive numbers to the others, which store what they receive. */
 type Counting = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   State: { readonly to: readonly NodeId[]; said: number; heard: number[] };
@@ -204,7 +204,7 @@ const counting: Core<Counting> = {
   },
 };
 
-describe('messages under way that are restored', () => {
+describe('restored in-flight messages', () => {
   const counted = withSnapshots(counting);
   type Counted = GlobalSnapshot<Counting['State'], number>;
 
@@ -220,7 +220,7 @@ describe('messages under way that are restored', () => {
     return { taken, heard: system.ids.slice(1).map((id) => system.state(id).core.heard) };
   }
 
-  it('are in each snapshot that is taken before they come, and come in their order, ahead of what follows', () => {
+  it('appear in snapshots taken before they arrive, and arrive in order before newer messages', () => {
     const inOrder = (heard: readonly number[]) => heard.every((number, at) => number === at + 1);
     const first = run(1).taken.at(-1) as Counted;
     expect(messagesInFlight(first).length).toBeGreaterThan(3);
@@ -239,7 +239,7 @@ describe('messages under way that are restored', () => {
     expect(heard.every(inOrder)).toBe(true);
   });
 
-  it('do not take back what was durable: a node that crashes before it is again has it all the same', () => {
+  it('do not lose the restored durable state if a node crashes before persisting it', () => {
     const restore = run(1).taken.at(-1) as Counted;
     const options = (self: NodeId, nodes: readonly NodeId[]) => ({ self, nodes, restore });
     const system = new TestNetwork(counted, { seed: 1, nodes: 3, options, faults: { persistDelayMax: 1_000 } });

@@ -1,7 +1,8 @@
 /**
- * Going on from a snapshot, in a fresh system: each node begins with its part. It does not start anew, it goes on: what it had
- * sent and nobody had received it sends again, ahead of all else, so that channels keep their order; its timers are set to what
- * was left of them, and what was being written is written again.
+ * Restores a snapshot into a new system. Each node resumes from its part instead of receiving a `start` event.
+ *
+ * A node first resends its messages that were in flight, which preserves channel order. It then sets its timers to
+ * their remaining times and repeats the persists that were in flight.
  */
 import { assertOption, clonePlain, type Effects, type NodeId } from '@troupe/protocol';
 import { malformedAt } from './form.ts';
@@ -9,14 +10,14 @@ import { type CoreSnapshot, type GlobalSnapshot, messagesInFlight, SNAPSHOT_VERS
 import type { SnapshotState } from './state.ts';
 import type { Topology } from './topology.ts';
 
-/** What one node needs of a snapshot. */
+/** The data that one node needs in order to resume from a snapshot. */
 export interface RestoredPart {
   readonly core: CoreSnapshot<unknown, unknown>;
-  /** From this node. */
+  /** The messages from this node that were in flight. */
   readonly underWay: readonly { readonly to: NodeId; readonly message: unknown }[];
 }
 
-/** @throws TROUPE_CORE_OPTIONS where it is not of this core, and of these nodes */
+/** @throws TROUPE_CORE_OPTIONS if the snapshot is malformed, or is from another core or set of nodes. */
 export function partOf(
   snapshot: GlobalSnapshot,
   core: string,
@@ -38,12 +39,16 @@ export function partOf(
   );
   const underWay = messagesInFlight(snapshot).filter(({ from }) => from === self);
   for (const { to } of [...underWay, ...part.core.held])
-    assertOption(outbound.includes(to), 'options.channels on which the snapshot has messages', { from: self, to });
+    assertOption(
+      outbound.includes(to),
+      'options.channels to include every channel on which the snapshot has messages',
+      { from: self, to },
+    );
   return { core: part.core, underWay };
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: of a core that is known at run time alone.
-export function goOn(state: SnapshotState, restored: RestoredPart, port: Effects<any>): void {
+// biome-ignore lint/suspicious/noExplicitAny: the core's shape is known only at run time.
+export function resume(state: SnapshotState, restored: RestoredPart, port: Effects<any>): void {
   const { core, underWay } = clonePlain(restored);
   state.core = core.state;
   for (const { to, message } of underWay) port.send(to, message);

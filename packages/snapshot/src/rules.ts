@@ -1,33 +1,39 @@
-/**
- * The decisions on which the consistency of a snapshot rests, one small function each. Handlers ask for them through this
- * table, so that a test can have one of them wrong and see that a checker finds it; nothing else may replace them.
- */
+/** The decisions that a snapshot's consistency depends on. */
 import { clonePlain, type NodeId } from '@troupe/protocol';
 import type { SnapshotState } from './state.ts';
 
+/**
+ * The decisions that a snapshot's consistency depends on, one function each. Tests replace one to inject a bug and
+ * check that it is detected. Production code must use `RULES`.
+ */
 export interface SnapshotRules {
-  /** What is recorded must not change with the core that goes on. */
+  /** Copies recorded data, so that the running core cannot change it. */
   copy<T>(state: T): T;
-  /** The channel along which the first marker came is empty: all before it was received before. */
+  /** Whether the channel of the first marker is recorded as empty. Its earlier messages have already been handled. */
   isFirstChannelClosed(): boolean;
-  /** By what a recording is kept: each snapshot has its own. */
+  /** The key under which a recording is stored. Each snapshot needs its own. */
   keyOf(id: string): string;
-  /** Whether a node records its own state again for another snapshot. */
+  /** Whether a node records its state again for each concurrent snapshot. */
   recordsAgain(state: SnapshotState): boolean;
-  /** No two snapshots have one id. */
+  /** Returns a snapshot id that has never been used. */
   nextId(state: SnapshotState): string;
-  /** A node without inbound channels has nothing to wait for: it is done as soon as it has recorded. */
+  /**
+   * Whether to check for completion right after recording. A node with no inbound channels is complete at that point.
+   */
   isDoneAtOnce(): boolean;
-  /** Nodes that no marker reaches are told to begin by themselves. */
+  /** The nodes that no marker reaches, and that the initiator must therefore start directly. */
   toBeBegun(state: SnapshotState): readonly NodeId[];
-  /** Whose parts make it whole. */
+  /** The nodes whose parts the initiator waits for. */
   expectedParts(state: SnapshotState): readonly NodeId[];
-  /** What a node sent to itself, its timers and what waits for its disk are in the snapshot like all else. */
+  /**
+   * Whether the snapshot includes a node's messages to itself, its timers, its persists in flight and its held sends.
+   */
   recordsItself(): boolean;
-  /** A snapshot during which a node came back is given up. */
+  /** Whether a node's restart aborts the snapshots in progress. */
   mindsRestarts(): boolean;
 }
 
+/** The correct `SnapshotRules`, which `withSnapshots` uses by default. */
 export const RULES: SnapshotRules = {
   copy: (state) => clonePlain(state),
   isFirstChannelClosed: () => true,

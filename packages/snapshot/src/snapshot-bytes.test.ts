@@ -31,19 +31,19 @@ const changed = (at: number, to: number): Uint8Array => {
   return copy;
 };
 
-test('what was sealed opens as it was', () => {
+test('a snapshot round-trips through its bytes', () => {
   expect(openSnapshot(bytes, 'cores')).toEqual(value);
   const within = new Uint8Array(bytes.length + 7);
   within.set(bytes, 7);
   expect(openSnapshot(within.subarray(7), 'cores')).toEqual(value);
 });
 
-test('bytes that are cut off anywhere are told as such', () => {
+test('truncation at any offset is reported as truncated', () => {
   for (let length = 0; length < bytes.length; length++)
     expect(whatIsWrong(bytes.subarray(0, length))).toBe('truncated');
 });
 
-test('any byte that was changed is found, and what is wrong is named', () => {
+test('corruption of any byte is detected and classified', () => {
   for (let at = 0; at < bytes.length; at++) {
     const found = whatIsWrong(changed(at, (bytes[at] as number) ^ 0xff));
     expect(found).not.toBe('nothing');
@@ -54,13 +54,13 @@ test('any byte that was changed is found, and what is wrong is named', () => {
   }
 });
 
-test('more bytes than there should be, another sort of snapshot, and no bytes at all are refused', () => {
+test('trailing bytes, another kind of snapshot and a non-array input are rejected', () => {
   expect(whatIsWrong(new Uint8Array([...bytes, 0]))).toBe('length');
   expect(() => openSnapshot(bytes, 'system')).toThrow('Expected a snapshot of a system of actors, got one of cores');
   expect(whatIsWrong('text' as never)).toBe('magic');
 });
 
-test('cores of another version are refused, by both versions', () => {
+test('a snapshot of another version is rejected, and the error names both versions', () => {
   const later = sealSnapshot({ ...value, version: 3 }, 'cores', inspector);
   expect(whatIsWrong(later)).toBe('version');
   expect(() => openSnapshot(later, 'cores')).toThrow('of version 2, got one of version 3');
@@ -81,13 +81,13 @@ test.each([
   ['parts[0].core.timers[0].left', { parts: [{ ...parts[0], core: { ...core, timers: [{ timer: 'x', left: -1 }] } }] }],
   ['parts[0].core.held[0].after', { parts: [{ ...parts[0], core: { ...core, held: [{ to: 'n1', after: {} }] } }] }],
   ['parts[0].channels[0].messages', { parts: [{ ...parts[0], channels: [{ from: 'n1' }] }] }],
-])('cores of another form are refused, with the place: %s', (place, changes) => {
+])('a malformed snapshot is rejected with the path: %s', (place, changes) => {
   const malformed = sealSnapshot({ ...value, ...changes }, 'cores', inspector);
   expect(whatIsWrong(malformed)).toBe('value');
-  expect(() => openSnapshot(malformed, 'cores')).toThrow(`malformed at snapshot.${place}. Nothing was read.`);
+  expect(() => openSnapshot(malformed, 'cores')).toThrow(`malformed at snapshot.${place}. Use an intact copy`);
 });
 
-test('a value that is no data is refused with its path', () => {
+test('a value that cannot be encoded is rejected with its path', () => {
   expect(() => sealSnapshot({ parts: [{ state: { run: () => {} } }] }, 'cores', inspector)).toThrow(
     'snapshot.parts[0].state.run',
   );

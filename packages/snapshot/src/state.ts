@@ -1,4 +1,4 @@
-/** What a node knows of snapshots beside its core's own state; and the shape of a core with snapshots. */
+/** The options, limits, state and shape of a core with snapshots. */
 import type { CoreShape, Effects, Name, NodeId, RequestId, ScopedName, Ticks } from '@troupe/protocol';
 import type { CoreSnapshot, GlobalSnapshot, LocalSnapshot } from './global-snapshot.ts';
 import type { AbortReason, SnapshotMessage } from './messages.ts';
@@ -6,42 +6,53 @@ import type { RestoredPart } from './restore.ts';
 import type { SnapshotRules } from './rules.ts';
 import type { ChannelEnds, Topology } from './topology.ts';
 
+/** The options that `withSnapshots` adds to those of its core. */
 export interface SnapshotOptions {
+  /** The id of this node. */
   readonly self: NodeId;
+  /** All nodes, including this one. */
   readonly nodes: readonly NodeId[];
-  /** All channels that cores send along. Default: between all nodes, and from each to itself. */
+  /** Every channel that the cores send on. By default, each node has a channel to every node, including itself. */
   readonly channels?: readonly ChannelEnds[];
   /**
-   * `fifo`: messages of a channel arrive in their order, as over Troupe's threads (Chandy and Lamport). `any`: they may
-   * overtake one another (Lai and Yang). Either way none is lost and none comes twice.
+   * The delivery order of each channel. `'fifo'`, as between Troupe's threads, uses the Chandy-Lamport algorithm.
+   * `'any'` allows reordering and uses the Lai-Yang algorithm. In both cases, messages must not be lost or duplicated.
+   *
+   * @default 'fifo'
    */
   readonly order?: 'fifo' | 'any';
-  /** How long an initiator waits for all parts. @units ticks */
+  /**
+   * How long an initiator waits for all parts before it aborts the snapshot.
+   *
+   * @units ticks
+   * @default 1_000
+   */
   readonly snapshotTicks?: Ticks;
-  /** Go on from there, all nodes from the same. Looked at only where nothing is durable here. */
+  /** A snapshot to resume from. Give all nodes the same one. A node that already has durable records ignores it. */
   readonly restore?: GlobalSnapshot;
 }
 
+/** The default values of `SnapshotOptions`. */
 export const SNAPSHOT_DEFAULTS = {
   order: 'fifo',
   snapshotTicks: 1_000 as Ticks,
 } as const satisfies Partial<SnapshotOptions>;
 
-/** Snapshots that a node takes part in at once. */
+/** The maximum number of snapshots that a node takes part in concurrently. */
 export const SNAPSHOTS_MAX = 16;
-/** Messages that a node keeps for one snapshot. */
+/** The maximum number of in-flight messages that a node records for one snapshot. */
 export const IN_FLIGHT_MAX = 65_536;
-/** Ids of snapshots that are over, so that what comes late begins none anew. */
+/** The number of finished snapshot ids that a node remembers, so that a late marker does not restart one. */
 export const ENDED_MAX = 1_024;
 
-/** One snapshot, as this node records it. */
+/** This node's recording of one snapshot. */
 export interface Recording {
   readonly id: string;
   readonly initiator: NodeId;
-  /** By then its initiator has given it up, however their clocks differ. */
+  /** The expiry time: twice the initiator's timeout, to allow for clock differences. */
   readonly until: Ticks;
   readonly core: CoreSnapshot<unknown, unknown>;
-  /** By inbound channel. */
+  /** The inbound channels, by sender. */
   readonly channels: Map<NodeId, RecordedChannel>;
   inFlight: number;
   isSent: boolean;
@@ -49,13 +60,13 @@ export interface Recording {
 
 export interface RecordedChannel {
   readonly messages: unknown[];
-  /** How many messages of the cut have come, ever. */
+  /** The total number of messages received on this channel that were sent before the cut. */
   received: number;
-  /** How many there are, as the marker says; null until it has come. */
+  /** The total to wait for, or `null` until the marker arrives. */
   expected: number | null;
 }
 
-/** One snapshot that this node began. */
+/** A snapshot that this node initiated and is collecting. */
 export interface Taking {
   readonly id: string;
   readonly request: RequestId | null;
@@ -68,58 +79,70 @@ export interface HeldSend {
   readonly after: Name;
 }
 
+/** The state of the core that `withSnapshots` returns. */
 export interface SnapshotState<State = unknown> {
   readonly topology: Topology;
   readonly order: 'fifo' | 'any';
   readonly snapshotTicks: Ticks;
   readonly self: NodeId;
+  /** The inner core's state. */
   core: State;
-  /** What the core has set, by label, and when it comes due. */
+  /** The core's active timers by label, each with its due time. */
   readonly timers: Map<string | number, { readonly timer: Name; readonly at: Ticks }>;
   durable: unknown;
   readonly persists: { readonly token: Name; readonly record: unknown }[];
-  /** What was durable in the snapshot that this node goes on from is so here. Until then no record of the core is written. */
+  /**
+   * Whether the restored snapshot's durable state has been persisted here. The core's records are held back until then.
+   */
   hasBase: boolean;
-  /** Sends of the core that wait for a persist: here, since a marker must not overtake them unseen. */
+  /**
+   * The core's sends that wait for a persist. They are held here, not in the driver, so that a snapshot includes them.
+   */
   held: HeldSend[];
-  /** Labels of persists that failed and were not tried again. */
+  /** The labels of persists that failed and were not retried. */
   readonly failed: Set<string | number>;
-  /** By channel: messages of cores, ever. */
+  /** The total number of core messages sent to each node. */
   readonly sent: Map<NodeId, number>;
   readonly received: Map<NodeId, number>;
   readonly recordings: Map<string, Recording>;
   readonly takings: Map<string, Taking>;
-  /** Oldest first. */
+  /** The ids of finished snapshots, oldest first. */
   readonly ended: Set<string>;
-  /** Tells this incarnation's ids from those of an earlier one. */
+  /** Distinguishes this incarnation's snapshot ids from those of earlier incarnations. */
   incarnation: number;
   nextNumber: number;
   isRestarted: boolean;
-  /** Where this node is to go on from, until it has started. */
+  /** The part to resume from. It is cleared by the `start` event. */
   restored: RestoredPart | null;
 }
 
+/** The request that takes a global snapshot. Any node can receive it. */
 export interface TakeSnapshot {
   readonly kind: 'take-global-snapshot';
 }
 
+/** The reply to `TakeSnapshot`: the snapshot, or the reason that it was aborted. */
 export type SnapshotReply<State, Message> =
   | { readonly kind: 'global-snapshot'; readonly snapshot: GlobalSnapshot<State, Message> }
   | {
       readonly kind: 'global-snapshot-aborted';
       readonly id: string;
       readonly reason: AbortReason;
-      /** Those whose parts had not come: who is down, and who waits for its marker. */
+      /**
+       * The nodes whose parts had not arrived. This includes nodes that were only waiting for another node's marker.
+       */
       readonly missing: readonly NodeId[];
-      /** Of these, those of which the initiator had heard nothing, not even a marker: who is down is one of them. */
+      /**
+       * The missing nodes from which the initiator had not even received a marker. Look here for a node that is down.
+       */
       readonly silent: readonly NodeId[];
     };
 
 type Scoped<N extends Name> = ScopedName<N | OwnName>;
-/** Timers of the snapshots themselves. */
+/** The name of one of the snapshot protocol's own timers or tokens. */
 export type OwnName = string;
 
-/** The shape of a core whose system can be photographed. */
+/** The shape of the core that `withSnapshots` returns. */
 export interface WithSnapshots<S extends CoreShape> {
   Options: S['Options'] & SnapshotOptions;
   Durable: { readonly core: S['Durable'] };
@@ -143,10 +166,10 @@ export interface WithSnapshots<S extends CoreShape> {
 export const CORE = 0;
 export const OWN = 1;
 
-/** What the functions of one step work on. */
+/** The context shared by the functions that handle one step. */
 export interface Step {
   readonly state: SnapshotState;
-  // biome-ignore lint/suspicious/noExplicitAny: of a core that is known at run time alone.
+  // biome-ignore lint/suspicious/noExplicitAny: the core's shape is known only at run time.
   readonly out: Effects<any>;
   readonly now: Ticks;
   readonly rules: SnapshotRules;

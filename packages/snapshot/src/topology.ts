@@ -1,25 +1,27 @@
-/** The channels between nodes: a directed graph, of which each node has its edges. A leaf. */
+/** The directed graph of channels between nodes, as seen from one node. */
 import { assertOption, type NodeId, sortedIds } from '@troupe/protocol';
 
-/** One way, from a node to another, or to itself. */
+/** A one-way channel from one node to another node, or to itself. */
 export interface ChannelEnds {
   readonly from: NodeId;
   readonly to: NodeId;
 }
 
 export interface Topology {
-  /** In the one order of ids. */
+  /** All nodes, sorted by id. */
   readonly nodes: readonly NodeId[];
-  /** From where this node gets messages, itself included. */
+  /** The nodes that have a channel to this node. This can include the node itself. */
   readonly inbound: readonly NodeId[];
   readonly outbound: readonly NodeId[];
-  /** Nodes that no way along channels leads to from this one: a marker never comes there by itself. */
+  /** The nodes that have no channel path from this node, and that its markers therefore never reach. */
   readonly unreachable: readonly NodeId[];
 }
 
 /**
- * @param channels all there are; undefined: one for each ordered pair of nodes, and from each to itself
- * @throws TROUPE_CORE_OPTIONS
+ * Computes the topology from the point of view of `self`.
+ *
+ * @param channels All channels. If `undefined`, each node has a channel to every node, including itself.
+ * @throws TROUPE_CORE_OPTIONS if `self` or the end of a channel is not in `nodes`.
  */
 export function topologyOf(
   self: NodeId,
@@ -39,7 +41,7 @@ export function topologyOf(
 
 function reachableFrom(start: NodeId, channels: readonly ChannelEnds[]): ReadonlySet<NodeId> {
   const reached = new Set([start]);
-  // A set is walked in the order of insertion, those added meanwhile included.
+  // Iterating over a Set also visits the members added during the loop.
   for (const node of reached) for (const { from, to } of channels) if (from === node) reached.add(to);
   return reached;
 }

@@ -7,15 +7,15 @@ import type { ChannelEnds } from './topology.ts';
 import { withSnapshots } from './with-snapshots.ts';
 
 describe('a core with snapshots', () => {
-  it('does what it does without', () => {
+  it('behaves like the core without snapshots', () => {
     const options = (self: NodeId, nodes: readonly NodeId[]) => ({ self, nodes });
     const plain = new TestNetwork(passing, { seed: 3, nodes: 4, options });
-    const photographed = new TestNetwork(core, { seed: 3, nodes: 4, options });
-    for (const system of [plain, photographed]) system.run(200);
-    expect(photographed.ids.map((id) => photographed.state(id).core)).toEqual(plain.ids.map((id) => plain.state(id)));
+    const wrapped = new TestNetwork(core, { seed: 3, nodes: 4, options });
+    for (const system of [plain, wrapped]) system.run(200);
+    expect(wrapped.ids.map((id) => wrapped.state(id).core)).toEqual(plain.ids.map((id) => plain.state(id)));
   });
 
-  it('is a core by the rules, while snapshots are taken', () => {
+  it('is a conforming core while snapshots are taken', () => {
     const system = network(1);
     for (let i = 0; i < 10; i++) system.after(i * 7, () => system.request(system.ids[i % 4] as NodeId, TAKE));
     system.run(200);
@@ -23,7 +23,7 @@ describe('a core with snapshots', () => {
     checkCore(core, system.runs);
   });
 
-  it('is one over a core for each key too, whose state has the list of nodes', () => {
+  it('is a conforming core around a keyed core, whose state contains the node list', () => {
     const each = withSnapshots(keyed(passing));
     const options = (self: NodeId, nodes: readonly NodeId[]) => ({ self, nodes });
     const system = new TestNetwork(each, { seed: 1, nodes: 3, options, record: true });
@@ -33,8 +33,8 @@ describe('a core with snapshots', () => {
     checkCore(each, system.runs);
   });
 
-  it('finds the token once, wherever it is, by initiators that begin at once', () => {
-    let underWay = 0;
+  it('records exactly one token in each of several concurrent snapshots', () => {
+    let inFlight = 0;
     for (let seed = 0; seed < 200; seed++) {
       const system = network(seed);
       for (const id of system.ids) system.after(50 + (seed % 5), () => system.request(id, TAKE));
@@ -44,13 +44,13 @@ describe('a core with snapshots', () => {
       expect(new Set(taken.map(({ id }) => id)).size).toBe(4);
       for (const snapshot of taken) {
         expect(tokensIn(snapshot)).toBe(1);
-        underWay += messagesInFlight(snapshot).length;
+        inFlight += messagesInFlight(snapshot).length;
       }
     }
-    expect(underWay).toBeGreaterThan(50);
+    expect(inFlight).toBeGreaterThan(50);
   });
 
-  it('finds it over channels on which messages overtake one another, too', () => {
+  it('records exactly one token over channels that reorder messages', () => {
     for (let seed = 0; seed < 200; seed++) {
       const system = network(seed, { order: 'any' }, 4, 20);
       for (const id of system.ids) system.after(50, () => system.request(id, TAKE));
@@ -89,12 +89,12 @@ describe('a core with snapshots', () => {
     }
   });
 
-  it('gives a snapshot up, with the reason and who is missing, when a node is down, or came back', () => {
+  it('aborts a snapshot when a node is down or restarts, and reports the reason and the missing nodes', () => {
     const down = network(1, { snapshotTicks: 40 as Ticks });
     down.after(10, () => down.crash(nodeId('n3')));
     down.after(20, () => down.request(nodeId('n1'), TAKE));
     down.run(100);
-    // The others wait for the marker of the one that is down.
+    // The other nodes are still waiting for the crashed node's marker.
     expect(repliesOf(down)).toEqual([
       expect.objectContaining({ reason: 'timed out', missing: ['n1', 'n2', 'n3', 'n4'], silent: ['n3'] }),
     ]);
@@ -109,7 +109,7 @@ describe('a core with snapshots', () => {
     ).toEqual(['a node restarted', 'global-snapshot']);
   });
 
-  it('keeps nothing of the snapshots of an initiator that crashed, and can take others', () => {
+  it('discards the snapshots of a crashed initiator, and can take new ones', () => {
     for (let seed = 0; seed < 30; seed++) {
       const system = network(seed, { snapshotTicks: 50 as Ticks }, 4, 1 + (seed % 6));
       const [n1, n2] = system.ids as [NodeId, NodeId];
@@ -126,7 +126,7 @@ describe('a core with snapshots', () => {
     }
   });
 
-  it('refuses more snapshots at once than it keeps', () => {
+  it('aborts snapshots beyond SNAPSHOTS_MAX', () => {
     const system = network(1);
     for (let i = 0; i < 20; i++) system.after(10, () => system.request(nodeId('n1'), TAKE));
     system.run(100);
@@ -137,7 +137,7 @@ describe('a core with snapshots', () => {
     expect(takenBy(system)).toHaveLength(16);
   });
 
-  it('ignores what is malformed, strange or late, for a reason that is counted', () => {
+  it('ignores malformed, foreign and late messages, and reports the reason', () => {
     const system = network(1, {}, 2);
     const [n1, n2] = system.ids as [NodeId, NodeId];
     const state = core.init({ self: n1, nodes: [n1, n2] }, undefined);
@@ -180,7 +180,7 @@ describe('a core with snapshots', () => {
     ]);
   });
 
-  it('refuses options that do not fit', () => {
+  it('rejects invalid options', () => {
     const [n1, n2] = [nodeId('n1'), nodeId('n2')];
     expect(() => core.init({ self: n1, nodes: [n2] }, undefined)).toThrow(
       'Expected options.nodes to include options.self',
@@ -191,12 +191,12 @@ describe('a core with snapshots', () => {
     expect(() => core.init({ self: n1, nodes: [n1], channels: [{ from: n1, to: n2 }] }, undefined)).toThrow(
       'options.channels',
     );
-    // Its peers would take the ids of its snapshots for malformed.
+    // Peers would reject this node's snapshot ids as too long.
     expect(() => core.init({ self: n1, nodes: [n1, nodeId('n'.repeat(257))] }, undefined)).toThrow('256 characters');
     expect(() => core.init({ self: n1, nodes: [n1], snapshotTicks: 0 as Ticks }, undefined)).toThrow('snapshotTicks');
   });
 
-  it('is not for a core that keeps a part of its state elsewhere', () => {
+  it('rejects a core that keeps state elsewhere at compile time', () => {
     // @ts-expect-error a chatter applies commands, and asks a lower layer
     const refused = () => withSnapshots<Chatter>(chatter('c'));
     expectTypeOf(refused).toBeFunction();
@@ -204,7 +204,7 @@ describe('a core with snapshots', () => {
 });
 
 describe('a cut', () => {
-  it('is consistent where nobody has seen more of a node than that has done', () => {
+  it('is consistent if no node has seen an event that its origin had not recorded', () => {
     const [n1, n2] = [nodeId('n1'), nodeId('n2')];
     const vectors = (ofFirst: number, seenOfFirst: number) =>
       new Map([

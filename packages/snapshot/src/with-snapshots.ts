@@ -1,14 +1,4 @@
-/**
- * `withSnapshots(core)`: the core as it is, of whose running system a consistent snapshot can be taken at any time, by any
- * node, without a pause: request `{ kind: 'take-global-snapshot' }`. It is a state that the system could have been in: the
- * state of every node, with its timers and what waits for its disk, and the messages under way on every channel.
- *
- * Assumes channels that lose and repeat nothing, and that are FIFO unless `order: 'any'`. A snapshot during which a node
- * comes back is given up, with the reason. A core that applies commands to a machine, or asks a lower layer, keeps a part
- * of its state elsewhere: the types refuse it.
- *
- * @paper Chandy, Lamport: Distributed snapshots (TOCS 1985); Lai, Yang: On distributed snapshots (IPL 1987)
- */
+/** The `withSnapshots` operator, which adds global snapshots to a core. */
 import {
   type AnyShape,
   assert,
@@ -30,7 +20,7 @@ import {
 import { abort, onEnded, onPart, onPeerRestarted, take } from './initiator.ts';
 import { isSnapshotMessage, NODE_LENGTH_MAX, type SnapshotMessage } from './messages.ts';
 import { coloursOf, onMarker, onPayload, record } from './recording.ts';
-import { goOn, partOf } from './restore.ts';
+import { partOf, resume } from './restore.ts';
 import { RULES, type SnapshotRules } from './rules.ts';
 import {
   CORE,
@@ -45,11 +35,25 @@ import {
 } from './state.ts';
 import { topologyOf } from './topology.ts';
 
-/** What a core must not have: state that is not its own. */
+/** Checks at compile time that a core keeps all of its state itself, with no state machine or lower layer. */
 export type HasAllState<S extends CoreShape> = [S['Command'] | S['LowerRequest']] extends [never]
   ? unknown
-  : { readonly 'a core whose state is all its own: without commands, and stacked on its lower layer': never };
+  : { readonly 'the core must not apply commands, and must be stacked on any lower layer that it needs': never };
 
+/**
+ * Adds consistent global snapshots to a core without changing its behaviour. Send `{ kind: 'take-global-snapshot' }` as
+ * a request to any node at any time. The system keeps running while the snapshot is taken.
+ *
+ * The snapshot is a state that the system could have been in. It holds each node's state, timers and pending writes,
+ * and the messages in flight on every channel. Pass it as the `restore` option to resume from it.
+ *
+ * Channels must not lose or duplicate messages, and must be FIFO unless `order` is `'any'`. A snapshot is aborted if a
+ * node restarts during it. A core that applies commands or uses a lower layer has state elsewhere, and is rejected at
+ * compile time.
+ *
+ * @param rules For tests only.
+ * @paper Chandy, Lamport: Distributed snapshots (TOCS 1985); Lai, Yang: On distributed snapshots (IPL 1987)
+ */
 export function withSnapshots<S extends CoreShape>(
   core: Core<S> & HasAllState<S>,
   rules: SnapshotRules = RULES,
@@ -86,7 +90,7 @@ class SnapshotCore implements Core<AnyShape> {
     const { self, nodes, channels, order, snapshotTicks, restore } = { ...SNAPSHOT_DEFAULTS, ...options };
     assertOption(
       Number.isSafeInteger(snapshotTicks) && snapshotTicks >= 1,
-      'snapshotTicks in whole ticks from 1 up',
+      'snapshotTicks to be a positive integer',
       snapshotTicks,
     );
     assertOption(order === 'fifo' || order === 'any', "order to be 'fifo' or 'any'", order);
@@ -150,19 +154,19 @@ class SnapshotCore implements Core<AnyShape> {
     const { state, out } = step;
     state.isRestarted = event.restarted;
     if (event.restarted) {
-      // Ids of an earlier incarnation must not come again: who has heard of them would begin nothing.
+      // Avoid the ids of earlier incarnations. Peers would ignore them as finished snapshots.
       state.incarnation = out.choose('incarnation of the ids of snapshots', 2 ** 30);
       for (const node of state.topology.nodes) if (node !== state.self) out.send(node, { kind: 'restarted' });
     }
     const { restored } = state;
     state.restored = null;
     if (!state.hasBase) this.#writeBase(step);
-    // An earlier incarnation has gone on from there, and what was under way is not to come twice.
+    // After a restart, do not restore again. An earlier incarnation has already resent the in-flight messages.
     if (restored === null || event.restarted) this.#stepCore(step, event);
-    else goOn(state, restored, this.#begin(step));
+    else resume(state, restored, this.#begin(step));
   }
 
-  /** First of all records: those that follow build on it. */
+  /** Persists the restored durable state. It must be the first record, because later records build on it. */
   #writeBase({ state, out }: Step): void {
     out.persist({ scope: OWN, name: 'restored' }, { kind: 'restored', durable: clonePlain(state.durable) });
   }
@@ -197,7 +201,9 @@ class SnapshotCore implements Core<AnyShape> {
     }
   }
 
-  /** Over channels that are not FIFO it may be the first that is heard of a snapshot: then it is after the cut, and so is this node. */
+  /**
+   * On a non-FIFO channel, a message can list a new snapshot. It was sent after that cut, so record before handling it.
+   */
   #onPayload(
     step: Step,
     from: NodeId,
@@ -235,12 +241,12 @@ class SnapshotCore implements Core<AnyShape> {
     }
     const label = labelOf(name);
     const oldest = state.persists.shift();
-    assert(oldest !== undefined && labelOf(oldest.token) === label, 'persists to end in their order', { label });
+    assert(oldest !== undefined && labelOf(oldest.token) === label, 'persists to complete in order', { label });
     const isDurable = event.kind === 'persisted';
     if (isDurable) state.durable = this.#core.fold?.(state.durable, clonePlain(oldest.record));
-    const isAgainUnderWay = state.persists.some(({ token }) => labelOf(token) === label);
-    if (!isDurable && !isAgainUnderWay) state.failed.add(label);
-    if (!isAgainUnderWay) {
+    const isStillInFlight = state.persists.some(({ token }) => labelOf(token) === label);
+    if (!isDurable && !isStillInFlight) state.failed.add(label);
+    if (!isStillInFlight) {
       const port = this.#begin(step);
       const waited = state.held.filter(({ after }) => labelOf(after) === label);
       state.held = state.held.filter(({ after }) => labelOf(after) !== label);
@@ -261,12 +267,12 @@ class SnapshotCore implements Core<AnyShape> {
   }
 }
 
-/** Ids begin with the name of their initiator. */
+/** Extracts the initiator's node id from the start of a snapshot id. */
 function initiatorOf(id: string, nodes: readonly NodeId[]): NodeId | undefined {
   return nodes.find((node) => id.startsWith(`${node}/`) && id.slice(node.length + 1).split('/').length === 2);
 }
 
-/** Passes on what the core does, and keeps what of it is not done yet. */
+/** Forwards the core's effects and tracks the pending ones, so that a snapshot can include them. */
 export class RecordingPort extends PartPort {
   #step: Step | undefined;
 

@@ -1,2 +1,2 @@
-/** For tests alone: the table of decisions, so that one of them can be had wrong. */
+/** For tests only: the rules, so that a test can replace one to inject a bug. */
 export { RULES, type SnapshotRules } from '../rules.ts';
