@@ -1,12 +1,8 @@
-/**
- * Best-effort broadcast (BEB1–BEB3; Cachin, Guerraoui, Rodrigues, §3.2, Algorithm 3.1): if the sender stays correct,
- * every correct node delivers, once, what it broadcast. If it crashes midway, some do and some don't.
- *
- * Stands on perfect links: the host's own where it loses nothing (threads), or `linked(…, perfectLink())`.
- */
+/** Best-effort broadcast. */
 import type { Core, NodeId, Shape } from '@troupe/protocol';
 import { type BroadcastIndication, type BroadcastRequest, type GroupOptions, sortedGroup } from './group.ts';
 
+/** The shape of the `bestEffortBroadcast` core. */
 export type BestEffortBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: { readonly nodes: readonly NodeId[] };
@@ -15,6 +11,14 @@ export type BestEffortBroadcast<M> = Shape<{
   Indication: BroadcastIndication<M>;
 }>;
 
+/**
+ * Creates a best-effort broadcast. If the sender does not crash, every correct node delivers its message exactly once.
+ * If the sender crashes during the broadcast, only some nodes may deliver it.
+ *
+ * Requires perfect links: either a lossless host, such as threads, or `linked(core, perfectLink())`.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §3.2, Algorithm 3.1 (BEB1–BEB3)
+ */
 export function bestEffortBroadcast<M = unknown>(): Core<BestEffortBroadcast<M>> {
   return core as Core<BestEffortBroadcast<M>>;
 }

@@ -1,10 +1,4 @@
-/**
- * Causal-order broadcast, waiting (CRB5; Cachin, Guerraoui, Rodrigues, §3.9, Algorithm 3.15): what may have caused a
- * message is delivered before it, everywhere. Each message carries a vector of how many messages of each node its
- * sender had delivered; a receiver waits until it has delivered as many.
- *
- * Stands on a reliable broadcast, and agrees as that one does. Vectors are in the order of the sorted group.
- */
+/** Causal-order broadcast. */
 import type { Core, Effects, NodeId, Shape } from '@troupe/protocol';
 import {
   type BroadcastIndication,
@@ -15,8 +9,11 @@ import {
 } from './group.ts';
 import { AHEAD_MAX } from './sequence-set.ts';
 
+/** A message with its causal dependencies, as `causalBroadcast` passes it to the layer below. */
 export interface CausalEnvelope<M> {
-  /** At the sender's place: its own broadcasts before this one; elsewhere: what it had delivered of that node. */
+  /**
+   * Per node, in sorted order, the messages that the sender had delivered. Its own entry counts its earlier broadcasts.
+   */
   readonly vector: readonly number[];
   readonly message: M;
 }
@@ -24,13 +21,14 @@ export interface CausalEnvelope<M> {
 interface CausalState {
   readonly nodes: readonly NodeId[];
   readonly rank: number;
-  /** How many messages of each node were delivered here. */
+  /** The number of messages delivered from each node. */
   readonly delivered: number[];
-  /** Of each node, by their numbers: those whose causes have not all been delivered. */
+  /** For each node, the messages that are waiting for their dependencies, by sequence number. */
   readonly waiting: readonly Map<number, CausalEnvelope<unknown>>[];
   nextSequence: number;
 }
 
+/** The shape of the `causalBroadcast` core. */
 export type CausalBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: CausalState;
@@ -40,6 +38,15 @@ export type CausalBroadcast<M> = Shape<{
   LowerIndication: BroadcastIndication<CausalEnvelope<M>>;
 }>;
 
+/**
+ * Creates a causal-order broadcast layer. Every node delivers a message only after all messages that may have caused
+ * it. Each message carries a vector of the sender's delivery counts, and a receiver waits until it has delivered as
+ * many.
+ *
+ * Stack it on a reliable broadcast, whose agreement guarantee it inherits. `causal` returns a complete stack.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §3.9, Algorithm 3.15 (CRB5)
+ */
 export function causalBroadcast<M = unknown>(): Core<CausalBroadcast<M>> {
   return core as Core<CausalBroadcast<M>>;
 }
@@ -62,7 +69,7 @@ const core: Core<CausalBroadcast<unknown>> = {
         break;
       case 'request': {
         const vector = [...state.delivered];
-        // Its own earlier messages are causes too, delivered here or not.
+        // A node's own earlier broadcasts are dependencies too, even if it has not delivered them yet.
         vector[state.rank] = state.nextSequence++;
         out.request({ kind: 'broadcast', message: { vector, message: event.request.message } });
         break;
@@ -95,19 +102,19 @@ function onIndication(
   }
 }
 
-/** Whether all that may have caused it was delivered. */
+/** Returns whether all of the message's dependencies have been delivered. */
 function isReady({ delivered }: CausalState, { vector }: CausalEnvelope<unknown>): boolean {
   return vector.every((count, index) => count <= (delivered[index] ?? 0));
 }
 
 function deliverAllReady(state: CausalState, out: Effects<CausalBroadcast<unknown>>): void {
   const { nodes, delivered, waiting } = state;
-  // One delivery may make others ready, of any node: until a round finds none.
+  // A delivery can unblock messages from any node, so repeat until a pass delivers nothing.
   for (let found = true; found; ) {
     found = false;
     for (const [rank, from] of nodes.entries()) {
       const sequence = delivered[rank] ?? 0;
-      // A node's own messages cause one another: the next alone may be ready.
+      // A node's messages depend on its earlier ones, so only its next message can be ready.
       const envelope = waiting[rank]?.get(sequence);
       if (envelope === undefined || !isReady(state, envelope)) continue;
       waiting[rank]?.delete(sequence);

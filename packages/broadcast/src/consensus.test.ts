@@ -1,22 +1,22 @@
 import { checkCore } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
 import { CONSENSUS_BUGS } from './bugs/consensus.bug.ts';
+import { consensus } from './stacks.ts';
 import {
+  checkConsensusSeeds,
   integrity,
-  judgeConsensus,
   proposedValues,
   runConsensus,
   termination,
   uniformAgreement,
 } from './testing/consensus-scenario.fixture.ts';
 import { SEEDS } from './testing/scenario.fixture.ts';
-import { consensus } from './towers.ts';
 
 const properties = { termination, validity: proposedValues, integrity, uniformAgreement };
 
 describe(`leader-driven consensus, ${SEEDS} seeds`, () => {
-  it('terminates, and all agree on what was proposed, however leaders change and a minority crashes', () => {
-    const { violation, decisions, changes } = judgeConsensus(consensus<string>(), properties, SEEDS);
+  it('terminates and agrees on a proposed value, despite leader changes and a crashed minority', () => {
+    const { violation, decisions, changes } = checkConsensusSeeds(consensus<string>(), properties, SEEDS);
     expect(violation).toBeUndefined();
     expect(decisions).toBeGreaterThan(8 * SEEDS);
     expect(changes).toBeGreaterThan(SEEDS / 4);
@@ -28,7 +28,7 @@ describe(`leader-driven consensus, ${SEEDS} seeds`, () => {
   });
 
   for (const { property, what, seedsMax, find } of CONSENSUS_BUGS) {
-    it(`is found to lack ${property} within ${seedsMax} seeds where it ${what}`, () => {
+    it(`violates ${property} within ${seedsMax} seeds if it ${what}`, () => {
       expect(find()).toMatchObject({ property, what: expect.any(String) });
     });
   }

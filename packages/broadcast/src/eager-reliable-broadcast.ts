@@ -1,10 +1,4 @@
-/**
- * Reliable broadcast, eager (RB1–RB4; Cachin, Guerraoui, Rodrigues, §3.3, Algorithm 3.3): if one correct node delivers
- * a message, all correct nodes do, even where its sender crashed midway. Holds in an asynchronous system with any
- * number of crash-stop failures, without a failure detector, for n² messages a broadcast.
- *
- * Stands on best-effort broadcast. Deviation: what was delivered is kept as sequence numbers per origin, bounded.
- */
+/** Eager reliable broadcast. */
 import type { Core, NodeId, Shape } from '@troupe/protocol';
 import {
   type BroadcastIndication,
@@ -16,6 +10,7 @@ import {
 } from './group.ts';
 import { addSequence, createSequenceSet, isTooFarAhead, type SequenceSet } from './sequence-set.ts';
 
+/** The shape of the `eagerReliableBroadcast` core. */
 export type EagerReliableBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: {
@@ -30,6 +25,16 @@ export type EagerReliableBroadcast<M> = Shape<{
   LowerIndication: BroadcastIndication<Envelope<M>>;
 }>;
 
+/**
+ * Creates a reliable broadcast layer in which every node relays every message. If one correct node delivers a message,
+ * all correct nodes do, even if the sender crashed. It tolerates any number of crash-stop failures in an asynchronous
+ * system, needs no failure detector, and sends n² messages per broadcast.
+ *
+ * Stack it on a best-effort broadcast, or use `reliable`. Unlike the textbook version, it tracks delivered messages as
+ * a bounded set of sequence numbers per origin.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §3.3, Algorithm 3.3 (RB1–RB4)
+ */
 export function eagerReliableBroadcast<M = unknown>(): Core<EagerReliableBroadcast<M>> {
   return core as Core<EagerReliableBroadcast<M>>;
 }
@@ -58,7 +63,7 @@ const core: Core<EagerReliableBroadcast<unknown>> = {
           break;
         }
         if (!addSequence(delivered, envelope.sequence)) break;
-        // The relay leaves in the same step as the delivery: a node that delivered and stays correct has relayed.
+        // Relay in the same step as the delivery, so that a correct node that has delivered has also relayed.
         if (envelope.origin !== state.self) out.request({ kind: 'broadcast', message: envelope });
         out.indicate({ kind: 'deliver', from: envelope.origin, message: envelope.message });
         break;

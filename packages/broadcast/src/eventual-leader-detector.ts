@@ -1,10 +1,4 @@
-/**
- * Eventual leader detector (Ω), monarchical (ELD1–ELD2; Cachin, Guerraoui, Rodrigues, §2.6.5, Algorithm 2.8): after some
- * time all correct nodes trust the same correct node. Until then there may be several leaders, or crashed ones.
- *
- * Stands on an eventually perfect failure detector. Deviation: of those not suspected, the first in the order of ids
- * leads (the textbook takes the highest rank); a node never suspects itself, so there is always a leader.
- */
+/** The eventual leader detector (Ω). */
 import type { Core, Effects, NodeId, Shape } from '@troupe/protocol';
 import type { SuspicionIndication, TrustIndication } from './failure-detector.ts';
 import { type GroupOptions, sortedGroup } from './group.ts';
@@ -15,6 +9,7 @@ interface LeaderState {
   leader: NodeId | null;
 }
 
+/** The shape of the `eventualLeaderDetector` core. */
 export type EventualLeaderDetector = Shape<{
   Options: GroupOptions;
   State: LeaderState;
@@ -22,6 +17,15 @@ export type EventualLeaderDetector = Shape<{
   LowerIndication: SuspicionIndication;
 }>;
 
+/**
+ * An eventual leader detector (Ω). Eventually, all correct nodes trust the same correct node. Until then, they may
+ * trust different or crashed nodes.
+ *
+ * Stack it on an eventually perfect failure detector, or use `leadership`. The leader is the unsuspected node with the
+ * lowest id, whereas the textbook picks the highest rank. A node never suspects itself, so it always has a leader.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §2.6.5, Algorithm 2.8 (ELD1–ELD2)
+ */
 export const eventualLeaderDetector: Core<EventualLeaderDetector> = {
   name: 'eventual-leader-detector',
   init: (options) => ({ nodes: sortedGroup(options), suspected: new Set(), leader: null }),

@@ -1,21 +1,20 @@
-/**
- * Eventually perfect failure detector (◇P) by increasing timeout (EPFD1–EPFD2; Cachin, Guerraoui, Rodrigues, §2.6.4,
- * Algorithm 2.7): every crash is suspected for good, and after some time nobody is suspected who has not crashed.
- * Each wrong suspicion makes the period longer.
- *
- * Holds in a partially synchronous system. Deviations: the period is bounded by `periodTicksMax` (accuracy holds where
- * a round trip stays below it), and late replies of an earlier period count, as in the textbook.
- */
+/** The eventually perfect failure detector (◇P). */
 import { assertOption, type Core, type Effects, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
 import type { HeartbeatMessage, SuspicionIndication } from './failure-detector.ts';
 import { type GroupOptions, sortedGroup } from './group.ts';
 
+/** Options for `eventuallyPerfectFailureDetector`. */
 export interface EventuallyPerfectOptions extends GroupOptions {
-  /** The first period, and by how much it grows at each wrong suspicion. */
+  /** The initial heartbeat period, and the amount by which it grows after each false suspicion. */
   readonly periodTicks: Ticks;
-  /** The longest period; default `PERIOD_GROWTH_MAX` times the first. */
+  /**
+   * The maximum heartbeat period.
+   *
+   * @default periodTicks * PERIOD_GROWTH_MAX
+   */
   readonly periodTicksMax?: Ticks;
 }
+/** The default ratio of `periodTicksMax` to `periodTicks`. */
 export const PERIOD_GROWTH_MAX = 1_000;
 
 interface EventuallyPerfectState {
@@ -27,6 +26,7 @@ interface EventuallyPerfectState {
   readonly suspected: Set<NodeId>;
 }
 
+/** The shape of the `eventuallyPerfectFailureDetector` core. */
 export type EventuallyPerfectFailureDetector = Shape<{
   Options: EventuallyPerfectOptions;
   State: EventuallyPerfectState;
@@ -35,18 +35,32 @@ export type EventuallyPerfectFailureDetector = Shape<{
   Indication: SuspicionIndication;
 }>;
 
+/**
+ * An eventually perfect failure detector (◇P) for a partially synchronous system. Every crashed node is eventually
+ * suspected permanently, and eventually no correct node is suspected. Each false suspicion lengthens the heartbeat
+ * period.
+ *
+ * Unlike in the textbook, the period is capped at `periodTicksMax`, so accuracy requires round trips shorter than that.
+ * As in the textbook, a late reply from an earlier period still counts.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §2.6.4, Algorithm 2.7 (EPFD1–EPFD2)
+ */
 export const eventuallyPerfectFailureDetector: Core<EventuallyPerfectFailureDetector> = {
   name: 'eventually-perfect-failure-detector',
   init(options) {
     const { self, periodTicks, periodTicksMax = periodTicks * PERIOD_GROWTH_MAX } = options;
-    assertOption(Number.isSafeInteger(periodTicks) && periodTicks >= 1, 'periodTicks from 1 up', periodTicks);
+    assertOption(
+      Number.isSafeInteger(periodTicks) && periodTicks >= 1,
+      'periodTicks to be a positive integer',
+      periodTicks,
+    );
     assertOption(
       Number.isSafeInteger(periodTicksMax) && periodTicksMax >= periodTicks,
-      'periodTicksMax from periodTicks up',
+      'periodTicksMax to be an integer of at least periodTicks',
       periodTicksMax,
     );
     const others = sortedGroup(options).filter((id) => id !== self);
-    // Everyone counts as alive until a first period has passed.
+    // Every node counts as alive during the first period.
     return {
       others,
       growthTicks: periodTicks,
@@ -62,7 +76,7 @@ export const eventuallyPerfectFailureDetector: Core<EventuallyPerfectFailureDete
         beginPeriod(state, out);
         break;
       case 'timeout':
-        judge(state, out);
+        updateSuspicions(state, out);
         state.alive.clear();
         beginPeriod(state, out);
         break;
@@ -76,7 +90,7 @@ export const eventuallyPerfectFailureDetector: Core<EventuallyPerfectFailureDete
   },
 };
 
-function judge(state: EventuallyPerfectState, out: Effects<EventuallyPerfectFailureDetector>): void {
+function updateSuspicions(state: EventuallyPerfectState, out: Effects<EventuallyPerfectFailureDetector>): void {
   const mistaken = state.others.some((id) => state.alive.has(id) && state.suspected.has(id));
   if (mistaken) state.periodTicks = Math.min(state.periodTicks + state.growthTicks, state.periodTicksMax);
   for (const id of state.others) {

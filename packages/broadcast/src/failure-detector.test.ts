@@ -9,11 +9,11 @@ import { SEEDS } from './testing/scenario.fixture.ts';
 const PERIOD = 10;
 type Detector = CoreShape & { Indication: { kind: string } };
 
-/** From then on the system keeps its bound on delays, which is below a period but not below half of one. */
+/** After this time, message delays are shorter than one period, but can still exceed half of one. */
 const GLOBAL_STABILISATION = 400;
 const STABLE_DELAY_MAX = PERIOD - 1;
 
-/** Crashes of any but one node at random times, under a bound on delays, and perhaps a lower one later. */
+/** Runs with random crashes of any node except the first. The delay bound may drop at `GLOBAL_STABILISATION`. */
 function run<S extends Detector>(core: Core<S>, seed: number, delayMax: number, options: object = {}) {
   const random = new Random(seed);
   const network = new TestNetwork(core, {
@@ -33,14 +33,14 @@ function run<S extends Detector>(core: Core<S>, seed: number, delayMax: number, 
   return { network, told, correct: network.ids.filter((id) => network.isCorrect(id)) };
 }
 
-/** The first seed that shows it, of those that may be tried. */
+/** Returns the first seed for which `shows` is true, or `SEEDS` if there is none. */
 function firstSeed(shows: (seed: number) => boolean): number {
   for (let seed = 0; seed < SEEDS; seed++) if (shows(seed)) return seed;
   return SEEDS;
 }
 
 describe(`the perfect failure detector, ${SEEDS} seeds`, () => {
-  /** What is wrong with one run: a crash that a correct node did not detect, or one detected that was none. */
+  /** Finds the violations in one run: crashes that a correct node missed, and false detections. */
   function wrong(seed: number, delayMax: number, core = perfectFailureDetector) {
     const { network, told, correct } = run(core, seed, delayMax);
     const detected = (by: string, node: string) =>
@@ -56,7 +56,7 @@ describe(`the perfect failure detector, ${SEEDS} seeds`, () => {
     return { incomplete, inaccurate: inaccurate.length, detections: told.length };
   }
 
-  it('detects every crash and nobody else, where a round trip is shorter than the period', () => {
+  it('detects every crash and no correct node if round trips are shorter than the period', () => {
     let detections = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
       const result = wrong(seed, PERIOD / 2 - 1);
@@ -66,7 +66,7 @@ describe(`the perfect failure detector, ${SEEDS} seeds`, () => {
     expect(detections).toBeGreaterThan(SEEDS / 2);
   });
 
-  it('is found out where it takes one answer for all time', () => {
+  it('fails the check if it treats every node as alive after the first period', () => {
     const trusting = mutate(perfectFailureDetector, {
       after: (event, { alive, others }) => {
         if (event.kind === 'timeout') for (const id of others) alive.add(id);
@@ -75,14 +75,14 @@ describe(`the perfect failure detector, ${SEEDS} seeds`, () => {
     expect(firstSeed((seed) => wrong(seed, PERIOD / 2 - 1, trusting).incomplete.length > 0)).toBeLessThan(20);
   });
 
-  it('is found out where it waits for half a period', () => {
+  it('fails the check if it waits only half a period', () => {
     const hasty = mutate(perfectFailureDetector, {
       out: (out) => ({ setTimer: (timer, delay) => out.setTimer(timer, ticks(Math.floor(delay / 2))) }),
     });
     expect(firstSeed((seed) => wrong(seed, PERIOD / 2 - 1, hasty).inaccurate > 0)).toBeLessThan(20);
   });
 
-  it('is found to accuse the living, where the system is not synchronous', () => {
+  it('reports correct nodes as crashed if the system is not synchronous', () => {
     expect(Array.from({ length: 20 }, (_, seed) => wrong(seed, PERIOD * 2).inaccurate).some((count) => count > 0)).toBe(
       true,
     );
@@ -90,7 +90,7 @@ describe(`the perfect failure detector, ${SEEDS} seeds`, () => {
 });
 
 describe(`the eventually perfect failure detector, ${SEEDS} seeds`, () => {
-  /** After a long run: whom correct nodes suspect wrongly, or fail to; and suspicions in the last part of it. */
+  /** Finds the correct nodes whose final suspicions are wrong, and counts changes late in the run. */
   function wrong(seed: number, options: object = {}) {
     const { network, told, correct } = run(eventuallyPerfectFailureDetector, seed, PERIOD * 2, options);
     const crashed = network.ids.filter((id) => !correct.includes(id));
@@ -100,7 +100,7 @@ describe(`the eventually perfect failure detector, ${SEEDS} seeds`, () => {
     return { unsettled, late, told: told.length };
   }
 
-  it('ends up suspecting exactly those that crashed, though messages take longer than its first period', () => {
+  it('eventually suspects exactly the crashed nodes, even if delays exceed its initial period', () => {
     let restored = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
       const result = wrong(seed);
@@ -110,7 +110,7 @@ describe(`the eventually perfect failure detector, ${SEEDS} seeds`, () => {
     expect(restored).toBeGreaterThan(SEEDS);
   });
 
-  it('is found out where its period does not grow', () => {
+  it('fails the check if its period does not grow', () => {
     const fixed = { periodTicksMax: ticks(PERIOD) };
     expect(Array.from({ length: 20 }, (_, seed) => wrong(seed, fixed).late).some((count) => count > 0)).toBe(true);
   });
@@ -118,15 +118,15 @@ describe(`the eventually perfect failure detector, ${SEEDS} seeds`, () => {
 
 describe(`the eventual leader detector, ${SEEDS} seeds`, () => {
   const core = stack(eventualLeaderDetector, eventuallyPerfectFailureDetector);
-  function leaders(seed: number, options: object = {}, tower: typeof core = core) {
-    const { network, told, correct } = run(tower, seed, PERIOD * 2, options);
-    checkCore(tower, network.runs);
+  function leaders(seed: number, options: object = {}, layers: typeof core = core) {
+    const { network, told, correct } = run(layers, seed, PERIOD * 2, options);
+    checkCore(layers, network.runs);
     const changes = told.filter(({ at, node }) => at > 800 && correct.includes(node)).length;
     const trusted = correct.map((id) => network.state(id).layers[0].leader);
     return { correct, trusted: [...new Set(trusted)], changes, told: told.length };
   }
 
-  it('ends up with one leader that is correct, the same everywhere', () => {
+  it('eventually elects the same correct leader on every node', () => {
     let elections = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
       const { correct, trusted, changes, told } = leaders(seed);
@@ -136,7 +136,7 @@ describe(`the eventual leader detector, ${SEEDS} seeds`, () => {
     expect(elections).toBeGreaterThan(3 * SEEDS);
   });
 
-  it('is found out where it never takes a suspicion back', () => {
+  it('fails the check if it never retracts a suspicion', () => {
     const resentful = stack(
       mutate(eventualLeaderDetector, {
         event: (event) => (event.kind === 'indication' && event.indication.kind === 'restore' ? undefined : event),
@@ -150,7 +150,7 @@ describe(`the eventual leader detector, ${SEEDS} seeds`, () => {
     expect(firstSeed((seed) => !settles(seed))).toBeLessThan(20);
   });
 
-  it('is found to waver above a detector whose period does not grow', () => {
+  it('keeps changing leaders over a detector whose period does not grow', () => {
     const fixed = { periodTicksMax: ticks(PERIOD) };
     expect(Array.from({ length: 20 }, (_, seed) => leaders(seed, fixed).changes).some((count) => count > 0)).toBe(true);
   });
@@ -160,7 +160,7 @@ describe('both failure detectors', () => {
   const [self, peer] = [nodeId('a'), nodeId('b')];
 
   it.each([perfectFailureDetector, eventuallyPerfectFailureDetector])(
-    'ignore what is malformed or foreign: $name',
+    'ignore malformed and foreign messages: $name',
     (core) => {
       const options = { self, nodes: [self, peer], periodTicks: ticks(5) };
       const out = new EffectRecorder();
@@ -180,9 +180,9 @@ describe('both failure detectors', () => {
     },
   );
 
-  it.each([perfectFailureDetector, eventuallyPerfectFailureDetector])('refuse a period that is none: $name', (core) => {
+  it.each([perfectFailureDetector, eventuallyPerfectFailureDetector])('reject a period of zero: $name', (core) => {
     expect(() => core.init({ self, nodes: [self], periodTicks: 0 as Ticks }, undefined)).toThrow(
-      'Expected periodTicks from 1 up',
+      'Expected periodTicks to be a positive integer',
     );
   });
 });

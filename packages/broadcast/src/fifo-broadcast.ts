@@ -1,9 +1,4 @@
-/**
- * FIFO-order broadcast (FRB5; Cachin, Guerraoui, Rodrigues, §3.9, Algorithm 3.12): messages of one node are delivered
- * everywhere in the order in which it broadcast them, without a gap.
- *
- * Stands on a reliable broadcast, and agrees as that one does (uniformly over a uniform one).
- */
+/** FIFO-order broadcast. */
 import type { Core, NodeId, Shape } from '@troupe/protocol';
 import {
   type BroadcastIndication,
@@ -14,6 +9,7 @@ import {
 } from './group.ts';
 import { AHEAD_MAX } from './sequence-set.ts';
 
+/** A message with its sender's sequence number, as `fifoBroadcast` passes it to the layer below. */
 export interface FifoEnvelope<M> {
   readonly sequence: number;
   readonly message: M;
@@ -24,6 +20,7 @@ interface Sender {
   readonly early: Map<number, unknown>;
 }
 
+/** The shape of the `fifoBroadcast` core. */
 export type FifoBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: { readonly senders: Map<NodeId, Sender>; nextSequence: number };
@@ -33,6 +30,14 @@ export type FifoBroadcast<M> = Shape<{
   LowerIndication: BroadcastIndication<FifoEnvelope<M>>;
 }>;
 
+/**
+ * Creates a FIFO-order broadcast layer. Every node delivers a sender's messages in the order in which they were
+ * broadcast, without gaps.
+ *
+ * Stack it on a reliable or uniform broadcast, whose agreement guarantee it inherits. `fifo` returns a complete stack.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §3.9, Algorithm 3.12 (FRB5)
+ */
 export function fifoBroadcast<M = unknown>(): Core<FifoBroadcast<M>> {
   return core as Core<FifoBroadcast<M>>;
 }

@@ -1,12 +1,4 @@
-/**
- * Total-order broadcast by a fixed sequencer (Défago, Schiper, Urbán, "Total order broadcast and multicast algorithms",
- * §4.1, the variant "unicast–broadcast"): the first node of the sorted group gives every message its place, and tells it
- * to all. Over best-effort broadcast that is n + 1 messages in two hops, the least that a total order can cost.
- *
- * No fail-over: order holds whoever crashes, and once the sequencer has crashed nothing new is delivered. How far nodes
- * agree on the last messages before is the layer's below: best-effort, reliable or uniform. Where the group must go on,
- * use `totalOrderBroadcast`. Over FIFO links the order is FIFO as well.
- */
+/** Total-order broadcast with a fixed sequencer. */
 import type { Core, Effects, NodeId, Shape } from '@troupe/protocol';
 import {
   type BroadcastIndication,
@@ -17,7 +9,7 @@ import {
 } from './group.ts';
 import { AHEAD_MAX } from './sequence-set.ts';
 
-/** A message in its place. */
+/** A message with the position in the total order that the sequencer assigned to it. */
 export interface Placed<M> {
   readonly position: number;
   readonly origin: NodeId;
@@ -27,18 +19,19 @@ export interface Placed<M> {
 interface SequencerState {
   readonly self: NodeId;
   readonly nodes: readonly NodeId[];
-  /** What came before its turn. */
+  /** Messages that arrived before their predecessors, by position. */
   readonly early: Map<number, Placed<unknown>>;
-  /** The next position to be given out, at the sequencer. */
+  /** The next position to assign. Only the sequencer uses it. */
   nextPosition: number;
-  /** The next position to be delivered. */
+  /** The next position to deliver. */
   nextDelivery: number;
 }
 
+/** The shape of the `fixedSequencerBroadcast` core. */
 export type FixedSequencerBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: SequencerState;
-  /** To the sequencer. */
+  /** Sent to the sequencer. */
   Message: { readonly message: M };
   Request: BroadcastRequest<M>;
   Indication: BroadcastIndication<M>;
@@ -46,6 +39,17 @@ export type FixedSequencerBroadcast<M> = Shape<{
   LowerIndication: BroadcastIndication<Placed<M>>;
 }>;
 
+/**
+ * Creates a total-order broadcast layer in which the node with the lowest id numbers and broadcasts every message. Over
+ * best-effort broadcast, as in `sequenced`, this costs n + 1 messages and two hops. Over FIFO links, the order is also
+ * FIFO.
+ *
+ * There is no failover. The order holds whichever nodes crash, but nothing new is ordered after the sequencer crashes.
+ * Agreement on its last messages depends on the layer below. Use `totalOrderBroadcast` if the group must survive that
+ * crash.
+ *
+ * @paper Défago, Schiper, Urbán: Total order broadcast and multicast algorithms, §4.1 (unicast–broadcast variant)
+ */
 export function fixedSequencerBroadcast<M = unknown>(): Core<FixedSequencerBroadcast<M>> {
   return core as Core<FixedSequencerBroadcast<M>>;
 }

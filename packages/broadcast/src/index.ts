@@ -44,6 +44,7 @@ export {
   WINDOW_MAX,
 } from './perfect-link.ts';
 export { AHEAD_MAX } from './sequence-set.ts';
+export { causal, consensus, fifo, leadership, reliable, sequenced, totalOrder, uniform } from './stacks.ts';
 export {
   type TokenRing,
   type TokenRingOptions,
@@ -59,7 +60,6 @@ export {
   totalOrderBroadcast,
   UNORDERED_MAX,
 } from './total-order-broadcast.ts';
-export { causal, consensus, fifo, leadership, reliable, sequenced, totalOrder, uniform } from './towers.ts';
 export {
   PENDING_MAX,
   type UniformReliableBroadcast,

@@ -1,11 +1,4 @@
-/**
- * Reliable broadcast, lazy (RB1–RB4; Cachin, Guerraoui, Rodrigues, §3.3, Algorithm 3.2): as the eager one, but a
- * message is relayed only once its sender is known to have crashed: n messages a broadcast where nobody does.
- *
- * Stands on best-effort broadcast beside a perfect failure detector, and holds where that one does (a synchronous
- * system). Deviation: what is kept to be relayed is bounded: `RETAINED_MAX` messages a sender, the newest; agreement
- * holds where a crash is detected before that many more were delivered.
- */
+/** Lazy reliable broadcast. */
 import type { Core, Effects, NodeId, Shape } from '@troupe/protocol';
 import type { CrashIndication } from './failure-detector.ts';
 import {
@@ -18,7 +11,7 @@ import {
 } from './group.ts';
 import { addSequence, createSequenceSet, isTooFarAhead, type SequenceSet } from './sequence-set.ts';
 
-/** Messages of one sender that are kept in case it crashes; the oldest go first. */
+/** The number of each sender's latest messages that `lazyReliableBroadcast` keeps, to relay if that sender crashes. */
 export const RETAINED_MAX = 4_096;
 
 interface Sender {
@@ -34,6 +27,7 @@ interface LazyState {
   nextSequence: number;
 }
 
+/** The shape of the `lazyReliableBroadcast` core. */
 export type LazyReliableBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: LazyState;
@@ -45,6 +39,16 @@ export type LazyReliableBroadcast<M> = Shape<{
     | { readonly side: 'right'; readonly indication: CrashIndication };
 }>;
 
+/**
+ * Creates a reliable broadcast layer that relays a message only after its sender has crashed. Without crashes, it sends
+ * n messages per broadcast.
+ *
+ * Stack it on `beside(bestEffortBroadcast(), perfectFailureDetector)`. Like that detector, it requires a synchronous
+ * system. Unlike the textbook version, it keeps only each sender's latest `RETAINED_MAX` messages, and guarantees
+ * agreement after a crash only for those.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §3.3, Algorithm 3.2 (RB1–RB4)
+ */
 export function lazyReliableBroadcast<M = unknown>(): Core<LazyReliableBroadcast<M>> {
   return core as Core<LazyReliableBroadcast<M>>;
 }

@@ -1,52 +1,47 @@
-/**
- * Epoch-change, leader-based (EC1–EC3; Cachin, Guerraoui, Rodrigues, §5.3.1, Algorithm 5.5): starts epochs with growing
- * timestamps, each with a leader, the same everywhere; eventually every correct node starts one last epoch, and its leader
- * is correct. Holds in a fail-noisy system: stands on perfect links and an eventual leader detector.
- *
- * Deviations: a timestamp names its leader (modulo the size of the group), and epoch 0 is the first node's, started
- * without a word. An epoch of a leader that is not trusted yet waits until it is, and a refusal says which timestamp
- * stands in the way: so a new leader needs one more attempt, where the textbook's tries until all trust it.
- */
+/** Leader-based epoch change. */
 import type { Core, Effects, NodeId, Shape } from '@troupe/protocol';
 import type { TrustIndication } from './failure-detector.ts';
 import { type GroupOptions, isSequence, sortedGroup } from './group.ts';
 
-/** Timestamps are below. A greater one from a peer is ignored. */
+/** The exclusive upper bound on epoch timestamps. A message with a timestamp at or above it is ignored. */
 export const EPOCHS_MAX = 2 ** 48;
 /**
- * How far a peer's timestamp may be above the newest of this node: more than epochs change in a year. So one that is wrong does not
- * bring the numbers to their end, above which no leader could announce another epoch.
+ * How far a peer's timestamp can exceed this node's latest one before it is ignored. This keeps one bad timestamp from
+ * using up the range below `EPOCHS_MAX`, after which no leader could start an epoch.
  */
 export const EPOCHS_AHEAD_MAX = 2 ** 32;
 
+/** Reports that an epoch has started, with its timestamp and its leader. */
 export interface StartEpoch {
   readonly kind: 'start-epoch';
   readonly timestamp: number;
   readonly leader: NodeId;
 }
 
+/** A message between the nodes that run `leaderBasedEpochChange`. */
 export type EpochChangeMessage =
   | { readonly kind: 'new-epoch'; readonly timestamp: number }
-  /** The epoch that its sender is in, which the leader's does not follow. */
+  /** Tells a leader that it must announce an epoch later than the sender's current one. */
   | { readonly kind: 'nack'; readonly timestamp: number };
 
 interface EpochState {
   readonly self: NodeId;
   readonly nodes: readonly NodeId[];
   trusted: NodeId;
-  /** `lastts`: of the epoch started last. */
+  /** The timestamp of the latest epoch started here (`lastts` in the textbook). */
   lastTimestamp: number;
-  /** `ts`: the last one that this node announced. */
+  /** The latest timestamp that this node announced (`ts` in the textbook). */
   timestamp: number;
   /** The last timestamp that each node announced. */
   readonly announced: Map<NodeId, number>;
 }
 
+/** The shape of the `leaderBasedEpochChange` core. */
 export type LeaderBasedEpochChange = Shape<{
   Options: GroupOptions;
   State: EpochState;
   Message: EpochChangeMessage;
-  /** Which epoch is it? For those who were not there when it started. */
+  /** Asks for the current epoch. A consensus instance created after the epoch started needs this. */
   Request: { readonly kind: 'epoch' };
   Reply: StartEpoch;
   Indication: StartEpoch;
@@ -55,6 +50,18 @@ export type LeaderBasedEpochChange = Shape<{
 
 type Out = Effects<LeaderBasedEpochChange>;
 
+/**
+ * Starts a sequence of epochs with increasing timestamps. All nodes agree on the leader of each epoch. Eventually,
+ * every correct node starts the same final epoch, whose leader is correct. It requires perfect links, and must be
+ * stacked on an eventual leader detector.
+ *
+ * Differences from the textbook:
+ * - The timestamp modulo the group size determines the leader. Epoch 0 belongs to the first node and needs no messages.
+ * - An epoch announced by a node that is not trusted yet is kept until that node is trusted.
+ * - A nack carries the timestamp to exceed, so a new leader needs only one more attempt.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §5.3.1, Algorithm 5.5 (EC1–EC3)
+ */
 export const leaderBasedEpochChange: Core<LeaderBasedEpochChange> = {
   name: 'leader-based-epoch-change',
   init(options) {
@@ -94,7 +101,7 @@ function isTooFar({ lastTimestamp, timestamp: own }: EpochState, timestamp: numb
   return timestamp >= EPOCHS_MAX || timestamp - Math.max(lastTimestamp, own) > EPOCHS_AHEAD_MAX;
 }
 
-/** The leader of an epoch, from its timestamp alone. */
+/** Returns the leader of the epoch with this timestamp. */
 export function leaderOf(timestamp: number, nodes: readonly NodeId[]): NodeId {
   return nodes[timestamp % nodes.length] as NodeId;
 }
@@ -107,12 +114,12 @@ function onTrust(state: EpochState, leader: NodeId, out: Out): void {
   // The first node is trusted from the start, in epoch 0.
   if (leader === state.trusted) return;
   state.trusted = leader;
-  // Its last epoch may have been refused while it did not trust itself, and the refusal passed over: hence a new one.
+  // Always announce a new epoch. A nack for the last one may have been ignored while this node trusted another.
   if (leader === state.self) announce(state, state.lastTimestamp, out);
   else follow(state, out);
 }
 
-/** A new epoch of this node's, above `floor` and all that it has announced. */
+/** Announces this node's next timestamp that is greater than `floor` and than every one it has announced or started. */
 function announce(state: EpochState, floor: number, out: Out): void {
   const { self, nodes } = state;
   const above = Math.max(floor, state.timestamp, state.lastTimestamp) + 1;
@@ -121,7 +128,7 @@ function announce(state: EpochState, floor: number, out: Out): void {
   for (const to of nodes) out.send(to, { kind: 'new-epoch', timestamp: state.timestamp });
 }
 
-/** Starts the newest epoch of the leader that is trusted, or tells it why not. */
+/** Starts the trusted leader's latest epoch, or sends it a nack if that epoch is too old. */
 function follow(state: EpochState, out: Out): void {
   const { trusted, lastTimestamp, nodes } = state;
   const newest = state.announced.get(trusted) ?? 0;

@@ -1,32 +1,22 @@
-/**
- * Leader-driven consensus (UC1–UC4; Cachin, Guerraoui, Rodrigues, §5.3.3, Algorithm 5.7) with the read/write epoch
- * consensus (§5.3.2, Algorithm 5.6) within: the leader of an epoch reads what a majority has written, writes it, or its
- * own proposal where there is nothing, and decides once a majority has. It is Paxos for one value. Agreement holds in an
- * asynchronous system whatever fails; termination where a majority is correct and the epochs come to rest.
- *
- * Stands on perfect links and an epoch-change. Deviations: in epoch 0 nothing is read, since nothing can have been written
- * before it; a leader's message that comes before its epoch has started here waits for that; a new leader is told what was
- * written, and so needs no proposal of its own; who decides passes the decision on, so that an instance is of no more use
- * where it has decided, and can be retired. A node that comes back has forgotten what it wrote, and must take no part: see
- * `crashStop`.
- */
+/** Leader-driven consensus. */
 import { type Core, type Effects, type NodeId, type Shape, unreachable } from '@troupe/protocol';
 import type { ConsensusIndication, ConsensusRequest } from './consensus.ts';
 import { type GroupOptions, isSequence, sortedGroup } from './group.ts';
 import { EPOCHS_MAX, leaderOf, type StartEpoch } from './leader-based-epoch-change.ts';
 
+/** A message between the nodes that run `leaderDrivenConsensus`. */
 export type LeaderDrivenMessage<V> =
   | { readonly kind: 'read'; readonly epoch: number }
   | { readonly kind: 'state'; readonly epoch: number; readonly written: Written<V> | null }
   | { readonly kind: 'write'; readonly epoch: number; readonly value: V }
   | { readonly kind: 'accept'; readonly epoch: number }
-  /** To a new leader: what was written before its epoch, should it have nothing to propose. */
+  /** Gives a new leader a previously written value, in case it has no proposal of its own. */
   | { readonly kind: 'propose'; readonly value: V }
   | { readonly kind: 'decided'; readonly value: V };
 
 type FromLeader<V> = Extract<LeaderDrivenMessage<V>, { kind: 'read' | 'write' }>;
 
-/** `(valts, val)`: the value written last, and in which epoch. */
+/** The latest value written and its epoch (`(valts, val)` in the textbook). */
 interface Written<V> {
   readonly epoch: number;
   readonly value: V;
@@ -35,21 +25,22 @@ interface Written<V> {
 interface LeaderDrivenState<V> {
   readonly self: NodeId;
   readonly nodes: readonly NodeId[];
-  /** `ets`; −1 until the layer below has said it. */
+  /** The current epoch (`ets` in the textbook), or -1 until the layer below reports it. */
   epoch: number;
   proposal: { readonly value: V } | null;
   written: Written<V> | null;
-  /** What this node does as the leader of the epoch. */
+  /** This node's progress as the leader of the current epoch. */
   phase: 'idle' | 'reading' | 'writing' | 'done';
-  /** Of each leader, the newest message of an epoch that has not started here. */
+  /** Each leader's latest message for an epoch that has not started here yet. */
   readonly early: Map<NodeId, FromLeader<V>>;
-  /** Who has answered in this phase. */
+  /** The nodes that have replied in the current phase. */
   readonly answered: Set<NodeId>;
-  /** `tmpval`, and the epoch in which it was written: −1 for the node's own proposal. */
+  /** The value to write (`tmpval` in the textbook) and its epoch. The node's own proposal has epoch -1. */
   candidate: Written<V> | null;
   decided: boolean;
 }
 
+/** The shape of the `leaderDrivenConsensus` core. */
 export type LeaderDrivenConsensus<V> = Shape<{
   Options: GroupOptions;
   State: LeaderDrivenState<V>;
@@ -62,6 +53,22 @@ export type LeaderDrivenConsensus<V> = Shape<{
   LowerIndication: StartEpoch;
 }>;
 
+/**
+ * Creates a uniform consensus core for one value, equivalent to single-decree Paxos. The leader of an epoch reads from
+ * a majority, writes the latest value that it read or else its own proposal, and decides once a majority accepts.
+ *
+ * Agreement holds in an asynchronous system with any number of crashes. Termination requires a correct majority and a
+ * final epoch. The core needs perfect links and an epoch-change layer below it. It persists nothing, so wrap it in
+ * `crashStop`. `consensus` returns a complete stack.
+ *
+ * Differences from the textbook:
+ * - Epoch 0 skips the read phase, because nothing can have been written before it.
+ * - A leader's message that arrives before its epoch starts is kept until then.
+ * - Nodes send their written value to a new leader, which then needs no proposal of its own.
+ * - A node forwards the decision when it decides, so a decided instance can be retired.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §5.3.2 and §5.3.3, Algorithms 5.6 and 5.7 (UC1–UC4)
+ */
 export function leaderDrivenConsensus<V = unknown>(): Core<LeaderDrivenConsensus<V>> {
   return core as unknown as Core<LeaderDrivenConsensus<V>>;
 }
@@ -107,7 +114,7 @@ const core: Core<LeaderDrivenConsensus<unknown>> = {
 };
 
 function propose(state: State, value: unknown, out: Out): void {
-  // The first proposal counts: another one could be decided beside it.
+  // Keep only the first proposal.
   state.proposal ??= { value };
   lead(state, out);
 }
@@ -136,8 +143,10 @@ function onMessage(state: State, from: NodeId, message: Message, out: Out): void
 }
 
 /**
- * Not before its epoch has started here, or this would happen: 1. n2, which wrongly trusts itself, announces epoch 1,
- * reads, and crashes. 2. Its READ takes n1 out of epoch 0, which n1 leads, and in which all that are left stay for good.
+ * Handles a leader's message, but only once its epoch has started here. Otherwise:
+ * 1. n2 wrongly trusts itself, announces epoch 1, sends a read and crashes.
+ * 2. The read moves n1 out of epoch 0, which n1 leads.
+ * 3. The other nodes stay in epoch 0 permanently, without a leader.
  */
 function onLead(state: State, from: NodeId, message: FromLeader<unknown>, out: Out): void {
   const { kind, epoch } = message;
@@ -152,8 +161,10 @@ function onLead(state: State, from: NodeId, message: FromLeader<unknown>, out: O
 }
 
 /**
- * 1. n1, which leads, is alone in having proposed; 2. a majority accepts, n1 decides, and crashes before it has told anyone;
- * 3. nobody who is left has a proposal, and so nobody leads. Hence: a new leader is told what was written.
+ * Starts an epoch and sends any written value to its leader. Otherwise:
+ * 1. Only n1, the leader, has a proposal.
+ * 2. A majority accepts it. n1 decides and crashes before notifying the others.
+ * 3. No remaining node has a proposal, so no leader ever finishes the instance.
  */
 function enterEpoch(state: State, epoch: number, out: Out): void {
   if (epoch <= state.epoch) return;
@@ -206,12 +217,12 @@ function onAccept(state: State, from: NodeId, out: Out): void {
 function decide(state: State, from: NodeId, value: unknown, out: Out): void {
   if (state.decided) return;
   state.decided = true;
-  // In the same step as the decision: if this node stays correct, all correct nodes will hear of it.
+  // Forward in the same step as the decision, so that all correct nodes learn it if this node stays correct.
   for (const to of state.nodes) if (to !== state.self && to !== from) out.send(to, { kind: 'decided', value });
   out.indicate({ kind: 'decide', value });
 }
 
-/** Any two majorities meet: what one has written, a later one reads. */
+/** Any two majorities intersect, so a later read sees every value that a majority has written. */
 function isMajority({ answered, nodes }: State): boolean {
   return 2 * answered.size > nodes.length;
 }

@@ -18,9 +18,9 @@ import { leaderDrivenConsensus } from './leader-driven-consensus.ts';
 import { perfectFailureDetector } from './perfect-failure-detector.ts';
 import { perfectLink } from './perfect-link.ts';
 import { AHEAD_MAX } from './sequence-set.ts';
+import { consensus, totalOrder } from './stacks.ts';
 import { tokenRing } from './token-ring.ts';
 import { totalOrderBroadcast, UNORDERED_MAX } from './total-order-broadcast.ts';
-import { consensus, totalOrder } from './towers.ts';
 import { PENDING_MAX, uniformReliableBroadcast } from './uniform-reliable-broadcast.ts';
 
 const [a, b, stranger] = [nodeId('a'), nodeId('b'), nodeId('z')];
@@ -57,7 +57,7 @@ const above = [
   fixedSequencerBroadcast(),
 ];
 
-/** Values of the kinds that a mutated or foreign frame could decode to. */
+/** Generates a random value like those that a corrupt or foreign frame could decode to. */
 function junk(random: Random, depth = 0): unknown {
   const leaves = [
     null,
@@ -94,7 +94,7 @@ function junk(random: Random, depth = 0): unknown {
   return Object.fromEntries(keys.filter(() => random.below(2) === 0).map((key) => [key, junk(random, depth + 1)]));
 }
 
-describe('no layer is brought down by what a peer may send', () => {
+describe('arbitrary input from a peer does not crash a layer', () => {
   it.each(raw)('$name', (core) => {
     const step = start(core);
     for (let seed = 0; seed < 3_000; seed++) {
@@ -134,7 +134,7 @@ describe('no layer is brought down by what a peer may send', () => {
   });
 });
 
-describe('what waits is bounded, and what goes beyond is ignored', () => {
+describe('buffered input is bounded, and the excess is ignored', () => {
   const deliver = (message: unknown, from = b) => ({
     kind: 'indication',
     indication: { kind: 'deliver', from, message },
@@ -146,7 +146,7 @@ describe('what waits is bounded, and what goes beyond is ignored', () => {
     expect(step(deliver({ sequence: AHEAD_MAX, message: 'm' }))).toEqual([]);
   });
 
-  it('in causal broadcast, by how far ahead a message may be, so that what a link may bring early is kept', () => {
+  it('in causal broadcast, by how far ahead a message may be, while earlier ones are buffered', () => {
     const step = start(causalBroadcast());
     expect(step(deliver({ vector: [0, AHEAD_MAX + 1], message: 'm' }))).toEqual(['ignore']);
     for (let i = 1; i <= AHEAD_MAX; i++) step(deliver({ vector: [0, i], message: i }));
@@ -167,7 +167,7 @@ describe('what waits is bounded, and what goes beyond is ignored', () => {
     const broadcast = () => step({ kind: 'request', id: null, request: { kind: 'broadcast', message: 'm' } });
     for (let i = 0; i < PENDING_MAX; i++) expect(broadcast()).toEqual(['request']);
     expect(broadcast()).toEqual(['ignore']);
-    // None is missing among those that have a number: once they are delivered, it goes on.
+    // The ignored broadcast left no gap, so broadcasting resumes once the pending ones are delivered.
     for (let sequence = 0; sequence < PENDING_MAX; sequence++) {
       for (const from of [a, b]) step(deliver({ origin: a, sequence, message: 'm' }, from));
     }
@@ -183,7 +183,7 @@ describe('what waits is bounded, and what goes beyond is ignored', () => {
     expect(step(deliver({ position: 0, origin: b, message: 'm' }, b))).toEqual(['ignore']);
   });
 
-  it('in total-order broadcast, by broadcasts without a place, and by rounds ahead', () => {
+  it('in total-order broadcast, by unordered broadcasts and by rounds ahead', () => {
     const step = start(totalOrderBroadcast());
     const come = (sequence: number) =>
       step({
@@ -214,18 +214,18 @@ describe('what waits is bounded, and what goes beyond is ignored', () => {
     expect(decide('1', [])).toEqual(['ignore']);
   });
 
-  it('in the change of epochs, by timestamps', () => {
+  it('in epoch change, by timestamp', () => {
     const step = start(leaderBasedEpochChange);
     const say = (kind: string, timestamp: number) => step({ kind: 'message', from: b, message: { kind, timestamp } });
     expect(say('new-epoch', EPOCHS_MAX + 1)).toEqual(['ignore']);
     expect(say('nack', EPOCHS_MAX)).toEqual(['ignore']);
-    // Another's epoch: that of the first node.
+    // Epoch 2 belongs to the first node, not to the sender.
     expect(say('new-epoch', 2)).toEqual(['ignore']);
     expect(say('new-epoch', 3)).toEqual([]);
     expect(say('nack', EPOCHS_AHEAD_MAX)).toEqual(['send', 'send']);
   });
 
-  it('in the change of epochs, so that no message leaves a leader without a timestamp that others take', () => {
+  it('in epoch change, so that a huge timestamp cannot exhaust the range', () => {
     const state = leaderBasedEpochChange.init({ self: a, nodes: [a, b] }, undefined);
     const out = new EffectRecorder<LeaderBasedEpochChange>();
     const step = (event: Parameters<typeof leaderBasedEpochChange.step>[1]) => {
@@ -239,7 +239,7 @@ describe('what waits is bounded, and what goes beyond is ignored', () => {
     expect(announced).toMatchObject([a, b].map((to) => ({ to, message: { kind: 'new-epoch', timestamp: 2 } })));
   });
 
-  it('and a group without the node itself is refused', () => {
+  it('and a group that does not include the node itself is rejected', () => {
     for (const core of [...above, bestEffortBroadcast(), lazyReliableBroadcast()] as Core<AnyShape>[]) {
       expect(() => core.init({ self: stranger, nodes: [a, b] }, undefined)).toThrow(
         expect.toSatisfy((error) => isTroupeError(error, 'TROUPE_CORE_OPTIONS')),

@@ -1,16 +1,11 @@
-/**
- * Perfect failure detector (P) by exclusion on timeout (PFD1–PFD2; Cachin, Guerraoui, Rodrigues, §2.6.2, Algorithm 2.5):
- * every crash is detected, and nobody is detected who has not crashed.
- *
- * Holds in a synchronous system alone: a request and its reply must take less than `periodTicks` together, over links
- * that lose nothing. Where messages may be later, accuracy is lost: use the eventually perfect one.
- */
+/** The perfect failure detector (P). */
 import { assertOption, type Core, type Effects, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
 import type { CrashIndication, HeartbeatMessage } from './failure-detector.ts';
 import { type GroupOptions, sortedGroup } from './group.ts';
 
+/** Options for `perfectFailureDetector`. */
 export interface PerfectFailureDetectorOptions extends GroupOptions {
-  /** From request to verdict; longer than any round trip. */
+  /** The heartbeat period, which is also the timeout for a reply. It must be longer than any round trip. */
   readonly periodTicks: Ticks;
 }
 
@@ -21,6 +16,7 @@ interface PerfectState {
   readonly detected: Set<NodeId>;
 }
 
+/** The shape of the `perfectFailureDetector` core. */
 export type PerfectFailureDetector = Shape<{
   Options: PerfectFailureDetectorOptions;
   State: PerfectState;
@@ -29,11 +25,23 @@ export type PerfectFailureDetector = Shape<{
   Indication: CrashIndication;
 }>;
 
+/**
+ * A perfect failure detector (P). It detects every crash, and never reports a node that has not crashed.
+ *
+ * It requires a synchronous system: links lose nothing, and every round trip takes less than `periodTicks`. If messages
+ * can be later than that, use `eventuallyPerfectFailureDetector`.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §2.6.2, Algorithm 2.5 (PFD1–PFD2)
+ */
 export const perfectFailureDetector: Core<PerfectFailureDetector> = {
   name: 'perfect-failure-detector',
   init(options) {
     const { self, periodTicks } = options;
-    assertOption(Number.isSafeInteger(periodTicks) && periodTicks >= 1, 'periodTicks from 1 up', periodTicks);
+    assertOption(
+      Number.isSafeInteger(periodTicks) && periodTicks >= 1,
+      'periodTicks to be a positive integer',
+      periodTicks,
+    );
     const others = sortedGroup(options).filter((id) => id !== self);
     return { periodTicks, others, alive: new Set(), detected: new Set() };
   },

@@ -7,7 +7,7 @@ import { SEEDS } from './testing/scenario.fixture.ts';
 type Link = PerfectLink<string>;
 const link = perfectLink<string>();
 
-/** Every node sends to every node; some crash, and some of them come back. Gives what PL1 to PL3 say is wrong. */
+/** Sends random messages while a node may crash and restart. Returns the violations of PL1 to PL3. */
 function violations(core: Core<Link>, seed: number, { restarts }: { restarts: boolean }) {
   const random = new Random(seed);
   const network = new TestNetwork(core, {
@@ -26,7 +26,7 @@ function violations(core: Core<Link>, seed: number, { restarts }: { restarts: bo
   const crashAt = random.below(60);
   if (random.below(2) === 0) network.after(crashAt, () => network.crash(victim));
   if (restarts) network.after(crashAt + 10, () => network.restart(victim));
-  /** Of the last incarnation of each node: what was sent before a crash may be lost. */
+  /** Tracks only each node's latest incarnation, because messages sent before a crash may be lost. */
   let sent: { from: string; to: string; message: string }[] = [];
   for (let i = 0; i < 12; i++) {
     const [from, to] = [random.below(3), random.below(3)].map((n) => nodeId(`n${n + 1}`)) as [
@@ -54,7 +54,7 @@ function violations(core: Core<Link>, seed: number, { restarts }: { restarts: bo
   const again = delivered.filter((one, index) => delivered.indexOf(one) !== index);
   return {
     reliable: due.map(({ from, to, message }) => `${from} ${to} ${message}`).filter((one) => !delivered.includes(one)),
-    // A receiver that restarted has forgotten what it had.
+    // A restarted receiver has forgotten what it delivered.
     noDuplication: again.filter((one) => !restarts || one.split(' ')[1] !== victim),
     noCreation: delivered.filter((one) => !asked.includes(one)),
     delivered: delivered.length,
@@ -70,19 +70,22 @@ function firstViolation(core: Core<Link>, property: keyof typeof none, restarts 
   return undefined;
 }
 
-describe(`the perfect link over links that lose, repeat and reorder, ${SEEDS} seeds`, () => {
-  it.each([{ restarts: false }, { restarts: true }])('delivers reliably, once, and nothing else: %o', (options) => {
-    let delivered = 0;
-    for (let seed = 0; seed < SEEDS; seed++) {
-      const run = violations(link, seed, options);
-      expect({ seed, ...run }).toMatchObject({ seed, ...none });
-      delivered += run.delivered;
-      checkCore(link, run.runs);
-    }
-    expect(delivered).toBeGreaterThan(8 * SEEDS);
-  });
+describe(`the perfect link over a network that loses, duplicates and reorders, ${SEEDS} seeds`, () => {
+  it.each([{ restarts: false }, { restarts: true }])(
+    'delivers every message exactly once and invents none: %o',
+    (options) => {
+      let delivered = 0;
+      for (let seed = 0; seed < SEEDS; seed++) {
+        const run = violations(link, seed, options);
+        expect({ seed, ...run }).toMatchObject({ seed, ...none });
+        delivered += run.delivered;
+        checkCore(link, run.runs);
+      }
+      expect(delivered).toBeGreaterThan(8 * SEEDS);
+    },
+  );
 
-  it('is found out where it does not retransmit', () => {
+  it('fails the check if it does not retransmit', () => {
     const broken: Core<Link> = {
       ...link,
       step: (state, event, out) => event.kind !== 'timeout' && link.step(state, event, out),
@@ -90,7 +93,7 @@ describe(`the perfect link over links that lose, repeat and reorder, ${SEEDS} se
     expect(firstViolation(broken, 'reliable')).toBe('reliable');
   });
 
-  it('is found out where it forgets what it has delivered', () => {
+  it('fails the check if it forgets what it has delivered', () => {
     const broken: Core<Link> = {
       ...link,
       step: (state, event, out) => {
@@ -101,7 +104,7 @@ describe(`the perfect link over links that lose, repeat and reorder, ${SEEDS} se
     expect(firstViolation(broken, 'noDuplication')).toBe('noDuplication');
   });
 
-  it('is found out where its incarnation is not durable', () => {
+  it('fails the check if its incarnation is not durable', () => {
     const broken: Core<Link> = { ...link, init: (options) => link.init(options, undefined) };
     expect(firstViolation(broken, 'reliable', true)).toBe('reliable');
   });
@@ -130,7 +133,7 @@ describe('the perfect link', () => {
     return link;
   }
 
-  it('lets no data leave before its incarnation is durable, and tries again where the disk refuses', () => {
+  it('sends no data until its incarnation is durable, and retries a failed write', () => {
     const { step, send } = start();
     expect(step({ kind: 'start', now, restarted: false })).toEqual([
       { kind: 'persist', token: 'incarnation', record: 0 },
@@ -159,7 +162,7 @@ describe('the perfect link', () => {
     expect(again).toEqual(Array.from({ length: RETRANSMIT_BATCH }, (_, i) => i));
   });
 
-  it('sends no copies while the way is slow, and one of what a probe has overtaken', () => {
+  it('does not retransmit on a slow path, only after a probe has overtaken a message', () => {
     const { send, step, receive } = started();
     send('slow');
     send('lost');
@@ -173,7 +176,7 @@ describe('the perfect link', () => {
     expect(receive(echo(1))).toMatchObject([{ kind: 'ignore' }]);
   });
 
-  it('keeps what a full window cannot take until there is room, and drops and counts what goes beyond the bound', () => {
+  it('queues messages beyond the window, and drops and counts those beyond UNACKNOWLEDGED_MAX', () => {
     const { send, receive, step } = started();
     const acknowledge = (sequence: number) =>
       receive({ kind: 'acknowledge', incarnation: 0, sequence }).map((effect) =>
@@ -186,7 +189,7 @@ describe('the perfect link', () => {
     expect(acknowledge(1)).toEqual([]);
     expect(acknowledge(0)).toEqual([WINDOW_MAX, WINDOW_MAX + 1]);
     for (let i = 3; i < WINDOW_MAX + 2; i++) expect(acknowledge(i)).toEqual([]);
-    // All that was sent has come but one, and no more than that is sent again.
+    // Only one message is still unacknowledged, so only that one is retransmitted.
     step(timeout);
     expect(receive(echo(0))).toHaveLength(1);
   });
@@ -211,7 +214,7 @@ describe('the perfect link', () => {
     expect(send('later')).toEqual(ignored);
   });
 
-  it('ignores what is malformed, foreign or stale, for a counted reason', () => {
+  it('ignores malformed, foreign and stale messages', () => {
     const { receive, send } = start();
     const data = { kind: 'data', incarnation: 1, sequence: 0, base: 0, message: 'm' };
     receive(data);
@@ -231,7 +234,7 @@ describe('the perfect link', () => {
     expect(send('m', nodeId('stranger'))).toMatchObject([{ kind: 'ignore' }]);
   });
 
-  it('refuses options that make no sense', () => {
+  it('rejects invalid options', () => {
     for (const options of [
       { self, nodes: [peer] },
       { self, nodes: [self], retransmitTicks: 0 as Ticks },

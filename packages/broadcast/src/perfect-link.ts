@@ -1,14 +1,9 @@
 /**
- * Perfect point-to-point link over a fair-loss one: what a correct node sends to a correct node is delivered, once, and
- * nothing else is (PL1–PL3; Cachin, Guerraoui, Rodrigues, §2.4). Order is not promised.
+ * A perfect point-to-point link built on a fair-loss link.
  *
- * Deviations: it retransmits until acknowledged, where the textbook's stubborn link never stops; what it remembers is
- * bounded by `UNACKNOWLEDGED_MAX`; and it outlives crashes in this sense, that a durable incarnation number keeps a restarted
- * node from being taken for its former self. What was unacknowledged at the crash is lost, and what was delivered may
- * come again to a receiver that itself restarted.
- *
- * A timeout sends a probe, and no copies: what is unacknowledged still when that has been echoed is taken for lost. Otherwise: 1. the
- * way is full, and acknowledgements are late; 2. copies make it fuller; 3. they crowd out all else. (As RACK-TLP, RFC 8985.)
+ * A timeout sends a probe instead of retransmitting, as in RACK-TLP (RFC 8985). Messages sent before the probe count as
+ * lost only if they are still unacknowledged when its echo arrives. Retransmitting on every timeout would add load to a
+ * congested path and crowd out other traffic.
  */
 import {
   assertOption,
@@ -25,56 +20,69 @@ import {
 import { type GroupOptions, isSequence, sortedGroup } from './group.ts';
 import { addSequence, createSequenceSet, raiseFloor, type SequenceSet } from './sequence-set.ts';
 
-/** From the oldest unacknowledged message to the newest on the wire. Those behind wait. */
+/** The size of a perfect link's send window per peer. Messages beyond the window are queued. */
 export const WINDOW_MAX = 32_768;
 /**
- * The same, with those that wait. Beyond it, sends to that peer are dropped and counted: a peer that has crashed for good
- * looks like a slow one, and must not fill the memory.
+ * The maximum backlog per peer, counted from the oldest unacknowledged message. Further sends to that peer are dropped
+ * and counted. This bounds memory, since a crashed peer is indistinguishable from a slow one.
  */
 export const UNACKNOWLEDGED_MAX = 262_144;
-/** Messages sent again to one peer at one echo, the oldest first. */
+/** The maximum number of messages retransmitted to a peer per probe echo, oldest first. */
 export const RETRANSMIT_BATCH = 64;
 
+/** The per-node options of the `perfectLink` core. */
 export interface PerfectLinkOptions extends GroupOptions {
-  /** How long to wait for an acknowledgement, and between probes; default `RETRANSMIT_TICKS`. */
+  /**
+   * How long to wait for an acknowledgement before probing, and the interval between probes.
+   *
+   * @default RETRANSMIT_TICKS
+   */
   readonly retransmitTicks?: Ticks;
 }
+/** The default value of `retransmitTicks`. */
 export const RETRANSMIT_TICKS: Ticks = ticks(10);
 
+/** The failure model that `perfectLink` assumes. */
 export interface PerfectLinkModel {
   /**
-   * What the link carries takes a peer that has missed something for crashed. So a peer that is too far behind is sent nothing
-   * more, whatever becomes of it. Otherwise: 1. n1, which leads a total order, is cut off; 2. the others go on, and drop what
-   * is too much; 3. n1 is heard of again, and leads again, in a round that it can't reach; 4. nobody delivers any more.
+   * Whether to stop sending to a peer permanently once a message to it has been dropped at `UNACKNOWLEDGED_MAX`. Set it
+   * if the protocol above cannot recover from a missed message. Otherwise:
+   * 1. n1, the leader of a total-order broadcast, is partitioned.
+   * 2. The other nodes continue, and drop messages to n1.
+   * 3. n1 reconnects and becomes the leader again, but can never reach the current round.
+   * 4. No node delivers anything more.
+   *
+   * @default false
    */
   readonly crashStop?: boolean;
 }
 
+/** A message between the two ends of a perfect link. */
 export type PerfectLinkMessage<M> =
   | {
       readonly kind: 'data';
       readonly incarnation: number;
       readonly sequence: number;
-      /** Every sequence number below was acknowledged, or will never come. */
+      /** Every lower sequence number has been acknowledged or will never be sent. */
       readonly base: number;
       readonly message: M;
     }
   | { readonly kind: 'acknowledge'; readonly incarnation: number; readonly sequence: number }
-  /** Probes have a sequence of their own. An echo says what its probe has said. */
+  /** Probes have their own sequence numbers. An echo repeats the fields of its probe. */
   | { readonly kind: 'probe' | 'echo'; readonly incarnation: number; readonly sequence: number };
 
 interface Peer<M> {
   nextSequence: number;
-  /** The oldest that is unacknowledged, or the next. */
+  /** The oldest unacknowledged sequence number, or `nextSequence` if there is none. */
   base: number;
   readonly unacknowledged: Map<number, M>;
-  /** The sequence of the probe whose echo is waited for, or of the next. */
+  /** The sequence number of the outstanding probe, or of the next one. */
   probe: number;
-  /** Those below had been sent before that probe first was; null until then. */
+  /** Messages below this number were sent before the outstanding probe. It is `null` if no probe is outstanding. */
   probedBelow: number | null;
-  /** It was too far behind, in the crash-stop model. */
+  /** Whether the link has stopped sending to this peer. See `PerfectLinkModel.crashStop`. */
   givenUp: boolean;
-  /** The sender's incarnation that `delivered` is about. */
+  /** The peer's incarnation that `delivered` refers to. */
   incarnation: number;
   delivered: SequenceSet;
 }
@@ -85,10 +93,13 @@ interface PerfectLinkState<M> {
   readonly crashStop: boolean;
   readonly peers: Map<NodeId, Peer<M>>;
   armed: boolean;
-  /** Of the incarnation number. Until it is durable no data leaves; one that was refused is tried again at the next timeout. */
+  /**
+   * The status of persisting the incarnation number. No data is sent until it is durable. A timeout retries a failure.
+   */
   write: 'under-way' | 'refused' | 'durable';
 }
 
+/** The shape of the `perfectLink` core. */
 export type PerfectLink<M> = Shape<{
   Options: PerfectLinkOptions;
   Durable: number;
@@ -101,6 +112,16 @@ export type PerfectLink<M> = Shape<{
   Indication: LinkIndication<M>;
 }>;
 
+/**
+ * Creates a reliable link for a network that loses, duplicates and reorders messages. A message between correct nodes
+ * is delivered exactly once, in no particular order. Use it with `linked(core, perfectLink())`.
+ *
+ * Unlike the textbook's stubborn link, it stops retransmitting once a message is acknowledged, and buffers at most
+ * `UNACKNOWLEDGED_MAX` messages per peer. A durable incarnation number lets a node communicate again after a restart. A
+ * crash loses the node's unacknowledged messages, and a restarted receiver may deliver a message again.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §2.4 (PL1–PL3)
+ */
 export function perfectLink<M = unknown>({ crashStop = false }: PerfectLinkModel = {}): Core<PerfectLink<M>> {
   return (crashStop ? crashStopCore : core) as Core<PerfectLink<M>>;
 }
@@ -113,7 +134,7 @@ const core: Core<PerfectLink<unknown>> = {
     const { retransmitTicks = RETRANSMIT_TICKS } = options;
     assertOption(
       Number.isSafeInteger(retransmitTicks) && retransmitTicks >= 1,
-      'retransmitTicks in whole ticks from 1 up',
+      'retransmitTicks to be a positive integer',
       retransmitTicks,
     );
     const peers = new Map<NodeId, Peer<unknown>>();
@@ -187,7 +208,7 @@ function onSend(state: PerfectLinkState<unknown>, { to, message }: LinkRequest<u
   }
 }
 
-/** What was to be sent again goes too: a late heartbeat would make the others trust it for a while. */
+/** Also drops pending retransmissions, because a late heartbeat would briefly make the peer trust this node again. */
 function giveUp(peer: Peer<unknown>): void {
   peer.givenUp = true;
   peer.unacknowledged.clear();
@@ -213,7 +234,7 @@ function onMessage(state: PerfectLinkState<unknown>, event: MessageEvent<Perfect
       out.send(from, { kind: 'echo', incarnation: message.incarnation, sequence: message.sequence });
       break;
     case 'echo':
-      // A slow way has the same probe several times: the first echo counts.
+      // On a slow path, the same probe is sent several times. Only its first echo counts.
       if (message.incarnation === state.incarnation && message.sequence === peer.probe)
         sendAgain(state, from, peer, out);
       break;
@@ -272,7 +293,7 @@ function sendAgain({ incarnation }: PerfectLinkState<unknown>, to: NodeId, peer:
   }
 }
 
-/** For the first time: what the window has room for. */
+/** Sends messages for the first time, from `first` to the end of the window. */
 function sendFrom(
   first: number,
   { incarnation, write }: PerfectLinkState<unknown>,
@@ -299,7 +320,7 @@ function onAcknowledge(
     return;
   }
   peer.unacknowledged.delete(sequence);
-  // Counted on, not looked up: a map walks over all that was deleted to come to its first entry.
+  // Count upwards instead of reading the Map's first key, which would scan past all deleted entries.
   while (peer.base < peer.nextSequence && !peer.unacknowledged.has(peer.base)) peer.base++;
   sendFrom(unsent, state, from, peer, out);
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { AHEAD_MAX, addSequence, createSequenceSet, hasSequence, raiseFloor } from './sequence-set.ts';
 
 describe('the sequence set', () => {
-  it('holds what a plain set would, whatever the order', () => {
+  it('behaves like a plain set for any insertion order', () => {
     for (let seed = 0; seed < 300; seed++) {
       const random = new Random(seed);
       const set = createSequenceSet();
@@ -18,13 +18,13 @@ describe('the sequence set', () => {
           oracle.add(number);
         }
         for (let any = 0; any < 30; any++) expect(hasSequence(set, any)).toBe(oracle.has(any));
-        // What lies below the floor is not kept one by one.
+        // Numbers below the floor are not stored individually.
         expect(Math.min(...set.ahead, Number.POSITIVE_INFINITY)).toBeGreaterThan(set.floor);
       }
     }
   });
 
-  it('refuses numbers too far ahead, so that a peer cannot fill memory', () => {
+  it('rejects numbers that are too far ahead', () => {
     const set = createSequenceSet();
     expect(addSequence(set, AHEAD_MAX + 1)).toBe(false);
     expect(addSequence(set, AHEAD_MAX)).toBe(true);

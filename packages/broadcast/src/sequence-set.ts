@@ -1,13 +1,15 @@
 /**
- * A set of sequence numbers that are mostly met in order: everything below a floor, and a bounded few ahead of it.
- * A leaf, in plain data: it knows no messages.
+ * A compact set of sequence numbers that arrive mostly in order. It holds a floor and a bounded set of numbers above
+ * it.
  */
 
-/** How far ahead of the floor a number may be. Further on it is refused, so that no peer can fill memory. */
+/**
+ * How far a sequence number can be ahead of the next expected one. A message beyond that is ignored, to bound memory.
+ */
 export const AHEAD_MAX = 65_536;
 
 export interface SequenceSet {
-  /** Every number below is in the set. */
+  /** Every number below this is in the set. */
   floor: number;
   readonly ahead: Set<number>;
 }
@@ -20,12 +22,12 @@ export function hasSequence(set: SequenceSet, sequence: number): boolean {
   return sequence < set.floor || set.ahead.has(sequence);
 }
 
-/** Whether there is no room for the number yet. */
+/** Returns whether the number is too far above the floor to be added yet. */
 export function isTooFarAhead(set: SequenceSet, sequence: number): boolean {
   return sequence - set.floor > AHEAD_MAX;
 }
 
-/** Adds the number; false where it was in the set, or lies too far ahead. */
+/** Adds the number. Returns false if it was already present or is too far ahead. */
 export function addSequence(set: SequenceSet, sequence: number): boolean {
   if (hasSequence(set, sequence) || isTooFarAhead(set, sequence)) return false;
   set.ahead.add(sequence);
@@ -33,7 +35,7 @@ export function addSequence(set: SequenceSet, sequence: number): boolean {
   return true;
 }
 
-/** Adds every number below. */
+/** Adds every number below `floor`. */
 export function raiseFloor(set: SequenceSet, floor: number): void {
   if (floor <= set.floor) return;
   set.floor = floor;

@@ -7,7 +7,7 @@ import { type TokenRing, tokenRing, WAITING_MAX } from './token-ring.ts';
 
 const STAY_TICKS = 5;
 
-/** Everyone acquires now and then, stays a while, and releases. Gives what was wrong, and who got in. */
+/** Nodes acquire at random times and release after a while. Returns the violations and the number of entries. */
 function run(core: Core<TokenRing>, seed: number) {
   const random = new Random(seed);
   const both = linked(core, perfectLink());
@@ -50,14 +50,14 @@ function run(core: Core<TokenRing>, seed: number) {
   return { wrong, asked: asked.length, entered: fences.length };
 }
 
-describe(`the token ring over links that lose, repeat and reorder, ${SEEDS} seeds`, () => {
-  it('lets one in at a time, with rising fences, and everyone in the end', () => {
+describe(`the token ring over a network that loses, duplicates and reorders, ${SEEDS} seeds`, () => {
+  it('admits one node at a time with increasing fencing numbers, and grants every request', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       expect({ seed, ...run(tokenRing, seed) }).toEqual({ seed, wrong: [], asked: 8, entered: 8 });
     }
   });
 
-  it('takes the token from the node before it alone', () => {
+  it('accepts the token only from its predecessor', () => {
     const [n1, n2, n3, stranger] = ['n1', 'n2', 'n3', 'n4'].map(nodeId);
     const state = tokenRing.init({ self: n2, nodes: [n1, n2, n3] } as never, undefined);
     const out = new EffectRecorder<TokenRing>();
@@ -70,7 +70,7 @@ describe(`the token ring over links that lose, repeat and reorder, ${SEEDS} seed
     expect(enters).toEqual([false, false, true]);
   });
 
-  it('is found out where each node makes a token', () => {
+  it('fails the check if every node creates a token', () => {
     const broken: Core<TokenRing> = {
       ...tokenRing,
       init: (options) => ({ ...tokenRing.init(options, undefined), first: true }),
@@ -78,7 +78,7 @@ describe(`the token ring over links that lose, repeat and reorder, ${SEEDS} seed
     expect(Array.from({ length: 50 }, (_, seed) => run(broken, seed)).some(({ wrong }) => wrong.length > 0)).toBe(true);
   });
 
-  it('is found out where a token in use goes on', () => {
+  it('fails the check if it passes on a token that is in use', () => {
     const broken: Core<TokenRing> = {
       ...tokenRing,
       step: (state, event, out) => {
@@ -107,12 +107,12 @@ describe('the token ring', () => {
     };
   }
 
-  it('makes its token at the first node, once', () => {
+  it('creates the token only on the first start of the first node', () => {
     expect(start(a).started).toEqual([{ kind: 'set-timer', timer: 'rest', delay: 1 }]);
     expect([start(b).started, start(a, true).started]).toEqual([[], []]);
   });
 
-  it('refuses a release by who is not inside', () => {
+  it('rejects a release from a caller that does not hold the token', () => {
     const { ask } = start();
     const refused = [{ kind: 'reply', id: 1, reply: { kind: 'refused', reason: 'not-held' } }];
     expect(ask({ kind: 'release', fence: 0 })).toEqual(refused);
@@ -125,7 +125,7 @@ describe('the token ring', () => {
     expect(ask({ kind: 'release', fence: 1 })).toEqual(refused);
   });
 
-  it('lets nobody in who would not hear of it, and so could not release', () => {
+  it('ignores an acquire request that expects no reply', () => {
     const { ask, step } = start();
     expect(step({ kind: 'request', now, id: null, request: { kind: 'acquire' } })).toMatchObject([{ kind: 'ignore' }]);
     expect(ask({ kind: 'acquire' })).toMatchObject([
@@ -134,13 +134,13 @@ describe('the token ring', () => {
     ]);
   });
 
-  it('refuses to let more wait than its bound', () => {
+  it('rejects acquire requests beyond WAITING_MAX', () => {
     const { ask } = start(b);
     for (let i = 0; i < WAITING_MAX; i++) expect(ask({ kind: 'acquire' }, i)).toEqual([]);
     expect(ask({ kind: 'acquire' })).toMatchObject([{ reply: { reason: 'too-many-waiting' } }]);
   });
 
-  it('ignores a second token, an old one, and what is none', () => {
+  it('ignores a second token and malformed messages', () => {
     const { step } = start();
     for (const message of [null, {}, { kind: 'token' }, { kind: 'token', fence: -1 }, { kind: 'token', fence: 3 }]) {
       expect(step({ kind: 'message', now, from: b, message: message as never })).toMatchObject([{ kind: 'ignore' }]);

@@ -1,11 +1,4 @@
-/**
- * Mutual exclusion by a token that goes round a ring (Le Lann, "Distributed systems: towards a formal approach", 1977):
- * who holds it may enter, and passes it on afterwards. At most one node is inside; everyone who waits gets in, once a
- * round. Each entry has a fencing number greater than all before it, for what the critical section writes to.
- *
- * Holds where links lose nothing and nobody crashes: a token that is lost is not made anew. On a host whose askers may give
- * up, `unheard` of `defineCore` has to release what they were let in with. The guide in this package's README walks through this file.
- */
+/** Mutual exclusion with a token ring. */
 import {
   assertOption,
   type Core,
@@ -18,16 +11,23 @@ import {
 } from '@troupe/protocol';
 import { type GroupOptions, isSequence, sortedGroup } from './group.ts';
 
-/** Requests that wait at one node. More are refused. */
+/** The maximum number of `acquire` requests that can wait at one node. Further requests are rejected. */
 export const WAITING_MAX = 4_096;
 
+/** Options for `tokenRing`. */
 export interface TokenRingOptions extends GroupOptions {
-  /** How long a token that nobody here wants rests before it goes on; default 1. */
+  /**
+   * How long a node keeps an unused token before passing it on.
+   *
+   * @default 1
+   */
   readonly restTicks?: Ticks;
 }
 
+/** A request to enter the critical section, or to leave it using the fencing number from `acquired`. */
 export type TokenRingRequest = { readonly kind: 'acquire' } | { readonly kind: 'release'; readonly fence: number };
 
+/** The reply to a `TokenRingRequest`. */
 export type TokenRingReply =
   | { readonly kind: 'acquired'; readonly fence: number }
   | { readonly kind: 'released' }
@@ -35,17 +35,18 @@ export type TokenRingReply =
 
 interface TokenRingState {
   readonly first: boolean;
-  /** From whom alone the token comes. */
+  /** The only node from which the token is accepted. */
   readonly previous: NodeId;
   readonly next: NodeId;
   readonly restTicks: Ticks;
-  /** Where the token is, as seen from here. */
+  /** The token's status as seen from this node. */
   token: 'elsewhere' | 'resting' | 'in-use';
-  /** Of the latest entry that the token knows of. */
+  /** The fencing number of the latest entry that this node knows of. */
   fence: number;
   readonly waiting: RequestId[];
 }
 
+/** The shape of the `tokenRing` core. */
 export type TokenRing = Shape<{
   Options: TokenRingOptions;
   State: TokenRingState;
@@ -55,11 +56,25 @@ export type TokenRing = Shape<{
   Reply: TokenRingReply;
 }>;
 
+/**
+ * Mutual exclusion with a token that circulates around a ring. Only the token's holder can enter the critical section,
+ * and each node admits one waiting request per round. Each entry gets a fencing number greater than all earlier ones,
+ * which the protected resource can check.
+ *
+ * It requires lossless links and no crashes, because a lost token is never regenerated. If callers can time out or
+ * cancel, use the `unheard` option of `defineCore` to release a grant that its caller never received.
+ *
+ * @paper Le Lann: Distributed systems: towards a formal approach (1977)
+ */
 export const tokenRing: Core<TokenRing> = {
   name: 'token-ring',
   init(options) {
     const { self, restTicks = ticks(1) } = options;
-    assertOption(Number.isSafeInteger(restTicks) && restTicks >= 0, 'restTicks from 0 up', restTicks);
+    assertOption(
+      Number.isSafeInteger(restTicks) && restTicks >= 0,
+      'restTicks to be a non-negative integer',
+      restTicks,
+    );
     const ring = sortedGroup(options);
     const place = ring.indexOf(self);
     const previous = ring.at(place - 1) as NodeId;
@@ -69,7 +84,7 @@ export const tokenRing: Core<TokenRing> = {
   step(state, event, out) {
     switch (event.kind) {
       case 'start':
-        // Only ever one token: a first node that comes back does not make another.
+        // A restarted first node must not create a second token.
         if (state.first && !event.restarted) hold(state, out);
         break;
       case 'message':
@@ -95,7 +110,7 @@ export const tokenRing: Core<TokenRing> = {
 
 function onAcquire(state: TokenRingState, id: RequestId | null, out: Effects<TokenRing>): void {
   if (id === null) {
-    // Nobody would learn the fencing number, without which the token can't be released.
+    // Without a reply, the caller would never learn the fencing number that it needs for `release`.
     out.ignore('an entry that nobody waits for');
     return;
   }
@@ -115,11 +130,11 @@ function onRelease(state: TokenRingState, id: RequestId | null, fence: number, o
     return;
   }
   out.reply(id, { kind: 'released' });
-  // On, even where more wait here: each gets in once a round.
+  // Pass the token even if more requests are waiting here, so that other nodes are not starved.
   pass(state, out);
 }
 
-/** The token is here: in goes whoever has waited longest; if nobody does, it rests a while. */
+/** Grants the token to the oldest waiting request. If there is none, keeps the token for `restTicks`. */
 function hold(state: TokenRingState, out: Effects<TokenRing>): void {
   const id = state.waiting.shift();
   if (id === undefined) {

@@ -1,12 +1,4 @@
-/**
- * Total-order broadcast by consensus (TOB1–TOB5, uniform; Cachin, Guerraoui, Rodrigues, §6.1, Algorithm 6.1): all nodes
- * deliver the same messages in one order, that of the decisions. In each round a node proposes what it has got and not
- * delivered; what is decided is delivered, and the next round begins. Tolerates what the consensus does.
- *
- * Stands on a reliable broadcast beside one uniform consensus a round, whatever that is: decisions hold the messages
- * themselves, so agreement is the consensus's. Deviations: a batch is bounded by `BATCH_MAX`, and delivered in the order in
- * which its proposer met it, not sorted: so over FIFO or causal broadcast the order is FIFO or causal as well.
- */
+/** Total-order broadcast by consensus. */
 import type { Core, Effects, KeyedReply, KeyedRequest, NodeId, Shape } from '@troupe/protocol';
 import type { ConsensusIndication, ConsensusRequest } from './consensus.ts';
 import {
@@ -27,14 +19,15 @@ import {
   type SequenceSet,
 } from './sequence-set.ts';
 
-/** Messages in one proposal. The others wait for the next round. */
+/** The maximum number of messages in one proposal. The rest wait for a later round. */
 export const BATCH_MAX = 1_024;
 /**
- * Broadcasts of one node that wait for a place. More are ignored and counted at once, before they have a number: one that
- * was missing among the others would never be made up for.
+ * The maximum number of a node's own broadcasts that can wait to be ordered. Further ones are ignored and counted. They
+ * are dropped before they get a sequence number, because a gap in the sequence would never be filled.
  */
 export const UNORDERED_MAX = 32_768;
 
+/** The messages that one round of consensus orders. */
 export type Batch<M> = readonly Envelope<M>[];
 
 interface TotalOrderState {
@@ -43,13 +36,14 @@ interface TotalOrderState {
   readonly delivered: Map<NodeId, SequenceSet>;
   unordered: Envelope<unknown>[];
   round: number;
-  /** `wait`: this round has this node's proposal. */
+  /** Whether this node has proposed in the current round (`wait` in the textbook). */
   proposed: boolean;
-  /** Of rounds whose turn has not come. */
+  /** Decisions for later rounds, by round. */
   readonly decisions: Map<number, Batch<unknown>>;
   nextSequence: number;
 }
 
+/** The shape of the `totalOrderBroadcast` core. */
 export type TotalOrderBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: TotalOrderState;
@@ -67,6 +61,18 @@ export type TotalOrderBroadcast<M> = Shape<{
       };
 }>;
 
+/**
+ * Creates a uniform total-order broadcast layer, in which all nodes deliver the same messages in the same order. In
+ * each round, a node proposes the messages that it has received but not delivered, and then delivers the decided batch.
+ *
+ * Stack it on a reliable broadcast `beside` a keyed uniform consensus, or use `totalOrder`. Decisions contain the
+ * messages themselves, so its agreement and fault tolerance are those of the consensus.
+ *
+ * Unlike in the textbook, a batch holds at most `BATCH_MAX` messages and keeps the proposer's order instead of being
+ * sorted. Over FIFO or causal broadcast, the total order is therefore also FIFO or causal.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §6.1, Algorithm 6.1 (TOB1–TOB5)
+ */
 export function totalOrderBroadcast<M = unknown>(): Core<TotalOrderBroadcast<M>> {
   return core as Core<TotalOrderBroadcast<M>>;
 }
@@ -111,7 +117,7 @@ const core: Core<TotalOrderBroadcast<unknown>> = {
           onDecide(state, Number(event.indication.indication.key), event.indication.indication.indication.value, out);
         break;
       case 'replied':
-        // It asks with no token, so nothing is answered.
+        // This layer's requests have no token, so it receives no replies.
         break;
     }
     propose(state, out);
@@ -165,7 +171,7 @@ function deliverBatch(state: TotalOrderState, batch: Batch<unknown>, out: Out): 
   for (const envelope of batch) {
     const delivered = isEnvelope(envelope, state.nodes) ? state.delivered.get(envelope.origin) : undefined;
     if (delivered === undefined) out.ignore('a malformed message within a decision');
-    // No two rounds decide the same message, as whoever proposes has delivered all rounds before: this is a guard.
+    // The duplicate check is defensive. A proposer has delivered all earlier rounds, so no message is decided twice.
     else if (addSequence(delivered, envelope.sequence)) {
       out.indicate({ kind: 'deliver', from: envelope.origin, message: envelope.message });
     }

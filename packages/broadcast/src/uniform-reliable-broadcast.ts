@@ -1,10 +1,4 @@
-/**
- * Uniform reliable broadcast by majority acknowledgement (URB1–URB4; Cachin, Guerraoui, Rodrigues, §3.4, Algorithms 3.4
- * and 3.5): if any node delivers a message, even one that crashes right after, all correct nodes do. Holds in an
- * asynchronous system where a majority is correct, without a failure detector. Without a majority nothing is delivered.
- *
- * Stands on best-effort broadcast. Deviation: a node has at most `PENDING_MAX` broadcasts pending.
- */
+/** Uniform reliable broadcast. */
 import type { Core, Effects, NodeId, Shape } from '@troupe/protocol';
 import {
   type BroadcastIndication,
@@ -17,14 +11,14 @@ import {
 import { addSequence, createSequenceSet, hasSequence, isTooFarAhead, type SequenceSet } from './sequence-set.ts';
 
 /**
- * Broadcasts of one node that await their majority. More are ignored and counted at once, before they have a number: one
- * that was missing among the others would never be made up for.
+ * The maximum number of a node's own broadcasts that can wait for a majority. Further ones are ignored and counted.
+ * They are dropped before they get a sequence number, because a gap in the sequence would never be filled.
  */
 export const PENDING_MAX = 32_768;
 
 interface Sender {
   readonly delivered: SequenceSet;
-  /** Sequence number to the nodes that have relayed it. */
+  /** The nodes that have relayed each pending message, by sequence number. */
   readonly acknowledgements: Map<number, Set<NodeId>>;
 }
 
@@ -35,6 +29,7 @@ interface UniformState {
   nextSequence: number;
 }
 
+/** The shape of the `uniformReliableBroadcast` core. */
 export type UniformReliableBroadcast<M> = Shape<{
   Options: GroupOptions;
   State: UniformState;
@@ -44,6 +39,16 @@ export type UniformReliableBroadcast<M> = Shape<{
   LowerIndication: BroadcastIndication<Envelope<M>>;
 }>;
 
+/**
+ * Creates a uniform reliable broadcast layer. If any node delivers a message, even a node that then crashes, all
+ * correct nodes do. It works in an asynchronous system without a failure detector, but delivers nothing without a
+ * correct majority.
+ *
+ * Stack it on a best-effort broadcast, or use `uniform`. Unlike in the textbook, a node can have at most `PENDING_MAX`
+ * broadcasts pending.
+ *
+ * @paper Cachin, Guerraoui, Rodrigues, §3.4, Algorithms 3.4 and 3.5 (URB1–URB4)
+ */
 export function uniformReliableBroadcast<M = unknown>(): Core<UniformReliableBroadcast<M>> {
   return core as Core<UniformReliableBroadcast<M>>;
 }
@@ -76,7 +81,7 @@ const core: Core<UniformReliableBroadcast<unknown>> = {
   },
 };
 
-/** A message came from a node: its origin, or one that relays, and thereby acknowledges, it. */
+/** Handles a message from its origin or from a relay. Either counts as an acknowledgement by the sender. */
 function onRelayed(
   state: UniformState,
   { from, message: envelope }: BroadcastIndication<Envelope<unknown>>,
@@ -96,7 +101,7 @@ function onRelayed(
     if (origin !== state.self) out.request({ kind: 'broadcast', message: envelope });
   }
   acknowledged.add(from);
-  // More than half, so that any two such sets meet: some correct node has relayed what anyone delivers.
+  // A majority includes a correct node, and that node's relay reaches all correct nodes.
   if (2 * acknowledged.size <= state.nodes.length || !addSequence(sender.delivered, sequence)) return;
   sender.acknowledgements.delete(sequence);
   out.indicate({ kind: 'deliver', from: origin, message: envelope.message });

@@ -1,14 +1,14 @@
-/** One defect: of which layer, what it breaks, and within how many seeds that is found. */
+/** An injected bug, with its layer, the property that it violates and the number of seeds needed to find it. */
 import type { Core } from '@troupe/protocol';
 import type { Property } from '../testing/properties.fixture.ts';
-import { type BroadcastShape, judge, type ScenarioOptions, type Verdict } from '../testing/scenario.fixture.ts';
+import { type BroadcastShape, checkSeeds, type ScenarioOptions, type Verdict } from '../testing/scenario.fixture.ts';
 
 export interface Bug {
   readonly layer: string;
   readonly property: string;
   readonly what: string;
   readonly seedsMax: number;
-  /** Tries seed after seed until the property is broken. */
+  /** Tries seeds in order until the property is violated. */
   readonly find: () => Verdict['violation'];
 }
 
@@ -21,9 +21,9 @@ export function bug<S extends BroadcastShape>(
   scenario: ScenarioOptions,
   make: () => Core<S>,
 ): Bug {
-  const find = () => judge(make(), { [property]: check }, scenario, seedsMax).violation;
+  const find = () => checkSeeds(make(), { [property]: check }, scenario, seedsMax).violation;
   return { layer, property, what, seedsMax, find };
 }
 
-/** The shape of a core, to say what a mutation of it may touch. */
+/** Extracts a core's shape, for typing its mutations. */
 export type ShapeOf<C> = C extends Core<infer S> ? S : never;

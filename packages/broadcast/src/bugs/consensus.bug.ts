@@ -1,6 +1,6 @@
 /**
- * Defects of leader-driven consensus, of the epoch-change and of the keys below it: what each breaks, and the seeds
- * within which the scenario finds it.
+ * Injected bugs in leader-driven consensus, epoch change and instance retirement. Each names the property that it
+ * violates and the number of seeds needed to find it.
  */
 import { type Core, crashStop, keyed, type NodeId, stack, unkeyed } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
@@ -11,8 +11,8 @@ import { leaderDrivenConsensus } from '../leader-driven-consensus.ts';
 import {
   type ConsensusProperty,
   type ConsensusVerdict,
+  checkConsensusSeeds,
   integrity,
-  judgeConsensus,
   proposedValues,
   termination,
   uniformAgreement,
@@ -31,27 +31,28 @@ interface ConsensusBug {
   readonly find: () => ConsensusVerdict['violation'];
 }
 
-const tower = (consensus: Core<Instance>, epochs: Core<EpochChange> = leaderBasedEpochChange) =>
+const buildStack = (consensus: Core<Instance>, epochs: Core<EpochChange> = leaderBasedEpochChange) =>
   crashStop(forgetful(consensus, epochs));
 const forgetful = (consensus: Core<Instance>, epochs: Core<EpochChange> = leaderBasedEpochChange) =>
   stack(keyed(consensus, { numbered: true }), unkeyed(stack(epochs, leaders)));
 
-/** `first` is the least seed that finds it, where many come before: once another does, the search is only longer. */
+/** `first` is a seed known to find the bug, and is tried first. If it stops working, the search only takes longer. */
 const bug = (
   [property, check]: readonly [string, ConsensusProperty],
   what: string,
   seedsMax: number,
-  make: () => ReturnType<typeof tower>,
+  make: () => ReturnType<typeof buildStack>,
   first = 0,
 ): ConsensusBug => ({
   property,
   what,
   seedsMax,
-  find: () => judgeConsensus(make(), { [property]: check }, seedsMax, first).violation,
+  find: () => checkConsensusSeeds(make(), { [property]: check }, seedsMax, first).violation,
 });
 
-const bad = (mutation: Mutation<Instance>) => () => tower(mutate(instance, mutation));
-const badEpochs = (mutation: Mutation<EpochChange>) => () => tower(instance, mutate(leaderBasedEpochChange, mutation));
+const bad = (mutation: Mutation<Instance>) => () => buildStack(mutate(instance, mutation));
+const badEpochs = (mutation: Mutation<EpochChange>) => () =>
+  buildStack(instance, mutate(leaderBasedEpochChange, mutation));
 
 const terminates = ['termination', termination] as const;
 const isValid = ['validity', proposedValues] as const;
@@ -63,8 +64,8 @@ const everyone = (answered: Set<NodeId>, nodes: readonly NodeId[]) => {
 };
 
 export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
-  bug(terminates, 'does not pass the decision on', 50, () =>
-    tower(
+  bug(terminates, 'does not forward the decision', 50, () =>
+    buildStack(
       mutate(instance, {
         out: (out, { phase }) => ({
           send: (to, message) => (message.kind === 'decided' && phase !== 'done' ? undefined : out.send(to, message)),
@@ -74,7 +75,7 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     terminates,
-    'is taken out of its epoch by a leader that nobody follows',
+    'leaves its epoch for a leader that no node trusts',
     2_000,
     bad({
       event: (event, state) => {
@@ -88,13 +89,13 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     terminates,
-    'forgets what a leader said before its epoch had started here',
+    'drops leader messages that arrive before their epoch starts',
     50,
     bad({ after: (_event, { early }) => early.clear() }),
   ),
   bug(
     terminates,
-    'never says what stands in the way of a new leader',
+    'never sends a nack to a new leader',
     50,
     badEpochs({
       out: (out) => ({ send: (to, message) => (message.kind === 'nack' ? undefined : out.send(to, message)) }),
@@ -102,13 +103,13 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     isValid,
-    'decides what it was asked for in the round before',
+    'decides a value that was not proposed',
     10,
     bad({ out: (out) => ({ indicate: (told) => out.indicate({ ...told, value: told.value.replace(/.$/, '9') }) }) }),
   ),
   bug(
     hasIntegrity,
-    'decides at every word of it',
+    'decides again on every decided message',
     10,
     bad({
       event: (event, state) => {
@@ -119,7 +120,7 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'takes the first acceptance for most',
+    'treats the first accept as a majority',
     500,
     bad({
       event: (event, { answered, nodes }) => {
@@ -130,7 +131,7 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'takes the first answer for most',
+    'treats the first state reply as a majority',
     50,
     bad({
       event: (event, { answered, nodes }) => {
@@ -141,7 +142,7 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'writes its own proposal, whatever it has read',
+    'writes its own proposal instead of the value that it read',
     500,
     bad({
       event: (event) =>
@@ -152,7 +153,7 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'takes what was read last, not what was written last',
+    'adopts the last value read instead of the one with the highest epoch',
     4_000,
     bad({
       event: (event, state) => {
@@ -165,7 +166,7 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'writes in an epoch that is over',
+    'accepts a write from an old epoch',
     2_000,
     bad({
       event: (event, state) => {
@@ -178,10 +179,10 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'comes again after it was retired',
+    'recreates an instance that should have been retired',
     1_000,
     () => {
-      const core = tower(instance);
+      const core = buildStack(instance);
       return mutate(core, {
         event: (event) =>
           event.kind === 'request' && event.request.kind === 'retire'
@@ -193,10 +194,10 @@ export const CONSENSUS_BUGS: readonly ConsensusBug[] = [
   ),
   bug(
     agrees,
-    'takes part after a restart, having forgotten what it wrote',
+    'takes part after a restart without its written value',
     12_000,
     () =>
-      // The driver's word that it was restarted is lost on it.
+      // Hide the restart from `crashStop`.
       mutate(crashStop(forgetful(instance)), {
         event: (event) => (event.kind === 'start' ? { ...event, restarted: false } : event),
       }),

@@ -1,6 +1,6 @@
 /**
- * Defects of FIFO, causal and total-order broadcast: for each property of each layer, one that breaks it, and the seeds
- * within which the scenario finds it.
+ * Injected bugs in FIFO, causal and total-order broadcast. There is one for each property of each layer, with the
+ * number of seeds needed to find it.
  */
 import { beside, linked, stack } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
@@ -11,10 +11,10 @@ import { fixedSequencerBroadcast, type Placed } from '../fixed-sequencer-broadca
 import type { Envelope } from '../group.ts';
 import { perfectLink } from '../perfect-link.ts';
 import { createSequenceSet, hasSequence } from '../sequence-set.ts';
+import { consensus, reliable } from '../stacks.ts';
 import * as p from '../testing/properties.fixture.ts';
-import { ALL_CORRECT, ELECTING, GRIM } from '../testing/scenario.fixture.ts';
+import { ALL_CORRECT, ANY_CRASHES, ELECTING } from '../testing/scenario.fixture.ts';
 import { type Batch, totalOrderBroadcast } from '../total-order-broadcast.ts';
-import { consensus, reliable } from '../towers.ts';
 import { type Bug, bug, type ShapeOf } from './bug.ts';
 
 type M = string;
@@ -36,27 +36,41 @@ const badTotal = (mutation: Mutation<ShapeOf<typeof total>>) =>
   linked(stack(mutate(total, mutation), beside(reliable<Envelope<M>>(), consensus<Batch<M>>())), perfectLink());
 
 export const ORDERED_BUGS: readonly Bug[] = [
-  bug('FIFO broadcast', 'validity', 'drops what comes early', 50, p.validity, GRIM, () =>
+  bug('FIFO broadcast', 'validity', 'drops out-of-order messages', 50, p.validity, ANY_CRASHES, () =>
     badFifo({ event: (event, { senders }) => (isEarly(event, senders) ? undefined : event) }),
   ),
-  bug('FIFO broadcast', 'no duplication', 'delivers early, and in its turn', 50, p.noDuplication, GRIM, () =>
-    badFifo({
-      event: (event, { senders }, out) => {
-        if (event.kind === 'indication' && isEarly(event, senders))
-          out.indicate({ ...event.indication, message: event.indication.message.message });
-        return event;
-      },
-    }),
+  bug(
+    'FIFO broadcast',
+    'no duplication',
+    'delivers an out-of-order message twice',
+    50,
+    p.noDuplication,
+    ANY_CRASHES,
+    () =>
+      badFifo({
+        event: (event, { senders }, out) => {
+          if (event.kind === 'indication' && isEarly(event, senders))
+            out.indicate({ ...event.indication, message: event.indication.message.message });
+          return event;
+        },
+      }),
   ),
-  bug('FIFO broadcast', 'no creation', 'hands its envelope up', 10, p.noCreation, GRIM, () =>
-    badFifo({
-      out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: { message: told.message } as never }) }),
-    }),
+  bug(
+    'FIFO broadcast',
+    'no creation',
+    'delivers the envelope instead of the message',
+    10,
+    p.noCreation,
+    ANY_CRASHES,
+    () =>
+      badFifo({
+        out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: { message: told.message } as never }) }),
+      }),
   ),
-  bug('FIFO broadcast', 'agreement', 'drops what comes early', 50, p.agreement, GRIM, () =>
+  bug('FIFO broadcast', 'agreement', 'drops out-of-order messages', 50, p.agreement, ANY_CRASHES, () =>
     badFifo({ event: (event, { senders }) => (isEarly(event, senders) ? undefined : event) }),
   ),
-  bug('FIFO broadcast', 'FIFO order', 'does not wait for what is missing', 50, p.fifoOrder, GRIM, () =>
+  bug('FIFO broadcast', 'FIFO order', 'does not wait for missing messages', 50, p.fifoOrder, ANY_CRASHES, () =>
     badFifo({
       event: (event, { senders }) => {
         const sender = isEarly(event, senders) && event.kind === 'indication' && senders.get(event.indication.from);
@@ -66,7 +80,7 @@ export const ORDERED_BUGS: readonly Bug[] = [
     }),
   ),
 
-  bug('causal broadcast', 'validity', 'counts the message among its own causes', 10, p.validity, GRIM, () =>
+  bug('causal broadcast', 'validity', 'counts the message among its own causes', 10, p.validity, ANY_CRASHES, () =>
     badCausal({
       out: (out, { rank }) => ({
         request: ({ kind, message: { vector, message } }) =>
@@ -74,21 +88,35 @@ export const ORDERED_BUGS: readonly Bug[] = [
       }),
     }),
   ),
-  bug('causal broadcast', 'no duplication', 'lets what it delivered wait on', 50, p.noDuplication, GRIM, () =>
-    badCausal({
-      after: (event, state) => {
-        if (event.kind !== 'indication') return;
-        const rank = state.nodes.indexOf(event.indication.from);
-        state.waiting[rank]?.set(state.delivered[rank] ?? 0, event.indication.message);
-      },
-    }),
+  bug(
+    'causal broadcast',
+    'no duplication',
+    'keeps delivered messages in its buffer',
+    50,
+    p.noDuplication,
+    ANY_CRASHES,
+    () =>
+      badCausal({
+        after: (event, state) => {
+          if (event.kind !== 'indication') return;
+          const rank = state.nodes.indexOf(event.indication.from);
+          state.waiting[rank]?.set(state.delivered[rank] ?? 0, event.indication.message);
+        },
+      }),
   ),
-  bug('causal broadcast', 'no creation', 'hands its envelope up', 10, p.noCreation, GRIM, () =>
-    badCausal({
-      out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: { message: told.message } as never }) }),
-    }),
+  bug(
+    'causal broadcast',
+    'no creation',
+    'delivers the envelope instead of the message',
+    10,
+    p.noCreation,
+    ANY_CRASHES,
+    () =>
+      badCausal({
+        out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: { message: told.message } as never }) }),
+      }),
   ),
-  bug('causal broadcast', 'agreement', 'has room for one that waits', 50, p.agreement, GRIM, () =>
+  bug('causal broadcast', 'agreement', 'buffers only one message', 50, p.agreement, ANY_CRASHES, () =>
     badCausal({
       event: (event, state) => {
         if (event.kind === 'indication') for (const messages of state.waiting) messages.clear();
@@ -96,7 +124,7 @@ export const ORDERED_BUGS: readonly Bug[] = [
       },
     }),
   ),
-  bug('causal broadcast', 'FIFO order', 'forgets that its own messages are causes', 50, p.fifoOrder, GRIM, () =>
+  bug('causal broadcast', 'FIFO order', 'forgets that its own messages are causes', 50, p.fifoOrder, ANY_CRASHES, () =>
     badCausal({
       out: (out, { rank }) => ({
         request: ({ kind, message: { vector, message } }) =>
@@ -104,7 +132,7 @@ export const ORDERED_BUGS: readonly Bug[] = [
       }),
     }),
   ),
-  bug('causal broadcast', 'causal order', 'waits for the sender alone, as FIFO does', 200, p.causalOrder, GRIM, () =>
+  bug('causal broadcast', 'causal order', 'checks only the entry of the sender', 200, p.causalOrder, ANY_CRASHES, () =>
     badCausal({
       event: (event, { nodes }) => {
         if (event.kind !== 'indication') return event;
@@ -115,12 +143,12 @@ export const ORDERED_BUGS: readonly Bug[] = [
     }),
   ),
 
-  bug('fixed sequencer', 'validity', 'gives its own messages no place', 10, p.validity, ALL_CORRECT, () =>
+  bug('fixed sequencer', 'validity', 'does not order its own messages', 10, p.validity, ALL_CORRECT, () =>
     badSequencer({
       event: (event, { self }) => (event.kind === 'message' && event.from === self ? undefined : event),
     }),
   ),
-  bug('fixed sequencer', 'no duplication', 'gives two places', 10, p.noDuplication, ALL_CORRECT, () =>
+  bug('fixed sequencer', 'no duplication', 'assigns two positions to a message', 10, p.noDuplication, ALL_CORRECT, () =>
     badSequencer({
       out: (out, state) => ({
         request: ({ kind, message }) => {
@@ -130,20 +158,20 @@ export const ORDERED_BUGS: readonly Bug[] = [
       }),
     }),
   ),
-  bug('fixed sequencer', 'no creation', 'takes itself for the origin', 10, p.noCreation, ALL_CORRECT, () =>
+  bug('fixed sequencer', 'no creation', 'reports itself as the origin', 10, p.noCreation, ALL_CORRECT, () =>
     badSequencer({
       out: (out, { self }) => ({
         request: ({ kind, message }) => out.request({ kind, message: { ...message, origin: self } }),
       }),
     }),
   ),
-  bug('fixed sequencer', 'agreement', 'drops what comes early', 50, p.agreement, ALL_CORRECT, () =>
+  bug('fixed sequencer', 'agreement', 'drops out-of-order messages', 50, p.agreement, ALL_CORRECT, () =>
     badSequencer({
       event: (event, { nextDelivery }) =>
         event.kind === 'indication' && event.indication.message.position > nextDelivery ? undefined : event,
     }),
   ),
-  bug('fixed sequencer', 'total order', 'does not wait for the places before', 50, p.totalOrder, GRIM, () =>
+  bug('fixed sequencer', 'total order', 'does not wait for earlier positions', 50, p.totalOrder, ANY_CRASHES, () =>
     badSequencer({
       event: (event, state) => {
         if (event.kind === 'indication') state.nextDelivery = event.indication.message.position;
@@ -152,7 +180,7 @@ export const ORDERED_BUGS: readonly Bug[] = [
     }),
   ),
 
-  bug('total-order broadcast', 'validity', 'proposes nothing of others', 50, p.validity, ELECTING, () =>
+  bug('total-order broadcast', 'validity', 'proposes only its own messages', 50, p.validity, ELECTING, () =>
     badTotal({
       event: (event, { self }) =>
         event.kind === 'indication' && event.indication.side === 'left' && event.indication.indication.from !== self
@@ -163,7 +191,7 @@ export const ORDERED_BUGS: readonly Bug[] = [
   bug(
     'total-order broadcast',
     'no duplication',
-    'forgets what was decided before it came',
+    'forgets a message that was decided before it arrived',
     200,
     p.noDuplication,
     ELECTING,
@@ -178,10 +206,17 @@ export const ORDERED_BUGS: readonly Bug[] = [
         },
       }),
   ),
-  bug('total-order broadcast', 'no creation', 'hands its envelope up', 10, p.noCreation, ELECTING, () =>
-    badTotal({
-      out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: { message: told.message } as never }) }),
-    }),
+  bug(
+    'total-order broadcast',
+    'no creation',
+    'delivers the envelope instead of the message',
+    10,
+    p.noCreation,
+    ELECTING,
+    () =>
+      badTotal({
+        out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: { message: told.message } as never }) }),
+      }),
   ),
   bug(
     'total-order broadcast',
@@ -204,7 +239,7 @@ export const ORDERED_BUGS: readonly Bug[] = [
   bug(
     'total-order broadcast',
     'total order',
-    'delivers its own batch for the one decided',
+    'delivers its own batch instead of the decided one',
     50,
     p.totalOrder,
     ELECTING,

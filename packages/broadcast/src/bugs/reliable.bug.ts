@@ -1,6 +1,6 @@
 /**
- * Defects of links, and of best-effort, reliable and uniform broadcast: for each property of each layer, one that breaks
- * it, and the seeds within which the scenario finds it.
+ * Injected bugs in the perfect link and in best-effort, reliable and uniform broadcast. There is one for each property
+ * of each layer, with the number of seeds needed to find it.
  */
 import { beside, linked, type NodeId, stack } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
@@ -12,7 +12,7 @@ import { perfectFailureDetector } from '../perfect-failure-detector.ts';
 import { perfectLink } from '../perfect-link.ts';
 import { addSequence, createSequenceSet, hasSequence } from '../sequence-set.ts';
 import * as p from '../testing/properties.fixture.ts';
-import { GRIM, ROUGH, SYNCHRONOUS } from '../testing/scenario.fixture.ts';
+import { ANY_CRASHES, MINORITY_CRASHES, SYNCHRONOUS } from '../testing/scenario.fixture.ts';
 import { uniformReliableBroadcast } from '../uniform-reliable-broadcast.ts';
 import { type Bug, bug, type ShapeOf } from './bug.ts';
 
@@ -37,10 +37,10 @@ const badUrb = (mutation: Mutation<ShapeOf<typeof urb>>) =>
   linked(stack(mutate(urb, mutation), bestEffortBroadcast<Envelope<M>>()), perfectLink());
 
 export const RELIABLE_BUGS: readonly Bug[] = [
-  bug('perfect link', 'validity', 'never sends again', 10, p.validity, GRIM, () =>
+  bug('perfect link', 'validity', 'never retransmits', 10, p.validity, ANY_CRASHES, () =>
     badLink({ event: (event) => (event.kind === 'timeout' ? undefined : event) }),
   ),
-  bug('perfect link', 'validity', 'takes an acknowledgement for all that are due', 50, p.validity, GRIM, () =>
+  bug('perfect link', 'validity', 'applies one acknowledgement to all messages', 50, p.validity, ANY_CRASHES, () =>
     badLink({
       after: (event, { peers }) => {
         if (event.kind === 'message' && event.message.kind === 'acknowledge')
@@ -48,7 +48,7 @@ export const RELIABLE_BUGS: readonly Bug[] = [
       },
     }),
   ),
-  bug('perfect link', 'no duplication', 'forgets what it delivered', 10, p.noDuplication, GRIM, () =>
+  bug('perfect link', 'no duplication', 'forgets what it delivered', 10, p.noDuplication, ANY_CRASHES, () =>
     badLink({
       event: (event, { peers }) => {
         const peer = event.kind === 'message' ? peers.get(event.from) : undefined;
@@ -57,7 +57,7 @@ export const RELIABLE_BUGS: readonly Bug[] = [
       },
     }),
   ),
-  bug('perfect link', 'no creation', 'says that it comes from elsewhere', 10, p.noCreation, GRIM, () =>
+  bug('perfect link', 'no creation', 'reports the wrong sender', 10, p.noCreation, ANY_CRASHES, () =>
     badLink({
       out: (out, { peers }) => ({
         indicate: (told) => out.indicate({ ...told, from: [...peers.keys()][0] as NodeId }),
@@ -65,12 +65,12 @@ export const RELIABLE_BUGS: readonly Bug[] = [
     }),
   ),
 
-  bug('best-effort broadcast', 'validity', 'leaves out the last node', 10, p.validity, GRIM, () =>
+  bug('best-effort broadcast', 'validity', 'leaves out the last node', 10, p.validity, ANY_CRASHES, () =>
     badBeb({
       out: (out, { nodes }) => ({ send: (to, message) => (to === nodes.at(-1) ? undefined : out.send(to, message)) }),
     }),
   ),
-  bug('best-effort broadcast', 'no duplication', 'sends twice', 10, p.noDuplication, GRIM, () =>
+  bug('best-effort broadcast', 'no duplication', 'sends twice', 10, p.noDuplication, ANY_CRASHES, () =>
     badBeb({
       out: (out) => ({
         send: (to, message) => {
@@ -80,14 +80,14 @@ export const RELIABLE_BUGS: readonly Bug[] = [
       }),
     }),
   ),
-  bug('best-effort broadcast', 'no creation', 'makes up what it delivers', 10, p.noCreation, GRIM, () =>
+  bug('best-effort broadcast', 'no creation', 'alters the delivered message', 10, p.noCreation, ANY_CRASHES, () =>
     badBeb({ out: (out) => ({ indicate: (told) => out.indicate({ ...told, message: `${told.message}?` }) }) }),
   ),
 
-  bug('eager reliable broadcast', 'validity', 'gives every message the same number', 10, p.validity, GRIM, () =>
+  bug('eager reliable broadcast', 'validity', 'gives every message the same number', 10, p.validity, ANY_CRASHES, () =>
     badEager({ after: (_event, state) => void (state.nextSequence = 0) }),
   ),
-  bug('eager reliable broadcast', 'no duplication', 'delivers relays too', 10, p.noDuplication, GRIM, () =>
+  bug('eager reliable broadcast', 'no duplication', 'delivers relays too', 10, p.noDuplication, ANY_CRASHES, () =>
     badEager({
       event: (event, { delivered }, out) => {
         if (event.kind !== 'indication') return event;
@@ -98,14 +98,14 @@ export const RELIABLE_BUGS: readonly Bug[] = [
       },
     }),
   ),
-  bug('eager reliable broadcast', 'no creation', 'takes who relays for the origin', 50, p.noCreation, GRIM, () =>
+  bug('eager reliable broadcast', 'no creation', 'reports the relay as the origin', 50, p.noCreation, ANY_CRASHES, () =>
     badEager({
       out: (out, _state, event) => ({
         indicate: (told) => out.indicate(event.kind === 'indication' ? { ...told, from: event.indication.from } : told),
       }),
     }),
   ),
-  bug('eager reliable broadcast', 'agreement', 'does not relay', 200, p.agreement, GRIM, () =>
+  bug('eager reliable broadcast', 'agreement', 'does not relay', 200, p.agreement, ANY_CRASHES, () =>
     badEager({
       out: (out, _state, event) => ({ request: (r) => (event.kind === 'indication' ? undefined : out.request(r)) }),
     }),
@@ -128,7 +128,7 @@ export const RELIABLE_BUGS: readonly Bug[] = [
   bug(
     'lazy reliable broadcast',
     'no creation',
-    'takes who relays for the origin',
+    'reports the relay as the origin',
     1_000,
     p.noCreation,
     SYNCHRONOUS,
@@ -152,7 +152,7 @@ export const RELIABLE_BUGS: readonly Bug[] = [
     }),
   ),
 
-  bug('uniform reliable broadcast', 'validity', 'does not count its own relay', 50, p.validity, ROUGH, () =>
+  bug('uniform reliable broadcast', 'validity', 'does not count its own relay', 50, p.validity, MINORITY_CRASHES, () =>
     badUrb({
       event: (event, { self }) => (event.kind === 'indication' && event.indication.from === self ? undefined : event),
     }),
@@ -160,10 +160,10 @@ export const RELIABLE_BUGS: readonly Bug[] = [
   bug(
     'uniform reliable broadcast',
     'no duplication',
-    'delivers after the majority too',
+    'delivers again on later acknowledgements',
     10,
     p.noDuplication,
-    ROUGH,
+    MINORITY_CRASHES,
     () =>
       badUrb({
         event: (event, { senders }, out) => {
@@ -175,23 +175,38 @@ export const RELIABLE_BUGS: readonly Bug[] = [
         },
       }),
   ),
-  bug('uniform reliable broadcast', 'no creation', 'takes who relays for the origin', 10, p.noCreation, ROUGH, () =>
-    badUrb({
-      out: (out, _state, event) => ({
-        indicate: (told) => out.indicate(event.kind === 'indication' ? { ...told, from: event.indication.from } : told),
+  bug(
+    'uniform reliable broadcast',
+    'no creation',
+    'reports the relay as the origin',
+    10,
+    p.noCreation,
+    MINORITY_CRASHES,
+    () =>
+      badUrb({
+        out: (out, _state, event) => ({
+          indicate: (told) =>
+            out.indicate(event.kind === 'indication' ? { ...told, from: event.indication.from } : told),
+        }),
       }),
-    }),
   ),
-  bug('uniform reliable broadcast', 'uniform agreement', 'does not wait', 500, p.uniformAgreement, ROUGH, () =>
-    badUrb({
-      after: (event, { senders }, out) => {
-        if (event.kind !== 'indication') return;
-        const { origin, sequence, message } = event.indication.message;
-        const sender = senders.get(origin);
-        if (sender === undefined || !addSequence(sender.delivered, sequence)) return;
-        sender.acknowledgements.delete(sequence);
-        out.indicate({ kind: 'deliver', from: origin, message });
-      },
-    }),
+  bug(
+    'uniform reliable broadcast',
+    'uniform agreement',
+    'does not wait',
+    500,
+    p.uniformAgreement,
+    MINORITY_CRASHES,
+    () =>
+      badUrb({
+        after: (event, { senders }, out) => {
+          if (event.kind !== 'indication') return;
+          const { origin, sequence, message } = event.indication.message;
+          const sender = senders.get(origin);
+          if (sender === undefined || !addSequence(sender.delivered, sequence)) return;
+          sender.acknowledgements.delete(sequence);
+          out.indicate({ kind: 'deliver', from: origin, message });
+        },
+      }),
   ),
 ];

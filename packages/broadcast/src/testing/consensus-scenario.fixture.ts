@@ -1,7 +1,9 @@
 /**
- * One random run of a sequence of consensus instances: every node proposes in round after round, and retires those that
- * it has decided. At first messages take longer than the failure detector waits, so that leaders change all the time, and
- * a minority crashes; some come back, having forgotten everything. Then calm, until all has been decided that will be.
+ * A random run of a sequence of consensus instances. Every node proposes in each round and retires the rounds that it
+ * has decided.
+ *
+ * In the first phase, delays exceed the failure detector's timeout, so leaders change often. A minority of nodes crash,
+ * and some of them restart with no state. A fault-free phase then lets the remaining rounds finish.
  */
 import type { Core, CoreShape, KeyedRequest, NodeId } from '@troupe/protocol';
 import { type CoreRun, Random, TestNetwork } from '@troupe/protocol/testing';
@@ -14,7 +16,7 @@ export type ConsensusShape = CoreShape & {
 
 export interface ConsensusOutcome {
   readonly nodes: readonly NodeId[];
-  /** Never crashed. */
+  /** The nodes that never crashed. */
   readonly correct: readonly NodeId[];
   readonly proposed: readonly { readonly node: NodeId; readonly round: number; readonly value: string }[];
   readonly decided: readonly { readonly node: NodeId; readonly round: number; readonly value: string }[];
@@ -46,7 +48,7 @@ export function runConsensus<S extends ConsensusShape>(core: Core<S>, seed: numb
   };
   for (const id of ids) network.after(random.below(20), () => propose(id, 0));
   for (let crashes = random.below(Math.ceil(ids.length / 2)); crashes > 0; crashes--) {
-    // The first leader more often than others: it is the one that has written and told nobody.
+    // Crash the first leader more often, because it is the most likely to hold an unannounced decision.
     const id = ids[random.below(2) * random.below(ids.length)] as NodeId;
     network.after(random.below(FAULTY_TICKS), () => {
       network.crash(id);
@@ -55,7 +57,7 @@ export function runConsensus<S extends ConsensusShape>(core: Core<S>, seed: numb
   }
   let seen = 0;
   for (let tick = 0; tick < FAULTY_TICKS + CALM_TICKS; tick++) {
-    // Now fast, now slow: what was sent early comes late, among the words of later leaders.
+    // Vary the delay, so that old messages arrive among those of later leaders.
     if (tick % 5 === 0) {
       const delayMax = tick < FAULTY_TICKS ? (DELAYS[random.below(DELAYS.length)] ?? 1) : 1;
       network.faults = { ...network.faults, delayMax };
@@ -92,13 +94,13 @@ export const termination: ConsensusProperty = ({ correct, decided }) =>
       .map((id) => `${id} never decided in round ${round}`),
   );
 
-/** What is decided was proposed in that round. */
+/** Every decided value was proposed in that round. */
 export const proposedValues: ConsensusProperty = ({ proposed, decided }) =>
   decided
     .filter(({ round, value }) => !proposed.some((p) => p.round === round && p.value === value))
     .map(({ node, round, value }) => `${node} decided ${value} in round ${round}, which nobody had proposed there`);
 
-/** Nobody decides twice in a round. */
+/** No node decides twice in a round. */
 export const integrity: ConsensusProperty = ({ decided }) =>
   decided
     .filter(({ node, round }, at) => decided.findIndex((d) => d.node === node && d.round === round) < at)
@@ -114,12 +116,12 @@ export const uniformAgreement: ConsensusProperty = ({ decided }) =>
 export interface ConsensusVerdict {
   readonly violation?: { readonly seed: number; readonly property: string; readonly what: string };
   readonly decisions: number;
-  /** Runs in which somebody else than the first node's proposal was decided: leaders changed. */
+  /** The number of runs that decided a proposal from a node other than n1, which indicates a leader change. */
   readonly changes: number;
 }
 
-/** Tries seeds until a property is broken: all of them, round from `first` on. */
-export function judgeConsensus<S extends ConsensusShape>(
+/** Tries each seed until a property is violated, starting at `first` and wrapping around. */
+export function checkConsensusSeeds<S extends ConsensusShape>(
   core: Core<S>,
   properties: Readonly<Record<string, ConsensusProperty>>,
   seeds: number,

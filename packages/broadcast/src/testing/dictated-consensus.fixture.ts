@@ -1,6 +1,6 @@
 /**
- * The smallest consensus that is one, where nobody crashes: the first node decides what it is asked for first. It shows
- * that the layer above takes any.
+ * A minimal consensus that assumes no crashes: the first node decides the first proposal that it receives. It shows
+ * that the layer above works with any consensus.
  */
 import type { Core, NodeId, Shape } from '@troupe/protocol';
 import type { ConsensusIndication, ConsensusRequest } from '../consensus.ts';

@@ -1,6 +1,6 @@
 /**
- * The textbook's properties of broadcast, judged from outside: from who broadcast what, who delivered what in which
- * order, and who crashed. Each gives the violations that it finds, as sentences.
+ * The textbook properties of broadcast, checked against a history of broadcasts, deliveries and crashes. Each check
+ * returns a description of every violation.
  */
 import type { NodeId } from '@troupe/protocol';
 
@@ -9,7 +9,7 @@ export type History = readonly (
   | { readonly kind: 'deliver'; readonly node: NodeId; readonly from: NodeId; readonly message: string }
 )[];
 
-/** One run: what happened, in order, and which nodes never crashed. */
+/** The ordered history of one run, and the nodes that never crashed. */
 export interface Outcome {
   readonly history: History;
   readonly nodes: readonly NodeId[];
@@ -18,7 +18,10 @@ export interface Outcome {
 
 export type Property = (outcome: Outcome) => string[];
 
-/** What a correct node broadcasts, every correct node delivers (with agreement, this is what RB's validity gives). */
+/**
+ * Every correct node delivers each message from a correct node. For reliable broadcast, this is validity plus
+ * agreement.
+ */
 export const validity: Property = ({ history, correct }) =>
   broadcasts(history)
     .filter(({ node }) => correct.includes(node))
@@ -45,13 +48,13 @@ export const noCreation: Property = ({ history }) =>
       : [`${entry.node} got ${entry.message}, which ${entry.from} had not broadcast`];
   });
 
-/** What one correct node delivers, every correct node does. */
+/** If a correct node delivers a message, every correct node does. */
 export const agreement: Property = (outcome) => agreeOn(outcome, outcome.correct);
 
-/** What any node delivers, every correct node does. */
+/** If any node delivers a message, every correct node does. */
 export const uniformAgreement: Property = (outcome) => agreeOn(outcome, outcome.nodes);
 
-/** Of what one node broadcast, each node delivers a prefix, in its order. */
+/** Each node delivers a prefix of each sender's messages, in order. */
 export const fifoOrder: Property = ({ history, nodes }) =>
   nodes.flatMap((origin) => {
     const sent = broadcasts(history).flatMap(({ node, message }) => (node === origin ? [message] : []));
@@ -63,7 +66,7 @@ export const fifoOrder: Property = ({ history, nodes }) =>
     });
   });
 
-/** Nobody delivers a message before what its sender had broadcast or delivered before it. */
+/** No node delivers a message before those that its sender had already broadcast or delivered. */
 export const causalOrder: Property = ({ history, nodes }) => {
   const causes = new Map<string, string[]>();
   const past = new Map<NodeId, string[]>(nodes.map((id) => [id, []]));
@@ -79,13 +82,13 @@ export const causalOrder: Property = ({ history, nodes }) => {
         if (at < 0 || at > got.indexOf(message)) violations.push(`${node} got ${message} before its cause ${cause}`);
       }
     }
-    // Causes of causes are in it already: this node had them before, or the message could not have been delivered.
+    // Transitive causes are already in `seen`, unless a violation has been reported for this delivery.
     if (!seen.includes(message)) seen.push(message);
   }
   return violations;
 };
 
-/** Any two nodes deliver any two messages in the same order, and without gaps: one has a prefix of the other. */
+/** For any two nodes, the deliveries of one are a prefix of the deliveries of the other. */
 export const totalOrder: Property = ({ history, nodes }) =>
   nodes.flatMap((one) =>
     nodes.flatMap((other) => {

@@ -1,53 +1,55 @@
 /**
- * One random run of a broadcast core: a group, faults and crashes drawn from the seed, some broadcasts, then calm until
- * everything has arrived that ever will.
+ * A random run of a broadcast core. The seed determines the group size, faults, crashes and broadcasts. A fault-free
+ * phase at the end lets the remaining messages arrive.
  */
 import type { Core, CoreShape, NodeId } from '@troupe/protocol';
 import { type CoreRun, Random, TestNetwork } from '@troupe/protocol/testing';
 import type { BroadcastIndication, BroadcastRequest } from '../group.ts';
 import type { History, Outcome, Property } from './properties.fixture.ts';
 
-/** Seeds that each property of each layer is tried with. */
+/** The number of seeds tried for each property of each layer. */
 export const SEEDS = 1_000;
 
 export interface ScenarioOptions {
-  /** Ticks between the last fault and the end; default `CALM_TICKS`. */
+  /** The length of the final fault-free phase. Defaults to `CALM_TICKS`. */
   readonly calmTicks?: number;
   readonly lossPerMille: number;
   readonly duplicatePerMille: number;
   readonly delayMax: number;
-  /** How many of so many nodes may crash. */
+  /** Returns the maximum number of crashes for a group of this size. */
   readonly crashesMax: (nodes: number) => number;
-  /** More options of the core. */
+  /** Additional options for the core. */
   readonly options?: object;
   readonly record?: boolean;
 }
 
-/** A network that loses, repeats and reorders; a minority crashes. */
-export const ROUGH: ScenarioOptions = {
+/** The network loses, duplicates and reorders messages, and a minority of nodes may crash. */
+export const MINORITY_CRASHES: ScenarioOptions = {
   lossPerMille: 300,
   duplicatePerMille: 150,
   delayMax: 12,
   crashesMax: (nodes) => Math.ceil(nodes / 2) - 1,
 };
 
-/** Any number may crash. */
-export const GRIM: ScenarioOptions = { ...ROUGH, crashesMax: (nodes) => nodes };
+/** The same network, but any number of nodes may crash. */
+export const ANY_CRASHES: ScenarioOptions = { ...MINORITY_CRASHES, crashesMax: (nodes) => nodes };
 
-/** Nobody crashes, and nothing is quiet. */
-export const ALL_CORRECT: ScenarioOptions = { ...ROUGH, crashesMax: () => 0 };
+/** The same network, but no node crashes. */
+export const ALL_CORRECT: ScenarioOptions = { ...MINORITY_CRASHES, crashesMax: () => 0 };
 
-/** Messages take at most `delayMax`, and a failure detector waits for longer than two of them take. Any number may crash. */
+/** The network is lossless, and the detector's period exceeds any round trip. Any number of nodes may crash. */
 export const SYNCHRONOUS: ScenarioOptions = {
-  ...GRIM,
+  ...ANY_CRASHES,
   lossPerMille: 0,
   duplicatePerMille: 0,
   delayMax: 4,
   options: { periodTicks: 9 },
 };
 
-/** A failure detector that errs at first, and time enough for its period to grow and leaders to change. */
-export const ELECTING: ScenarioOptions = { ...ROUGH, options: { periodTicks: 15 }, calmTicks: 400 };
+/**
+ * The failure detector makes mistakes at first. The run is long enough for its period to grow and leaders to settle.
+ */
+export const ELECTING: ScenarioOptions = { ...MINORITY_CRASHES, options: { periodTicks: 15 }, calmTicks: 400 };
 
 const FAULTY_TICKS = 60;
 const CALM_TICKS = 60;
@@ -81,7 +83,7 @@ export function runScenario<S extends BroadcastShape>(
   const anyone = () => ids[random.below(ids.length)] as NodeId;
   for (let i = 0; i < BROADCASTS; i++) {
     const id = anyone();
-    // Now and then two from one node at once: for FIFO.
+    // Often broadcast at the same tick, to exercise FIFO order.
     const at = upTo(3) === 0 ? 10 : upTo(FAULTY_TICKS - 20);
     network.after(at, () => network.request(id, { kind: 'broadcast', message: `m${i}` } as S['Request']));
   }
@@ -103,15 +105,15 @@ export function runScenario<S extends BroadcastShape>(
 }
 
 export interface Verdict {
-  /** The first seed whose run breaks a property, with what it broke. */
+  /** The first seed that violates a property, with the violation. */
   readonly violation?: { readonly seed: number; readonly property: string; readonly what: string };
-  /** What happened over all seeds: a run in which nothing did proves nothing. */
+  /** Totals over all seeds, so that tests can check that the runs were not vacuous. */
   readonly deliveries: number;
   readonly crashes: number;
 }
 
-/** Tries seed after seed until a property is broken. */
-export function judge<S extends BroadcastShape>(
+/** Tries seeds in order until a property is violated. */
+export function checkSeeds<S extends BroadcastShape>(
   core: Core<S>,
   properties: Readonly<Record<string, Property>>,
   options: ScenarioOptions,

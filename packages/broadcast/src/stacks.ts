@@ -1,7 +1,6 @@
 /**
- * The usual towers of layers, ready to run over links that lose nothing, as between threads. Over links that do, put a
- * perfect link below the whole: `linked(causal<M>(), perfectLink({ crashStop: true }))`. A node that comes back takes no
- * part.
+ * Complete protocol stacks for lossless links, such as those between threads. On a lossy network, add a perfect link:
+ * `linked(causal<M>(), perfectLink({ crashStop: true }))`. Each stack is crash-stop, so a restarted node takes no part.
  */
 import { beside, crashStop, keyed, stack, unkeyed } from '@troupe/protocol';
 import { bestEffortBroadcast } from './best-effort-broadcast.ts';
@@ -22,27 +21,39 @@ const leaderLayers = stack(eventualLeaderDetector, eventuallyPerfectFailureDetec
 const consensusLayers = <V>() =>
   stack(keyed(leaderDrivenConsensus<V>(), { numbered: true }), unkeyed(stack(leaderBasedEpochChange, leaderLayers)));
 
-/** Reliable broadcast: all correct nodes deliver the same messages, in any order. */
+/**
+ * Creates a reliable broadcast stack. All correct nodes deliver the same messages, in any order.
+ *
+ * Like the other ready-made stacks, it needs lossless links and excludes restarted nodes. Add a `perfectLink` on a
+ * lossy network.
+ *
+ * @example
+ * const overThreads = reliable<string>();
+ * const overLossyNetwork = linked(reliable<string>(), perfectLink({ crashStop: true }));
+ */
 export const reliable = <M>() => crashStop(reliableLayers<M>());
 
-/** Uniform reliable broadcast: what any node delivers, even one that then crashes, all correct nodes do. */
+/**
+ * Creates a uniform reliable broadcast stack. If any node delivers a message, all correct nodes do. Needs a correct
+ * majority.
+ */
 export const uniform = <M>() => crashStop(stack(uniformReliableBroadcast<M>(), bestEffortBroadcast<Envelope<M>>()));
 
-/** Reliable, and in the order of each sender. */
+/** Creates a reliable broadcast stack that delivers each sender's messages in order. */
 export const fifo = <M>() => crashStop(stack(fifoBroadcast<M>(), reliableLayers<FifoEnvelope<M>>()));
 
-/** Reliable, and no message before what may have caused it. */
+/** Creates a reliable broadcast stack that delivers each message after all messages that may have caused it. */
 export const causal = <M>() => crashStop(stack(causalBroadcast<M>(), reliableLayers<CausalEnvelope<M>>()));
 
-/** In one order everywhere, while nobody crashes: cheap, and without fail-over. */
+/** Creates a cheap total-order broadcast stack with a fixed sequencer. It has no failover if the sequencer crashes. */
 export const sequenced = <M>() => crashStop(stack(fixedSequencerBroadcast<M>(), bestEffortBroadcast<Placed<M>>()));
 
-/** Uniform, and in one order everywhere, while a majority is correct. */
+/** Creates a uniform total-order broadcast stack. It makes progress while a majority of nodes is correct. */
 export const totalOrder = <M>() =>
   crashStop(stack(totalOrderBroadcast<M>(), beside(reliableLayers<Envelope<M>>(), consensusLayers<Batch<M>>())));
 
-/** One consensus for each number, all led by the same leader; those below a floor can be retired. */
+/** Creates a stack with one consensus instance per numbered key. The instances share a leader, and can be retired. */
 export const consensus = <V>() => crashStop(consensusLayers<V>());
 
-/** Sooner or later all trust the same correct node. */
+/** Creates a leader election stack. Eventually, all correct nodes trust the same correct node. */
 export const leadership = () => crashStop(leaderLayers);
