@@ -317,8 +317,8 @@ describe('a hybrid logical clock', () => {
       expect([clock.compare(last, next), clock.compare(stamp, next)]).toEqual(['before', 'before']);
       last = next;
     }
-    const mended = at(4 * hour);
-    expect(clock.refusal(state, { l: mended + 11, c: 0, node: n2 }, mended)).toBeDefined();
+    const corrected = at(4 * hour);
+    expect(clock.refusal(state, { l: corrected + 11, c: 0, node: n2 }, corrected)).toBeDefined();
   });
 
   it('still rejects a timestamp a year ahead after a backward jump', () => {

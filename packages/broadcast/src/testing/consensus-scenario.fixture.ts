@@ -98,7 +98,9 @@ export const termination: ConsensusProperty = ({ correct, decided }) =>
 export const proposedValues: ConsensusProperty = ({ proposed, decided }) =>
   decided
     .filter(({ round, value }) => !proposed.some((p) => p.round === round && p.value === value))
-    .map(({ node, round, value }) => `${node} decided ${value} in round ${round}, which nobody had proposed there`);
+    .map(
+      ({ node, round, value }) => `${node} decided ${value} in round ${round}, but it was not proposed in that round`,
+    );
 
 /** No node decides twice in a round. */
 export const integrity: ConsensusProperty = ({ decided }) =>
