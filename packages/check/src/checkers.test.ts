@@ -18,20 +18,20 @@ const stale = history(
   '{"type":"ok","process":"b","output":0}',
 );
 
-test('checkers have names of their own, and a line about them', () => {
+test('every checker has a unique name and a summary', () => {
   const names = CHECKERS.map(({ name }) => name);
   expect(new Set(names).size).toBe(names.length);
   expect(names).toEqual(expect.arrayContaining(['register', 'cas-register', 'key-value', 'queue', 'lock']));
   for (const { summary } of CHECKERS) expect(summary).toMatch(/^\S.*\S$/);
 });
 
-test('a report tells people and programs the same', () => {
+test('the text and JSON forms of a report agree', () => {
   const { verdict, lines, data } = find('register').check(stale, {});
   expect(verdict).toBe('illegal');
   expect(lines).toEqual([
     'illegal: 2 operations (0 failed, 0 pending) by 2 processes, 1 object searched, model register, 2 configurations',
     'the object: no order explains operation 1 of process b: read() → 0 (events 2 to 3)',
-    'the object: events before 3 are linearizable, 1 way kept:',
+    'the object: events before 3 are linearizable, 1 order shown:',
     '  write(1) ⇒ 1',
   ]);
   expect(data).toEqual({
@@ -57,17 +57,17 @@ test('a report tells people and programs the same', () => {
   expect(JSON.parse(JSON.stringify(data))).toEqual(data);
 });
 
-test('an unknown verdict tells what ended, and how far it came', () => {
+test('an unknown verdict reports the exhausted limit and the progress made', () => {
   const { verdict, lines } = find('register').check(stale, { milliseconds: 0, now: () => 0 });
   expect(verdict).toBe('unknown');
   expect(lines.slice(1)).toEqual([
-    'the object: the time of the budget ended after 0 configurations',
-    'the object: events before 1 are linearizable, 1 way kept:',
+    'the object: the search reached its time limit after 0 configurations',
+    'the object: events before 1 are linearizable, 1 order shown:',
     '  nothing ⇒ null',
   ]);
 });
 
-test('a first value is for those that have one', () => {
+test('only models with an initial value accept the initial option', () => {
   const first = history(
     '{"type":"invoke","process":"a","input":{"f":"read"}}',
     '{"type":"ok","process":"a","output":0}',
@@ -79,7 +79,7 @@ test('a first value is for those that have one', () => {
   );
 });
 
-test('integers of any size, as EDN has them, are told too', () => {
+test('reports EDN integers of any size', () => {
   const big = '9007199254740993';
   const read = readJepsenEdn(`{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value ${big}}`);
   const { lines, data, html } = find('register').check(read, {});
@@ -88,7 +88,7 @@ test('integers of any size, as EDN has them, are told too', () => {
   expect(html?.()).toContain(big);
 });
 
-test('whole numbers beyond 2^53 are told as text: none costs a verdict', () => {
+test('reports integers above 2^53 as strings and still gives a verdict', () => {
   const long = '12345678901234567891';
   const lost = (key: string) =>
     history(

@@ -1,4 +1,4 @@
-/** The checkers by name, as the command line knows them. */
+/** The built-in checkers, under the names that `troupe check --model` accepts. */
 import { TroupeError } from '@troupe/protocol';
 import { causalChecker, sequentialChecker, sessionChecker } from './consistency/report.ts';
 import { SESSION_GUARANTEES } from './consistency/session-order.ts';
@@ -12,16 +12,24 @@ import { casRegister, register } from './models/register.ts';
 import type { Checker, CheckerOptions } from './report.ts';
 import { listAppendChecker } from './transactions/report.ts';
 
-/** Linearizability with this model. The model's `expects` guards it against operations of other kinds. */
+/**
+ * Creates a `Checker` that checks linearizability against a model.
+ * @param summary A one-line description for help output.
+ * @param model The model, or a function that creates it from the `initial` option. If you pass the model itself, the
+ * checker rejects `initial`.
+ */
 export function linearizabilityChecker<State, Input, Output>(
   summary: string,
   model: Model<State, Input, Output> | ((initial: { readonly initial?: unknown }) => Model<State, Input, Output>),
 ): Checker {
   const make = (options: CheckerOptions): Model<unknown, unknown, unknown> => {
-    // What a history from a file holds is known when it is read, and asked of `expects`.
+    // The types of a history read from a file are unknown. The model's `expects` validates each operation.
     if (typeof model === 'function') return model(options) as Model<unknown, unknown, unknown>;
     if (options.initial !== undefined)
-      throw new TroupeError('TROUPE_CHECK_OPTIONS', `Expected no initial value for model ${model.name}, got one.`);
+      throw new TroupeError(
+        'TROUPE_CHECK_OPTIONS',
+        `Model ${model.name} does not take an initial value. Remove the option.`,
+      );
     return model as Model<unknown, unknown, unknown>;
   };
   return {
@@ -35,22 +43,34 @@ export function linearizabilityChecker<State, Input, Output>(
   };
 }
 
+/** The built-in checkers. `troupe check --model NAME` selects one by its `name`. */
 export const CHECKERS: readonly Checker[] = [
-  linearizabilityChecker('linearizable: a register, read and write', register),
-  linearizabilityChecker('linearizable: a register with cas [from to]', casRegister),
-  linearizabilityChecker('linearizable: keys with get, put, append, delete, cas', keyValue),
-  linearizabilityChecker('linearizable: a first-in-first-out queue, enqueue and dequeue', queue()),
-  linearizabilityChecker('linearizable: a lock with fencing tokens: acquire, release, expire, use', lock()),
-  listAppendChecker('list-append', 'serializable: transactions of appends to lists and reads', 'serializable'),
-  listAppendChecker('list-append-strict', 'strictly serializable: as list-append, in real time', 'strict-serializable'),
+  linearizabilityChecker('linearizability of a register: read, write', register),
+  linearizabilityChecker('linearizability of a register: read, write, cas [from to]', casRegister),
+  linearizabilityChecker('linearizability of a key-value store: get, put, append, delete, cas', keyValue),
+  linearizabilityChecker('linearizability of a FIFO queue: enqueue, dequeue', queue()),
+  linearizabilityChecker('linearizability of a lock with fencing tokens: acquire, release, expire, use', lock()),
+  listAppendChecker('list-append', 'serializability of transactions that read and append to lists', 'serializable'),
+  listAppendChecker(
+    'list-append-strict',
+    'strict serializability: list-append plus real-time order',
+    'strict-serializable',
+  ),
   sequentialChecker,
-  causalChecker('causal', 'causally consistent: reads and writes of distinct values', 'causal-consistency'),
-  causalChecker('causal-convergence', 'the same, and all order concurrent writes alike', 'causal-convergence'),
-  causalChecker('causal-memory', 'causally consistent, and each process keeps to one order', 'causal-memory'),
-  sessionChecker('sessions', 'all four session guarantees, and which of them break', SESSION_GUARANTEES),
-  sessionChecker('monotonic-reads', 'monotonic reads, given that writes of a process are in order', [
+  causalChecker('causal', 'causal consistency of reads and writes of distinct values', 'causal-consistency'),
+  causalChecker(
+    'causal-convergence',
+    'causal, and all processes order concurrent writes identically',
+    'causal-convergence',
+  ),
+  causalChecker('causal-memory', 'causal, and each process keeps to one order of writes', 'causal-memory'),
+  sessionChecker('sessions', 'all four session guarantees; lists those that are violated', SESSION_GUARANTEES),
+  sessionChecker('monotonic-reads', 'monotonic reads, assuming monotonic writes', [
     'monotonic-reads',
     'monotonic-writes',
   ]),
-  sessionChecker('read-your-writes', 'read your writes, given the same', ['read-your-writes', 'monotonic-writes']),
+  sessionChecker('read-your-writes', 'read your writes, assuming monotonic writes', [
+    'read-your-writes',
+    'monotonic-writes',
+  ]),
 ];

@@ -1,26 +1,26 @@
 import type { ErrorCode } from '@troupe/protocol';
 
-/** The codes of this package: what each means, and what to do. */
+/** The error codes of this package, each with its meaning and remedy. */
 export const CHECK_ERRORS = {
   TROUPE_HISTORY_MALFORMED:
-    'A history can not be read: the message and data.line say where, what was expected and what came. Mend the line, or name the format that the file has.',
+    'A history cannot be parsed or serialized. The message gives the line (also in `data.line`) and what was expected there. Fix the line, or specify the format of the file.',
   TROUPE_HISTORY_EVENT:
-    'An event does not fit those before it: a process invoked while its last operation ran, or completed none, or an operation returned before it was invoked. Each process runs one operation at a time; record events in the order in which they happened.',
+    'An event contradicts earlier events: a process invoked an operation while another was in progress, completed an operation that it never invoked, or returned before it was invoked. Run one operation at a time per process, and record events in the order in which they happen.',
   TROUPE_MODEL_INVALID:
-    'What was given as a model is none. Give an object with a name, init and step, as in the guide of @troupe/check.',
+    'The value is not a model. Pass an object with a `name` string and the functions `init` and `step`.',
   TROUPE_MODEL_REFUSED:
-    'A model does not know an operation of the history. Choose the model of the object that was tested, or correct how it is recorded.',
+    'The model does not support an operation in the history. Choose the model that matches the tested object, or fix how the operation is recorded.',
   TROUPE_MODEL_FAILED:
-    'A model threw, changed a state that it had given away, or broke a promise about an operation. Correct the model; data.operation is the operation, the cause what was thrown.',
+    'A model threw, mutated a state, or changed the state in an operation that it declares read-only. Fix the model. `data.operation` identifies the operation and `cause` holds any thrown error.',
   TROUPE_CHECK_UNDECIDED:
-    'A history is too much to be judged with the memory that it may take: nothing is known of it. Let fewer operations run at once, or on more keys.',
-  TROUPE_CHECK_OPTIONS: 'An option of a check is out of range. Correct the named option.',
+    'The history is too large to check in the available memory, so there is no verdict. Use fewer processes or concurrent operations, or spread them over more keys.',
+  TROUPE_CHECK_OPTIONS: 'An option of a check is invalid. Correct the option that the message names.',
   TROUPE_ACCESS_UNKNOWN:
-    'An operation of a history is neither a read nor a write of one value, which is all that the checks of causal consistency and of session guarantees know. Leave others out of the history, or check it against a model.',
+    'An operation is not a read or write of a single value. The causal and session checks support only those. Remove other operations, or check the history against a model.',
   TROUPE_WRITES_NOT_DISTINCT:
-    'Two writes of a history wrote the same value to the same key, or one wrote the initial value, so it is undecidable which of them a read saw. Let the workload write distinct values, for instance by counting up.',
+    'Two writes stored the same value in the same key, or a write stored the initial value, so the source of a read is ambiguous. Make the workload write distinct values, for example from a counter.',
   TROUPE_TRANSACTION_MALFORMED:
-    'A transaction of a history is not of the expected form; `data.position` is its place in the history, from 0. Correct what records the history.',
+    'A transaction does not have the expected form. `data.position` is its zero-based index in the history. Fix the code that records the history.',
   TROUPE_APPENDS_NOT_DISTINCT:
-    'Two appends of a history added the same element to the same key, so it is undecidable which of them a read saw. Let the workload append each element to a key once, for instance by counting up.',
+    'The same element was appended to a key twice, so the source of a read is ambiguous. Make the workload append distinct elements, for example from a counter.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

@@ -1,4 +1,4 @@
-/** An option whose value is none of those that there are. */
+/** The error for an option whose value is not one of the allowed values. */
 
 import { TroupeError } from '@troupe/protocol';
 

@@ -1,32 +1,41 @@
-/** What every checker gives, whatever it looks for: a verdict, and an account of it for people and for programs. */
+/** The interface shared by all checkers. */
 import type { History } from './history/history.ts';
 import type { Budget } from './linearizability/budget.ts';
 
-/** `ok`: nothing is wrong. `illegal`: something is. `unknown`: the budget ended before either was clear. */
+/**
+ * The outcome of a check. `ok`: no violation was found. `illegal`: the history violates the property. `unknown`: a
+ * limit was reached before the check finished.
+ */
 export type Verdict = 'ok' | 'illegal' | 'unknown';
 
+/** The result of a `Checker`, in human-readable and machine-readable form. */
 export interface CheckReport {
+  /** The outcome of the check. */
   readonly verdict: Verdict;
-  /** For people, without line ends; the first tells the whole. */
+  /** The text report, without line endings. The first line is a summary. */
   readonly lines: readonly string[];
-  /** For programs: plain JSON. */
+  /** The report as JSON data, as printed by `troupe check --json`. */
   readonly data: Readonly<Record<string, unknown>>;
-  /** One self-contained page, where the checker `hasPage`. */
+  /** Renders a self-contained HTML page. Present if the checker sets `hasPage`. */
   readonly html?: () => string;
 }
 
+/**
+ * Options for `Checker.check`. Only checkers that search (linearizability and sequential consistency) use the budget.
+ */
 export interface CheckerOptions extends Budget {
-  /** The first value of a register, or of an absent key. A checker that knows no such thing refuses it. */
+  /** The initial value of a register or key. Checkers without an initial value reject this option. */
   readonly initial?: unknown;
 }
 
+/** A named check that produces a report. `CHECKERS` lists the built-in ones. */
 export interface Checker {
-  /** Lower case with hyphens: `--model NAME`. */
+  /** The name for `--model NAME`, in lower case with hyphens. */
   readonly name: string;
-  /** One line. */
+  /** A one-line description for help output. */
   readonly summary: string;
-  /** Its reports have an `html`. */
+  /** Set if the checker's reports have an `html` function. */
   readonly hasPage?: true;
-  /** @throws TroupeError where the history, or an option, is not for this checker */
+  /** Checks a history. @throws TroupeError if the checker does not support the history or an option. */
   readonly check: (history: History, options: CheckerOptions) => CheckReport;
 }

@@ -31,7 +31,7 @@ test('a linearizable history is ok, from a file and from standard input', async 
   expect(piped).toEqual(named);
 });
 
-test('a history that PowerShell saved is read; one whose letters can not be told apart is refused', async () => {
+test('reads UTF-16 from PowerShell and rejects invalid UTF-8', async () => {
   const written = `${HEADER}\n${WRITE.replace('"f"', '"key":"café","f"')}\n${read(1).replace('"f"', '"key":"cafè","f"')}\n`;
   const [utf16, latin1] = [join(folder, 'utf16.jsonl'), join(folder, 'latin1.jsonl')];
   writeFileSync(utf16, `\uFEFF${readFileSync(good, 'utf8')}`, 'utf16le');
@@ -41,7 +41,7 @@ test('a history that PowerShell saved is read; one whose letters can not be told
   expect(blurred).toMatchObject({ code: 2, stderr: expect.stringContaining('not valid for encoding utf-8') });
 });
 
-test('an illegal one is exit code 1, with its culprit in words, in JSON and on a page', async () => {
+test('an illegal history exits 1 and shows the culprit in text, JSON and HTML', async () => {
   const html = join(folder, 'page.html');
   const [told, plain] = await Promise.all([
     check([bad, '--model', 'register', '--html', html]),
@@ -56,7 +56,7 @@ test('an illegal one is exit code 1, with its culprit in words, in JSON and on a
   expect(JSON.parse(plain.stdout)).toMatchObject({ verdict: 'illegal', partitions: [{ culprit: { index: 1 } }] });
 });
 
-test('a model of one’s own is a module; what is none, and one that throws, is exit code 2', async () => {
+test('loads a model from a module, and exits 2 if it is invalid or throws', async () => {
   const body = (step: string) => `export default { name: 'mine', init: () => 0, step: ${step} };\n`;
   const mine = file('mine.ts', body('(state: number) => state'));
   const failing = file('failing.mjs', body("() => { throw new Error('broken'); }"));
@@ -70,7 +70,7 @@ test('a model of one’s own is a module; what is none, and one that throws, is 
   expect(runs[2]).toMatchObject({ code: 2, stderr: expect.stringContaining('TROUPE_MODEL_INVALID') });
 });
 
-test('a model that fails to put an illegal history into words is exit code 2, and no verdict', async () => {
+test('exits 2 without a verdict if the model fails to describe an operation', async () => {
   for (const [name, fails] of [
     ['describe', "() => { throw new Error('no words'); }"],
     ['describeState', '() => 5'],
@@ -79,12 +79,12 @@ test('a model that fails to put an illegal history into words is exit code 2, an
       export default { name: 'mute', init: () => 0, step: () => ILLEGAL, ${name}: ${fails} };\n`;
     expect(await check([good, '--model', file(`${name}.mjs`, model)])).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining(`TROUPE_MODEL_FAILED: Expected ${name} of model mute to give a text`),
+      stderr: expect.stringContaining(`TROUPE_MODEL_FAILED: Expected ${name} of model mute to return a string`),
     });
   }
 });
 
-test('a malformed history is exit code 2, with its line', async () => {
+test('a malformed history exits 2 with the line number', async () => {
   const malformed = file('malformed.jsonl', `${HEADER}\n${WRITE}\n{"type":"ok"\n`);
   expect(await check([malformed, '--model', 'register'])).toMatchObject({
     code: 2,
@@ -97,8 +97,8 @@ test.each([
   [[], 'Expected one FILE, got none.'],
   [[good], 'Expected --model, got none.'],
   [[good, '--model', 'regster'], "or the path of a module, got 'regster'."],
-  [[good, '--model', './no-such.ts'], 'Expected --model to be a module that loads'],
-  [['no-such.jsonl', '--model', 'register'], 'Expected a file that can be read'],
+  [[good, '--model', './no-such.ts'], 'Cannot load the model module'],
+  [['no-such.jsonl', '--model', 'register'], 'Cannot read'],
   [[good, '--model', 'register', '--budget', 'soon'], "Expected --budget to be a number above 0, got 'soon'."],
   [
     [good, '--model', 'register', '--format', 'csv'],
@@ -108,18 +108,18 @@ test.each([
   [[good, '--model', 'queue', '--initial', '1'], 'TROUPE_CHECK_OPTIONS'],
   [[good, '--model', 'queue'], 'TROUPE_MODEL_REFUSED: Expected f to be enqueue or dequeue for model queue'],
   [[good, '--model', 'register', '--html', join(folder, 'no', 'such', 'page.html')], 'Expected --html to name a file'],
-  [[good, '--model', 'register', '--html', good], 'Expected --html to name another file than the history'],
-  [['no-such.jsonl', '--model', 'causal', '--html', join(folder, 'none.html')], 'got --html with causal'],
-  [[good, '--model', file('null.mjs', 'throw null;\n')], 'Expected --model to be a module that loads'],
+  [[good, '--model', 'register', '--html', good], '--html would overwrite the history'],
+  [['no-such.jsonl', '--model', 'causal', '--html', join(folder, 'none.html')], 'Model causal does not support --html'],
+  [[good, '--model', file('null.mjs', 'throw null;\n')], 'Cannot load the model module'],
   [[good, '--modle', 'register'], "Unknown option '--modle'"],
-])('wrong usage is exit code 2 and what was expected: %j', async (args, message) => {
+])('wrong usage exits 2 with an explanation: %j', async (args, message) => {
   expect(await check(args)).toMatchObject({ code: 2, stdout: '', stderr: expect.stringContaining(message) });
 });
 
-test('a history in which nothing is known to have happened is ok, and told to show nothing', async () => {
+test('a history with no completed operation is ok, with a warning', async () => {
   const pending = file('pending.edn', '{:process 0 :type :invoke :f :write :value 1}');
   expect(await check([pending, '--model', 'register'])).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('it shows nothing'),
+    stdout: expect.stringContaining('the verdict proves nothing'),
   });
 });

@@ -1,4 +1,4 @@
-/** `troupe check`: could this history come from a correct system? */
+/** `troupe check`: checks a recorded history against a consistency model. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -25,54 +25,57 @@ const STDIN = 0;
 
 const HELP = `Usage: troupe check FILE --model MODEL [OPTION …]
 
-Reads a history of operations, what clients did and what they saw of it, and says whether a correct system could have
-given it. FILE is '-' for standard input.
+Checks whether a correct system could have produced a recorded history of client operations.
+Use '-' as FILE to read standard input.
 
-  --model MODEL      What the history is about: a name of those below, or a module of your own (./my-model.ts) whose
-                     default export, or export 'model', is a model.
-  --format FORMAT    ${HISTORY_FORMATS.join(', ')}; default: told by how the file begins.
-  --initial JSON     What a register, or an absent key, reads as at first; default null.
-  --keyed            Jepsen: values are [key value], each key an object of its own.
-  --failed-cas WHAT  Jepsen: what a :fail of a :cas says: did-not-happen (default), or mismatch: it saw another value.
-  --budget SECONDS   After which the verdict of a search (linearizable, sequential) is 'unknown'; default ${BUDGET_SECONDS}.
-                     The other models don't search, and take the time that they need.
-  --html FILE        Also writes a page with the timeline, and where the history breaks.
-  --json             One JSON object on standard output.
+  --model MODEL      A model listed below, or the path of a module (./my-model.ts) that exports a model as its
+                     default export or as 'model'.
+  --format FORMAT    ${HISTORY_FORMATS.join(', ')}. Default: detected from the content.
+  --initial JSON     The initial value of a register or key. Default: null.
+  --keyed            Jepsen: each value is a [key value] pair, and each key is an independent object.
+  --failed-cas WHAT  Jepsen: the meaning of a failed :cas. did-not-happen (default) implies nothing about the
+                     register. mismatch means that the register held a different value.
+  --budget SECONDS   The time limit for linearizability and sequential consistency, after which the verdict is
+                     'unknown'. Default: ${BUDGET_SECONDS}. The other models do not search and have no limit.
+  --html FILE        Also write an HTML timeline that shows the violation (linearizability only).
+  --json             Print the result as one JSON object.
 
 Models:
 ${CHECKERS.map(({ name, summary }) => `  ${name.padEnd(18)} ${summary}`).join('\n')}
 
-Exit code 0: ok. 1: illegal; or unknown, since nothing was shown. 2: wrong usage, a malformed history, or a model that
-fails or doesn't know an operation of the history.
+Exit codes:
+  0  The verdict is ok.
+  1  The verdict is illegal or unknown.
+  2  Wrong usage, a malformed history, or a model that throws or does not support an operation.
 `;
 
 export const check: Command = {
   name: NAME,
-  summary: 'Says whether a recorded history could come from a correct system.',
+  summary: 'Checks a recorded history against a consistency model.',
   help: HELP,
   async run(args) {
     const options = readOptions(args);
     try {
       const checker = await findChecker(options.model);
       if (options.html !== undefined && checker.hasPage !== true)
-        throw new UsageError(NAME, `Expected a model that has a page, got --html with ${checker.name}.`);
+        throw new UsageError(NAME, `Model ${checker.name} does not support --html. Only linearizability models do.`);
       const history = readHistory(readText(options.file), options);
-      const report = judge(checker, history, options);
+      const report = runChecker(checker, history, options);
       if (options.html !== undefined && report.html !== undefined) writeFileSync(options.html, report.html());
-      tell(report, history, options);
+      printReport(report, history, options);
       return report.verdict === 'ok' ? 0 : 1;
     } catch (error) {
-      // What is wrong with the history, the model or an option: for these the message is enough.
+      // These errors describe a problem with the history, the model or an option, so no stack trace is needed.
       if (isTroupeError(error)) throw new UsageError(NAME, `${error.code}: ${error.message}`);
       throw error;
     }
   },
 };
 
-function judge(checker: Checker, history: History, options: CheckArguments): CheckReport {
-  // It says nothing until it is done: a word before that, of how long it may take.
+function runChecker(checker: Checker, history: History, options: CheckArguments): CheckReport {
+  // The check is synchronous and prints nothing until it finishes, so show how long it may take.
   const live = process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
-  live?.(`${history.operations.length} operations, for ${options.seconds} s at most …`);
+  live?.(`Checking ${history.operations.length} operations (search limit ${options.seconds} s) …`);
   try {
     return checker.check(history, {
       milliseconds: options.seconds * 1_000,
@@ -118,7 +121,7 @@ function readOptions(args: readonly string[]): CheckArguments {
   const seconds = Number(values.budget);
   if (!(seconds > 0)) throw new UsageError(NAME, `Expected --budget to be a number above 0, got '${values.budget}'.`);
   if (values.html !== undefined && resolve(values.html) === resolve(file))
-    throw new UsageError(NAME, `Expected --html to name another file than the history, got '${values.html}' twice.`);
+    throw new UsageError(NAME, `--html would overwrite the history '${values.html}'. Choose another file.`);
   assertWritable(NAME, '--html', values.html);
   const format = oneOf(NAME, '--format', values.format, ['auto', ...HISTORY_FORMATS]);
   return {
@@ -138,7 +141,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new UsageError(NAME, `Expected --initial to be JSON, got '${text}': a text needs its quotes, as '"a"'.`);
+    throw new UsageError(NAME, `Expected --initial to be JSON, got '${text}'. Quote strings, as in '"a"'.`);
   }
 }
 
@@ -155,7 +158,7 @@ async function findChecker(name: string): Promise<Checker> {
     module = await import(pathToFileURL(resolve(name)).href);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new UsageError(NAME, `Expected --model to be a module that loads, got ${name}: ${why}.`);
+    throw new UsageError(NAME, `Cannot load the model module ${name}: ${why}.`);
   }
   const model = module.default ?? module.model;
   assertModel(model);
@@ -165,23 +168,23 @@ async function findChecker(name: string): Promise<Checker> {
 function readText(file: string): string {
   try {
     const bytes = readFileSync(file === '-' ? STDIN : file);
-    // What PowerShell redirects to a file begins like this.
+    // PowerShell redirects output as UTF-16 with a byte order mark.
     const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8';
-    // Read anyway, all letters of another encoding would be one sign, and two keys or values pass for one.
+    // Reject invalid bytes. Replacing them with U+FFFD could make distinct keys or values compare equal.
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (error) {
-    throw new UsageError(NAME, `Expected a file that can be read, got ${file}: ${(error as Error).message}.`);
+    throw new UsageError(NAME, `Cannot read ${file}: ${(error as Error).message}.`);
   }
 }
 
-function tell({ lines, data, verdict }: CheckReport, history: History, { json, html }: CheckArguments): void {
+function printReport({ lines, data, verdict }: CheckReport, history: History, { json, html }: CheckArguments): void {
   if (json) {
     process.stdout.write(`${JSON.stringify(data)}\n`);
     return;
   }
   process.stdout.write(`${lines.join('\n')}\n`);
   if (history.operations.every(({ outcome }) => outcome !== 'ok'))
-    process.stdout.write('No operation of this history is known to have happened: it shows nothing.\n');
-  if (verdict === 'unknown') process.stdout.write('Unknown: give it more --budget, or a shorter history.\n');
+    process.stdout.write('Warning: no operation in this history succeeded, so the verdict proves nothing.\n');
+  if (verdict === 'unknown') process.stdout.write('No verdict. Increase --budget or use a shorter history.\n');
   if (html !== undefined) process.stdout.write(`Timeline: ${html}\n`);
 }

@@ -1,9 +1,9 @@
 /**
- * A history of reads and writes of named values, with the write that each read saw. Every write of a key writes another
- * value, so that there is no doubt (Bouajjani et al., POPL 2017: differentiated histories).
+ * Converts a history to reads and writes, and links each read to the write that it observed. Every write to a key must
+ * use a distinct value, which makes that link unambiguous (Bouajjani et al., POPL 2017: differentiated histories).
  *
- * Reads are `read` or `get` and have their value for output; writes are `write` or `put` and have theirs for `value`.
- * Without a write before it, a read gives the initial value.
+ * A read is `read` or `get`, and its output is the value. A write is `write` or `put`, with the value in `value`. A
+ * read of a key that was never written returns the initial value.
  */
 
 import { fingerprint, TroupeError } from '@troupe/protocol';
@@ -11,7 +11,7 @@ import type { Call, History, Operation } from '../history/history.ts';
 import { equals } from '../models/call.ts';
 import { toJson } from '../show/json.ts';
 
-/** Stands for a write where there is none. */
+/** Values of `Access.from` for a read that has no source write. */
 export const INITIAL = -1;
 export const THIN_AIR = -2;
 
@@ -20,13 +20,13 @@ export interface Access {
   readonly key: number;
   readonly isWrite: boolean;
   readonly value: unknown;
-  /** Of a read: the number of the write that it saw, INITIAL, or THIN_AIR where nobody can have written this. */
+  /** For a read, the index of the observed write. INITIAL for the initial value, THIN_AIR if no write produced it. */
   readonly from: number;
-  /** The number of the access before it in its process, or -1. Nothing follows a write that is indeterminate. */
+  /** The index of the process's previous access, or -1. An indeterminate write is never a predecessor. */
   readonly previous: number;
-  /** Accesses of one chain follow one another: those of a process, or an indeterminate write alone. */
+  /** A chain is a totally ordered sequence: the accesses of one process, or a single indeterminate write. */
   readonly chain: number;
-  /** Its place in its chain. */
+  /** The position in the chain. */
   readonly place: number;
 }
 
@@ -40,8 +40,8 @@ const READS: ReadonlySet<string> = new Set(['read', 'get']);
 const WRITES: ReadonlySet<string> = new Set(['write', 'put']);
 
 /**
- * Left out: what failed, reads that nobody knows the value of, and indeterminate writes that nobody read (they need not
- * have happened).
+ * Extracts the reads and writes of a history. Skips failed operations, reads with an unknown result, and indeterminate
+ * writes that were never read, because those may not have taken effect.
  *
  * @throws TROUPE_ACCESS_UNKNOWN, TROUPE_WRITES_NOT_DISTINCT
  */
@@ -83,7 +83,9 @@ export function accessesOf(history: History<Call>, initial: unknown): Accesses {
   return { accesses, chains, keys: [...keys.keys()] };
 }
 
-/** By key and value. Those that failed count too: a read of theirs must not be taken for a read of another. */
+/**
+ * Indexes writes by key and value. Includes failed writes, so that a read of one is not attributed to another write.
+ */
 function distinctWrites({ operations }: History<Call>, initial: unknown): Map<string, Operation<Call>> {
   const writers = new Map<string, Operation<Call>>();
   for (const operation of operations) {
@@ -95,7 +97,7 @@ function distinctWrites({ operations }: History<Call>, initial: unknown): Map<st
       const other = earlier === undefined ? 'the initial value' : `operation ${earlier.index}`;
       throw new TroupeError(
         'TROUPE_WRITES_NOT_DISTINCT',
-        `Expected operation ${operation.index} to write a value of its own, got that of ${other}: ${toJson(value)}. Let the workload count its values up.`,
+        `Operation ${operation.index} writes ${toJson(value)}, the same as ${other}. Make the workload write distinct values, for example from a counter.`,
         {
           data: {
             operation: operation.index,
@@ -111,24 +113,24 @@ function distinctWrites({ operations }: History<Call>, initial: unknown): Map<st
   return writers;
 }
 
-/** What comes from a file may be anything. */
+/** Validates the operation, because a history read from a file can contain anything. */
 function knownCall({ index, input }: Operation<Call>): Call {
   const { f, key } = (input ?? {}) as Partial<Record<keyof Call, unknown>>;
   const isKnown = typeof f === 'string' && (READS.has(f) || WRITES.has(f));
   if (isKnown && (key === undefined || typeof key === 'string' || typeof key === 'number')) return input;
   throw new TroupeError(
     'TROUPE_ACCESS_UNKNOWN',
-    `Expected a read, get, write or put of a key, got ${toJson(input)} as operation ${index}: check such a history against a model.`,
+    `Operation ${index} is not a read, get, write or put of a key: ${toJson(input)}. Check this history against a model instead.`,
     { data: { operation: index } },
   );
 }
 
-/** -0 is 0, as in the models: JSON writes both as 0. */
+/** Treats -0 as 0, as the models and JSON do. */
 function nameOf(key: string | number | undefined, value: unknown): string {
   return fingerprint([key ?? null, value === 0 ? 0 : (value ?? null)]);
 }
 
-/** `c1 wrote 3 to x (operation 5)` */
+/** Formats an access, for example `c1 wrote 3 to x (operation 5)`. */
 export function describeAccess({ operation, isWrite, value }: Access): string {
   const { process, input, index } = operation;
   const key = input.key === undefined ? 'the register' : String(input.key);

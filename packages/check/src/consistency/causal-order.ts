@@ -1,7 +1,7 @@
 /**
- * The causal order of a history: the order of each process, what each read saw, and whatever follows.
+ * The causal order of a history: the transitive closure of program order and reads-from.
  *
- * It is kept as vector clocks over chains, so that asking whether one access precedes another takes one look.
+ * It is stored as vector clocks with one entry per chain, so testing whether one access precedes another is O(1).
  */
 
 import { TroupeError } from '@troupe/protocol';
@@ -10,17 +10,17 @@ import type { Accesses } from './accesses.ts';
 
 export class VectorClocks {
   readonly #accesses: Accesses;
-  /** By access and chain: how many of the chain's accesses are before it, or it. */
+  /** For each access and chain, the number of the chain's accesses that precede or equal the access. */
   readonly #clocks: Int32Array;
 
-  /** The graph must have no cycle. @throws TROUPE_CHECK_UNDECIDED where there is no memory for so many clocks */
+  /** The graph must be acyclic. @throws TROUPE_CHECK_UNDECIDED if the clocks do not fit in memory. */
   constructor(accesses: Accesses, graph: Digraph) {
     this.#accesses = accesses;
     this.#clocks = clocksFor(graph.nodes, accesses.chains);
     this.#fill(graph);
   }
 
-  /** How many accesses of the chain are before it, or it. */
+  /** Returns the number of the chain's accesses that precede or equal `access`. */
   seen(access: number, chain: number): number {
     return this.#clocks[access * this.#accesses.chains + chain]!;
   }
@@ -58,13 +58,13 @@ function clocksFor(accesses: number, chains: number): Int32Array {
   } catch (cause) {
     throw new TroupeError(
       'TROUPE_CHECK_UNDECIDED',
-      `Expected a history whose causal order fits into memory, got ${accesses} operations of ${chains} processes and indeterminate writes: record fewer processes, each with many operations.`,
+      `Not enough memory for the causal order of ${accesses} operations across ${chains} processes and indeterminate writes. Record the history with fewer processes.`,
       { cause, data: { accesses, chains } },
     );
   }
 }
 
-/** The writes of each key, by chain, each chain's in its order. */
+/** The writes to each key, grouped by chain and in chain order. */
 export class WriteIndex {
   readonly #byKey: readonly Map<number, { readonly places: number[]; readonly writes: number[] }>[];
 
@@ -80,7 +80,7 @@ export class WriteIndex {
     });
   }
 
-  /** Of each chain, its last write of the key that the clocks say is before the access. */
+  /** Yields each chain's last write to `key` that causally precedes `access`. */
   *lastBefore(access: number, key: number, clocks: VectorClocks): Generator<number> {
     for (const [chain, { places, writes }] of this.#byKey[key]!) {
       const count = countBelow(places, clocks.seen(access, chain));
@@ -90,7 +90,7 @@ export class WriteIndex {
   }
 }
 
-/** In a sorted list. */
+/** Counts the elements below `bound` by binary search. */
 function countBelow(sorted: readonly number[], bound: number): number {
   let low = 0;
   let high = sorted.length;

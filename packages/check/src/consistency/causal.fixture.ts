@@ -1,9 +1,9 @@
-/** Causal consistency by its definitions: every causal order there can be is tried on a small history. */
+/** A brute-force oracle for causal consistency. It tries every possible causal order of a small history. */
 
 import type { Call, History, Operation } from '../history/history.ts';
 import type { CausalLevel } from './causal.ts';
 
-/** By element: a mask of those before it. */
+/** For each element, a bit mask of its predecessors. */
 type Order = readonly number[];
 
 export function isCausalByTrial({ operations }: History<Call>, level: CausalLevel): boolean {
@@ -24,7 +24,7 @@ export function isCausalByTrial({ operations }: History<Call>, level: CausalLeve
   });
 }
 
-/** Whether the operations of the mask can be put in order so that those whose answers count gave the right ones. */
+/** Tests whether the operations in `left` have an order in which every read in `answers` returns its recorded value. */
 function hasLegalOrder(
   operations: readonly Operation<Call>[],
   order: Order,
@@ -40,7 +40,7 @@ function hasLegalOrder(
   });
 }
 
-/** One total order for all, of which each operation sees its causal past. */
+/** Tests whether one total order explains all operations when each sees only its causal past. */
 function arbitrationExists(operations: readonly Operation<Call>[], order: Order): boolean {
   const total: number[] = [];
   const extend = (): boolean => {
@@ -66,7 +66,7 @@ function arbitrationExists(operations: readonly Operation<Call>[], order: Order)
   return extend();
 }
 
-/** The values after it; undefined where its answer counts and is wrong. */
+/** Applies an operation and returns the new values. Returns undefined if `answers` is set and a read does not match. */
 export function perform(
   { input, output }: Operation<Call>,
   answers: boolean,
@@ -78,7 +78,7 @@ export function perform(
 
 const ordersBySize = new Map<number, readonly Order[]>();
 
-/** All strict partial orders of so many elements. */
+/** Returns all strict partial orders of `size` elements. */
 export function strictOrders(size: number): readonly Order[] {
   const known = ordersBySize.get(size);
   if (known !== undefined) return known;

@@ -13,7 +13,7 @@ function patterns(level: CausalLevel, ...lines: string[]): string[] {
   return checkCausal(processes(...lines), { level }).violations.map(({ name }) => name);
 }
 
-describe('histories that tell the levels apart, after figure 3 of the paper', () => {
+describe('distinguishes the levels on the histories of figure 3 in the paper', () => {
   test.each<[string, string[], [string[], string[], string[]]]>([
     ['(a) memory, no convergence', ['w x 1, r x 2', 'w x 2, r x 1'], [[], ['CyclicCF'], []]],
     [
@@ -34,17 +34,17 @@ describe('histories that tell the levels apart, after figure 3 of the paper', ()
 });
 
 describe('each bad pattern is found', () => {
-  it('ThinAirRead: a value that nobody wrote, or whose write failed', () => {
+  it('ThinAirRead: a read of a value that was never written, or whose write failed', () => {
     expect(patterns('causal-consistency', 'r x 1')).toEqual(['ThinAirRead']);
     expect(patterns('causal-consistency', 'w x 1!', 'r x 1')).toEqual(['ThinAirRead']);
   });
 
-  it('CyclicCO: a read of what will only be caused by it', () => {
+  it('CyclicCO: a read of a write that causally follows it', () => {
     expect(patterns('causal-consistency', 'r x 1, w y 1', 'r y 1, w x 1')).toEqual(['CyclicCO']);
     expect(patterns('causal-consistency', 'r x 1, w x 1')).toEqual(['CyclicCO']);
   });
 
-  it('WriteCOInitRead: a read that knows of no write, after one', () => {
+  it('WriteCOInitRead: a read of the initial value that causally follows a write', () => {
     const { violations } = checkCausal(processes('w x 1, w y 1', 'r y 1, r x -'));
     expect(violations.map(({ name }) => name)).toEqual(['WriteCOInitRead']);
     expect(violations[0]!.because).toEqual([
@@ -54,28 +54,28 @@ describe('each bad pattern is found', () => {
     ]);
   });
 
-  it('WriteCORead: a read of what was overwritten before, as it knew', () => {
+  it('WriteCORead: a read of a value overwritten in its causal past', () => {
     const { violations } = checkCausal(processes('w x 1, w x 2', 'r x 2, r x 1'));
     expect(violations.map(({ name }) => name)).toEqual(['WriteCORead']);
     expect(violations[0]!.operations.map(({ index }) => index)).toEqual([0, 1, 3]);
     expect(violations[0]!.explanation).toMatch(
-      /^p2 read 1 from x \(operation 3\), which is older, though p1 wrote 2 to x \(operation 1\) precedes it: /,
+      /^p2 read 1 from x \(operation 3\), an overwritten value, though p1 wrote 2 to x \(operation 1\) precedes it: /,
     );
   });
 });
 
 describe('indeterminate writes', () => {
-  it('need not have happened', () => {
+  it('need not take effect', () => {
     expect(patterns('causal-consistency', 'w x 1?, r x -')).toEqual([]);
   });
 
-  it('happened where they were read, at any time after what preceded them', () => {
+  it('take effect if they were read, at any time after their predecessors', () => {
     expect(patterns('causal-consistency', 'w x 1?, r x -, r x 1')).toEqual([]);
     expect(patterns('causal-consistency', 'w y 1, w x 1?', 'r x 1, r y -')).toEqual(['WriteCOInitRead']);
   });
 });
 
-it('more processes than memory has clocks for are a refusal with a code', () => {
+it('throws a typed error if the vector clocks do not fit in memory', () => {
   const operations = Array.from({ length: 100_000 }, (_, index): Operation<Call> => {
     const input = { f: 'write', key: 'x', value: index };
     return { index, process: index, input, outcome: 'ok', output: null, invoked: 2 * index, completed: 2 * index + 1 };
@@ -85,13 +85,13 @@ it('more processes than memory has clocks for are a refusal with a code', () => 
   );
 });
 
-it('a read whose value nobody knows says nothing', () => {
+it('ignores a read with an unknown result', () => {
   const { operations, eventCount } = processes('w x 1, r x -');
   const [write, read] = operations;
   expect(checkCausal({ operations: [write!, { ...read!, output: undefined }], eventCount }).verdict).toBe('ok');
 });
 
-describe('a history that can not be judged', () => {
+describe('rejects a check that', () => {
   it.each(['w x 1 | w x 1', 'w x 1 | w x 1!', 'w x -'])('writes a value twice, or the initial one: %s', (lines) => {
     const history = processes(...lines.split(' | '));
     expect(() => checkCausal(history)).toThrow(expect.objectContaining({ code: 'TROUPE_WRITES_NOT_DISTINCT' }));
@@ -111,8 +111,8 @@ describe('a history that can not be judged', () => {
   });
 });
 
-describe('small histories get the verdict of the definition', () => {
-  it('of which every causal order is tried: as many as there are', () => {
+describe('small histories match the brute-force oracle', () => {
+  it('the oracle enumerates every partial order', () => {
     expect([1, 2, 3, 4, 5].map((size) => strictOrders(size).length)).toEqual([1, 3, 19, 219, 4231]);
   });
 
@@ -131,7 +131,7 @@ describe('small histories get the verdict of the definition', () => {
   });
 });
 
-test('-0 is 0: a write of one is what a read of the other saw', () => {
+test('treats -0 and 0 as the same value', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   recorder.invoke('a', { f: 'write', value: -0 });
   recorder.ok('a', null);

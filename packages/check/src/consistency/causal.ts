@@ -1,10 +1,6 @@
 /**
- * Causal consistency, by its bad patterns: a history of reads and distinct writes has the property exactly where none
- * of them occurs, which takes polynomial time.
- *
- * - `causal-consistency`: what a read saw is never older than what causally precedes the read.
- * - `causal-convergence`: besides, all processes order concurrent writes alike.
- * - `causal-memory`: besides the first, each process orders concurrent writes in one way of its own.
+ * Checks causal consistency in polynomial time by searching for "bad patterns". A history of reads and distinct writes
+ * is consistent if and only if it contains none of them.
  *
  * @paper Bouajjani, Enea, Guerraoui, Hamza: On verifying causal consistency (POPL 2017), tables 2 and 3
  */
@@ -18,10 +14,22 @@ import { type Accesses, accessesOf, describeAccess, INITIAL, THIN_AIR } from './
 import { VectorClocks, WriteIndex } from './causal-order.ts';
 import type { Violation } from './violation.ts';
 
+/**
+ * The variants of causal consistency that `checkCausal` supports.
+ *
+ * - `causal-consistency`: a read never returns a value that was overwritten in its causal past.
+ * - `causal-convergence`: causal consistency, and all processes order concurrent writes identically.
+ * - `causal-memory`: causal consistency, and each process keeps to one order of concurrent writes.
+ */
 export const CAUSAL_LEVELS = ['causal-consistency', 'causal-convergence', 'causal-memory'] as const;
 
+/** One of `CAUSAL_LEVELS`. */
 export type CausalLevel = (typeof CAUSAL_LEVELS)[number];
 
+/**
+ * The name of a bad pattern from Bouajjani et al. (POPL 2017). CO is the causal order, CF the conflict relation between
+ * writes, and HB the happened-before order of one process.
+ */
 export type CausalPattern =
   | 'ThinAirRead'
   | 'CyclicCO'
@@ -31,32 +39,49 @@ export type CausalPattern =
   | 'WriteHBInitRead'
   | 'CyclicHB';
 
+/** Options for `checkCausal`. */
 export interface CausalOptions {
-  /** Default `causal-consistency`. */
+  /** The variant to check. @default 'causal-consistency' */
   readonly level?: CausalLevel;
-  /** What a key holds before any write. Default null. */
+  /** The value of a key before the first write. @default null */
   readonly initial?: unknown;
 }
 
+/** The default options of `checkCausal`. */
 export const CAUSAL_DEFAULTS = {
   level: 'causal-consistency',
   initial: null,
 } as const satisfies Required<CausalOptions>;
 
+/** The result of `checkCausal`. */
 export interface CausalResult {
+  /** `illegal` if there is at least one violation. */
   readonly verdict: Exclude<Verdict, 'unknown'>;
+  /** The variant that was checked. */
   readonly level: CausalLevel;
-  /** The first of each pattern that was found; where the causal order itself has a cycle, nothing more can be said. */
+  /** The first occurrence of each pattern found. A cycle in the causal order (`CyclicCO`) ends the search. */
   readonly violations: readonly Violation<CausalPattern>[];
 }
 
 const PROGRAM = 1;
 const READS_FROM = 2;
-/** Which a read made necessary: its number is the edge's label. */
+/** An order between two writes that a read implies. The edge's label is the index of that read. */
 const CONFLICT = 4;
 const ALL = PROGRAM | READS_FROM | CONFLICT;
 
-/** @throws TROUPE_ACCESS_UNKNOWN, TROUPE_WRITES_NOT_DISTINCT, TROUPE_CHECK_OPTIONS */
+/**
+ * Checks a history of reads and writes for causal consistency.
+ *
+ * Operations must be `read`, `get`, `write` or `put`, and every write to a key must use a distinct value.
+ *
+ * @throws TROUPE_ACCESS_UNKNOWN if the history contains another kind of operation.
+ * @throws TROUPE_WRITES_NOT_DISTINCT if a write repeats a value or writes the initial value.
+ * @throws TROUPE_CHECK_UNDECIDED if the causal order does not fit in memory.
+ * @throws TROUPE_CHECK_OPTIONS if `level` is unknown.
+ * @example
+ * const { verdict, violations } = checkCausal(recorder.history(), { level: 'causal-convergence' });
+ * for (const { explanation } of violations) console.log(explanation);
+ */
 export function checkCausal(history: History<Call>, options: CausalOptions = {}): CausalResult {
   const { level = CAUSAL_DEFAULTS.level, initial = CAUSAL_DEFAULTS.initial } = options;
   if (!CAUSAL_LEVELS.includes(level)) throw unknownOption('level', CAUSAL_LEVELS, level);
@@ -75,7 +100,7 @@ class CausalCheck {
     const { accesses } = this.#accesses;
     const thinAir = accesses.find(({ from }) => from === THIN_AIR);
     if (thinAir !== undefined) {
-      const explanation = `${describeAccess(thinAir)}, but nobody wrote that`;
+      const explanation = `${describeAccess(thinAir)}, but no operation wrote that value`;
       yield { name: 'ThinAirRead', operations: [thinAir.operation], because: [], explanation };
     }
     const graph = this.#order([]);
@@ -88,7 +113,7 @@ class CausalCheck {
     if (level === 'causal-memory') yield* this.#happenedBefore(graph, clocks, writes);
   }
 
-  /** The causal order, and conflicts: `[earlier, later, read]` each. */
+  /** Builds the graph of the causal order, plus the given `[earlier, later, read]` conflict edges. */
   #order(conflicts: readonly (readonly [number, number, number])[]): Digraph {
     const { accesses } = this.#accesses;
     const out = new DigraphBuilder(accesses.length);
@@ -100,17 +125,17 @@ class CausalCheck {
     return out.build();
   }
 
-  /** WriteCOInitRead and WriteCORead: another write comes between a read and what it saw. */
+  /** Finds WriteCOInitRead and WriteCORead: the value that a read returned was overwritten in its causal past. */
   *#staleReads(graph: Digraph, clocks: VectorClocks, writes: WriteIndex): Generator<Violation<CausalPattern>> {
-    const told = new Set<CausalPattern>();
+    const reported = new Set<CausalPattern>();
     const { accesses } = this.#accesses;
     for (const [read, { isWrite, key, from }] of accesses.entries()) {
       if (isWrite || from === THIN_AIR) continue;
       for (const write of writes.lastBefore(read, key, clocks)) {
         if (from !== INITIAL && !clocks.precedes(from, write)) continue;
         const name = from === INITIAL ? 'WriteCOInitRead' : 'WriteCORead';
-        if (told.has(name)) break;
-        told.add(name);
+        if (reported.has(name)) break;
+        reported.add(name);
         yield this.#stale(name, graph, write, read);
         break;
       }
@@ -125,7 +150,7 @@ class CausalCheck {
     const edges = [...(from === INITIAL ? [] : path(from, write)), ...path(write, read)];
     const ends = [...(from === INITIAL ? [] : [from]), write, read];
     const because = edges.map((edge) => this.#because(graph, edge));
-    const instead = from === INITIAL ? 'as it was at first' : 'which is older';
+    const instead = from === INITIAL ? 'the initial value' : 'an overwritten value';
     return {
       name,
       operations: ends.map((number) => accesses[number]!.operation),
@@ -134,7 +159,7 @@ class CausalCheck {
     };
   }
 
-  /** CyclicCF: which of two concurrent writes is the later one depends on whom you ask. */
+  /** Finds CyclicCF: reads disagree about the order of concurrent writes. */
   *#conflicts(clocks: VectorClocks, writes: WriteIndex): Generator<Violation<CausalPattern>> {
     const conflicts: [number, number, number][] = [];
     this.#accesses.accesses.forEach(({ isWrite, key, from }, read) => {
@@ -145,22 +170,22 @@ class CausalCheck {
     if (cycle !== undefined) yield cycle;
   }
 
-  /** WriteHBInitRead and CyclicHB, for the last access of each process: what it implies holds for all before. */
+  /** Finds WriteHBInitRead and CyclicHB. Checking the last access of each process covers its earlier ones too. */
   *#happenedBefore(graph: Digraph, clocks: VectorClocks, writes: WriteIndex): Generator<Violation<CausalPattern>> {
     const readsByChain: number[][] = Array.from({ length: this.#accesses.chains }, () => []);
     this.#accesses.accesses.forEach(({ isWrite, chain, from }, number) => {
       if (!isWrite && from !== THIN_AIR) readsByChain[chain]!.push(number);
     });
-    const told = new Set<CausalPattern>();
+    const reported = new Set<CausalPattern>();
     for (const reads of readsByChain) {
       const violation = this.#oneProcess(graph, clocks, writes, reads);
-      if (violation === undefined || told.has(violation.name)) continue;
-      told.add(violation.name);
+      if (violation === undefined || reported.has(violation.name)) continue;
+      reported.add(violation.name);
       yield violation;
     }
   }
 
-  /** Adds what the reads of one process force upon it, until nothing more follows. */
+  /** Adds the write orderings that one process's reads imply, until a fixed point or a violation is reached. */
   #oneProcess(
     causal: Digraph,
     causalClocks: VectorClocks,
@@ -185,13 +210,13 @@ class CausalCheck {
     }
   }
 
-  /** A short one, if there is any. */
+  /** Returns a violation for a short cycle, or undefined if the graph is acyclic. */
   #cycle(graph: Digraph, name: CausalPattern): Violation<CausalPattern> | undefined {
     const edges = anyCycle(graph, ALL);
     if (edges === undefined) return undefined;
     const because = edges.map((edge) => this.#because(graph, edge));
     const operations = edges.map((edge) => this.#accesses.accesses[graph.sources[edge]!]!.operation);
-    const explanation = `Each precedes the next, and the last the first: ${because.join('; ')}`;
+    const explanation = `The operations form a cycle: ${because.join('; ')}`;
     return { name, operations, because, explanation };
   }
 
@@ -200,6 +225,6 @@ class CausalCheck {
     const from = describeAccess(accesses[sources[edge]!]!);
     const to = describeAccess(accesses[targets[edge]!]!);
     if (kinds[edge] !== CONFLICT) return `${from} before ${to}`;
-    return `${from} before ${to}, since both were known when ${describeAccess(accesses[labels[edge]!]!)}`;
+    return `${from} before ${to}, since both were visible when ${describeAccess(accesses[labels[edge]!]!)}`;
   }
 }

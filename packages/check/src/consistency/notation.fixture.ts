@@ -1,8 +1,11 @@
-/** Histories in short: one line a process, `w x 1` writes 1 to x, `r x 1` reads it, `r x -` reads the initial value. */
+/**
+ * A compact notation with one string per process. `w x 1` writes 1 to x, `r x 1` reads it, and `r x -` reads the
+ * initial value.
+ */
 
 import type { Call, History, Operation, Outcome } from '../history/history.ts';
 
-/** Processes one after another; an operation that ends with `?` is indeterminate, with `!` it failed. */
+/** Runs the processes one after another. The suffix `?` marks an indeterminate operation, and `!` a failed one. */
 export function processes(...lines: string[]): History<Call> {
   const operations: Operation<Call>[] = [];
   lines.forEach((line, process) => {

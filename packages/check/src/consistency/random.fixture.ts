@@ -1,4 +1,4 @@
-/** Small histories at random, in the notation: two or three processes; reads of anything that is written, ever. */
+/** Generates small histories of up to three processes, in the compact notation. A read may return any written value. */
 
 import fc from 'fast-check';
 

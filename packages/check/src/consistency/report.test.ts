@@ -14,7 +14,7 @@ describe('a history that reads an older value after a newer one', () => {
     expect(verdict).toBe('illegal');
     expect(lines).toEqual([
       'illegal: 4 operations by 2 processes, model sequential',
-      'an order of 3 operations was found, no longer one: … p1 x: write(1), p1 x: write(2), p2 x: read() → 2',
+      'the longest legal order has 3 operations: … p1 x: write(1), p1 x: write(2), p2 x: read() → 2',
       'stuck: p2 x: read() → 1',
     ]);
     expect(data).toMatchObject({ order: [0, 1, 2], blocked: [3] });
@@ -28,7 +28,7 @@ describe('a history that reads an older value after a newer one', () => {
     expect(violations[0]).toMatchObject({ name: 'WriteCORead', operations: [0, 1, 3] });
   });
 
-  it('does not read monotonically', () => {
+  it('violates monotonic reads', () => {
     const { verdict, lines } = check('monotonic-reads', STALE);
     expect(verdict).toBe('illegal');
     expect(lines[1]).toMatch(/^monotonic-reads with monotonic-writes: CyclicWrites: /);
@@ -49,20 +49,23 @@ test.each(['sequential', 'causal', 'sessions'])(
   },
 );
 
-test.each(['sequential', 'causal', 'sessions'])('%s takes an undefined first value for none given', (name) => {
+test.each(['sequential', 'causal', 'sessions'])('%s treats an undefined initial value as omitted', (name) => {
   expect(check(name, processes('r x -'), { initial: undefined }).verdict).toBe('ok');
 });
 
-test('a budget that ends is told', () => {
+test('reports an exhausted budget', () => {
   const lines = check('sequential', STALE, { milliseconds: 0, now: () => 0 }).lines;
-  expect(lines).toEqual(['unknown: 4 operations by 2 processes, model sequential', 'the time of the budget ended']);
+  expect(lines).toEqual([
+    'unknown: 4 operations by 2 processes, model sequential',
+    'the search reached its time limit',
+  ]);
 });
 
 test.each([
   ['sequential', 'TROUPE_MODEL_REFUSED'],
   ['causal', 'TROUPE_ACCESS_UNKNOWN'],
   ['sessions', 'TROUPE_ACCESS_UNKNOWN'],
-])('%s refuses operations of other kinds with %s', (name, code) => {
+])('%s rejects unsupported operations with %s', (name, code) => {
   const [operation] = STALE.operations;
   const history = { operations: [{ ...operation!, input: { f: 'enqueue', value: 1 } }], eventCount: 2 };
   expect(() => check(name, history)).toThrow(expect.objectContaining({ code }));

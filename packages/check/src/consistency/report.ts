@@ -1,4 +1,4 @@
-/** The consistency checkers as the command line knows them, and what they found in words. */
+/** Wraps the sequential, causal and session checks as `Checker`s and formats their results. */
 
 import type { Call, History, Operation } from '../history/history.ts';
 import { describeCall } from '../models/call.ts';
@@ -10,24 +10,24 @@ import type { SessionGuarantee } from './session-order.ts';
 import { checkSessions, type SessionViolation } from './sessions.ts';
 import type { Violation } from './violation.ts';
 
-/** Of an order, the last so many operations are told. */
-const OPERATIONS_TOLD = 8;
+/** A report shows only this many operations from the end of an order. */
+const OPERATIONS_SHOWN = 8;
 
 export const sequentialChecker: Checker = {
   name: 'sequential',
-  summary: 'sequentially consistent: registers by key, read, write and cas',
+  summary: 'sequential consistency of registers by key: read, write, cas',
   check(history, options) {
     const calls = history as History<Call>;
     const result = checkSequential(calls, casRegister(options), options);
     if (result.verdict === 'unknown') {
-      return report('sequential', history, 'unknown', [`the ${result.exhausted} of the budget ended`], result);
+      return report('sequential', history, 'unknown', [`the search reached its ${result.exhausted} limit`], result);
     }
     const indices = (operations: readonly Operation[]) => operations.map(({ index }) => index);
     if (result.verdict === 'ok') return report('sequential', history, 'ok', [], { order: indices(result.order) });
     const { order, blocked } = result;
-    const last = order.slice(-OPERATIONS_TOLD).map(described).join(', ') || 'nothing';
+    const last = order.slice(-OPERATIONS_SHOWN).map(described).join(', ') || 'nothing';
     const stuck = blocked.map((operation) => `stuck: ${described(operation)}`);
-    const lines = [`an order of ${order.length} operations was found, no longer one: … ${last}`, ...stuck];
+    const lines = [`the longest legal order has ${order.length} operations: … ${last}`, ...stuck];
     return report('sequential', history, 'illegal', lines, { order: indices(order), blocked: indices(blocked) });
   },
 };

@@ -14,7 +14,7 @@ function verdict(...lines: string[]): string {
   return checkSequential(processes(...lines), register()).verdict;
 }
 
-/** By its definition: all orders of the operations, those that are indeterminate among them or not. */
+/** A brute-force oracle. It tries every order, with and without each indeterminate operation. */
 function isSequentialByTrial({ operations }: History<Call>): boolean {
   const model = register();
   const goOn = (left: readonly Operation<Call>[], states: ReadonlyMap<unknown, unknown>): boolean =>
@@ -34,7 +34,7 @@ function isSequentialByTrial({ operations }: History<Call>): boolean {
 }
 
 describe('sequential consistency', () => {
-  it('lets a read be stale, as long as all agree on an order', () => {
+  it('allows stale reads if all processes agree on one order', () => {
     const history = processes('w x 1', 'r x -');
     expect(checkSequential(history, register()).verdict).toBe('ok');
     expect(checkLinearizability(history, register()).verdict).toBe('illegal');
@@ -47,24 +47,24 @@ describe('sequential consistency', () => {
     expect(verdict('r y -', 'w y 1')).toBe('ok');
   });
 
-  it('forbids that two readers see two writes in different orders', () => {
+  it('forbids two readers from seeing two writes in different orders', () => {
     expect(verdict('w x 1', 'w x 2', 'r x 1, r x 2', 'r x 2, r x 1')).toBe('illegal');
     expect(verdict('w x 1', 'w x 2', 'r x 1, r x 2', 'r x 1, r x 2')).toBe('ok');
   });
 
-  it('takes an indeterminate write as happened where it must be, and as not where it must not', () => {
+  it('lets an indeterminate write take effect or not, as the reads require', () => {
     expect(verdict('w x 1?', 'r x 1')).toBe('ok');
     expect(verdict('w x 1?, r x -', 'r x -')).toBe('ok');
     expect(verdict('w y 1, w x 1?', 'r x 1, r y -')).toBe('illegal');
     expect(verdict('w x 1!', 'r x 1')).toBe('illegal');
   });
 
-  it('gives an order that explains everything', () => {
+  it('returns an order that explains every result', () => {
     const result = checkSequential(processes('w x 1, r x 2', 'w x 2'), register());
     expect(result.verdict === 'ok' && result.order.map(({ index }) => index)).toEqual([0, 2, 1]);
   });
 
-  it('shows how far it came, and which operations are stuck there', () => {
+  it('returns the longest order found and the blocked operations', () => {
     const result = checkSequential(processes('w x 1, w x 2', 'r x 2, r x 1'), register());
     expect(result).toMatchObject({ verdict: 'illegal' });
     if (result.verdict !== 'illegal') return;
@@ -72,7 +72,7 @@ describe('sequential consistency', () => {
     expect(result.blocked.map(({ index }) => index)).toEqual([3]);
   });
 
-  it('is unknown where the budget is too small', () => {
+  it('is unknown if the budget is too small', () => {
     const lines = Array.from({ length: 8 }, (_, at) => `w x ${at}, w x ${at + 10}, w x ${at + 20}`);
     const history = processes(...lines, 'r x 99');
     expect(checkSequential(history, register(), { bytes: 50_000 })).toEqual({
@@ -84,7 +84,7 @@ describe('sequential consistency', () => {
     expect(timed).toEqual({ verdict: 'unknown', exhausted: 'time' });
   });
 
-  it('of a long history that happened about as it returned takes one try', () => {
+  it('needs no backtracking if operations took effect in about the order they returned', () => {
     const operations = Array.from({ length: 2_000 }, (_, index): Operation<Call> => {
       const isWrite = index % 3 === 0;
       const input = isWrite ? { f: 'write', key: 'x', value: index } : { f: 'read', key: 'x' };
@@ -97,7 +97,7 @@ describe('sequential consistency', () => {
     expect(verdict).toBe('ok');
   });
 
-  it('names a model that throws when it is asked of an operation', () => {
+  it('names a model that throws while validating an operation', () => {
     const expects = () => {
       throw new Error('broken');
     };
@@ -106,7 +106,7 @@ describe('sequential consistency', () => {
     );
   });
 
-  it('of small histories is what trying every order says', () => {
+  it('matches the brute-force oracle on small histories', () => {
     const verdicts = { ok: 0, illegal: 0, unknown: 0 };
     const history = fc.tuple(smallHistories(7), fc.array(fc.nat(6), { maxLength: 2 })).map(([lines, indeterminate]) => {
       const { operations, eventCount } = processes(...lines);
@@ -130,7 +130,7 @@ describe('sequential consistency', () => {
   });
 });
 
-it('takes any number of reads in a row', () => {
+it('handles any number of consecutive reads', () => {
   const operations = Array.from({ length: 200_000 }, (_, index): Operation<Call> => {
     const [invoked, completed] = [2 * index, 2 * index + 1];
     return { index, process: 'a', input: { f: 'read' }, outcome: 'ok', output: null, invoked, completed };

@@ -1,11 +1,8 @@
 /**
- * Sequential consistency: is there one order of all operations that the model allows and that keeps the order of each
- * process? Unlike linearizability, real time does not count, and so the property is not compositional: each key of a
- * history may be sequentially consistent where the whole is not. So the keys are searched together, which is NP-complete:
- * give a budget.
+ * Checks sequential consistency by depth-first search, with memoization of failed configurations.
  *
- * @paper Lamport: How to make a multiprocessor computer that correctly executes multiprocess programs (1979); Wing, Gong:
- * Testing and verifying concurrent objects (1993), whose search it is, with a memory of what failed
+ * @paper Lamport: How to make a multiprocessor computer that correctly executes multiprocess programs (1979); Wing,
+ * Gong: Testing and verifying concurrent objects (1993) for the search
  */
 
 import type { History, Operation } from '../history/history.ts';
@@ -14,25 +11,38 @@ import { layOut } from '../linearizability/entries.ts';
 import { INITIAL_STATE, NO_STATE, StateSpace } from '../linearizability/state-space.ts';
 import { type Model, objectOf } from '../models/model.ts';
 
+/** The result of `checkSequential`. The verdict is `unknown` if the budget was exhausted. */
 export type SequentialResult<Input, Output> =
   | {
       readonly verdict: 'ok';
-      /** An order that explains everything. */
+      /** A total order that explains every result. */
       readonly order: readonly Operation<Input, Output>[];
     }
   | {
       readonly verdict: 'illegal';
-      /** As far as an order could be found: with these first, none of the blocked ones can be next. */
+      /** The longest legal order found. None of the `blocked` operations can follow it. */
       readonly order: readonly Operation<Input, Output>[];
-      /** The next operation of each process that has one left. */
+      /** The next operation of each process that has operations left. */
       readonly blocked: readonly Operation<Input, Output>[];
     }
   | { readonly verdict: 'unknown'; readonly exhausted: Exhausted };
 
-/** Roughly what a configuration that failed takes to remember, without its name. */
+/** Approximate memory used by one memoized configuration, excluding its key. */
 const BYTES_PER_CONFIGURATION = 80;
 
-/** @throws TROUPE_MODEL_REFUSED, TROUPE_MODEL_FAILED, TROUPE_CHECK_OPTIONS */
+/**
+ * Checks whether the model allows a total order of all operations that preserves the order within each process.
+ *
+ * Unlike linearizability, sequential consistency ignores real time and is not compositional: a history can be illegal
+ * although each key alone is legal. All keys are therefore searched together. The problem is NP-complete, so pass a
+ * budget.
+ *
+ * @throws TROUPE_MODEL_REFUSED if the model does not support an operation.
+ * @throws TROUPE_MODEL_FAILED if the model throws or mutates a state.
+ * @throws TROUPE_CHECK_OPTIONS if the budget is invalid.
+ * @example
+ * const { verdict } = checkSequential(recorder.history(), casRegister(), { milliseconds: 10_000, now: Date.now });
+ */
 export function checkSequential<State, Input, Output>(
   history: History<Input, Output>,
   model: Model<State, Input, Output>,
@@ -41,7 +51,7 @@ export function checkSequential<State, Input, Output>(
   return new SequentialSearch(history, model).run(new Meter(budget));
 }
 
-/** The operations of a process, or an indeterminate one alone, which may happen once its process has come that far. */
+/** The completed operations of a process, or one indeterminate operation that is enabled at the position `after`. */
 interface Program {
   readonly operations: readonly number[];
   readonly after: { readonly program: number; readonly length: number } | undefined;
@@ -49,19 +59,19 @@ interface Program {
 
 /** One configuration of the search. */
 interface Frame {
-  /** The one that this one came from. */
+  /** The parent configuration. */
   readonly below: Frame | undefined;
-  /** How many operations of each program have happened. */
+  /** The number of operations applied from each program. */
   readonly positions: Int32Array;
-  /** By key of the model's partition. */
+  /** The state of each partition of the model. */
   readonly states: Int32Array;
-  /** What happened since the frame below. */
+  /** The operations applied since the parent. */
   readonly taken: readonly number[];
-  /** How many operations, with those of the frames below. */
+  /** The total number of operations applied, including those of ancestors. */
   readonly happened: number;
-  /** The operations that could be next: those that returned first come first, since most systems take them in about that order. */
+  /** Candidates for the next operation, sorted by completion. Most systems apply operations in about that order. */
   readonly heads: readonly { readonly program: number; readonly operation: number }[];
-  /** How many of them have been tried. */
+  /** The number of candidates already tried. */
   next: number;
 }
 
@@ -107,12 +117,12 @@ class SequentialSearch<State, Input, Output> {
         if (this.#isDone(frame)) return { verdict: 'ok', order: this.#orderOf(frame) };
         if (frame.happened > furthest.happened) furthest = frame;
         const name = nameOf(frame);
-        // Whatever comes of it: it is not gone into twice.
+        // Never expand the same configuration twice.
         if (failed.has(name)) frame.next = frame.heads.length;
         failed.add(name);
         failedBytes += BYTES_PER_CONFIGURATION + 2 * name.length;
       }
-      frame = this.#goOn(frame) ?? frame.below;
+      frame = this.#nextChild(frame) ?? frame.below;
     }
     const blocked = this.#programs.flatMap(({ operations, after }, program) => {
       const next = operations[furthest.positions[program]!];
@@ -129,8 +139,8 @@ class SequentialSearch<State, Input, Output> {
     return order.reverse().map((number) => this.#operations[number]!);
   }
 
-  /** The next configuration that can follow, or undefined where none is left. */
-  #goOn(frame: Frame): Frame | undefined {
+  /** Returns the next child configuration, or undefined if all candidates have been tried. */
+  #nextChild(frame: Frame): Frame | undefined {
     while (frame.next < frame.heads.length) {
       const { program, operation } = frame.heads[frame.next++]!;
       const key = this.#keys[operation]!;
@@ -145,7 +155,7 @@ class SequentialSearch<State, Input, Output> {
     return undefined;
   }
 
-  /** Reads that fit are done at once: whatever can follow can follow them too. */
+  /** Creates a frame after greedily applying every legal read. Reads keep the state, so this excludes no order. */
   #settled(below: Frame | undefined, positions: Int32Array, states: Int32Array, taken: number[]): Frame {
     for (let program = 0; program < this.#programs.length; program++) {
       for (
@@ -186,7 +196,7 @@ class SequentialSearch<State, Input, Output> {
   }
 }
 
-/** Those of processes first. */
+/** Returns the programs of processes first, then those of indeterminate operations. */
 function programsOf(operations: readonly Operation[]): Program[] {
   const numbers = operations.map((_, number) => number).sort((a, b) => operations[a]!.index - operations[b]!.index);
   const programs = new Map<unknown, { operations: number[]; after: undefined; number: number }>();

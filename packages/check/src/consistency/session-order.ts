@@ -1,15 +1,16 @@
 /**
- * What session guarantees demand of a history, as a graph: nodes are the accesses, and for each access what its process
- * had read, and had written, up to it.
+ * Builds the graph of constraints that session guarantees impose on a history. Each access has three nodes: the access
+ * itself, everything its process has read so far, and everything its process has written so far.
  *
- * A path from a write to another write says that the first must be in every replica that has the second, and be ordered
- * before it; a path from a write to a read says that the replica which answered must have had it.
+ * A path between two writes means that every replica with the second must also have the first, ordered before it. A
+ * path from a write to a read means that the replica that served the read must have had the write.
  */
 
 import { componentsOf } from '../graph/components.ts';
 import { type Digraph, DigraphBuilder } from '../graph/digraph.ts';
 import type { Accesses } from './accesses.ts';
 
+/** The four session guarantees of Terry et al. (1994). */
 export const SESSION_GUARANTEES = [
   'read-your-writes',
   'monotonic-reads',
@@ -17,21 +18,22 @@ export const SESSION_GUARANTEES = [
   'writes-follow-reads',
 ] as const;
 
+/** One of `SESSION_GUARANTEES`. */
 export type SessionGuarantee = (typeof SESSION_GUARANTEES)[number];
 
-/** A demand of a guarantee, or what is so anyway. */
+/** Edge kind: an order required by a guarantee or by reads-from. */
 export const DEMAND = 1;
 
-/** One write is older than another, since a read (the label) must have known both and gave the other. */
+/** Edge kind: a read (the label) must have seen both writes and returned the target, so the source is older. */
 export const OLDER = 2;
 
 export interface SessionOrder {
   readonly graph: Digraph;
-  /** The read that gave the initial value, and a write of its key that it must have known. */
+  /** A read that returned the initial value, and a write to its key that it must have seen. */
   readonly ignored: { readonly read: number; readonly write: number } | undefined;
 }
 
-/** What the guarantees demand, without what reads tell of the order of writes. */
+/** Builds the DEMAND edges for the given guarantees. */
 export function demandsOf({ accesses }: Accesses, guarantees: ReadonlySet<SessionGuarantee>): DigraphBuilder {
   const count = accesses.length;
   const out = new DigraphBuilder(3 * count);
@@ -55,10 +57,10 @@ export function demandsOf({ accesses }: Accesses, guarantees: ReadonlySet<Sessio
   return out;
 }
 
-/** Writes whose knowledge is followed in one sweep over the graph. */
+/** The number of writes propagated in one pass over the graph, one bit each. */
 const BATCH = 32;
 
-/** Adds to demands without a cycle what each read tells of the order of writes. */
+/** Adds the OLDER edges that reads imply. `demands` must be acyclic. */
 export function orderWrites(
   accesses: Accesses,
   demands: DigraphBuilder,
@@ -78,7 +80,7 @@ export function orderWrites(
   return { graph: demands.build(), ignored };
 }
 
-/** By key, then by process, in the order of each. */
+/** Sorts writes by key, then by chain, then by position in the chain. */
 function sortedWrites({ accesses }: Accesses): number[] {
   const writes = accesses.flatMap(({ isWrite }, number) => (isWrite ? [number] : []));
   return writes.sort((a, b) => {
@@ -87,7 +89,7 @@ function sortedWrites({ accesses }: Accesses): number[] {
   });
 }
 
-/** Marks each node with those of the batch that lead to it, one bit each. */
+/** Sets, for each node, one bit per write in the batch that reaches the node. */
 function spread({ offsets, targets }: Digraph, nodes: Int32Array, batch: readonly number[], known: Int32Array): void {
   known.fill(0);
   batch.forEach((write, bit) => {
@@ -107,7 +109,7 @@ function addKnown(
   inOrder: boolean,
   out: DigraphBuilder,
 ): SessionOrder['ignored'] {
-  /** By write: which of the batch were found to be older already. */
+  /** For each write, a mask of the batch's writes already known to be older. */
   const older = new Map<number, number>();
   for (let read = 0; read < accesses.length; read++) {
     const { isWrite, key, from } = accesses[read]!;
@@ -118,7 +120,7 @@ function addKnown(
       if ((mark & (1 << bit)) === 0 || accesses[write]!.key !== key || write === from) continue;
       if (from < 0) return { read, write };
       const isKnown = ((older.get(from) ?? 0) & (1 << bit)) !== 0;
-      // Where a process's writes are in order anyway, its last one says it for those before.
+      // With monotonic writes, the edge from a process's last write implies those from its earlier writes.
       if (isKnown || (inOrder && laterOfSame(accesses, batch, bit, mark))) continue;
       older.set(from, (older.get(from) ?? 0) | (1 << bit));
       out.add(write, from, OLDER, read);

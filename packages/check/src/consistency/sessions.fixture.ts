@@ -1,4 +1,4 @@
-/** Session guarantees by their definitions: every order of all writes is tried on a small history. */
+/** A brute-force oracle for session guarantees. It tries every order of the writes in a small history. */
 
 import type { Call, History, Operation } from '../history/history.ts';
 import type { SessionGuarantee } from './session-order.ts';
@@ -10,7 +10,7 @@ export function guaranteedByTrial({ operations }: History<Call>, guarantees: rea
   const isWrite = ({ input }: Access) => input.f === 'write';
   const before = (later: Access) =>
     operations.filter((each) => each.process === later.process && each.index < later.index);
-  /** The write that a read saw. */
+  /** The write that a read observed. */
   const seenBy = (read: Access) =>
     operations.filter(
       ({ input }) => input.f === 'write' && input.key === read.input.key && input.value === read.output,
@@ -21,7 +21,7 @@ export function guaranteedByTrial({ operations }: History<Call>, guarantees: rea
       .flatMap(seenBy);
   const writtenBefore = (later: Access) => before(later).filter(isWrite);
 
-  /** What a replica that has these must have. */
+  /** Adds the writes that any replica with `some` must also have. */
   const closed = (some: readonly Access[]): Access[] => {
     const all = new Set(some);
     for (const write of all) {

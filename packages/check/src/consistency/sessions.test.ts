@@ -16,7 +16,7 @@ const INITIALS: Readonly<Record<SessionGuarantee, string>> = {
   'writes-follow-reads': 'WFR',
 };
 
-/** The smallest sets of guarantees that the history contradicts. */
+/** Returns the minimal sets of guarantees that the history violates. */
 function contradicted(...lines: string[]): string[] {
   const { violations } = checkSessions(processes(...lines));
   return violations.map(({ guarantees }) => guarantees.map((guarantee) => INITIALS[guarantee]).join('+'));
@@ -38,19 +38,19 @@ describe('a history contradicts', () => {
     expect(contradicted(...lines)).toEqual(expected);
   });
 
-  it('any set by a value that nobody wrote', () => {
+  it('every set if it reads a value that was never written', () => {
     const { violations } = checkSessions(processes('w x 1!', 'r x 1'));
     expect(violations).toMatchObject([{ name: 'ThinAirRead', guarantees: [] }]);
   });
 
-  it('only guarantees that were asked for', () => {
+  it('only the requested guarantees', () => {
     const history = processes('w x 1, w x 2', 'r x 2, r x 1');
     expect(checkSessions(history, { guarantees: ['monotonic-reads', 'read-your-writes'] }).verdict).toBe('ok');
     expect(checkSessions(history, { guarantees: ['monotonic-reads', 'monotonic-writes'] }).verdict).toBe('illegal');
   });
 });
 
-it('a guarantee that there is not is refused', () => {
+it('rejects an unknown guarantee', () => {
   const guarantees = ['read-my-writes' as SessionGuarantee];
   expect(() => checkSessions(processes('w x 1'), { guarantees })).toThrow(
     expect.objectContaining({ code: 'TROUPE_CHECK_OPTIONS' }),
@@ -58,36 +58,36 @@ it('a guarantee that there is not is refused', () => {
 });
 
 describe('a contradiction', () => {
-  it('names the write that a read must have known', () => {
+  it('names the write that a read must have seen', () => {
     const [violation] = checkSessions(processes('w x 1, r x -')).violations;
     expect(violation).toMatchObject({ name: 'InitialRead', operations: [{ index: 0 }, { index: 1 }] });
     expect(violation!.explanation).toBe(
-      'p1 read null from x (operation 1), as it was at first, but whoever answered it must have known that p1 wrote 1 to x (operation 0)',
+      'p1 read null from x (operation 1), the initial value, but the replica that served it must have seen that p1 wrote 1 to x (operation 0)',
     );
   });
 
-  it('names the writes that would each have to come first, and the read that says so', () => {
+  it('names the writes in a cycle and the read that orders them', () => {
     const [violation] = checkSessions(processes('w x 1, w x 2', 'r x 2, r x 1')).violations;
     expect(violation!.name).toBe('CyclicWrites');
     expect([...violation!.because].sort()).toEqual([
       'p1 wrote 1 to x (operation 0), which had to take effect before p1 wrote 2 to x (operation 1)',
-      'p1 wrote 2 to x (operation 1) before p1 wrote 1 to x (operation 0), since p2 read 1 from x (operation 3), and must have known both',
+      'p1 wrote 2 to x (operation 1) before p1 wrote 1 to x (operation 0), since p2 read 1 from x (operation 3) and must have seen both',
     ]);
   });
 });
 
-it('an indeterminate write may take effect after what its process did next', () => {
+it('an indeterminate write may take effect after later operations of its process', () => {
   expect(contradicted('w x 1?, r x -, r x 1')).toEqual([]);
   expect(contradicted('w x 1, w x 2?', 'r x 2, r x 1')).toEqual(['MR+MW']);
 });
 
-it('more writes than are followed at once are followed all the same', () => {
+it('handles more writes than fit in one batch', () => {
   const writer = Array.from({ length: 100 }, (_, at) => `w x ${at}`).join(', ');
   expect(contradicted(writer, 'r x 99, r x 0')).toEqual(['MR+MW']);
   expect(contradicted(writer, 'r x 0, r x 50, r x 99')).toEqual([]);
 });
 
-describe('small histories get the verdict of the definition', () => {
+describe('small histories match the brute-force oracle', () => {
   it('for every set of guarantees', () => {
     const verdicts = { ok: 0, illegal: 0 };
     fc.assert(

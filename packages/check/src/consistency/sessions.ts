@@ -1,12 +1,9 @@
 /**
- * Session guarantees: does some order of all writes explain the history, if these guarantees hold together?
+ * Checks the four session guarantees of the Bayou system. They define which writes a replica must have when it serves a
+ * read, and in which order.
  *
- * They are the four of Bayou, by their definitions: what a replica that answers a read must have, and how it must have
- * ordered it. A history can contradict a set of them though it contradicts none alone: a reader who sees an older value
- * after a newer one breaks monotonic reads only if it is given that the writer's writes took effect in their order. So
- * the result names smallest sets. All four together are causal convergence.
- *
- * @paper Terry, Demers, Petersen, Spreitzer, Theimer, Welch: Session guarantees for weakly consistent replicated data (1994)
+ * @paper Terry, Demers, Petersen, Spreitzer, Theimer, Welch: Session guarantees for weakly consistent replicated data
+ * (1994)
  */
 
 import type { Digraph } from '../graph/digraph.ts';
@@ -18,26 +15,50 @@ import { type Accesses, accessesOf, describeAccess, THIN_AIR } from './accesses.
 import { DEMAND, demandsOf, OLDER, orderWrites, SESSION_GUARANTEES, type SessionGuarantee } from './session-order.ts';
 import type { Violation } from './violation.ts';
 
+/**
+ * The kind of a session violation.
+ *
+ * - `ThinAirRead`: a read returned a value that no write produced.
+ * - `InitialRead`: a read returned the initial value although it must have seen a write.
+ * - `CyclicWrites`: the required order of writes has a cycle.
+ */
 export type SessionPattern = 'ThinAirRead' | 'InitialRead' | 'CyclicWrites';
 
+/** A violation of one or more session guarantees. */
 export interface SessionViolation extends Violation<SessionPattern> {
-  /** These can't all hold; any fewer of them could. Empty for a value that nobody wrote. */
+  /** A minimal set of guarantees that cannot all hold. Empty if no guarantee is involved, as for `ThinAirRead`. */
   readonly guarantees: readonly SessionGuarantee[];
 }
 
+/** Options for `checkSessions`. */
 export interface SessionOptions {
-  /** Default: all four. */
+  /** The guarantees to check. @default SESSION_GUARANTEES */
   readonly guarantees?: readonly SessionGuarantee[];
-  /** What a key holds before any write. Default null. */
+  /** The value of a key before the first write. @default null */
   readonly initial?: unknown;
 }
 
+/** The result of `checkSessions`. */
 export interface SessionResult {
+  /** `illegal` if there is at least one violation. */
   readonly verdict: Exclude<Verdict, 'unknown'>;
+  /** One violation for each minimal set of guarantees that the history contradicts. */
   readonly violations: readonly SessionViolation[];
 }
 
-/** @throws TROUPE_ACCESS_UNKNOWN, TROUPE_WRITES_NOT_DISTINCT, TROUPE_CHECK_OPTIONS */
+/**
+ * Checks whether some order of all writes explains a history under the given session guarantees.
+ *
+ * A history can violate a set of guarantees without violating any single one. For example, reading an older value after
+ * a newer one violates monotonic reads only if writes are also monotonic. The result therefore lists minimal violated
+ * sets. All four guarantees together are equivalent to causal convergence.
+ *
+ * @throws TROUPE_ACCESS_UNKNOWN if an operation is not `read`, `get`, `write` or `put`.
+ * @throws TROUPE_WRITES_NOT_DISTINCT if a write repeats a value or writes the initial value.
+ * @throws TROUPE_CHECK_OPTIONS if a guarantee is unknown.
+ * @example
+ * const { verdict } = checkSessions(recorder.history(), { guarantees: ['read-your-writes'] });
+ */
 export function checkSessions(history: History<Call>, options: SessionOptions = {}): SessionResult {
   const guarantees = options.guarantees ?? SESSION_GUARANTEES;
   for (const guarantee of guarantees) {
@@ -47,7 +68,7 @@ export function checkSessions(history: History<Call>, options: SessionOptions = 
   const violations: SessionViolation[] = [];
   const thinAir = accesses.accesses.find(({ from }) => from === THIN_AIR);
   if (thinAir !== undefined) {
-    const explanation = `${describeAccess(thinAir)}, but nobody wrote that`;
+    const explanation = `${describeAccess(thinAir)}, but no operation wrote that value`;
     violations.push({ name: 'ThinAirRead', guarantees: [], operations: [thinAir.operation], because: [], explanation });
   }
   violations.push(...smallestContradictions(accesses, guarantees));
@@ -65,7 +86,7 @@ function smallestContradictions(accesses: Accesses, guarantees: readonly Session
   return found;
 }
 
-/** Smaller ones first. */
+/** Returns all subsets, smallest first. */
 function subsets<T>(all: readonly T[]): T[][] {
   let some: T[][] = [[]];
   for (const each of all) some = [...some, ...some.map((others) => [...others, each])];
@@ -85,16 +106,16 @@ function contradiction(accesses: Accesses, guarantees: readonly SessionGuarantee
 
 function initialRead({ accesses }: Accesses, write: number, read: number): Violation<SessionPattern> {
   const [earlier, later] = [accesses[write]!, accesses[read]!];
-  const because = `whoever answered it must have known that ${describeAccess(earlier)}`;
+  const because = `the replica that served it must have seen that ${describeAccess(earlier)}`;
   return {
     name: 'InitialRead',
     operations: [earlier.operation, later.operation],
     because: [because],
-    explanation: `${describeAccess(later)}, as it was at first, but ${because}`,
+    explanation: `${describeAccess(later)}, the initial value, but ${because}`,
   };
 }
 
-/** Leaves out the nodes in between, which are no accesses. */
+/** Describes a cycle, if there is one. Omits the auxiliary nodes, which are not accesses. */
 function cycle({ accesses }: Accesses, graph: Digraph): Violation<SessionPattern> | undefined {
   const edges = anyCycle(graph, DEMAND | OLDER);
   if (edges === undefined) return undefined;
@@ -108,12 +129,12 @@ function cycle({ accesses }: Accesses, graph: Digraph): Violation<SessionPattern
     const earlier = describeAccess(accesses[steps.at(at - 1)!.to]!);
     const later = describeAccess(accesses[to]!);
     if (read === -1) return `${earlier}, which had to take effect before ${later}`;
-    return `${earlier} before ${later}, since ${describeAccess(accesses[read]!)}, and must have known both`;
+    return `${earlier} before ${later}, since ${describeAccess(accesses[read]!)} and must have seen both`;
   });
   return {
     name: 'CyclicWrites',
     operations: steps.map(({ to }) => accesses[to]!.operation),
     because,
-    explanation: `Each write comes before the next, and the last before the first: ${because.join('; ')}`,
+    explanation: `The required order of writes has a cycle: ${because.join('; ')}`,
   };
 }

@@ -1,14 +1,15 @@
-/**
- * Strongly connected components, by Tarjan's algorithm without recursion: a component may be as long as the history.
- */
+/** Tarjan's strongly connected components algorithm. It is iterative because a path can be as long as the history. */
 
 import type { Digraph } from './digraph.ts';
 
 export interface Components {
   readonly count: number;
-  /** By node. Numbered in reverse topological order: an edge that leaves a component leads to one of a smaller number. */
+  /**
+   * The component of each node. Components are in reverse topological order: edges between them lead to smaller
+   * numbers.
+   */
   readonly of: Int32Array;
-  /** Every node, by component; those of component `c` stand from `starts[c]` up to `starts[c + 1]`. */
+  /** All nodes, grouped by component. Component `c` occupies the indices from `starts[c]` up to `starts[c + 1]`. */
   readonly nodes: Int32Array;
   readonly starts: Int32Array;
 }
@@ -17,14 +18,14 @@ export function membersOf({ nodes, starts }: Components, component: number): Int
   return nodes.subarray(starts[component]!, starts[component + 1]!);
 }
 
-/** Those of the graph of edges whose kind is in the mask. */
+/** Computes the components using only edges whose kind is in `mask`. */
 export function componentsOf({ nodes, offsets, targets, kinds }: Digraph, mask: number): Components {
   const of = new Int32Array(nodes).fill(-1);
   const closed = new Int32Array(nodes);
   const starts = new Int32Array(nodes + 1);
   const indices = new Int32Array(nodes);
   const lowest = new Int32Array(nodes);
-  /** Nodes met whose component is not known yet. */
+  /** The stack of visited nodes that have no component yet. */
   const open = new Int32Array(nodes);
   const path = new Int32Array(nodes);
   const nextEdges = new Int32Array(nodes);

@@ -1,23 +1,23 @@
 /**
- * A directed multigraph over numbered nodes: flat arrays, since histories have hundreds of thousands of edges.
+ * A directed multigraph over numbered nodes. It uses flat arrays because histories have hundreds of thousands of edges.
  *
- * Each edge has a kind, one bit of a mask, so that every search can be confined to some kinds.
+ * Each edge has a kind, which is a single bit, so a search can select kinds with a mask.
  */
 
 const INITIAL_EDGES = 1024;
 
-/** Five words an edge while it is collected: from, to, kind, and two of its owner's. */
+/** Integers stored per edge while building: source, target, kind, label and place. */
 const WORDS = 5;
 
 export interface Digraph {
   readonly nodes: number;
   readonly edges: number;
-  /** Edges of node `n` are those numbered `offsets[n]` up to `offsets[n + 1]`. */
+  /** The outgoing edges of node `n` are numbered from `offsets[n]` up to `offsets[n + 1]`. */
   readonly offsets: Int32Array;
   readonly sources: Int32Array;
   readonly targets: Int32Array;
   readonly kinds: Int32Array;
-  /** What the owner noted of each edge. */
+  /** `labels` and `places` hold two caller-defined integers per edge. */
   readonly labels: Int32Array;
   readonly places: Int32Array;
 }
@@ -31,7 +31,7 @@ export class DigraphBuilder {
     this.nodes = nodes;
   }
 
-  /** A loop says nothing, and is left out. */
+  /** Adds an edge. Self-loops are ignored. */
   add(from: number, to: number, kind: number, label = -1, place = -1): void {
     if (from === to) return;
     if (this.#used === this.#words.length) {
@@ -49,7 +49,7 @@ export class DigraphBuilder {
     this.#used = at;
   }
 
-  /** Sorts the edges by their sources, by counting. */
+  /** Groups the edges by source with a counting sort. */
   build(): Digraph {
     const { nodes } = this;
     const words = this.#words;

@@ -1,7 +1,8 @@
 /**
- * Which of many edges can be closed to a cycle by edges of a mask: 32 of them in one sweep over their component.
+ * Finds the edges that lie on a cycle whose other edges all match a mask. It tests 32 edges per pass over a component.
  *
- * A search for each edge would cost the product of both numbers where none can, as is usual under snapshot isolation.
+ * A separate search per edge would take quadratic time when there is no such cycle, which is the usual case under
+ * snapshot isolation.
  */
 
 import { type Components, componentsOf, membersOf } from './components.ts';
@@ -12,7 +13,7 @@ const BATCH = 32;
 export class Reachability {
   readonly #graph: Digraph;
   readonly #mask: number;
-  /** Components by edges of the mask: what they lead to is a matter of an order without cycles. */
+  /** The components under the mask. They form a DAG, so one pass in topological order computes reachability. */
   readonly #inner: Components;
   readonly #marks: Int32Array;
 
@@ -23,12 +24,15 @@ export class Reachability {
     this.#marks = new Int32Array(this.#inner.count);
   }
 
-  /** Those edges, all of one component, whose target leads back to their source by edges of the mask; about `max` at most. */
+  /**
+   * Returns the edges whose target reaches their source through edges in the mask. All `edges` must be in one
+   * component. Stops after about `max` results.
+   */
   closing(edges: readonly number[], within: Components, max: number): number[] {
     const { sources, targets } = this.#graph;
     const inner = this.#inner.of;
     const nodes = membersOf(within, within.of[sources[edges[0]!]!]!).slice();
-    // Sources first: components are numbered from the sinks on.
+    // Sort topologically. Component numbers increase from sinks to sources.
     nodes.sort((a, b) => inner[b]! - inner[a]!);
     const found: number[] = [];
     for (let start = 0; start < edges.length && found.length < max; start += BATCH) {

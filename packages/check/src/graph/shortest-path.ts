@@ -1,4 +1,4 @@
-/** Shortest paths by breadth-first search, with the arrays kept from one search to the next. */
+/** Finds shortest paths by breadth-first search, reusing its arrays between searches. */
 
 import { componentsOf } from './components.ts';
 import type { Digraph } from './digraph.ts';
@@ -18,8 +18,8 @@ export class PathFinder {
   }
 
   /**
-   * The edges of a shortest path that uses only edges of the mask, stays in the component of `from`, and has at most
-   * `edgesMax` edges; undefined where there is none.
+   * Returns the edges of a shortest path that uses only edges in `mask`, stays in the component of `from`, and has at
+   * most `edgesMax` edges. Returns undefined if there is no such path.
    */
   find(from: number, to: number, mask: number, component: Int32Array, edgesMax: number): number[] | undefined {
     const { offsets, targets, kinds } = this.#graph;
@@ -58,7 +58,9 @@ export class PathFinder {
   }
 }
 
-/** The edges of a short cycle among those of the mask, which are all that the graph has; undefined where there is none. */
+/**
+ * Returns the edges of a short cycle, or undefined if there is none. `mask` must cover every edge kind in the graph.
+ */
 export function anyCycle(graph: Digraph, mask: number): number[] | undefined {
   const { sources, targets, nodes } = graph;
   const { of } = componentsOf(graph, mask);

@@ -19,7 +19,7 @@ const turns = fc.array(
   }),
 );
 
-test('what was written is read as it was', () => {
+test('a history survives a write and read round trip', () => {
   fc.assert(
     fc.property(turns, (drawn) => {
       const events = drawn.flatMap(({ process, input, output, end }): HistoryEvent[] => [
@@ -32,7 +32,7 @@ test('what was written is read as it was', () => {
   );
 });
 
-test('what is for people is not read, and blank lines do not count', () => {
+test('ignores informational fields and blank lines', () => {
   const history = read(
     '{"type":"invoke","process":1,"input":null,"time":5,"note":"n"}',
     '',
@@ -42,7 +42,7 @@ test('what is for people is not read, and blank lines do not count', () => {
   expect(history.operations).toMatchObject([{ process: 1, input: null, outcome: 'info', invoked: 0, completed: 1 }]);
 });
 
-test('whole numbers that differ stay different, also beyond 2^53', () => {
+test('keeps distinct integers above 2^53 distinct', () => {
   const [write, again] = read(
     '{"type":"invoke","process":1,"input":{"f":"write","value":9007199254740993}}',
     '{"type":"ok","process":1,"output":9007199254740992}',
@@ -58,7 +58,7 @@ test('a list in place of lines is told that lines were expected', () => {
   );
 });
 
-test('an output that is left out is one that nobody knows', () => {
+test('treats a missing output as unknown', () => {
   const { operations } = read('{"type":"invoke","process":1,"input":0}', '{"type":"ok","process":1}');
   expect(operations).toMatchObject([{ outcome: 'ok', output: undefined }]);
 });
@@ -73,10 +73,10 @@ test.each([
   [`${HEADER}\n{"type":"invoke"`, 'Line 2: expected a JSON object, got {"type":"invoke".'],
   [`${HEADER}\n\n[]`, 'Line 3: expected a JSON object, got [].'],
   [`${HEADER}\n{"type":"call","process":1}`, 'Line 2: expected type to be one of invoke, ok, fail, info, got "call".'],
-  [`${HEADER}\n{"type":"ok","process":1.5}`, 'Line 2: expected process to be a whole number or a string, got 1.5.'],
+  [`${HEADER}\n{"type":"ok","process":1.5}`, 'Line 2: expected process to be an integer or a string, got 1.5.'],
   [
     `${HEADER}\n{"type":"invoke","process":1}`,
-    'Line 2: expected an input beside invoke, got {"type":"invoke","process":1}.',
+    'Line 2: expected an input field in an invoke event, got {"type":"invoke","process":1}.',
   ],
   [
     `${HEADER}\n{"type":"ok","process":1,"ouput":3}`,
@@ -86,7 +86,7 @@ test.each([
     `${HEADER}\n{"type":"ok","process":1,"output":3}`,
     'Line 2: expected process 1 to invoke an operation first, got ok as event 0.',
   ],
-])('a malformed file is refused with its line: %j', (text, message) => {
+])('rejects a malformed file with the line number: %j', (text, message) => {
   expect(() => readJsonl(text)).toThrow(expect.objectContaining({ code: 'TROUPE_HISTORY_MALFORMED', message }));
 });
 
@@ -99,8 +99,8 @@ test.each([[1n], [Number.NaN], [-0], [new Date(0)], [{ at: [() => 0] }]])(
   },
 );
 
-test('a process that is no safe whole number is refused with its line, however long', () => {
+test('rejects a process that is not a safe integer, with the line number', () => {
   expect(() => read('{"type":"invoke","process":12345678901234567891,"input":1}')).toThrow(
-    'Line 2: expected process to be a whole number or a string, got "12345678901234567891".',
+    'Line 2: expected process to be an integer or a string, got "12345678901234567891".',
   );
 });

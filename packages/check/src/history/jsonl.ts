@@ -1,13 +1,13 @@
 /**
- * Troupe's own form of a history: a header, then one event a line, each a JSON object.
+ * Troupe's own history format: a header line, then one JSON object per line for each event.
  *
  *     {"format":"troupe-history","version":1}
  *     {"type":"invoke","process":"c1","input":{"f":"write","value":1}}
  *     {"type":"ok","process":"c1","output":null}
  *
- * `type` is invoke, ok, fail or info; `process` a number or a string; `input` any JSON, as the model wants it; `output`
- * likewise, and left out where it isn't known. `time`, `error` and `note` are for people: nothing here reads them. Other
- * fields are refused, since a misspelt one would be an output that is not known.
+ * `type` is invoke, ok, fail or info. `process` is an integer or a string. `input` and `output` are any JSON that the
+ * model accepts, and `output` is omitted if it is unknown. The fields `time`, `error` and `note` are allowed and
+ * ignored. Other fields are rejected, because a misspelled `output` would silently be treated as unknown.
  */
 import { TroupeError } from '@troupe/protocol';
 import { toJson } from '../show/json.ts';
@@ -15,16 +15,23 @@ import type { History, HistoryEvent } from './history.ts';
 import { malformed, recordLine } from './malformed.ts';
 import { HistoryRecorder } from './recorder.ts';
 
+/** The version of the JSON Lines format that `writeHistory` writes and `readJsonl` reads. */
 export const HISTORY_VERSION = 1;
 
 const FORMAT = 'troupe-history';
 const HEADER = JSON.stringify({ format: FORMAT, version: HISTORY_VERSION });
 const TYPES = ['invoke', 'ok', 'fail', 'info'];
-/** No shorter one is inexact. */
+/** Integers with fewer than 16 digits are always exact as a `number`. */
 const LONG = /\d{16}/;
-const FOR_PEOPLE = ['time', 'error', 'note'];
+const IGNORED_FIELDS = ['time', 'error', 'note'];
 
-/** @throws TROUPE_HISTORY_MALFORMED where an input or an output would not come back from JSON as it is */
+/**
+ * Serializes events in Troupe's JSON Lines history format.
+ *
+ * @throws TROUPE_HISTORY_MALFORMED if an input or output would not survive a JSON round trip.
+ * @example
+ * await writeFile('history.jsonl', writeHistory(recorder.events));
+ */
 export function writeHistory(events: Iterable<HistoryEvent>): string {
   const lines = [HEADER];
   for (const event of events) {
@@ -35,7 +42,11 @@ export function writeHistory(events: Iterable<HistoryEvent>): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** @throws TROUPE_HISTORY_MALFORMED */
+/**
+ * Parses a history in Troupe's JSON Lines format, as written by `writeHistory`.
+ *
+ * @throws TROUPE_HISTORY_MALFORMED with the line number in `data.line`.
+ */
 export function readJsonl(text: string): History {
   const recorder = new HistoryRecorder();
   let isHeaderDue = true;
@@ -65,7 +76,7 @@ function parse(content: string, line: number): Fields {
   return value as Fields;
 }
 
-/** Of other languages' 64 bits a number would lose the last ones, and two values pass for one: such a whole number is a bigint. */
+/** A JSON reviver that reads large integers as bigints. As numbers, two distinct 64-bit values could compare equal. */
 function exactly(_key: string, value: unknown, { source = '' }: { readonly source?: string } = {}): unknown {
   const isExact = typeof value !== 'number' || Number.isSafeInteger(value) || String(value) === source;
   return isExact || !/^-?\d+$/.test(source) ? value : BigInt(source);
@@ -82,17 +93,13 @@ function readEvent(fields: Fields, content: string, line: number): HistoryEvent 
   if (typeof type !== 'string' || !TYPES.includes(type))
     throw malformed(line, `type to be one of ${TYPES.join(', ')}`, type === undefined ? content : toJson(type));
   if (typeof process !== 'string' && !Number.isSafeInteger(process))
-    throw malformed(
-      line,
-      'process to be a whole number or a string',
-      process === undefined ? content : toJson(process),
-    );
+    throw malformed(line, 'process to be an integer or a string', process === undefined ? content : toJson(process));
   const own = type === 'invoke' ? ['input'] : type === 'ok' ? ['output'] : [];
   const known = ['type', 'process', ...own];
-  const foreign = Object.keys(fields).find((name) => !known.includes(name) && !FOR_PEOPLE.includes(name));
+  const foreign = Object.keys(fields).find((name) => !known.includes(name) && !IGNORED_FIELDS.includes(name));
   if (foreign !== undefined) throw malformed(line, `fields ${known.join(', ')} for ${type}`, `field ${foreign}`);
-  if (type === 'invoke' && !('input' in fields)) throw malformed(line, 'an input beside invoke', content);
-  // Checked above: a whole event in the order of fields that all of them have.
+  if (type === 'invoke' && !('input' in fields)) throw malformed(line, 'an input field in an invoke event', content);
+  // The fields were validated above. A fixed key order gives events of one type the same shape.
   return {
     type,
     process,
@@ -100,7 +107,7 @@ function readEvent(fields: Fields, content: string, line: number): HistoryEvent 
   } as HistoryEvent;
 }
 
-/** Only what JSON gives back as it was. */
+/** Rejects values that would not survive a JSON round trip. */
 function assertJson(value: unknown, line: number, path = ''): void {
   if (value === undefined && path === '') return;
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return;

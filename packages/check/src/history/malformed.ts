@@ -1,11 +1,11 @@
-/** What readers say of a file that is not as it must be. */
+/** Errors for malformed history files. */
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import type { HistoryEvent } from './history.ts';
 import type { HistoryRecorder } from './recorder.ts';
 
 const SHOWN_MAX = 80;
 
-/** @param line counted from 1 */
+/** @param line The line number, starting at 1. */
 export function malformed(line: number, expected: string, got: string, cause?: unknown): TroupeError {
   const short = got.length > SHOWN_MAX ? `${got.slice(0, SHOWN_MAX)}…` : got;
   return new TroupeError('TROUPE_HISTORY_MALFORMED', `Line ${line}: expected ${expected}, got ${short}.`, {
@@ -14,7 +14,7 @@ export function malformed(line: number, expected: string, got: string, cause?: u
   });
 }
 
-/** An event that can't follow those before it is a malformed line too. */
+/** Records an event. If it contradicts earlier events, reports the line as malformed. */
 export function recordLine(recorder: HistoryRecorder, event: HistoryEvent, line: number): void {
   try {
     recorder.record(event);

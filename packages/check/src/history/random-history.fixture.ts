@@ -1,4 +1,4 @@
-/** Small random histories: what clients do and see is drawn, so that some are linearizable and some are not. */
+/** Generates small histories with random inputs and outputs, so that only some are linearizable. */
 import fc from 'fast-check';
 import type { History, HistoryEvent } from './history.ts';
 import { historyOf } from './recorder.ts';
@@ -11,7 +11,7 @@ export interface Drawn<I, O> {
   readonly output: O;
 }
 
-/** Each step either invokes the next operation of a process, or completes the one that it runs. */
+/** Each step either invokes a process's next operation or completes its current one. */
 export function randomHistory<I, O>(operation: fc.Arbitrary<Drawn<I, O>>): fc.Arbitrary<History<I, O>> {
   const step = fc.record({
     process: fc.nat({ max: PROCESSES - 1 }),

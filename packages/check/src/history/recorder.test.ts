@@ -21,7 +21,7 @@ test('operations are in the order of their invocations, with the indices of thei
   });
 });
 
-test('a history that was taken does not change with what is recorded after', () => {
+test('a returned history is not affected by later events', () => {
   const recorder = new HistoryRecorder();
   recorder.invoke(1, 'x');
   const before = recorder.history();
@@ -29,7 +29,7 @@ test('a history that was taken does not change with what is recorded after', () 
   expect(before.operations[0]).toMatchObject({ outcome: 'info', completed: undefined });
 });
 
-test('a process that invokes twice, or completes nothing, is refused', () => {
+test('rejects a second invocation and a completion without an invocation', () => {
   const recorder = new HistoryRecorder();
   recorder.invoke(1, 'x');
   expect(() => recorder.invoke(1, 'y')).toThrow(

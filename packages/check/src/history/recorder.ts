@@ -1,41 +1,69 @@
-/** Makes a history of events, one after another: pairs each completion with the invocation of its process. */
 import { TroupeError } from '@troupe/protocol';
 import type { History, HistoryEvent, Operation, Process } from './history.ts';
 
-/** An operation whose end is still to come. */
+/** A mutable operation that may not have completed yet. */
 type Draft<Input, Output> = { -readonly [K in keyof Operation<Input, Output>]: Operation<Input, Output>[K] };
 
+/**
+ * Builds a history from events as they happen. It pairs each completion with the last invocation of the same process.
+ *
+ * @example
+ * const recorder = new HistoryRecorder<Call>();
+ * recorder.invoke('client-1', { f: 'write', value: 1 });
+ * recorder.ok('client-1', null);
+ * const { verdict } = checkLinearizability(recorder.history(), register());
+ */
 export class HistoryRecorder<Input = unknown, Output = unknown> {
   readonly #operations: Draft<Input, Output>[] = [];
   readonly #running = new Map<Process, Draft<Input, Output>>();
   readonly #events: HistoryEvent<Input, Output>[] = [];
 
-  /** All that was recorded, in order: what `writeHistory` writes. */
+  /** All recorded events, in order. Pass them to `writeHistory` to save them. */
   get events(): readonly HistoryEvent<Input, Output>[] {
     return this.#events;
   }
 
-  /** @throws TROUPE_HISTORY_EVENT where the process already runs an operation */
+  /**
+   * Records the start of an operation.
+   *
+   * @throws TROUPE_HISTORY_EVENT if the process already has an operation in progress.
+   */
   invoke(process: Process, input: Input): void {
     this.record({ type: 'invoke', process, input });
   }
 
-  /** It happened. @throws TROUPE_HISTORY_EVENT where the process runs none */
+  /**
+   * Records that the process's operation took effect and returned `output`.
+   *
+   * @throws TROUPE_HISTORY_EVENT if the process has no operation in progress.
+   */
   ok(process: Process, output: Output): void {
     this.record({ type: 'ok', process, output });
   }
 
-  /** It did not happen, for certain: a timeout is no such thing. @throws TROUPE_HISTORY_EVENT */
+  /**
+   * Records that the process's operation definitely did not take effect. For a timeout, use `info` instead.
+   *
+   * @throws TROUPE_HISTORY_EVENT if the process has no operation in progress.
+   */
   fail(process: Process): void {
     this.record({ type: 'fail', process });
   }
 
-  /** Nobody knows whether it happened, or will: a timeout, a lost connection. @throws TROUPE_HISTORY_EVENT */
+  /**
+   * Records that the outcome of the process's operation is unknown, for example after a timeout or a lost connection.
+   *
+   * @throws TROUPE_HISTORY_EVENT if the process has no operation in progress.
+   */
   info(process: Process): void {
     this.record({ type: 'info', process });
   }
 
-  /** @throws TROUPE_HISTORY_EVENT */
+  /**
+   * Records an event of any type.
+   *
+   * @throws TROUPE_HISTORY_EVENT if the event contradicts earlier events.
+   */
   record(event: HistoryEvent<Input, Output>): void {
     const { process } = event;
     const running = this.#running.get(process);
@@ -62,7 +90,7 @@ export class HistoryRecorder<Input = unknown, Output = unknown> {
     this.#events.push(event);
   }
 
-  /** What was recorded until now; what is recorded later doesn't change it. Operations that still run are `info`. */
+  /** Returns a copy of the history so far. Operations still in progress have the outcome `info`. */
   history(): History<Input, Output> {
     return { operations: this.#operations.map((draft) => ({ ...draft })), eventCount: this.#events.length };
   }
@@ -75,7 +103,11 @@ export class HistoryRecorder<Input = unknown, Output = unknown> {
   }
 }
 
-/** @throws TROUPE_HISTORY_EVENT */
+/**
+ * Builds a history from a sequence of events.
+ *
+ * @throws TROUPE_HISTORY_EVENT if an event contradicts earlier events.
+ */
 export function historyOf<Input, Output>(events: Iterable<HistoryEvent<Input, Output>>): History<Input, Output> {
   const recorder = new HistoryRecorder<Input, Output>();
   for (const event of events) recorder.record(event);

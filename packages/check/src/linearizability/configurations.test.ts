@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest';
 import { Configurations } from './configurations.ts';
 
-/** Two words about operations that complete, one about pending ones. */
+/** Two words for completed operations and one for pending operations. */
 const set = (...words: [number, number, number]) => Int32Array.from(words);
 
-test('a configuration is new once', () => {
+test('add returns true only the first time', () => {
   const configurations = new Configurations(2);
   expect(configurations.add(set(5, 0, 1), 0, 0, 7, 1234)).toBe(true);
   expect(configurations.add(set(5, 0, 1), 0, 0, 7, 1234)).toBe(false);
   expect(configurations.count).toBe(1);
 });
 
-test('those with one hash are told apart by their states, their words, and their pending operations', () => {
+test('distinguishes configurations with equal hashes by state, completed and pending operations', () => {
   const configurations = new Configurations(2);
   const add = (words: Int32Array, low: number, high: number, state: number) =>
     configurations.add(words, low, high, state, 99);
@@ -27,7 +27,7 @@ test('those with one hash are told apart by their states, their words, and their
   expect(configurations.count).toBe(8);
 });
 
-test('all are found again after it has grown', () => {
+test('finds every configuration after the table grows', () => {
   const configurations = new Configurations(2);
   const { bytes } = configurations;
   const addAll = () =>

@@ -1,37 +1,41 @@
 /**
- * The configurations that the search has been in: which operations were linearized, and the state that came of it. Exact,
- * not by hash alone: a configuration taken for another would make an illegal history of a legal one.
+ * The set of visited configurations. A configuration is a set of linearized operations plus the resulting state.
+ * Entries are compared exactly, because a hash collision could make a legal history appear illegal.
  *
- * A set of operations is a run of ones, some bits around the present, and zeros; so of the completed operations only the
- * words between the first with a zero and the last with a one are stored. All lies in one array: no object a configuration.
+ * The bit set of completed operations is a run of ones, a mixed region, then zeros. Only the words of the mixed region
+ * are stored. All entries share one typed array, which avoids an object per configuration.
  *
- * @paper Lowe: Testing for linearizability (2017), the memo of configurations
+ * @paper Lowe: Testing for linearizability (2017), memoization of configurations
  */
 
 const INITIAL_SLOTS = 1 << 10;
 const INITIAL_WORDS = 1 << 12;
-const BYTES_A_WORD = 4;
-/** Hash, state, first word, count of words. */
+const BYTES_PER_WORD = 4;
+/** The header of an entry: hash, state, index of the first stored word, and number of stored words. */
 const HEAD = 4;
 
 export class Configurations {
   count = 0;
   readonly #completedWords: number;
-  /** Where in `words` a configuration lies, plus one; 0: free. Linear probing, at most half full. */
+  /**
+   * A hash table with linear probing, at most half full. A slot holds an offset into `words` plus one, or 0 if free.
+   */
   #slots = new Int32Array(INITIAL_SLOTS);
   #words = new Int32Array(INITIAL_WORDS);
   #end = 0;
 
-  /** @param completedWords how many words of a set are about operations that completed; those after are about pending ones */
+  /**
+   * @param completedWords The number of leading words for completed operations. The rest are for pending operations.
+   */
   constructor(completedWords: number) {
     this.#completedWords = completedWords;
   }
 
   get bytes(): number {
-    return (this.#slots.length + this.#words.length) * BYTES_A_WORD;
+    return (this.#slots.length + this.#words.length) * BYTES_PER_WORD;
   }
 
-  /** Adds the configuration. @returns false where it is here already */
+  /** Adds a configuration. Returns false if it was already present. */
   add(set: Int32Array, low: number, high: number, state: number, hash: number): boolean {
     const words = this.#words;
     const mask = this.#slots.length - 1;

@@ -1,34 +1,34 @@
 /**
- * The operations of one object, laid out for the search. Operations that completed (`ok`) are numbered first, pending ones
- * (`info`) after them, both in the order of their invocations; those that failed didn't happen, and are left out.
+ * Lays out the operations on one object for the search. Completed (`ok`) operations are numbered first and pending
+ * (`info`) operations after them, each in invocation order. Failed operations are omitted.
  *
- * The entries are the events, in order: an invocation of each operation, and a return of each that completed.
+ * The entries are the events in order: an invocation for every operation, and a return for every completed one.
  */
 import { fingerprint, TroupeError } from '@troupe/protocol';
 import type { Operation } from '../history/history.ts';
-import { asking, type Model } from '../models/model.ts';
+import { callModel, type Model } from '../models/model.ts';
 
-/** Stands where there is no entry, and no operation. */
+/** Marks a missing entry or operation. */
 export const NONE = -1;
 
 export interface Entries<Input, Output> {
   readonly operations: readonly Operation<Input, Output>[];
   readonly completedCount: number;
-  /** For each entry: the number of the operation that it invokes, or `~number` of the one that it returns. */
+  /** For each entry, the operation's number for an invocation, or `~number` for a return. */
   readonly entries: Int32Array;
-  /** For each operation: the entry of its invocation. */
+  /** For each operation, the entry of its invocation. */
   readonly invocationOf: Int32Array;
-  /** For each operation: the entry of its return, or NONE. */
+  /** For each operation, the entry of its return, or NONE. */
   readonly returnOf: Int32Array;
-  /** For each operation: those that are alike in input and output (and so for any model) have one class. */
+  /** For each operation, its class. Operations with equal input and output are equivalent and share a class. */
   readonly classOf: Int32Array;
   /** One operation of each class. */
   readonly representatives: readonly Operation<Input, Output>[];
-  /** For each class. */
+  /** For each class, 1 if its operations never change the state. */
   readonly isReadOnly: Uint8Array;
   /**
-   * For each operation: one of its class that was invoked before it and returned before it, or NONE. Where both fit, they
-   * can change places in any order that is legal; so only orders with that one first are looked at.
+   * For each operation, an equivalent operation that was invoked earlier and returned earlier, or NONE. The two are
+   * interchangeable, so the search tries only orders in which the earlier one comes first.
    */
   readonly twinBefore: Int32Array;
 }
@@ -37,7 +37,7 @@ export function layOut<State, Input, Output>(
   operations: readonly Operation<Input, Output>[],
   model: Model<State, Input, Output>,
 ): Entries<Input, Output> {
-  for (const operation of operations) assertPlaces(operation);
+  for (const operation of operations) assertEventIndices(operation);
   const inOrder = operations.toSorted((a, b) => a.invoked - b.invoked);
   const completed = inOrder.filter(({ outcome }) => outcome === 'ok');
   const ordered = [...completed, ...inOrder.filter(({ outcome }) => outcome === 'info')];
@@ -45,7 +45,7 @@ export function layOut<State, Input, Output>(
     { at: invoked, entry: number },
     ...(outcome === 'ok' && returned !== undefined ? [{ at: returned, entry: ~number }] : []),
   ]);
-  // Where two events share a place, whoever invoked may have come first: that claims less.
+  // If two events have the same index, put the invocation first. That treats the operations as concurrent.
   const entries = Int32Array.from(
     events.sort((a, b) => a.at - b.at || Number(a.entry < 0) - Number(b.entry < 0)),
     ({ entry }) => entry,
@@ -66,13 +66,13 @@ export function layOut<State, Input, Output>(
   };
 }
 
-/** A history made by hand may have any; the search would go round for ever, or call it illegal. */
-function assertPlaces({ index, process, outcome, invoked, completed }: Operation): void {
+/** A hand-built history can have invalid event indices, which would cause an endless search or a wrong verdict. */
+function assertEventIndices({ index, process, outcome, invoked, completed }: Operation): void {
   const last = outcome === 'ok' ? completed : invoked;
   if (last !== undefined && last >= invoked) return;
   throw new TroupeError(
     'TROUPE_HISTORY_EVENT',
-    `Expected operation ${index} of process ${process} to return after its invocation, got events ${invoked} and ${completed}.`,
+    `Operation ${index} of process ${process} must return after its invocation, but has invoked = ${invoked} and completed = ${completed}. Fix its event indices.`,
     { data: { operation: index, process, invoked, completed } },
   );
 }
@@ -95,19 +95,19 @@ function classify<State, Input, Output>(
       if (name !== undefined) classes.set(name, operationClass);
     } else {
       const twin = latest[operationClass] as number;
-      // A pending operation never returns; its class is not that of one with a known output, even if that is undefined.
+      // Pending operations have no return. The outcome is part of the class, so their twins are also pending.
       if ((returnOf[twin] as number) <= (returnOf[number] as number)) twinBefore[number] = twin;
     }
     latest[operationClass] = number;
     classOf[number] = operationClass;
   }
   const isReadOnly = Uint8Array.from(representatives, (operation) =>
-    asking(model, operation, () => (model.isReadOnly?.(operation.input, operation.output) === true ? 1 : 0)),
+    callModel(model, operation, () => (model.isReadOnly?.(operation.input, operation.output) === true ? 1 : 0)),
   );
   return { classOf, representatives, isReadOnly, twinBefore };
 }
 
-/** Undefined for what is no plain data: such an operation is like no other. */
+/** Returns the key of an operation's class. Returns undefined for non-plain data, which gets a class of its own. */
 function likeness({ outcome, input, output }: Operation): string | undefined {
   try {
     return fingerprint([outcome, input, output]);

@@ -9,7 +9,10 @@ import { queue } from '../models/queue.ts';
 import { casRegister, register } from '../models/register.ts';
 import { checkLinearizability } from './linearizability.ts';
 
-/** `a:w1` invokes a write of 1 by client a, `a:ok` ends it, `a:ok=1` with an output; `r` reads, `c12` is a cas. */
+/**
+ * `a:w1` invokes a write of 1 by client a. `a:ok` completes it, and `a:ok=1` adds an output. `r` is a read and `c12` a
+ * cas.
+ */
 function written(text: string): History<Call, unknown> {
   const recorder = new HistoryRecorder<Call, unknown>();
   for (const [, process, what = ''] of text.matchAll(/(\w+):(\S+)/g)) {
@@ -27,22 +30,22 @@ function written(text: string): History<Call, unknown> {
 
 const verdict = (text: string) => checkLinearizability(written(text), casRegister()).verdict;
 
-test('a read that overlaps a write may see it or not, and one that comes after must', () => {
+test('a read may miss a concurrent write but must see a completed one', () => {
   expect(verdict('a:w1 b:r b:ok=null a:ok b:r b:ok=1')).toBe('ok');
   expect(verdict('a:w1 b:r b:ok=1 a:ok')).toBe('ok');
   expect(verdict('a:w1 a:ok b:r b:ok=null')).toBe('illegal');
 });
 
-test('once a read has seen a write that still runs, no later read may miss it', () => {
+test('once a read has seen a write in progress, later reads must see it too', () => {
   expect(verdict('a:w1 b:r b:ok=1 c:r c:ok=null a:ok')).toBe('illegal');
 });
 
-test('of two swaps from one value, one fails', () => {
+test('only one of two swaps from the same value succeeds', () => {
   expect(verdict('a:w1 a:ok b:c12 c:c13 b:ok=true c:ok=false')).toBe('ok');
   expect(verdict('a:w1 a:ok b:c12 c:c13 b:ok=true c:ok=true')).toBe('illegal');
 });
 
-test('an operation that returns before its invocation, or is ok without a return, is refused', () => {
+test('rejects an operation that returns before its invocation, or is ok without a return', () => {
   const write = { index: 0, process: 'a', input: { f: 'write', value: 1 }, outcome: 'ok', output: null } as const;
   for (const [invoked, completed] of [
     [5, 2],
@@ -55,7 +58,7 @@ test('an operation that returns before its invocation, or is ok without a return
       );
 });
 
-test('a history made by hand may list its operations in any order, and what shares a place is concurrent', () => {
+test('accepts operations in any order and treats events with equal indices as concurrent', () => {
   const operation = (input: Call, invoked: number, completed: number, output: unknown = null) =>
     ({ index: 0, process: invoked, input, outcome: 'ok', output, invoked, completed }) as const;
   const judge = (operations: History<Call>['operations']) =>
@@ -71,15 +74,15 @@ test('a history made by hand may list its operations in any order, and what shar
   expect(judge([dequeue(1, 0, 1), enqueue(1, 2, 3)])).toEqual(['illegal', 'illegal']);
 });
 
-test('a pending write may have happened: a later read sees it', () => {
+test('a pending write may take effect and be read later', () => {
   expect(verdict('a:w1 a:ok b:w2 b:info c:r c:ok=2')).toBe('ok');
   expect(verdict('a:w1 a:ok b:w2 c:r c:ok=2')).toBe('ok');
 });
 
-test('simulation-6: a pending write need not ever happen', () => {
+test('simulation-6: a pending write need not take effect', () => {
   expect(verdict('a:w1 a:ok b:w2 b:info c:r c:ok=1 c:r c:ok=1')).toBe('ok');
   expect(verdict('a:w1 a:ok b:w2 b:info')).toBe('ok');
-  // Even one that could not happen any more: as the last of all, where an output is known to nobody, its model says no.
+  // This holds even if the model rejects the pending operation in every state that it could be applied to.
   const strict: Model<unknown, Call, unknown> = {
     ...casRegister(),
     step: (state, input, output) =>
@@ -90,17 +93,17 @@ test('simulation-6: a pending write need not ever happen', () => {
   expect(checkLinearizability(written('a:w1 a:ok b:w2 c:r c:ok=1'), strict).verdict).toBe('ok');
 });
 
-test('a pending write may happen long after its info, and only once', () => {
+test('a pending write may take effect long after its info event, but only once', () => {
   expect(verdict('a:w1 a:ok b:w2 b:info c:r c:ok=1 d:w3 d:ok c:r c:ok=2')).toBe('ok');
   expect(verdict('a:w1 a:ok b:w2 b:info c:r c:ok=2 d:w3 d:ok c:r c:ok=2')).toBe('illegal');
 });
 
-test('what failed did not happen', () => {
+test('a failed operation has no effect', () => {
   expect(verdict('a:w1 a:ok b:w2 b:fail c:r c:ok=1')).toBe('ok');
   expect(verdict('a:w1 a:ok b:w2 b:fail c:r c:ok=2')).toBe('illegal');
 });
 
-test('an operation that happened, with an output that nobody knows, did happen', () => {
+test('a completed operation with an unknown output still takes effect', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   recorder.invoke('a', { f: 'write', value: 1 });
   recorder.ok('a', undefined);
@@ -109,7 +112,7 @@ test('an operation that happened, with an output that nobody knows, did happen',
   expect(checkLinearizability(recorder.history(), register()).verdict).toBe('illegal');
 });
 
-test('simulation-5: events at one time are ordered by their lines, and times that contradict them are not looked at', () => {
+test('simulation-5: events are ordered by line, and timestamps are ignored', () => {
   const stale = (...times: number[]) =>
     readJsonl(`{"format":"troupe-history","version":1}
 {"type":"invoke","process":"a","input":{"f":"write","value":1},"time":${times[0]}}
@@ -117,12 +120,12 @@ test('simulation-5: events at one time are ordered by their lines, and times tha
 {"type":"invoke","process":"b","input":{"f":"read"},"time":${times[2]}}
 {"type":"ok","process":"b","output":null,"time":${times[3]}}
 `) as History<Call, unknown>;
-  // By these times the read overlaps the write, or comes before it, and would be excused.
+  // By these timestamps the read would overlap or precede the write, and the history would be legal.
   expect(checkLinearizability(stale(5, 5, 5, 5), register()).verdict).toBe('illegal');
   expect(checkLinearizability(stale(5, 9, 1, 2), register()).verdict).toBe('illegal');
 });
 
-test('an illegal history has a culprit, its longest linearizable prefix, and what was tried', () => {
+test('an illegal result has the culprit, the longest linearizable prefix and the orders tried', () => {
   const history = written('a:w1 a:ok b:w2 c:w3 b:ok c:ok d:r d:ok=1 a:r a:ok=2');
   const { verdict, partitions } = checkLinearizability(history, casRegister());
   expect(verdict).toBe('illegal');
@@ -130,7 +133,7 @@ test('an illegal history has a culprit, its longest linearizable prefix, and wha
   if (result?.verdict !== 'illegal') throw new Error('expected an illegal partition');
   expect(result.culprit).toMatchObject({ process: 'd', output: 1 });
   expect(result.prefixEnd).toBe(7);
-  // Both orders of the writes that overlap were tried, and lead to different states.
+  // Both orders of the overlapping writes were tried, and they lead to different states.
   expect(result.partial.map(({ state }) => state).toSorted()).toEqual([2, 3]);
   for (const { operations } of result.partial)
     expect(operations.map(({ index }) => index).toSorted()).toEqual([0, 1, 2]);
@@ -138,7 +141,7 @@ test('an illegal history has a culprit, its longest linearizable prefix, and wha
   expect(checkLinearizability(prefix, casRegister()).verdict).toBe('ok');
 });
 
-test('a history that is linearizable comes with an order that the model allows', () => {
+test('an ok result has an order that the model allows', () => {
   const { partitions } = checkLinearizability(written('a:w1 b:r b:ok=1 c:c12 a:ok d:r d:ok=2 c:info'), casRegister());
   const [result] = partitions;
   if (result?.verdict !== 'ok') throw new Error('expected a legal partition');
@@ -146,13 +149,13 @@ test('a history that is linearizable comes with an order that the model allows',
   expect(result.linearization.state).toBe(2);
 });
 
-test('each configuration is searched once: with each set of pending writes, and each that can be the last of them', () => {
+test('visits each combination of pending writes and final state once', () => {
   const { verdict, configurations } = checkLinearizability(hard(8), casRegister());
   expect(verdict).toBe('illegal');
   expect(configurations).toBe(1 + 8 * 2 ** 7);
 });
 
-test('an illegal object is found beside legal ones, and named', () => {
+test('finds and names an illegal object among legal ones', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   for (const key of ['x', 'y', 'z']) {
     recorder.invoke(key, { f: 'put', key, value: '1' });
@@ -165,7 +168,7 @@ test('an illegal object is found beside legal ones, and named', () => {
   expect(partitions.filter((part) => part.verdict === 'illegal').map(({ key }) => key)).toEqual(['y']);
 });
 
-/** So many writes that are pending, and a read that none explains: every choice of them has to be tried. */
+/** Pending writes and a read that none of them explains, which forces the search to try every subset. */
 function hard(writes: number): History<Call, unknown> {
   const clients = Array.from({ length: writes }, (_, i) => `p${i}`);
   const begin = clients.map((client, i) => `${client}:w${100 + i}`);
@@ -173,19 +176,19 @@ function hard(writes: number): History<Call, unknown> {
   return written([...begin, ...end, 'z:r', 'z:ok=77'].join(' '));
 }
 
-test('a search that goes over its time is unknown, and says so', () => {
+test('a search that exceeds its time limit is unknown', () => {
   let now = 0;
   const result = checkLinearizability(hard(40), casRegister(), { milliseconds: 10, now: () => now++ });
   expect(result.verdict).toBe('unknown');
   expect(result.partitions[0]).toMatchObject({ verdict: 'unknown', exhausted: 'time' });
 });
 
-test('a search that goes over its memory is unknown, and says so', () => {
+test('a search that exceeds its memory limit is unknown', () => {
   const result = checkLinearizability(hard(40), casRegister(), { bytes: 200_000 });
   expect(result.partitions[0]).toMatchObject({ verdict: 'unknown', exhausted: 'memory' });
 });
 
-test('an object that is illegal makes the whole illegal, though another is too much for the budget', () => {
+test('one illegal object makes the history illegal even if another exceeds the budget', () => {
   const history = hard(40);
   const keyed = history.operations.map((it) => ({ ...it, input: { ...it.input, key: 'hard' } }));
   const base = { process: 'q', outcome: 'ok', output: 1 } as const;
@@ -203,7 +206,7 @@ test.each([[{ milliseconds: -1, now: () => 0 }], [{ milliseconds: 5 }], [{ bytes
   },
 );
 
-test('an operation that the model does not know is refused, and named', () => {
+test('rejects and names an operation that the model does not support', () => {
   expect(() => checkLinearizability(written('a:c12 a:ok=true'), register())).toThrow(
     expect.objectContaining({
       code: 'TROUPE_MODEL_REFUSED',
@@ -231,7 +234,7 @@ function counted(): History<'add' | 'get', number> {
   return recorder.history();
 }
 
-test('keys that are lists are refused: alike, they would be two objects, and the history legal', () => {
+test('rejects array keys, which would split one object into several', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   const key = () => ['a', 1] as unknown as string;
   recorder.invoke('a', { f: 'write', key: key(), value: 1 });
@@ -242,22 +245,22 @@ test('keys that are lists are refused: alike, they would be two objects, and the
     expect(() => check(recorder.history(), register())).toThrow(
       expect.objectContaining({
         code: 'TROUPE_MODEL_REFUSED',
-        message: 'Expected keys to be text or numbers for model register, got ["a",1] of operation 0.',
+        message: 'Expected keys to be strings or numbers for model register, got ["a",1] of operation 0.',
       }),
     );
 });
 
-test('a write without a value is refused, as a misspelt one is', () => {
+test('rejects a write without a value', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   recorder.invoke('a', { f: 'write', vlaue: 1 } as Call);
   expect(() => checkLinearizability(recorder.history(), register())).toThrow(/Expected a write to have a value/);
 });
 
-test('a model that throws is told with the operation', () => {
+test('reports the operation on which a model throws', () => {
   expect(() => checkLinearizability(counted(), counter)).toThrow(
     expect.objectContaining({
       code: 'TROUPE_MODEL_FAILED',
-      message: 'Expected a state or ILLEGAL from step of model counter for operation 1 of process a, got Error: no 1.',
+      message: 'Model counter failed on operation 1 of process a: step() threw Error: no 1.',
       cause: expect.objectContaining({ message: 'no 1' }),
       data: expect.objectContaining({ operation: 1, input: 'get' }),
     }),
@@ -271,7 +274,7 @@ test('a model that throws is told with the operation', () => {
     );
 });
 
-test('a model that changes a state in place, or is not as read-only as it says, is found out', () => {
+test('detects a model that mutates a state or changes it in a read-only operation', () => {
   const inPlace: typeof counter = {
     ...counter,
     step: (state) => {
@@ -287,16 +290,12 @@ test('a model that changes a state in place, or is not as read-only as it says, 
     init: () => new Map(),
     step: (state) => state.set('n', (state.get('n') ?? 0) + 1),
   });
-  expect(() => checkLinearizability(counted(), inMap)).toThrow(
-    'Expected step to leave the state that it is given alone',
-  );
+  expect(() => checkLinearizability(counted(), inMap)).toThrow('step() mutated the state');
   const lying: typeof counter = { ...counter, isReadOnly: () => true };
-  expect(() => checkLinearizability(counted(), lying)).toThrow(
-    'Expected a read-only operation to leave the state alone',
-  );
+  expect(() => checkLinearizability(counted(), lying)).toThrow('a different state for a read-only operation');
 });
 
-test('a long history with little at once takes as many configurations as it has operations', () => {
+test('a long history with little concurrency needs one configuration per operation', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   for (let i = 0; i < 20_000; i++) {
     recorder.invoke('a', i % 2 === 0 ? { f: 'write', value: i } : { f: 'read' });

@@ -1,8 +1,9 @@
 /**
- * Is a history linearizable: does each operation seem to have happened at one instant between its invocation and its
- * return? A history of several objects is, exactly where the history of each object is; so each is searched alone.
+ * Checks linearizability. A history of several objects is linearizable if and only if each object's history is, so each
+ * object is searched separately.
  *
- * @paper Herlihy, Wing: Linearizability (1990); Horn, Kroening: Faster linearizability checking via P-compositionality (2015)
+ * @paper Herlihy, Wing: Linearizability (1990); Horn, Kroening: Faster linearizability checking via P-compositionality
+ * (2015)
  */
 import type { History, Operation } from '../history/history.ts';
 import { type Model, objectOf } from '../models/model.ts';
@@ -14,53 +15,71 @@ import { StateSpace } from './state-space.ts';
 
 /** An order of operations that the model allows. */
 export interface Linearization<State, Input, Output> {
+  /** The operations, in the order in which they took effect. */
   readonly operations: readonly Operation<Input, Output>[];
-  /** After all of them. */
+  /** The state after the last operation. */
   readonly state: State;
 }
 
-/** What was found about one object. */
+/** The result for one object, which is one partition of the history. */
 export type PartitionResult<State, Input, Output> = {
-  /** What the model's `partition` gave; undefined where it has none. */
+  /** The key returned by the model's `partition`, or undefined if the model has none. */
   readonly key: string | number | undefined;
-  /** In the order of invocations, without those that failed. */
+  /** The object's operations in invocation order, excluding failed ones. */
   readonly operations: readonly Operation<Input, Output>[];
-  /** How many configurations the search was in. */
+  /** The number of configurations that the search visited. */
   readonly configurations: number;
 } & (
   | { readonly verdict: 'ok'; readonly linearization: Linearization<State, Input, Output> }
   | {
       readonly verdict: 'illegal';
-      /** The first operation whose return nothing explains: with that event the history is not linearizable, up to it it is. */
+      /** The first operation whose result no order explains. The history is linearizable up to its return event. */
       readonly culprit: Operation<Input, Output>;
       /**
-       * The longest linearizable prefix of the history: events before this index (the return of the culprit). Operations
-       * that still run at its end may have happened in it or not, if so with the output that they gave later.
+       * The index of the culprit's return event. The events before it form the longest linearizable prefix. An
+       * operation still in progress there may or may not have taken effect. If it has, it has the output that it
+       * returned later.
        */
       readonly prefixEnd: number;
-      /** Linearizations of that prefix, with different states at their ends; in none does the culprit fit. At most `ATTEMPTS_MAX`. */
+      /**
+       * Up to `ATTEMPTS_MAX` linearizations of that prefix, with distinct final states. The culprit can follow none of
+       * them.
+       */
       readonly partial: readonly Linearization<State, Input, Output>[];
     }
   | {
       readonly verdict: 'unknown';
       readonly exhausted: Exhausted;
-      /** The longest prefix that was seen to be linearizable: events before this index. */
+      /** The events before this index are known to be linearizable. */
       readonly prefixEnd: number;
       readonly partial: readonly Linearization<State, Input, Output>[];
     }
 );
 
+/** The result of `checkLinearizability`. */
 export interface LinearizabilityResult<State, Input, Output> {
+  /** `illegal` if any object is illegal, otherwise `unknown` if any search exhausted the budget, otherwise `ok`. */
   readonly verdict: Verdict;
-  /** The objects that were searched, in the order of their first operations. After an illegal one no other is searched. */
+  /**
+   * The results per object, in order of first use. The check stops at the first illegal object, so some may be missing.
+   */
   readonly partitions: readonly PartitionResult<State, Input, Output>[];
+  /** The total number of configurations visited. */
   readonly configurations: number;
 }
 
 /**
- * @throws TROUPE_MODEL_REFUSED where the model doesn't know an operation
- * @throws TROUPE_MODEL_FAILED where the model throws
- * @throws TROUPE_CHECK_OPTIONS
+ * Checks whether every operation appears to take effect atomically at some point between its invocation and its return.
+ *
+ * @param model The sequential specification of the object, such as `register()`.
+ * @param budget Time and memory limits. If one is exceeded, the verdict is `unknown`.
+ * @throws TROUPE_MODEL_REFUSED if the model does not support an operation.
+ * @throws TROUPE_MODEL_FAILED if the model throws or mutates a state.
+ * @throws TROUPE_CHECK_OPTIONS if the budget is invalid.
+ * @example
+ * const history = recorder.history();
+ * const result = checkLinearizability(history, register(), { milliseconds: 10_000, now: Date.now });
+ * console.log(reportLinearizability(history, register(), result).lines.join('\n'));
  */
 export function checkLinearizability<State, Input, Output>(
   history: History<Input, Output>,
@@ -70,7 +89,7 @@ export function checkLinearizability<State, Input, Output>(
   const meter = new Meter(budget);
   const partitions = partition(history, model);
   const results = new Map<Partition<Input, Output>, PartitionResult<State, Input, Output>>();
-  // Small ones first: where one is too much for the budget, the others have their verdicts.
+  // Search small partitions first, so that they get a verdict even if a large one exhausts the budget.
   for (const part of partitions.toSorted((a, b) => a.operations.length - b.operations.length)) {
     const result = searchPartition(part, model, meter);
     results.set(part, result);
@@ -112,7 +131,7 @@ function searchPartition<State, Input, Output>(
 ): PartitionResult<State, Input, Output> {
   const layout = layOut(operations, model);
   const space = new StateSpace(model, layout.representatives, layout.isReadOnly);
-  // The search moves numbers about, and never looks into what is of these types.
+  // The casts are safe because the search handles only integer ids, never states, inputs or outputs.
   const result = new Search(
     layout as Entries<unknown, unknown>,
     space as unknown as StateSpace<unknown, unknown, unknown>,

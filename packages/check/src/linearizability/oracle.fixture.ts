@@ -1,4 +1,4 @@
-/** Linearizability by its definition, for small histories: all orders of all operations that happened, by brute force. */
+/** A brute-force oracle for linearizability. It tries every order of the operations in a small history. */
 import type { History, Operation } from '../history/history.ts';
 import { ILLEGAL, type Model } from '../models/model.ts';
 

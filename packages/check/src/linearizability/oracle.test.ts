@@ -21,7 +21,7 @@ const call = (f: string, argument: fc.Arbitrary<unknown>): fc.Arbitrary<Call> =>
 const none = fc.constant(null);
 
 const reads = drawn(call('read', none), seen);
-// An output that is undefined is one that nobody knows.
+// An undefined output is unknown.
 const writes = drawn(call('write', value), fc.constantFrom(null, undefined));
 const cas = drawn(call('cas', fc.tuple(value, value)), fc.constantFrom(true, true, false, undefined));
 
@@ -55,7 +55,7 @@ const locked = fc.oneof(
 const mutex = fc.oneof(drawn(call('acquire', none), none), drawn(call('release', none), none));
 
 interface Case {
-  // Each model has a type of state of its own.
+  // Each model has its own state type.
   readonly model: Model<any, Call, unknown>;
   readonly operations: fc.Arbitrary<Drawn<Call, unknown>>;
 }
@@ -75,7 +75,7 @@ test.each(Object.entries(CASES))('%s: the verdict is that of all permutations', 
   const verdicts = { ok: 0, illegal: 0, unknown: 0 };
   fc.assert(
     fc.property(randomHistory(operations), (history) => {
-      // The oracle takes all objects for one: that partitioning is right is a part of what is shown.
+      // The oracle treats all objects as one, so this also tests partitioning.
       const whole = allTogether(model);
       const { verdict } = checkLinearizability(history, model);
       verdicts[verdict]++;
@@ -87,7 +87,7 @@ test.each(Object.entries(CASES))('%s: the verdict is that of all permutations', 
   expect(Math.min(verdicts.ok, verdicts.illegal)).toBeGreaterThan(RUNS / 50);
 });
 
-test('what is told of an illegal history is so: the prefix is linearizable, one event more is not, and no way goes on', () => {
+test('the reported prefix is linearizable and maximal, and no partial order can be extended', () => {
   const model = casRegister();
   let seen = 0;
   fc.assert(
@@ -122,7 +122,7 @@ test('what is told of an illegal history is so: the prefix is linearizable, one 
   expect(seen).toBeGreaterThan(RUNS / 50);
 });
 
-test('a read changed to what nobody wrote is always found', () => {
+test('always finds a read changed to a value that was never written', () => {
   fc.assert(
     fc.property(randomHistory(fc.oneof(reads, writes, cas)), fc.nat(), (history, at) => {
       const done = history.operations.filter(({ input, outcome }) => input.f === 'read' && outcome === 'ok');
@@ -135,7 +135,10 @@ test('a read changed to what nobody wrote is always found', () => {
   );
 });
 
-/** Its first events. What returns later may happen until then, with the output that it has later; what failed never happens. */
+/**
+ * Returns a prefix of the history. Operations that complete later keep their eventual output, and failed ones have no
+ * effect.
+ */
 function upTo(history: History<Call, unknown>, eventCount: number): History<Call, unknown> {
   const operations = history.operations
     .filter(({ invoked }) => invoked < eventCount)
@@ -147,7 +150,7 @@ function upTo(history: History<Call, unknown>, eventCount: number): History<Call
   return { operations, eventCount };
 }
 
-/** A model of all objects together: a record of states by key. */
+/** Combines all objects into one model, whose state is a record of states by key. */
 function allTogether<S, O>(model: Model<S, Call, O>): Model<Readonly<Record<string, S>>, Call, O> {
   const { partition: keyOf = () => '' } = model;
   return {

@@ -1,6 +1,6 @@
 /**
- * Histories of middling length, from clients that take turns at a register that is correct: each operation is invoked,
- * takes effect, and returns, or stays pending with or without its effect. Legal by construction, unless one is spoilt.
+ * Generates medium-sized histories of clients that use a correct register. Each operation either takes effect and
+ * returns, or stays pending with or without its effect. The histories are legal unless `wrong` is above 0.
  */
 import fc from 'fast-check';
 import type { Call, History } from '../history/history.ts';
@@ -12,10 +12,10 @@ const VALUES = 3;
 export interface Played {
   readonly operations: number;
   readonly clients: number;
-  /** Of a hundred operations, so many never return. */
+  /** Roughly the percentage of operations that never return. */
   readonly pending: number;
   readonly seed: number;
-  /** Of a hundred reads, so many return what they like. */
+  /** The percentage of reads that return a random value. */
   readonly wrong: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The same search without any of its cleverness: sets of operations and states as text in a set, every choice tried. For
- * histories that are too long for all permutations. Undefined where it would take too long.
+ * The linearizability search without optimizations, as an oracle for histories too long for brute force. Returns
+ * undefined if it visits more than `configurationsMax` configurations.
  */
 import { fingerprint } from '@troupe/protocol';
 import type { History, Operation } from '../history/history.ts';

@@ -7,7 +7,7 @@ import { isLinearizableByReference } from './reference.fixture.ts';
 
 const RUNS = Number(process.env['TROUPE_CHECK_RUNS'] ?? 300);
 
-test('what clients of a correct register saw is linearizable, however much of it is pending', () => {
+test('histories of a correct register are linearizable with any share of pending operations', () => {
   fc.assert(
     fc.property(playedHistory(0), (history) => {
       expect(checkLinearizability(history, casRegister(), { bytes: 1 << 26 }).verdict).not.toBe('illegal');
@@ -16,7 +16,7 @@ test('what clients of a correct register saw is linearizable, however much of it
   );
 });
 
-test('longer histories have the verdict of a search without any shortcut', () => {
+test('longer histories get the same verdict as the unoptimized search', () => {
   const verdicts = { ok: 0, illegal: 0, unknown: 0 };
   fc.assert(
     fc.property(playedHistory(8), (history) => {

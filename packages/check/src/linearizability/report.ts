@@ -1,4 +1,3 @@
-/** What `checkLinearizability` found, in words and as plain data. */
 import type { History } from '../history/history.ts';
 import type { Model } from '../models/model.ts';
 import type { CheckReport } from '../report.ts';
@@ -7,9 +6,10 @@ import { asJson, toJson } from '../show/json.ts';
 import { linearizabilityPage } from '../show/page.ts';
 import type { LinearizabilityResult, Linearization, PartitionResult } from './linearizability.ts';
 
-/** Of an order, the last so many operations are told. */
-const OPERATIONS_TOLD = 8;
+/** A report shows only this many operations from the end of an order. */
+const OPERATIONS_SHOWN = 8;
 
+/** Formats a result of `checkLinearizability` as text, JSON data and an HTML timeline. */
 export function reportLinearizability<State, Input, Output>(
   history: History<Input, Output>,
   model: Model<State, Input, Output>,
@@ -22,7 +22,7 @@ export function reportLinearizability<State, Input, Output>(
   const summary = `${verdict}: ${count(history.operations.length, 'operation')} (${failed} failed, ${pending} pending) by ${count(processes, 'process', 'processes')}, ${count(partitions.length, 'object')} searched, model ${model.name}, ${count(configurations, 'configuration')}`;
   return {
     verdict,
-    lines: [summary, ...partitions.flatMap((part) => told(part, model))],
+    lines: [summary, ...partitions.flatMap((part) => describePartition(part, model))],
     data: {
       verdict,
       model: model.name,
@@ -37,17 +37,17 @@ export function reportLinearizability<State, Input, Output>(
   };
 }
 
-function told<State, Input, Output>(
+function describePartition<State, Input, Output>(
   part: PartitionResult<State, Input, Output>,
   model: Model<State, Input, Output>,
 ): string[] {
   if (part.verdict === 'ok') return [];
   const name = part.key === undefined || part.key === '' ? 'the object' : `object ${toJson(part.key)}`;
-  const reach = `${name}: events before ${part.prefixEnd} are linearizable, ${count(part.partial.length, 'way')} kept:`;
-  const ways = part.partial.map((way) => `  ${toldWay(way, model)}`);
+  const reach = `${name}: events before ${part.prefixEnd} are linearizable, ${count(part.partial.length, 'order')} shown:`;
+  const ways = part.partial.map((way) => `  ${describeOrder(way, model)}`);
   if (part.verdict === 'unknown')
     return [
-      `${name}: the ${part.exhausted} of the budget ended after ${count(part.configurations, 'configuration')}`,
+      `${name}: the search reached its ${part.exhausted} limit after ${count(part.configurations, 'configuration')}`,
       reach,
       ...ways,
     ];
@@ -59,11 +59,11 @@ function told<State, Input, Output>(
   ];
 }
 
-function toldWay<State, Input, Output>(
+function describeOrder<State, Input, Output>(
   { operations, state }: Linearization<State, Input, Output>,
   model: Model<State, Input, Output>,
 ): string {
-  const last = operations.slice(-OPERATIONS_TOLD).map((operation) => described(operation, model));
+  const last = operations.slice(-OPERATIONS_SHOWN).map((operation) => described(operation, model));
   const earlier = operations.length - last.length;
   const all = [...(earlier === 0 ? [] : [`(${earlier} before)`]), ...last];
   return `${all.join(', ') || 'nothing'} ⇒ ${describedState(state, model)}`;

@@ -1,14 +1,16 @@
 /**
- * Is there an order of these operations that the model allows and that keeps real time? A depth-first search over
- * configurations, with a memo of those that led nowhere.
+ * Searches depth-first for an order of operations that the model allows and that respects real time. Visited
+ * configurations are memoized.
  *
  * @paper Wing, Gong: Testing and verifying concurrent objects (1993); Lowe: Testing for linearizability (2017)
  *
- * The entries not yet linearized are a doubly linked list; linearizing an operation takes its two entries out. Whatever
- * is invoked before the first return in the list may come next. Beyond the papers, and each without loss:
- * 1. A read-only operation that fits is taken at once: what can follow with it not yet placed can follow with it placed.
- * 2. Of alike operations (`twinBefore`) only one order is tried.
- * 3. A pending operation that changes nothing here is not taken: it needn't ever be.
+ * Entries that are not yet linearized form a doubly linked list. Linearizing an operation removes its two entries. Any
+ * operation invoked before the first return in the list may come next.
+ *
+ * Three optimizations go beyond the papers. None of them changes the verdict:
+ * 1. A legal read-only operation is linearized immediately, because doing so excludes no later choice.
+ * 2. Only one order of equivalent operations (`twinBefore`) is tried.
+ * 3. A pending operation that would not change the state is skipped, because it never has to take effect.
  */
 import { assert } from '@troupe/protocol';
 import type { Exhausted, Meter } from './budget.ts';
@@ -17,9 +19,9 @@ import { type Entries, NONE } from './entries.ts';
 import { INITIAL_STATE, NO_STATE, type StateId, type StateSpace } from './state-space.ts';
 
 export interface Attempt {
-  /** Numbers of operations, in their order. */
+  /** Operation numbers, in linearization order. */
   readonly order: Int32Array;
-  /** After all of them. */
+  /** The state after the last operation. */
   readonly state: StateId;
 }
 
@@ -28,14 +30,14 @@ export type SearchResult =
   | {
       readonly verdict: 'illegal' | 'unknown';
       readonly exhausted: Exhausted | undefined;
-      /** The entry of the return that no order reached was found to pass; NONE where the search didn't come to an end anywhere. */
+      /** The furthest return entry that blocked the search, or NONE if the search was never blocked. */
       readonly blocked: number;
-      /** Orders up to there, with different states at their ends. */
+      /** Orders that reach that entry, with distinct final states. */
       readonly attempts: readonly Attempt[];
       readonly configurations: number;
     };
 
-/** Orders that are kept for an account of what was tried. */
+/** The maximum number of partial linearizations kept in an `illegal` or `unknown` result. */
 export const ATTEMPTS_MAX = 8;
 
 const WORD_BITS = 32;
@@ -47,14 +49,14 @@ export class Search {
   readonly #meter: Meter;
   readonly #configurations: Configurations;
 
-  /** The list: of entries shifted by one, since 0 is its head; 0 also ends it. */
+  /** The linked list. Node `i + 1` is entry `i`, and node 0 is both the head and the end. */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
-  /** The set of linearized operations: words of those that complete, then words of pending ones. */
+  /** The bit set of linearized operations: words for completed operations, then words for pending ones. */
   readonly #set: Int32Array;
   readonly #wordOf: Int32Array;
   readonly #bitOf: Int32Array;
-  /** A random number an operation: their exclusive or is the hash of a set. */
+  /** A pseudorandom value per operation. The hash of a set is the XOR of its members' values. */
   readonly #hashOf: Int32Array;
   readonly #completedWords: number;
   #hash = 0;
@@ -65,7 +67,7 @@ export class Search {
   #state: StateId = INITIAL_STATE;
   #completed = 0;
 
-  /** What was linearized, in order; with what was before it. */
+  /** The stack of linearized operations, and the values to restore when each is undone. */
   readonly #order: Int32Array;
   readonly #stateBefore: Int32Array;
   readonly #highBefore: Int32Array;
@@ -102,7 +104,7 @@ export class Search {
 
   run(): SearchResult {
     const { completedCount } = this.#layout;
-    // Where to go on in the list of a configuration that was entered before; 0: it is entered now.
+    // The list node at which to resume a configuration after backtracking, or 0 for a new configuration.
     let from = 0;
     for (;;) {
       if (from === 0) {
@@ -121,20 +123,22 @@ export class Search {
     }
   }
 
-  /** All that fit: one walk is enough, since none changes the state, and whoever returns opens what lies behind. */
+  /**
+   * Linearizes all legal reads. One pass suffices: reads keep the state, and removing a return exposes later entries.
+   */
   #takeReads(): void {
     const { entries, classOf, isReadOnly, completedCount } = this.#layout;
     for (let at = this.#next[0] as number; at !== 0; at = this.#next[at] as number) {
       const operation = entries[at - 1] as number;
       if (operation < 0) return;
       const operationClass = classOf[operation] as number;
-      // A pending one needn't be taken.
+      // A pending read never has to take effect.
       if (isReadOnly[operationClass] === 0 || operation >= completedCount) continue;
       if (this.#space.step(this.#state, operationClass) !== NO_STATE) this.#linearize(operation, at, this.#state);
     }
   }
 
-  /** Linearizes the first operation from `at` on that may come next. @returns whether there was one */
+  /** Linearizes the first legal operation at or after `at`. Returns false if there is none. */
   #descend(at: number): boolean {
     const { entries, classOf, isReadOnly, twinBefore, completedCount } = this.#layout;
     for (; at !== 0; at = this.#next[at] as number) {
@@ -155,7 +159,9 @@ export class Search {
     return false;
   }
 
-  /** Takes back the last decision, and what followed from it without one. @returns where to go on; NONE: there was none */
+  /**
+   * Undoes the last choice and the reads that followed it. Returns the node to resume at, or NONE if no choice is left.
+   */
   #backtrack(): number {
     const { classOf, isReadOnly } = this.#layout;
     while (this.#depth > 0) {
@@ -163,7 +169,7 @@ export class Search {
       const at = this.#undo();
       if (isReadOnly[classOf[operation] as number] === 0) {
         const next = this.#next[at] as number;
-        assert(next !== 0, 'something returns after whatever may come next');
+        assert(next !== 0, 'a return entry follows every candidate operation');
         return next;
       }
     }
@@ -181,7 +187,7 @@ export class Search {
     this.#hash ^= this.#hashOf[operation] as number;
     if (operation < this.#layout.completedCount) {
       this.#completed++;
-      // Before the invocation, so that whoever walks the list and stands at that goes on behind both.
+      // Remove the return first, so that the invocation's `next` pointer skips it for a loop that is at this node.
       this.#remove((this.#layout.returnOf[operation] as number) + 1);
       if (word > this.#high) this.#high = word;
       while (this.#low < this.#completedWords && this.#set[this.#low] === FULL_WORD) this.#low++;
@@ -189,7 +195,7 @@ export class Search {
     this.#remove(at);
   }
 
-  /** @returns where its invocation is in the list */
+  /** Undoes the last linearized operation and returns the list node of its invocation. */
   #undo(): number {
     const depth = --this.#depth;
     const operation = this.#order[depth] as number;
@@ -215,7 +221,7 @@ export class Search {
     this.#previous[next] = previous;
   }
 
-  /** In the opposite order of removals. */
+  /** Reinserts a node. Nodes must be restored in reverse order of removal. */
   #restore(at: number): void {
     this.#next[this.#previous[at] as number] = at;
     this.#previous[this.#next[at] as number] = at;
@@ -230,7 +236,7 @@ export class Search {
     return this.#configurations.add(this.#set, this.#low, this.#high, this.#state, hash);
   }
 
-  /** Keeps the orders that got furthest; of those with one state, the first. */
+  /** Keeps the orders that got furthest, one per final state. */
   #note(returnEntry: number): void {
     if (returnEntry < this.#blocked) return;
     if (returnEntry > this.#blocked) {
@@ -251,7 +257,7 @@ export class Search {
   }
 
   #giveUp(verdict: 'illegal' | 'unknown', exhausted: Exhausted | undefined): SearchResult {
-    // In the middle of the way this may be the furthest, or all that there is.
+    // The interrupted order may be the furthest so far, or the only one.
     if (exhausted !== undefined) this.#noteHere();
     const { count: configurations } = this.#configurations;
     return { verdict, exhausted, blocked: this.#blocked, attempts: this.#attempts, configurations };
@@ -263,7 +269,7 @@ export class Search {
   }
 }
 
-/** Spreads every bit over all others. */
+/** An integer hash in which every input bit affects every output bit. */
 function mix(value: number): number {
   value = Math.imul(value ^ (value >>> 16), 0x7feb352d);
   value = Math.imul(value ^ (value >>> 15), 0x846ca68b);

@@ -1,6 +1,6 @@
 /**
- * The states of a model as small numbers, and its steps as a table from (state, class of operations) to the next state.
- * So the search compares and hashes integers, and the model is asked only what it wasn't just asked.
+ * Interns a model's states as integers and caches its transitions by state and operation class. The search then
+ * compares and hashes only integers, and calls the model only on a cache miss.
  */
 import { fingerprint, TroupeError } from '@troupe/protocol';
 import type { Operation } from '../history/history.ts';
@@ -8,27 +8,27 @@ import { ILLEGAL, type Model } from '../models/model.ts';
 
 export type StateId = number;
 
-/** What `step` gives where the model says `ILLEGAL`. */
+/** Returned by `step` when the model returns `ILLEGAL`. */
 export const NO_STATE = -1;
 /** The state before the first operation. */
 export const INITIAL_STATE: StateId = 0;
 
-/** Steps that are remembered; one that needs another's place takes it. A power of two. */
+/** The size of the direct-mapped transition cache. Must be a power of two. */
 const REMEMBERED_STEPS = 1 << 15;
-/** What a state costs besides its fingerprint, roughly. */
-const BYTES_A_STATE = 120;
+/** Approximate memory used by one state, excluding its fingerprint. */
+const BYTES_PER_STATE = 120;
 
 export class StateSpace<State, Input, Output> {
-  /** Roughly what all states take. */
+  /** Approximate memory used by all states. */
   bytes = 0;
   readonly #model: Model<State, Input, Output>;
-  /** One operation of each class: those with the same input and output. */
+  /** One operation of each class. A class groups operations with equal input and output. */
   readonly #representatives: readonly Operation<Input, Output>[];
   readonly #isReadOnly: Uint8Array;
   readonly #states: State[] = [];
-  /** Those that could not be frozen: looked at again after each step. */
+  /** States that cannot be frozen. They are fingerprinted again after each step to detect mutation. */
   readonly #changeable = new Set<StateId>();
-  /** Ids by fingerprint: of primitive states, and of all others, whose fingerprints could look like a primitive one. */
+  /** Ids by fingerprint. Two maps keep a string state from colliding with the fingerprint of an object state. */
   readonly #primitives = new Map<unknown, StateId>();
   readonly #composites = new Map<string, StateId>();
   readonly #keys = new Float64Array(REMEMBERED_STEPS).fill(-1);
@@ -46,13 +46,9 @@ export class StateSpace<State, Input, Output> {
     try {
       initial = model.init();
     } catch (cause) {
-      throw new TroupeError(
-        'TROUPE_MODEL_FAILED',
-        `Expected init of model ${model.name} to give a state, got ${cause}.`,
-        {
-          cause,
-        },
-      );
+      throw new TroupeError('TROUPE_MODEL_FAILED', `init() of model ${model.name} threw ${cause}. Fix the model.`, {
+        cause,
+      });
     }
     this.#intern(initial);
   }
@@ -61,7 +57,7 @@ export class StateSpace<State, Input, Output> {
     return this.#states[id] as State;
   }
 
-  /** @returns the next state, or NO_STATE @throws TROUPE_MODEL_FAILED */
+  /** Returns the next state, or NO_STATE. @throws TROUPE_MODEL_FAILED */
   step(state: StateId, operationClass: number): StateId {
     const key = state * this.#representatives.length + operationClass;
     const slot = (Math.imul(state, 0x9e3779b1) ^ Math.imul(operationClass, 0x85ebca6b)) >>> 17;
@@ -79,12 +75,12 @@ export class StateSpace<State, Input, Output> {
       const next = this.#model.step(this.#states[state] as State, operation.input, operation.output);
       target = next === ILLEGAL ? NO_STATE : this.#intern(next);
     } catch (cause) {
-      throw this.#failed(operation, `a state or ILLEGAL from step`, String(cause), cause);
+      throw this.#failed(operation, `step() threw ${String(cause)}`, cause);
     }
     if (this.#changeable.has(state) && this.#intern(this.#states[state] as State) !== state)
-      throw this.#failed(operation, 'step to leave the state that it is given alone', 'a changed one', undefined);
+      throw this.#failed(operation, 'step() mutated the state instead of returning a new one', undefined);
     if (this.#isReadOnly[operationClass] === 1 && target !== NO_STATE && target !== state)
-      throw this.#failed(operation, 'a read-only operation to leave the state alone', 'another state', undefined);
+      throw this.#failed(operation, 'step() returned a different state for a read-only operation', undefined);
     return target;
   }
 
@@ -99,23 +95,23 @@ export class StateSpace<State, Input, Output> {
     else this.#composites.set(text, id);
     this.#states.push(state);
     if (!freeze(state)) this.#changeable.add(id);
-    this.bytes += BYTES_A_STATE + 2 * (typeof print === 'string' ? print.length : text.length);
+    this.bytes += BYTES_PER_STATE + 2 * (typeof print === 'string' ? print.length : text.length);
     return id;
   }
 
-  #failed({ index, process, input }: Operation, expected: string, got: string, cause: unknown): TroupeError {
+  #failed({ index, process, input }: Operation, problem: string, cause: unknown): TroupeError {
     return new TroupeError(
       'TROUPE_MODEL_FAILED',
-      `Expected ${expected} of model ${this.#model.name} for operation ${index} of process ${process}, got ${got}.`,
+      `Model ${this.#model.name} failed on operation ${index} of process ${process}: ${problem}.`,
       { cause, data: { operation: index, process, input } },
     );
   }
 }
 
 /**
- * A model that changed a state would change it for every other order that is tried: so it throws.
+ * Deep-freezes a state, so that a model that mutates it throws instead of corrupting other branches of the search.
  *
- * @returns whether nothing in it can change: maps, sets, buffers and instances can't be frozen
+ * @returns false if the state contains a map, set, buffer or class instance, which cannot be frozen.
  */
 function freeze(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return true;

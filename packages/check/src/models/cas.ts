@@ -1,6 +1,6 @@
 /**
- * Compare-and-set with `[from, to]`, as registers and keys have it. One whose output is `false` saw another value than `from`;
- * with any other output it set `to`.
+ * Compare-and-set with the value `[from, to]`, shared by the register and key-value models. The output `false` means
+ * that the current value was not `from`. Any other known output means that the value was set to `to`.
  */
 import { equals } from './call.ts';
 import { ILLEGAL } from './model.ts';
@@ -13,7 +13,7 @@ export function compareAndSet(state: unknown, value: unknown, output: unknown): 
   return output === undefined ? state : ILLEGAL;
 }
 
-/** What it must be, where it is something else. An output such as 'timeout' must not be taken for a success. */
+/** Validates a cas, as `Model.expects` does. An output such as 'timeout' must not be mistaken for success. */
 export function expectsOfCas(value: unknown, output: unknown): string | undefined {
   if (!Array.isArray(value) || value.length !== 2) return 'a cas to have [from, to] for its value';
   const isKnown = output === undefined || output === null || typeof output === 'boolean' || equals(output, value);

@@ -8,13 +8,13 @@ import { lock } from './lock.ts';
 
 const TOKEN_MAX = 9;
 
-/** A lock that is seen through: its last token is always known. */
+/** The state of a real lock, whose last token is always known. */
 interface Plain {
   readonly holder: number | undefined;
   readonly last: number;
 }
 
-/** All that a lock may do: where nobody knows the token, each that it can be. */
+/** Returns every transition of a real lock, trying each possible token if the token is unknown. */
 function outcomes({ holder, last }: Plain, { f, value }: Call, output: unknown): readonly Plain[] {
   if (f === 'acquire') {
     if (holder !== undefined) return output === false || output === undefined ? [{ holder, last }] : [];
@@ -41,7 +41,7 @@ const isPossible = ({ operations }: History<Call>): boolean =>
     { holder: undefined, last: 0 },
   );
 
-test('a late expiry does not free the lock of a later holder, whose token nobody knows either', () => {
+test('a late expiry does not free the lock of a later holder with an unknown token', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   const calls: readonly (readonly [Call, unknown])[] = [
     [{ f: 'acquire' }, undefined], // 10
@@ -58,7 +58,7 @@ test('a late expiry does not free the lock of a later holder, whose token nobody
   expect(checkLinearizability(recorder.history(), lock()).verdict).toBe('ok');
 });
 
-test('what a lock can have done is never illegal, though nobody was told its tokens', () => {
+test('accepts every behavior of a real lock when its tokens are unknown', () => {
   const token = fc.constantFrom(1, 2, 3);
   const operation = fc.oneof(
     fc.record({ input: fc.constant({ f: 'acquire' }), output: fc.constantFrom(1, 2, 3, false, undefined, undefined) }),
@@ -80,6 +80,6 @@ test('what a lock can have done is never illegal, though nobody was told its tok
     { numRuns: 2_000 },
   );
   expect(seen.possible).toBeGreaterThan(0);
-  // Of a lock that is perhaps held, not everything is found.
+  // The model may miss violations while the holder is `perhaps`.
   expect(seen.found).toBeGreaterThan(seen.impossible * 0.9);
 });

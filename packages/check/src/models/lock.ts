@@ -1,29 +1,29 @@
 /**
- * A lock that gives a fencing token with each grant: a number greater than all before it.
+ * A model of a lock with fencing tokens.
  *
- * - `acquire` gives the token, or `false` where the lock was held. A lock without tokens gives null.
- * - `release` has the token (null without): `false` where that one did not hold the lock, as a late release doesn't.
- * - `expire` has a token: the lock's own doing where a lease ends. It frees the lock if that one still holds it.
- * - `use` has a token, and is what the guarded resource does: it takes part, and refuses (`false`) a token that is less
- *   than one it has seen. A holder whose lease has run out is stopped here, and only here.
- *
- * Of a grant whose token nobody has seen it is known only that it is greater than those before; so the state has the
- * least number that the last token can be. After a release or an expiry that may have been its own, and whose outcome is
- * not known, the lock is `perhaps` held, and what either would allow is legal until the next grant that is seen.
+ * If no client saw the token of a grant, it is only known to exceed all earlier tokens. The state therefore stores a
+ * lower bound for the last token. If a release or expiry with an unknown outcome may have matched that grant, the
+ * holder becomes `perhaps`. The model then accepts anything that a free or a held lock allows, until the next observed
+ * grant.
  */
 import type { Call } from '../history/history.ts';
 import { describeCall, keyOf } from './call.ts';
 import { ILLEGAL, type Model } from './model.ts';
 
+/** The state of the `lock` model. */
 export interface LockState {
   /**
-   * `free`, the token of whoever holds it, `untold` where that isn't known, `perhaps` where it may be free since, or `bare`
-   * for a grant without a token.
+   * The holder's token, or one of:
+   *
+   * - `free`: the lock is not held.
+   * - `untold`: it is held, but the token is unknown.
+   * - `perhaps`: it was held with an unknown token and may have been released since.
+   * - `bare`: it is held by a grant without a token.
    */
   readonly holder: number | 'free' | 'untold' | 'perhaps' | 'bare';
-  /** The last token granted is this, or greater. */
+  /** A lower bound for the last token granted. */
   readonly leastLast: number;
-  /** The greatest token that the resource has seen. */
+  /** The highest token that the guarded resource has seen. */
   readonly used: number;
 }
 
@@ -31,11 +31,21 @@ const NAMES = ['acquire', 'release', 'expire', 'use'];
 const HOLDERS: Readonly<Record<string, string>> = {
   free: 'free',
   bare: 'held',
-  untold: 'held by a token that nobody saw',
-  perhaps: 'free, or held by a token that nobody saw',
+  untold: 'held with an unknown token',
+  perhaps: 'free, or held with an unknown token',
 };
 const FREE: LockState = { holder: 'free', leastLast: Number.NEGATIVE_INFINITY, used: Number.NEGATIVE_INFINITY };
 
+/**
+ * Creates a model of a lock that issues an increasing fencing token with each grant.
+ *
+ * - `acquire` returns the token, or `false` if the lock was held. A lock without tokens returns null.
+ * - `release` takes the token (or null). It returns `false` if that token did not hold the lock, as after a late
+ * release.
+ * - `expire` takes a token and records that its lease ran out. It frees the lock if that token still holds it.
+ * - `use` takes a token and records an access to the guarded resource. The resource returns `false` for a token lower
+ * than one it has seen. This is the only operation that stops a holder whose lease has expired.
+ */
 export function lock(): Model<LockState, Call, unknown> {
   return {
     name: 'lock',
@@ -47,7 +57,7 @@ export function lock(): Model<LockState, Call, unknown> {
         case 'use':
           return use(state, value as number, output);
         default:
-          return letGo(state, value as number | null | undefined, f === 'expire' ? undefined : output);
+          return release(state, value as number | null | undefined, f === 'expire' ? undefined : output);
       }
     },
     partition: keyOf,
@@ -70,8 +80,8 @@ function acquire(state: LockState, output: unknown): LockState | typeof ILLEGAL 
   return output > leastLast ? { ...state, holder: output, leastLast: output } : ILLEGAL;
 }
 
-/** Expects nothing of an output that is undefined: it may have come too late. */
-function letGo(state: LockState, token: number | null | undefined, output: unknown): LockState | typeof ILLEGAL {
+/** Applies a release or expiry. With an unknown output it is always legal, because it may have arrived too late. */
+function release(state: LockState, token: number | null | undefined, output: unknown): LockState | typeof ILLEGAL {
   const { holder, leastLast } = state;
   const isUntold = holder === 'untold' || holder === 'perhaps';
   const holds = holder === (token ?? 'bare') || (isUntold && (token ?? leastLast) >= leastLast);
@@ -91,8 +101,8 @@ function use(state: LockState, token: number, output: unknown): LockState | type
 function expects({ f, value }: Call, output: unknown): string | undefined {
   if (!NAMES.includes(f)) return `f to be one of ${NAMES.join(', ')}`;
   const isToken = Number.isSafeInteger(value);
-  if ((f === 'use' || f === 'expire') && !isToken) return `${f} to have a token, a whole number`;
+  if ((f === 'use' || f === 'expire') && !isToken) return `${f} to have an integer token`;
   if (f === 'release' && !isToken && value !== null && value !== undefined) return 'release to have a token or null';
   if (f !== 'acquire' || output === undefined || output === null || output === false) return undefined;
-  return Number.isSafeInteger(output) ? undefined : 'acquire to give a token, a whole number, or null or false';
+  return Number.isSafeInteger(output) ? undefined : 'acquire to return an integer token, null or false';
 }

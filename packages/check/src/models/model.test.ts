@@ -3,7 +3,7 @@ import { assertModel, ILLEGAL } from './model.ts';
 
 const model = { name: 'm', init: () => 0, step: () => ILLEGAL };
 
-test('a model is a name, a first state and steps', () => {
+test('accepts an object with name, init and step', () => {
   expect(() => assertModel(model)).not.toThrow();
 });
 
@@ -14,6 +14,6 @@ test.each<[unknown, string]>([
   [{ ...model, name: 3 }, "Expected a model's name to be a string, got number."],
   [{ ...model, step: 'no' }, 'Expected step of model m to be a function, got string.'],
   [{ ...model, partition: 'key' }, 'Expected partition of model m to be a function or to be left out, got string.'],
-])('what is none is refused: %o', (value, message) => {
+])('rejects a value that is not a model: %o', (value, message) => {
   expect(() => assertModel(value)).toThrow(expect.objectContaining({ code: 'TROUPE_MODEL_INVALID', message }));
 });

@@ -1,53 +1,68 @@
-/**
- * What an object may do when operations come one at a time: its sequential specification, as a plain record of functions.
- *
- * States are values: `step` gives another and leaves the one it got alone. One that changes a state is found out.
- */
 import { TroupeError } from '@troupe/protocol';
 import type { Operation } from '../history/history.ts';
 import { jsonOrText } from '../show/json.ts';
 
-/** What `step` gives where an operation can not have this output in this state. */
+/** Returned by `Model.step` if the operation cannot produce the given output in the given state. */
 export const ILLEGAL: unique symbol = Symbol('illegal');
 
+/**
+ * The sequential specification of an object: how it behaves when operations run one at a time.
+ *
+ * States are immutable. `step` must return a new state, and the checker throws if it mutates the old one.
+ */
 export interface Model<State, Input, Output> {
-  /** For reports; lower case with hyphens. */
+  /** The name shown in reports, in lower case with hyphens. */
   readonly name: string;
+  /** Returns the initial state. */
   readonly init: () => State;
   /**
-   * The state after the operation, or `ILLEGAL`. Depends on its arguments alone. An `output` that is undefined is unknown
-   * (the operation is pending): every output is possible then.
+   * Returns the state after an operation, or `ILLEGAL`. Must be a pure function. An undefined `output` means that the
+   * result is unknown, as for a pending operation, so any output must be accepted.
    */
   readonly step: (state: State, input: Input, output: Output | undefined) => State | typeof ILLEGAL;
   /**
-   * Operations with different keys concern objects that know nothing of one another: each is checked alone, from `init`
-   * on, which is much faster. Without it, the history is about one object.
+   * Returns the key of the independent object that an operation applies to. Each object starts from `init` and is
+   * checked separately, which is much faster. Without `partition`, all operations apply to one object.
    */
   readonly partition?: (input: Input) => string | number;
   /**
-   * Whether this operation leaves every state as it is, as reads do. Such a one is placed as soon as it fits, without
-   * trying anything else, which is much faster.
+   * Returns true if the operation never changes the state. The search applies such an operation as soon as it is legal,
+   * without trying alternatives, which is much faster.
    */
   readonly isReadOnly?: (input: Input, output: Output | undefined) => boolean;
-  /** Two states are the same where this is. Default: of plain data, that it is equal. */
+  /** Returns a value that is equal for equivalent states. By default, states are compared structurally. */
   readonly fingerprint?: (state: State) => string | number | bigint | boolean | null;
-  /** Undefined where the model knows such an operation, otherwise what it expected: asked once of each operation. */
+  /**
+   * Validates an operation before the search. Returns undefined if it is valid, or a description of what was expected.
+   */
   readonly expects?: (input: Input, output: Output | undefined) => string | undefined;
-  /** For people. `output` is undefined where it is unknown. */
+  /** Formats an operation for reports. `output` is undefined if it is unknown. */
   readonly describe?: (input: Input, output: Output | undefined) => string;
+  /** Formats a state for reports. */
   readonly describeState?: (state: State) => string;
 }
 
-/** Infers the types of a model. */
+/**
+ * Returns the model unchanged, with its type parameters inferred.
+ *
+ * @example
+ * const counter = defineModel({
+ *   name: 'counter',
+ *   init: () => 0,
+ *   step: (count: number, amount: number, total: number | undefined) =>
+ *     total === undefined || total === count + amount ? count + amount : ILLEGAL,
+ * });
+ */
 export function defineModel<State, Input, Output>(model: Model<State, Input, Output>): Model<State, Input, Output> {
   return model;
 }
 
 /**
- * The key of the object that an operation concerns, if the model knows such an operation. Lists and records are no keys:
- * each would be an object of its own, and so nearly every history legal.
+ * Validates an operation and returns the key of its object. Arrays and objects are rejected as keys. They compare by
+ * identity, so every operation would get its own partition and nearly every history would pass.
  *
- * @throws TROUPE_MODEL_REFUSED where it doesn't, TROUPE_MODEL_FAILED where it throws
+ * @throws TROUPE_MODEL_REFUSED if the model does not support the operation.
+ * @throws TROUPE_MODEL_FAILED if the model throws.
  */
 export function objectOf<State, Input, Output>(
   model: Model<State, Input, Output>,
@@ -58,22 +73,22 @@ export function objectOf<State, Input, Output>(
     new TroupeError('TROUPE_MODEL_REFUSED', `Expected ${expected} for model ${model.name}, got ${got}.`, {
       data: { operation: index, process, event: invoked, input },
     });
-  const expected = asking(model, operation, () => model.expects?.(input, output));
+  const expected = callModel(model, operation, () => model.expects?.(input, output));
   if (expected !== undefined) {
     const told = output === undefined ? '' : ` with output ${jsonOrText(output)}`;
     throw refused(expected, `operation ${index} of process ${process}: ${jsonOrText(input)}${told}`);
   }
-  const key = asking(model, operation, () => model.partition?.(input));
+  const key = callModel(model, operation, () => model.partition?.(input));
   if (typeof key !== 'object' || key === null) return key;
-  throw refused('keys to be text or numbers', `${jsonOrText(key)} of operation ${index}`);
+  throw refused('keys to be strings or numbers', `${jsonOrText(key)} of operation ${index}`);
 }
 
-/** What the model says of an operation. @throws TROUPE_MODEL_FAILED where it throws */
-export function asking<T>({ name }: { readonly name: string }, { index, input }: Operation, ask: () => T): T {
+/** Calls a function of the model for an operation. @throws TROUPE_MODEL_FAILED if the function throws. */
+export function callModel<T>({ name }: { readonly name: string }, { index, input }: Operation, ask: () => T): T {
   try {
     return ask();
   } catch (cause) {
-    throw new TroupeError('TROUPE_MODEL_FAILED', `Expected model ${name} to know an operation, got ${String(cause)}.`, {
+    throw new TroupeError('TROUPE_MODEL_FAILED', `Model ${name} threw on operation ${index}: ${String(cause)}.`, {
       cause,
       data: { operation: index, input },
     });
@@ -82,7 +97,11 @@ export function asking<T>({ name }: { readonly name: string }, { index, input }:
 
 const FUNCTIONS = ['partition', 'isReadOnly', 'fingerprint', 'expects', 'describe', 'describeState'] as const;
 
-/** Of what comes from a module of the user's. @throws TROUPE_MODEL_INVALID */
+/**
+ * Asserts that a value, such as the export of a dynamically imported module, is a model.
+ *
+ * @throws TROUPE_MODEL_INVALID if it is not.
+ */
 export function assertModel(value: unknown): asserts value is Model<unknown, unknown, unknown> {
   const model = value as Partial<Record<keyof Model<unknown, unknown, unknown>, unknown>> | null | undefined;
   const wrong = (what: string, got: unknown) =>

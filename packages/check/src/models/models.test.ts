@@ -8,7 +8,7 @@ import { casRegister } from './register.ts';
 
 type Step = readonly [f: string, value: unknown, output?: unknown];
 
-/** Goes as far as the steps are legal. @returns how many were */
+/** Applies steps until one is illegal. Returns the number of legal steps. */
 function legal<S>(model: Model<S, Call, unknown>, steps: readonly Step[]): number {
   let state = model.init();
   for (const [count, [f, value, output]] of steps.entries()) {
@@ -19,7 +19,7 @@ function legal<S>(model: Model<S, Call, unknown>, steps: readonly Step[]): numbe
   return steps.length;
 }
 
-test('values are compared by what they hold', () => {
+test('compares values structurally', () => {
   expect(
     legal(casRegister(), [
       ['write', { a: [1] }, null],
@@ -51,7 +51,7 @@ test.each([
   expect(legal(casRegister(), steps(other))).toBe(1);
 });
 
-test('-0 is 0, as in the JSON that shows them', () => {
+test('treats -0 as 0, as JSON does', () => {
   expect(
     legal(casRegister(), [
       ['write', -0, null],
@@ -63,7 +63,7 @@ test('-0 is 0, as in the JSON that shows them', () => {
   expect(legal(keyValue({ initial: Number.NaN }), [['get', null, Number.NaN]])).toBe(1);
 });
 
-test('a cas that saw another value is legal only where there was another', () => {
+test('a failed cas is legal only if the value differed', () => {
   expect(
     legal(casRegister({ initial: 0 }), [
       ['cas', [1, 2], false],
@@ -78,7 +78,7 @@ test('a cas that saw another value is legal only where there was another', () =>
   ).toBe(1);
 });
 
-test('a key that was deleted reads as one that never was', () => {
+test('a deleted key reads like a key that was never set', () => {
   const steps: Step[] = [
     ['get', null, ''],
     ['append', 'a', null],
@@ -99,7 +99,7 @@ test('a key that was deleted reads as one that never was', () => {
   ).toBe(5);
 });
 
-test('a queue gives in the order in which it got, and null when it is empty', () => {
+test('a queue returns values in FIFO order, and null when it is empty', () => {
   expect(
     legal(queue(), [
       ['enqueue', 1, null],
@@ -141,7 +141,7 @@ test('locks-1: a token that is not greater than the last one is illegal', () => 
   ).toBe(2);
 });
 
-test('a lock that is held is not granted, and a free one not refused', () => {
+test('acquire fails on a held lock and succeeds on a free one', () => {
   expect(
     legal(lock(), [
       ['acquire', null, 1],
@@ -158,7 +158,7 @@ test('a lock that is held is not granted, and a free one not refused', () => {
   ).toBe(1);
 });
 
-test('locks-3: a late release frees nobody else’s lock', () => {
+test('locks-3: a late release does not free the lock of another holder', () => {
   const expired: Step[] = [
     ['acquire', null, 1],
     ['expire', 1],
@@ -168,7 +168,7 @@ test('locks-3: a late release frees nobody else’s lock', () => {
   expect(legal(lock(), [...expired, ['release', 1, true]])).toBe(3);
 });
 
-test('the guarded resource refuses a token less than one that it has seen', () => {
+test('the guarded resource rejects a token lower than one it has seen', () => {
   expect(
     legal(lock(), [
       ['use', 1, true],
@@ -185,7 +185,7 @@ test('the guarded resource refuses a token less than one that it has seen', () =
   ).toBe(1);
 });
 
-test('a grant whose token nobody saw still raises the tokens after it', () => {
+test('a grant with an unknown token still raises later tokens', () => {
   const unseen: Step[] = [
     ['acquire', null, 5],
     ['release', 5, true],
@@ -210,14 +210,14 @@ test.each<[Model<any, Call, unknown>, Call, unknown, string]>([
     'timeout',
     'the output of a cas to be true, false, null or its [from, to]',
   ],
-  [keyValue(), { f: 'get' }, 'x', 'a key beside get'],
+  [keyValue(), { f: 'get' }, 'x', 'a key for get'],
   [keyValue(), { f: 'append', key: 'k', value: 3 }, null, 'an append to have a string for its value'],
   [keyValue(), { f: 'read', key: 'k' }, null, 'f to be one of get, put, append, delete, cas'],
   [queue(), { f: 'enqueue', value: null }, null, 'an enqueue to have a value other than null'],
   [queue(), { f: 'push', value: 1 }, null, 'f to be enqueue or dequeue'],
-  [lock(), { f: 'acquire' }, 'ok', 'acquire to give a token, a whole number, or null or false'],
-  [lock(), { f: 'use' }, true, 'use to have a token, a whole number'],
+  [lock(), { f: 'acquire' }, 'ok', 'acquire to return an integer token, null or false'],
+  [lock(), { f: 'use' }, true, 'use to have an integer token'],
   [lock(), { f: 'lock' }, 1, 'f to be one of acquire, release, expire, use'],
-])('$name refuses what it does not know: %j', (model, input, output, expected) => {
+])('$name rejects an unsupported operation: %j', (model, input, output, expected) => {
   expect(model.expects?.(input, output)).toBe(expected);
 });

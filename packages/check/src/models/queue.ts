@@ -1,17 +1,20 @@
-/**
- * A first-in-first-out queue: `enqueue` has a value, `dequeue` gives one, or null where the queue is empty. An `enqueue`
- * whose output is `false` found the queue full, which only one with a `capacity` can be.
- */
 import type { Call } from '../history/history.ts';
 import { toJson } from '../show/json.ts';
 import { describeCall, equals, keyOf } from './call.ts';
 import { ILLEGAL, type Model } from './model.ts';
 
+/** Options for `queue`. */
 export interface QueueOptions {
-  /** How many values it holds at most. Default: no bound. */
+  /** The maximum number of values in the queue. @default Infinity */
   readonly capacity?: number;
 }
 
+/**
+ * Creates a model of a FIFO queue.
+ *
+ * - `enqueue` takes a value other than null. It returns `false` if the queue was at its `capacity`.
+ * - `dequeue` returns the oldest value, or null if the queue was empty.
+ */
 export function queue({
   capacity = Number.POSITIVE_INFINITY,
 }: QueueOptions = {}): Model<readonly unknown[], Call, unknown> {

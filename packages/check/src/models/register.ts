@@ -1,21 +1,27 @@
-/** A register, with or without compare-and-set. `read` gives its value; `write` has the new value; `cas` has `[from, to]`. */
 import type { Call } from '../history/history.ts';
 import { toJson } from '../show/json.ts';
 import { describeCall, equals, keyOf } from './call.ts';
 import { compareAndSet, expectsOfCas } from './cas.ts';
 import { ILLEGAL, type Model } from './model.ts';
 
+/** Options for `register` and `casRegister`. */
 export interface RegisterOptions {
-  /** Its first value. Default null. */
+  /** The value before the first write. @default null */
   readonly initial?: unknown;
 }
 
+/** The model returned by `register` and `casRegister`. */
 export type RegisterModel = Model<unknown, Call, unknown>;
 
+/** Creates a model of a register. `read` returns the value and `write` sets it. Each `key` is a separate register. */
 export function register({ initial = null }: RegisterOptions = {}): RegisterModel {
   return make('register', initial, false);
 }
 
+/**
+ * Creates a model of a register with `read`, `write` and `cas`. A `cas` takes `[from, to]` and returns `false` if the
+ * value was not `from`.
+ */
 export function casRegister({ initial = null }: RegisterOptions = {}): RegisterModel {
   return make('cas-register', initial, true);
 }
@@ -30,7 +36,7 @@ function make(name: string, initial: unknown, cas: boolean): RegisterModel {
     isReadOnly: ({ f }, output) => f === 'read' || (f === 'cas' && output === false),
     expects: ({ f, value }, output) => {
       if (f === 'cas' && cas) return expectsOfCas(value, output);
-      // Taken for null, a misspelt value would make every read after it a wrong one.
+      // Treating a missing value as null would hide a misspelled field and make every later read look wrong.
       if (f === 'write' && value === undefined) return 'a write to have a value';
       return f === 'read' || f === 'write' ? undefined : known;
     },

@@ -1,10 +1,10 @@
-/** Operations and states in words: as their model describes them, else as JSON. */
+/** Formats operations and states with the model's `describe` functions, or as JSON if it has none. */
 import { TroupeError } from '@troupe/protocol';
 import type { Operation } from '../history/history.ts';
 import type { Model } from '../models/model.ts';
 import { jsonOrText } from './json.ts';
 
-/** Texts that come from histories are as long as they like. */
+/** Values in a history can be arbitrarily long, so descriptions are truncated to about this length. */
 export const TEXT_MAX = 200;
 
 export function described<State, Input, Output>(
@@ -20,10 +20,12 @@ export function describedState<State, Input, Output>(state: State, model: Model<
   return shortened(asked(model, 'describeState', () => model.describeState?.(state)) ?? jsonOrText(state));
 }
 
-/** Undefined where the model has no words of its own. @throws TROUPE_MODEL_FAILED */
+/** Returns undefined if the model provides no description. @throws TROUPE_MODEL_FAILED */
 function asked({ name }: { readonly name: string }, part: string, ask: () => unknown): string | undefined {
   const failed = (got: string, cause?: unknown) =>
-    new TroupeError('TROUPE_MODEL_FAILED', `Expected ${part} of model ${name} to give a text, got ${got}.`, { cause });
+    new TroupeError('TROUPE_MODEL_FAILED', `Expected ${part} of model ${name} to return a string, got ${got}.`, {
+      cause,
+    });
   let text: unknown;
   try {
     text = ask();
@@ -34,7 +36,7 @@ function asked({ name }: { readonly name: string }, part: string, ask: () => unk
   throw failed(text === null ? 'null' : typeof text);
 }
 
-/** The beginning and the end of a long text. */
+/** Truncates a long string in the middle. */
 export function shortened(text: string): string {
   const half = TEXT_MAX >> 1;
   return text.length <= TEXT_MAX ? text : `${text.slice(0, half)} … ${text.slice(1 - half)}`;

@@ -1,6 +1,6 @@
-/** JSON of what histories hold, for reports: integers of any size as text, maps and sets as lists. */
+/** Converts history values to JSON for reports. Bigints become strings, and maps and sets become arrays. */
 
-/** @throws TypeError for a cycle */
+/** @throws TypeError if the value is circular. */
 export function toJson(value: unknown): string {
   return JSON.stringify(value, shownPart) ?? String(value);
 }
@@ -10,12 +10,12 @@ function shownPart(_key: string, part: unknown): unknown {
   return part instanceof Map || part instanceof Set ? [...part] : part;
 }
 
-/** What comes back from JSON; undefined stays. */
+/** Returns the value after a JSON round trip. Keeps undefined. */
 export function asJson(value: unknown): unknown {
   return value === undefined ? undefined : JSON.parse(toJson(value));
 }
 
-/** Of what is no JSON, as a cycle, whatever it says of itself. */
+/** Like `toJson`, but falls back to `String(value)` for values that cannot be serialized, such as circular ones. */
 export function jsonOrText(value: unknown): string {
   try {
     return toJson(value);

@@ -1,4 +1,4 @@
-/** What the page of a timeline brings along: its style, in light and dark, and the little that moves in it. */
+/** The inline style sheet (light and dark) and script of the timeline page. */
 
 export const STYLE = `
 :root { color-scheme: light dark; --ink: #1c2430; --soft: #5d6b7e; --paper: #fbfcfe; --line: #dde3ea; --bar: #e9edf2;
@@ -53,7 +53,7 @@ function tell(event) {
   const bar = event.target.closest?.('.plane .bar');
   if (!bar) return;
   const [place, state] = ways[way]?.[bar.dataset.operation] ?? [];
-  details.textContent = bar.dataset.details + (place === undefined ? '; takes no part in this order' : '; number ' + place + ' in this order, after it: ' + state);
+  details.textContent = bar.dataset.details + (place === undefined ? '; not in this order' : '; number ' + place + ' in this order, resulting state: ' + state);
 }
 document.addEventListener('mouseover', tell);
 document.addEventListener('focusin', tell);

@@ -29,10 +29,10 @@ function laidOut(history: History<Call, unknown>) {
   return layOutTimeline(part, model);
 }
 
-test('lanes are processes, columns events; pending operations go on to the edge', () => {
+test('lanes are processes, columns are events, and pending operations extend to the edge', () => {
   const { lanes, columns, bars, prefixEnd } = laidOut(broken());
   expect(lanes).toEqual(['a', 'b', 'c']);
-  // The info of c is no return: it takes no column.
+  // The info event of c is not a return, so it has no column.
   expect(columns).toBe(9);
   expect(
     bars.map(({ index, lane, from, to, isPending, isCulprit, isInPrefix }) => [
@@ -54,7 +54,7 @@ test('lanes are processes, columns events; pending operations go on to the edge'
   expect(prefixEnd).toBe(6);
 });
 
-test('each point lies between the invocation and the return of its operation, in the order of the places', () => {
+test('points are in order, each between the invocation and return of its operation', () => {
   const { bars, ways } = laidOut(broken());
   expect(ways.length).toBeGreaterThan(1);
   for (const { points } of ways) {
@@ -69,7 +69,7 @@ test('each point lies between the invocation and the return of its operation, in
   expect(ways.map(({ state }) => state).toSorted()).toEqual(['1', '2', '3']);
 });
 
-test('the page says what is wrong, takes nothing from elsewhere, and lets no text of a history out of its place', () => {
+test('the page explains the violation, loads no external resources and escapes history text', () => {
   const page = linearizabilityPage(model, checkLinearizability(broken(), model));
   expect(page).toContain('No order explains operation 3 of process a');
   expect(page).toContain('longest linearizable prefix');
@@ -79,7 +79,7 @@ test('the page says what is wrong, takes nothing from elsewhere, and lets no tex
   expect(page.match(/class="bar culprit"/g)).toHaveLength(2);
 });
 
-test('of a long history the part around the culprit is shown, with what still ran then', () => {
+test('a long history shows the part around the culprit, with operations still in progress', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
   recorder.invoke('slow', { f: 'read' });
   for (let i = 0; i < 3 * TIMELINE_OPERATIONS_MAX; i++) {
@@ -97,16 +97,14 @@ test('of a long history the part around the culprit is shown, with what still ra
   expect(ways[0]?.earlier).toBe(2 * TIMELINE_OPERATIONS_MAX + 1);
 });
 
-test('a linearizable history shows its order, an empty one says so, and an unknown one how far it came', () => {
+test('the page shows the order if ok, a note if empty, and the progress if unknown', () => {
   const recorder = new HistoryRecorder<Call, unknown>();
-  expect(linearizabilityPage(model, checkLinearizability(recorder.history(), model))).toContain(
-    'There is no operation',
-  );
+  expect(linearizabilityPage(model, checkLinearizability(recorder.history(), model))).toContain('has no operations');
   recorder.invoke('a', { f: 'write', value: 1 });
   recorder.ok('a', null);
   const legal = linearizabilityPage(model, checkLinearizability(recorder.history(), model));
   expect(legal).toContain('This order explains');
   expect(legal).not.toContain('class="prefix"');
   const spent = checkLinearizability(broken(), model, { milliseconds: 0, now: () => 0 });
-  expect(linearizabilityPage(model, spent)).toContain('The time of the budget ended first');
+  expect(linearizabilityPage(model, spent)).toContain('The search reached its time limit');
 });

@@ -1,4 +1,3 @@
-/** One self-contained page that shows what was found about one object: its operations, and the orders that were tried. */
 import type { LinearizabilityResult, PartitionResult } from '../linearizability/linearizability.ts';
 import type { Model } from '../models/model.ts';
 import { described } from './described.ts';
@@ -6,14 +5,18 @@ import { toJson } from './json.ts';
 import { SCRIPT, STYLE } from './page-assets.ts';
 import { type Bar, layOutTimeline, type Timeline, type Way } from './timeline.ts';
 
-/** Pixels. */
+/** Dimensions in pixels. */
 const COLUMN = 106;
 const LANE = 44;
 const TOP = 22;
-/** Of a point, below the top of its lane: under the bar, so that it hides no text. */
+/** The offset of a linearization point from the top of its lane. It is below the bar so that it covers no text. */
 const POINT = 30;
 const PLACE = 41;
 
+/**
+ * Renders a result of `checkLinearizability` as a self-contained HTML page. The page shows a timeline for the first
+ * object that has the overall verdict, with the orders that the search found.
+ */
 export function linearizabilityPage<State, Input, Output>(
   model: Model<State, Input, Output>,
   { verdict, partitions }: LinearizabilityResult<State, Input, Output>,
@@ -32,7 +35,7 @@ export function linearizabilityPage<State, Input, Output>(
 <body>
 <header>
 <h1><span class="verdict ${verdict}">${verdict}</span> ${escaped(model.name)}${named(part)}</h1>
-${part === undefined ? '<p>There is no operation in this history.</p>' : account(part, model)}
+${part === undefined ? '<p>This history has no operations.</p>' : account(part, model)}
 </header>
 ${timeline === undefined ? '' : drawn(timeline)}
 <script>${SCRIPT}</script>
@@ -52,10 +55,9 @@ function account<State, Input, Output>(
   const searched = `${part.operations.length} operations, ${part.configurations} configurations searched.`;
   if (part.verdict === 'ok') return `<p>This order explains what every client saw. ${searched}</p>`;
   const until = `The events before ${part.prefixEnd} are linearizable`;
-  if (part.verdict === 'unknown')
-    return `<p>The ${part.exhausted} of the budget ended first. ${until}. ${searched}</p>`;
+  if (part.verdict === 'unknown') return `<p>The search reached its ${part.exhausted} limit. ${until}. ${searched}</p>`;
   const { index, process } = part.culprit;
-  return `<p>No order explains operation ${index} of process ${escaped(String(process))}, <code>${escaped(described(part.culprit, model))}</code>. ${until}, in the ways below; in none does it fit. ${searched}</p>`;
+  return `<p>No order explains operation ${index} of process ${escaped(String(process))}, <code>${escaped(described(part.culprit, model))}</code>. ${until}. The operation cannot follow any of the orders below. ${searched}</p>`;
 }
 
 function drawn(timeline: Timeline): string {
@@ -79,7 +81,7 @@ ${bars.map(bar).join('\n')}
 ${ways.map((way, i) => drawnWay(way, i, width, height)).join('\n')}
 </div></div></div>
 <output id="details">Point at an operation for its details.</output>
-<p class="legend"><span class="bar taken">takes part</span> <span class="bar">takes no part</span> <span class="bar culprit">does not fit</span> <span class="bar pending">pending</span> <span class="bar later">after the prefix</span> The points show where each takes effect, in the order of their numbers; columns are events, not time.</p>
+<p class="legend"><span class="bar taken">in this order</span> <span class="bar">not in this order</span> <span class="bar culprit">illegal</span> <span class="bar pending">pending</span> <span class="bar later">after the prefix</span> The numbered points show where each operation takes effect. Columns are events, not time.</p>
 <script type="application/json" id="ways">${embedded(ways.map(({ points }) => Object.fromEntries(points.map(({ index, place, state }) => [index, [place, state]]))))}</script>`;
 }
 
@@ -112,7 +114,7 @@ function escaped(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
-/** JSON that can't end the element it stands in. */
+/** Serializes JSON so that it cannot close the enclosing script element. */
 function embedded(value: unknown): string {
   return JSON.stringify(value).replace(/</g, '\\u003c');
 }

@@ -1,51 +1,54 @@
 /**
- * Where everything of a timeline stands: a lane a process, a column an event, in the order of events. Events of other
- * objects take no room. An operation goes from its invocation to its return; a pending one to the right edge.
+ * Lays out the timeline of one object, with a lane per process and a column per event. An operation's bar extends from
+ * its invocation to its return, or to the right edge if it is pending.
  */
 import type { Operation, Process } from '../history/history.ts';
 import type { Linearization, PartitionResult } from '../linearizability/linearizability.ts';
 import { ILLEGAL, type Model } from '../models/model.ts';
 import { described, describedState } from './described.ts';
 
-/** Of a longer history the part around its culprit is shown. */
+/**
+ * The number of operations that a timeline shows of a long history. The excerpt surrounds the first illegal operation
+ * and also includes earlier operations that were still in progress.
+ */
 export const TIMELINE_OPERATIONS_MAX = 400;
-/** Of these, so many after the culprit. */
+/** The maximum number of operations shown after the linearizable prefix. */
 const AFTER_MAX = 100;
 
 export interface Bar {
   /** The operation's index in the history. */
   readonly index: number;
   readonly lane: number;
-  /** Columns. */
+  /** The first and last column. */
   readonly from: number;
   readonly to: number;
   readonly isPending: boolean;
   readonly isCulprit: boolean;
-  /** Begins within the longest linearizable prefix. */
+  /** Whether the operation was invoked within the longest linearizable prefix. */
   readonly isInPrefix: boolean;
   readonly label: string;
-  /** Its events. */
+  /** The operation's event indices, as text. */
   readonly span: string;
 }
 
-/** Where an operation took effect, in one order. */
+/** The linearization point of an operation in one order. */
 export interface Point {
   readonly index: number;
   readonly lane: number;
-  /** In columns: between those of its invocation and its return. */
+  /** The horizontal position in columns, between the invocation and the return. */
   readonly at: number;
-  /** Its place in the order, from 1. */
+  /** The position in the order, starting at 1. */
   readonly place: number;
-  /** After it. */
+  /** The state after the operation. */
   readonly state: string;
 }
 
-/** One order that was found. */
+/** One linearization, laid out. */
 export interface Way {
   readonly points: readonly Point[];
-  /** At its end. */
+  /** The final state. */
   readonly state: string;
-  /** Operations that come before those shown. */
+  /** The number of operations before the excerpt. */
   readonly earlier: number;
 }
 
@@ -54,9 +57,9 @@ export interface Timeline {
   readonly columns: number;
   readonly bars: readonly Bar[];
   readonly ways: readonly Way[];
-  /** The column at which the longest linearizable prefix ends; undefined where all of it is linearizable. */
+  /** The column at which the longest linearizable prefix ends, or undefined if the whole history is linearizable. */
   readonly prefixEnd: number | undefined;
-  /** Operations before and after those shown. */
+  /** The number of operations omitted before and after the excerpt. */
   readonly leftOut: readonly [before: number, after: number];
 }
 
@@ -96,7 +99,7 @@ export function layOutTimeline<State, Input, Output>(
   };
 }
 
-/** Points that fall between the same two events share the room between them. */
+/** Points between the same two events are spaced evenly. */
 function layOutWay<State, Input, Output>(
   { operations, state }: Linearization<State, Input, Output>,
   model: Model<State, Input, Output>,
@@ -127,7 +130,7 @@ function layOutWay<State, Input, Output>(
   return { points, state: describedState(state, model), earlier: operations.length - points.length };
 }
 
-/** As the search went: the model has agreed to each of these steps. */
+/** Replays a linearization, which the model has already accepted, to get the state after each step. */
 function statesAlong<State, Input, Output>(
   operations: readonly Operation<Input, Output>[],
   model: Model<State, Input, Output>,
@@ -147,7 +150,7 @@ function excerpt<Input, Output>(
   const inPrefix = end === undefined ? operations.length : operations.filter(({ invoked }) => invoked < end).length;
   const last = Math.min(operations.length, inPrefix + AFTER_MAX);
   const first = Math.max(0, last - TIMELINE_OPERATIONS_MAX);
-  // Whatever still ran when the excerpt begins stays in: it may be what explains the rest, or the culprit itself.
+  // Keep operations that were in progress at the start of the excerpt. One may be the culprit or explain later results.
   const from = operations[first]?.invoked ?? 0;
   const isRunning = (operation: Operation) => operation.outcome === 'ok' && (operation.completed ?? 0) > from;
   const running = operations.slice(0, first).filter(isRunning);
@@ -157,7 +160,7 @@ function excerpt<Input, Output>(
   };
 }
 
-/** Only of what is known to have happened: an `info` promises nothing. */
+/** Only `ok` operations have a return. An operation may still take effect after an `info` event. */
 function returnOf({ outcome, completed }: Operation): readonly number[] {
   return outcome === 'ok' && completed !== undefined ? [completed] : [];
 }

@@ -1,13 +1,9 @@
-/**
- * A history of transactions, checked for its form, with every key numbered and every append found by its element.
- *
- * What others read is the writer's business too: an indeterminate transaction whose append somebody read has committed.
- */
+/** Validates a history of transactions, numbers its keys, and indexes its appends by element. */
 
 import { TroupeError } from '@troupe/protocol';
 import type { Element, Key, MicroOperation, Transaction } from './transaction.ts';
 
-/** One append: by which transaction, and whether that transaction appended to the key again. */
+/** One append. `last` is false if the same transaction appended to the key again. */
 export interface AppendRecord {
   readonly transaction: number;
   readonly element: Element;
@@ -23,7 +19,10 @@ export interface AppendLog {
   readonly transactions: readonly Transaction[];
   readonly keys: readonly ListKey[];
   readonly keyNumbers: ReadonlyMap<Key, number>;
-  /** By transaction: 1 where it is known to have committed. */
+  /**
+   * For each transaction, 1 if it is known to have committed. `inferVersionOrders` adds indeterminate transactions
+   * whose appends were read.
+   */
   readonly committed: Uint8Array;
 }
 
@@ -34,7 +33,7 @@ export function readAppendLog(transactions: readonly Transaction[]): AppendLog {
   const committed = new Uint8Array(transactions.length);
   for (let position = 0; position < transactions.length; position++) {
     const transaction = transactions[position]!;
-    refuseMalformed(transaction, position);
+    assertTransaction(transaction, position);
     if (transaction.outcome === 'ok') committed[position] = 1;
     const latest = new Map<number, AppendRecord>();
     for (const operation of transaction.operations) {
@@ -58,8 +57,8 @@ function addAppend({ key, appends }: ListKey, element: Element, transaction: num
   if (earlier !== undefined) {
     throw new TroupeError(
       'TROUPE_APPENDS_NOT_DISTINCT',
-      `Expected each element to be appended to a key once, got ${JSON.stringify(element)} appended to ${JSON.stringify(key)} by ` +
-        `${transactionName(earlier.transaction)} and ${transactionName(transaction)}: let the workload count its elements up.`,
+      `Element ${JSON.stringify(element)} was appended twice to ${JSON.stringify(key)} by ` +
+        `${transactionName(earlier.transaction)} and ${transactionName(transaction)}. Make the workload append distinct elements, for example from a counter.`,
       { data: { key, element, positions: [earlier.transaction, transaction] } },
     );
   }
@@ -68,14 +67,14 @@ function addAppend({ key, appends }: ListKey, element: Element, transaction: num
   return record;
 }
 
-/** How transactions are called in explanations: by their place in the history, from 1. */
+/** Returns the name of a transaction in explanations. `T1` is the first transaction. */
 export function transactionName(position: number): string {
   return `T${position + 1}`;
 }
 
 const OUTCOMES: ReadonlySet<unknown> = new Set(['ok', 'fail', 'info']);
 
-function refuseMalformed(transaction: Transaction, position: number): void {
+function assertTransaction(transaction: Transaction, position: number): void {
   const complain = (expected: string, got: unknown) => {
     throw new TroupeError(
       'TROUPE_TRANSACTION_MALFORMED',
@@ -99,12 +98,12 @@ function refuseMalformed(transaction: Transaction, position: number): void {
   }
 }
 
-/** Not NaN: it equals nothing, so no read of it would be found. */
+/** Excludes NaN, which is not equal to itself and so would never match a read. */
 function isAtom(value: unknown): boolean {
   return typeof value === 'string' || (typeof value === 'number' && !Number.isNaN(value));
 }
 
-/** A value that was not expected, in an error. */
+/** Formats an unexpected value for an error message. */
 export function shown(value: unknown): string {
   const text = (typeof value === 'object' ? JSON.stringify(value) : undefined) ?? String(value);
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;

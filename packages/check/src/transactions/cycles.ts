@@ -1,9 +1,11 @@
 /**
- * Shortest cycles of a dependency graph, one of each class for each strongly connected component.
+ * Finds short cycles in a dependency graph, at most one of each class per strongly connected component.
  *
- * G0: ww alone. G1c: ww and wr. G-single: one rw. G-nonadjacent: several rw, no two in a row, which snapshot isolation
- * forbids as well (Fekete et al. 2005). G2: any with rw; looked for only where none of the two before was found, since
- * they imply it.
+ * - G0: only ww edges.
+ * - G1c: ww and wr edges.
+ * - G-single: exactly one rw edge.
+ * - G-nonadjacent: several rw edges, no two adjacent. Snapshot isolation forbids these too (Fekete et al. 2005).
+ * - G2: any cycle with rw edges. Reported only if the previous two classes, which imply it, are absent.
  */
 
 import { type Components, componentsOf, membersOf } from '../graph/components.ts';
@@ -13,19 +15,19 @@ import { PathFinder } from '../graph/shortest-path.ts';
 import { RW, WR, WW } from './dependencies.ts';
 import type { CycleClass } from './isolation-level.ts';
 
-/** A cycle is the shortest through any of so many edges of its component. */
+/** The number of starting edges per component from which to search for the shortest cycle. */
 const EDGES_TRIED_MAX = 256;
 
-/** Further cycles of a class are left out: they rule out nothing more. */
+/** Further cycles of the same class are omitted, because they rule out no additional level. */
 const CYCLES_PER_CLASS_MAX = 32;
 
 export interface Cycle {
   readonly class: CycleClass;
-  /** Numbers of edges; each begins where the one before ends, and the first where the last ends. */
+  /** Edge numbers, in order around the cycle. */
   readonly edges: readonly number[];
 }
 
-/** `order`: the kinds that count as dependencies beside ww and wr, or 0. */
+/** @param order A mask of PROCESS and REALTIME edges to follow in addition to data dependencies, or 0. */
 export function findCycles(graph: Digraph, order: number): Cycle[] {
   const search = new CycleSearch(graph, order);
   return [
@@ -56,7 +58,7 @@ class CycleSearch {
     }));
   }
 
-  /** Each anti-dependency within a component lies on some cycle of it. */
+  /** Every anti-dependency inside a strongly connected component lies on a cycle. */
   antiDependencyCycles(): Cycle[] {
     const components = componentsOf(this.#graph, WW | WR | RW | this.#order);
     const mask = WW | WR | this.#order;
@@ -87,7 +89,7 @@ class CycleSearch {
   }
 }
 
-/** The edges of the mask that stay within a component, for each that has some. */
+/** Groups by component the edges in `mask` that stay within one component. */
 function seedsByComponent(graph: Digraph, components: Components, mask: number): number[][] {
   const seeds = new Map<number, number[]>();
   for (let edge = 0; edge < graph.edges; edge++) {
@@ -119,8 +121,8 @@ function shortestThrough(
 }
 
 /**
- * A graph of two nodes for each transaction, come to by a dependency or by an anti-dependency: from the second only
- * dependencies lead on. Its cycles are those of the component in which no two anti-dependencies are adjacent.
+ * Finds a cycle with no two adjacent anti-dependencies. It searches a graph with two nodes per transaction: one entered
+ * by a dependency and one by an anti-dependency. Only dependencies leave the second node.
  */
 function nonadjacentCycle(
   { offsets, sources, targets, kinds }: Digraph,

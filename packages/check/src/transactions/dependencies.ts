@@ -1,8 +1,6 @@
 /**
- * The direct serialization graph of a history: which transaction depends on which, and how (Adya 1999, §4.4).
- *
- * ww: wrote the next version. wr: read the version. rw: wrote the version after the one that was read. Beside these, the
- * order of each process and of real time, where they are asked for.
+ * Builds the direct serialization graph of a history (Adya 1999, §4.4), with process and real-time edges on request.
+ * See `DependencyKind` for the kinds of edges.
  */
 
 import { type Digraph, DigraphBuilder } from '../graph/digraph.ts';
@@ -16,15 +14,15 @@ export const PROCESS = 8;
 export const REALTIME = 16;
 
 /**
- * Every reader of a key's last version precedes every append that nobody read: a product, which is bounded here. Only a
- * store that loses what it is given comes near.
+ * Every reader of a key's last observed version precedes every append that was never read. That is a quadratic number
+ * of edges, so it is capped. In practice only a store that loses writes reaches the cap.
  */
 const UNOBSERVED_EDGES_PER_KEY_MAX = 100_000;
 
 export interface Dependencies {
-  /** Nodes are transactions; labels are numbers of keys; places are those of the version that the target wrote. */
+  /** Nodes are transactions. An edge's label is a key number, and its place is the position of the version involved. */
   readonly graph: Digraph;
-  /** Whether every dependency that could be inferred is in it. */
+  /** False if edges were omitted because of the cap. */
   readonly complete: boolean;
 }
 
@@ -45,7 +43,7 @@ export function inferDependencies(
   return { graph: out.build(), complete };
 }
 
-/** By place in the order: the transaction, or -1 where none is known to have committed. */
+/** Returns the writer of each position in the version order, or -1 if it is not known to have committed. */
 function committedWriters({ keys, committed }: AppendLog, { elements }: VersionOrder, key: number): Int32Array {
   const writers = new Int32Array(elements.length);
   elements.forEach((element, place) => {
@@ -74,7 +72,7 @@ function addReads(log: AppendLog, order: VersionOrder, writers: Int32Array, key:
     const last = value.at(-1);
     if (last !== undefined) {
       const append = log.keys[key]!.appends.get(last);
-      // What was appended in passing is no version of its own: G1b tells of who read it.
+      // An intermediate append is not a version. Reading it is reported as G1b instead.
       if (append?.last && log.committed[append.transaction] === 1) {
         out.add(append.transaction, transaction, WR, key, order.places.get(last) ?? -1);
       }
@@ -85,7 +83,7 @@ function addReads(log: AppendLog, order: VersionOrder, writers: Int32Array, key:
   }
 }
 
-/** Whether all of them fitted. Their places go on where the order ends. */
+/** Adds edges to appends that were never read, whose positions continue after the order. Returns false at the cap. */
 function addUnobserved(
   { keys }: AppendLog,
   { elements, reads, unobserved }: VersionOrder,
@@ -101,7 +99,7 @@ function addUnobserved(
       out.add(writers[lastPlace]!, appender, WW, key, elements.length + at);
     });
   }
-  // A read that ends before the last committed version precedes the next one, and with it all that follow.
+  // Shorter reads already have an edge to the next committed version, so they precede these appends transitively.
   const readers = reads.filter(({ value }) => value.length > lastPlace);
   let room = UNOBSERVED_EDGES_PER_KEY_MAX;
   for (const { transaction } of readers) {

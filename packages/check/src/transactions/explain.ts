@@ -1,4 +1,4 @@
-/** Dependencies and lists in words. */
+/** Formats dependencies and lists for explanations. */
 
 import type { Digraph } from '../graph/digraph.ts';
 import type { DependencyKind, Step } from './anomaly.ts';
@@ -7,7 +7,7 @@ import { PROCESS, REALTIME, RW, WR, WW } from './dependencies.ts';
 import type { Element } from './transaction.ts';
 import type { VersionOrder } from './version-order.ts';
 
-/** Of a longer list, so many elements are shown, its last. */
+/** Only this many elements from the end of a list are shown. */
 const ELEMENTS_SHOWN = 6;
 
 const KINDS: Readonly<Record<number, DependencyKind>> = {
@@ -53,7 +53,7 @@ export function explainEdge(log: AppendLog, orders: readonly VersionOrder[], gra
   return step(`${earlier} read ${name} as ${list(value)}, without the ${next} that ${later} appended`);
 }
 
-/** The read of one transaction that ends with an element of another. */
+/** Finds the read by `reader` whose last element was appended by `writer`. */
 function readOf({ keys }: AppendLog, { reads }: VersionOrder, key: number, writer: number, reader: number) {
   return reads.find(({ transaction, value }) => {
     return transaction === reader && value.length > 0 && keys[key]!.appends.get(value.at(-1)!)?.transaction === writer;

@@ -1,10 +1,11 @@
 /**
- * Isolation levels, and the anomalies that rule them out.
+ * Isolation levels and the anomalies that rule them out.
  *
- * After Adya's generalised levels (PL-1, PL-2, PL-SI, PL-2.99, PL-3). Lists have no predicates, so every anti-dependency
- * is one on an item, and G2 rules out repeatable read too.
+ * These follow Adya's generalized levels (PL-1, PL-2, PL-SI, PL-2.99, PL-3). Lists have no predicate reads, so every
+ * anti-dependency is an item anti-dependency, and G2 also rules out repeatable read.
  */
 
+/** The isolation levels that `checkListAppend` supports, weakest first. */
 export const ISOLATION_LEVELS = [
   'read-uncommitted',
   'read-committed',
@@ -15,17 +16,27 @@ export const ISOLATION_LEVELS = [
   'strict-serializable',
 ] as const;
 
+/** One of `ISOLATION_LEVELS`. */
 export type IsolationLevel = (typeof ISOLATION_LEVELS)[number];
 
-/** The phenomena of a dependency graph, from the strongest (it rules out most) to the weakest. */
+/**
+ * The classes of dependency cycles, most severe first.
+ *
+ * - `G0`: write cycle.
+ * - `G1c`: circular information flow.
+ * - `G-single`: a cycle with one anti-dependency, such as read skew.
+ * - `G-nonadjacent`: a cycle with several anti-dependencies, no two adjacent, such as a long fork.
+ * - `G2`: any other cycle with anti-dependencies, such as write skew.
+ */
 export const CYCLE_CLASSES = ['G0', 'G1c', 'G-single', 'G-nonadjacent', 'G2'] as const;
 
+/** One of `CYCLE_CLASSES`. */
 export type CycleClass = (typeof CYCLE_CLASSES)[number];
 
-/** What a cycle needs beside dependencies: nothing, the order of each process, or the order of real time. */
+/** The name of a cycle. A suffix means that the cycle includes an edge of process order or real-time order. */
 export type CycleName = CycleClass | `${CycleClass}-process` | `${CycleClass}-realtime`;
 
-/** Phenomena seen in single reads or keys, without a cycle. */
+/** The name of an anomaly that is visible in individual reads or keys, without a dependency cycle. */
 export type LocalAnomalyName =
   | 'G1a'
   | 'G1b'
@@ -36,9 +47,10 @@ export type LocalAnomalyName =
   | 'duplicate-elements'
   | 'incompatible-order';
 
+/** The name of any anomaly that `checkListAppend` reports. */
 export type AnomalyName = CycleName | LocalAnomalyName;
 
-/** The weakest levels that an anomaly rules out; what is stronger than these goes with them. */
+/** The weakest levels that each anomaly rules out. All stronger levels are ruled out too. */
 const RULED_OUT: Readonly<Record<CycleClass | LocalAnomalyName, readonly IsolationLevel[]>> = {
   G0: ['read-uncommitted'],
   G1a: ['read-committed'],
@@ -55,7 +67,7 @@ const RULED_OUT: Readonly<Record<CycleClass | LocalAnomalyName, readonly Isolati
   'incompatible-order': ['read-uncommitted'],
 };
 
-/** What promises at least as much as the level does, next above it. */
+/** The levels directly above each level. */
 const STRONGER: Readonly<Record<IsolationLevel, readonly IsolationLevel[]>> = {
   'read-uncommitted': ['read-committed'],
   'read-committed': ['snapshot-isolation', 'repeatable-read'],
@@ -66,7 +78,7 @@ const STRONGER: Readonly<Record<IsolationLevel, readonly IsolationLevel[]>> = {
   'strict-serializable': [],
 };
 
-/** Every level that the anomalies rule out, weakest first. */
+/** Returns every level that the anomalies rule out, weakest first. */
 export function levelsRuledOut(anomalies: Iterable<AnomalyName>): IsolationLevel[] {
   const out = new Set<IsolationLevel>();
   const pending = [...anomalies].flatMap(weakestRuledOut);

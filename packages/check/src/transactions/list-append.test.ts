@@ -29,14 +29,14 @@ describe('a history without anomalies', () => {
     expect(check([]).verdict).toBe('ok');
   });
 
-  it('may read its own appends, and what an indeterminate transaction left', () => {
+  it('may read its own appends and those of an indeterminate transaction', () => {
     expect(
       names(check([info('a x 1'), ok('r x 1', 'a x 2', 'r x 1 2', 'a x 3', 'r x 1 2 3'), ok('r x 1 2 3')])),
     ).toEqual([]);
   });
 });
 
-describe('each phenomenon is found under its own name alone', () => {
+describe('reports exactly the expected anomaly for', () => {
   const histories: readonly [string, readonly Transaction[]][] = [
     ['G0', [ok('a x 1', 'a y 1'), ok('a x 2', 'a y 2'), ok('r x 1 2'), ok('r y 2 1')]],
     ['G1a', [fail('a x 1'), ok('r x 1')]],
@@ -59,33 +59,33 @@ describe('each phenomenon is found under its own name alone', () => {
 });
 
 describe('a lost update', () => {
-  it('is one anti-dependency where later reads show the order', () => {
+  it('is also G-single if later reads show the order', () => {
     const result = check([ok('r x', 'a x 1'), ok('r x', 'a x 2'), ok('r x 1 2')]);
     expect(names(result)).toEqual(['G-single', 'lost-update']);
     expect(levelsLeft(result)).toEqual(['read-uncommitted', 'read-committed']);
   });
 
-  it('is found though nobody read either append', () => {
+  it('is found even if neither append was read', () => {
     const result = check([ok('r x', 'a x 1'), ok('r x', 'a x 2')]);
     expect(names(result)).toEqual(['G2', 'lost-update']);
     expect(result.anomalies[0]!.explanation).toBe(
-      "T1, T2 each read x as [] and appended to it: all but one overlooked another's",
+      "T1, T2 each read x as [] and appended to it, so at least one missed another's append",
     );
     expect(levelsLeft(result)).not.toContain('snapshot-isolation');
   });
 
-  it('of many is told by the first of them', () => {
+  it('names only the first few of many transactions', () => {
     const updates = Array.from({ length: 20 }, (_, at) => ok('r x', `a x ${at}`));
     expect(check(updates).anomalies[0]!.explanation).toMatch(/^T1, .*, T8, and 12 more each read x as \[\]/);
   });
 
-  it('takes an update that read an older version for none of these', () => {
+  it('does not include a transaction that read an older version', () => {
     expect(names(check([ok('r x', 'a x 1'), ok('r x 1', 'a x 2'), ok('r x 1 2')]))).toEqual([]);
   });
 });
 
-describe('what is read of transactions that did not commit', () => {
-  it('is no dependency, but a committed append on top of an aborted one is dirty', () => {
+describe('reading from a transaction that is not known to have committed', () => {
+  it('adds no dependency if it aborted, and an append after it is a dirty update', () => {
     const result = check([fail('a x 1', 'r y 1'), ok('a x 2', 'a y 1'), ok('r x 1 2')]);
     expect(names(result)).toEqual(['G1a', 'dirty-update']);
     expect(result.anomalies.map(({ explanation }) => explanation)).toEqual([
@@ -94,15 +94,15 @@ describe('what is read of transactions that did not commit', () => {
     ]);
   });
 
-  it('proves that an indeterminate transaction committed, with all that it appended', () => {
+  it('proves that an indeterminate transaction committed all its appends', () => {
     const readSkew = [info('a x 1', 'a y 1'), ok('r x 1', 'r y')];
     expect(names(check(readSkew))).toEqual(['G-single']);
     expect(names(check([info('a x 1', 'a y 1'), ok('r y')]))).toEqual([]);
   });
 });
 
-describe('what a transaction rereads', () => {
-  it('is a fuzzy read where another appended meanwhile', () => {
+describe('a second read within a transaction', () => {
+  it('is a fuzzy read if another transaction appended in between', () => {
     expect(names(check([ok('r x', 'r x 1'), ok('a x 1')]))).toEqual(['G-single']);
   });
 
@@ -116,14 +116,14 @@ describe('the appends of one transaction', () => {
     expect(names(check([ok('a x 1', 'a x 2', 'a x 3'), ok('r x 2 1 3')]))).toEqual(['incompatible-order']);
   });
 
-  it('are none of them lost', () => {
+  it('must not be lost', () => {
     const [anomaly] = check([ok('a x 1', 'a x 2'), ok('r x 2')]).anomalies;
     expect(anomaly!.explanation).toBe('T1 appended 1 to x before 2, but T2 read [2]');
   });
 });
 
 describe('a cycle', () => {
-  it('is the shortest of its component, and each step says why', () => {
+  it('is the shortest in its component and explains each step', () => {
     const [anomaly] = check([
       ok('a x 1', 'a y 1'),
       ok('r x 1', 'a z 1'),
@@ -156,14 +156,14 @@ describe('a cycle', () => {
   });
 });
 
-describe('the order of processes and of real time', () => {
+describe('process order and real-time order', () => {
   const staleWithin = [by(1, ok('a x 1')), by(1, ok('r x')), ok('r x 1')];
 
-  it('is left out where the level does without it', () => {
+  it('are ignored at levels that do not require them', () => {
     expect(check(staleWithin).verdict).toBe('ok');
   });
 
-  it('of a process counts for strong session serializability', () => {
+  it('process order applies to strong session serializability', () => {
     const result = check(staleWithin, 'strong-session-serializable');
     expect(names(result)).toEqual(['G-single-process']);
     expect(result.ruledOut).toEqual(['strong-session-serializable', 'strict-serializable']);
@@ -172,12 +172,12 @@ describe('the order of processes and of real time', () => {
     );
   });
 
-  it('has nothing follow an indeterminate transaction', () => {
+  it('no transaction is ordered after an indeterminate one', () => {
     const late = [by(1, info('a x 1')), by(1, ok('r x')), ok('r x 1')];
     expect(check(late, 'strong-session-serializable').verdict).toBe('ok');
   });
 
-  it('of real time counts for strict serializability', () => {
+  it('real-time order applies to strict serializability', () => {
     const stale = [during(0, 1, ok('a x 1')), during(2, 3, ok('r x')), during(4, 5, ok('r x 1'))];
     const result = check(stale, 'strict-serializable');
     expect(names(result)).toEqual(['G-single-realtime']);
@@ -185,18 +185,18 @@ describe('the order of processes and of real time', () => {
     expect(result.anomalies[0]!.cycle![1]!.because).toBe('T1 returned (event 1) before T2 was invoked (event 2)');
   });
 
-  it('takes transactions that overlap, if only at one place, for unordered', () => {
+  it('transactions that overlap, even at a single index, are unordered', () => {
     const overlapping = [during(0, 2, ok('a x 1')), during(2, 3, ok('r x')), during(4, 5, ok('r x 1'))];
     expect(check(overlapping, 'strict-serializable').verdict).toBe('ok');
   });
 
-  it('finds every two that real time orders, though most pairs have no edge of their own', () => {
+  it('the transitive reduction preserves every real-time ordering', () => {
     const chain = Array.from({ length: 50 }, (_, at) => during(2 * at, 2 * at + 1, ok(`a k${at} 1`)));
     const stale = during(100, 101, ok('r k0'));
     expect(names(check([...chain, stale], 'strict-serializable'))).toEqual(['G-single-realtime']);
   });
 
-  it('needs the places of events', () => {
+  it('real-time order requires event indices', () => {
     expect(codeOf(() => check([ok('a x 1')], 'strict-serializable'))).toBe('TROUPE_TRANSACTION_MALFORMED');
     expect(codeOf(() => check([during(3, 2, ok('a x 1'))], 'strict-serializable'))).toBe(
       'TROUPE_TRANSACTION_MALFORMED',
@@ -204,7 +204,7 @@ describe('the order of processes and of real time', () => {
   });
 });
 
-describe('a history that can not be judged', () => {
+describe('a history gets no verdict if it', () => {
   it('appends an element to a key twice', () => {
     expect(codeOf(() => check([ok('a x 1'), fail('a x 1')]))).toBe('TROUPE_APPENDS_NOT_DISTINCT');
   });
@@ -223,11 +223,11 @@ describe('a history that can not be judged', () => {
     expect(codeOf(() => check([transaction as Transaction]))).toBe('TROUPE_TRANSACTION_MALFORMED');
   });
 
-  it('is asked for a level that there is not', () => {
+  it('is checked against an unknown level', () => {
     expect(codeOf(() => check([], 'serialisable' as IsolationLevel))).toBe('TROUPE_CHECK_OPTIONS');
   });
 
-  it('is unknown where too many appends were never read', () => {
+  it('has too many appends that were never read', () => {
     const transactions = Array.from({ length: 800 }, (_, at) => (at % 2 === 0 ? ok(`a x ${at}`) : ok('r x')));
     expect(check(transactions).verdict).toBe('unknown');
   });

@@ -1,11 +1,10 @@
 /**
- * Which isolation levels a history of transactions over lists rules out.
+ * Finds isolation anomalies in transactions that read and append to lists.
  *
- * Kingsbury & Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations" (VLDB 2020), on Adya's
- * dependency graphs. Sound: whatever is reported happened, if the clients' reports are true. Anomalies that left no trace
- * in any read can't be found, so that a level is not ruled out proves nothing.
+ * One inference goes beyond the paper: lists never shrink, so an append that no read observed must come after the last
+ * version that was read.
  *
- * Beyond the paper: an append that no read shows comes after the last version that was read, since a list keeps what it has.
+ * @paper Kingsbury, Alvaro: Elle: Inferring isolation anomalies from experimental observations (VLDB 2020)
  */
 
 import { unknownOption } from '../option.ts';
@@ -27,33 +26,62 @@ import { addProcessOrder, addRealTimeOrder } from './time-order.ts';
 import type { Transaction } from './transaction.ts';
 import { inferVersionOrders, type VersionOrder } from './version-order.ts';
 
-/** Of one name, so many anomalies are told; `counts` has the number that was found. */
-const ANOMALIES_TOLD_PER_NAME = 32;
+/** The maximum number of anomalies of each kind in a result. `counts` includes the rest. */
+const ANOMALIES_PER_NAME_MAX = 32;
 
-/** Of a longer cycle, so many steps are told in words; `cycle` has them all. */
-const STEPS_TOLD = 12;
+/** The maximum number of steps in the explanation of a cycle. `cycle` has all of them. */
+const STEPS_SHOWN = 12;
 
+/** Options for `checkListAppend`. */
 export interface ListAppendOptions {
   /**
-   * The level that the store claims. Real-time order is looked at for `strict-serializable` alone (and needs `invokedAt`
-   * and `returnedAt`), the order of each process for that and `strong-session-serializable`.
+   * The isolation level that the store claims. `strong-session-serializable` also checks the order within each process.
+   * `strict-serializable` checks that and real-time order, which requires `invokedAt` and `returnedAt`.
+   *
+   * @default 'serializable'
    */
   readonly level?: IsolationLevel;
 }
 
+/** The default options of `checkListAppend`. */
 export const LIST_APPEND_DEFAULTS = { level: 'serializable' } as const satisfies Required<ListAppendOptions>;
 
+/** The result of `checkListAppend`. */
 export interface ListAppendResult {
-  /** `unknown`: nothing was found, but the history had too many unread appends to look at them all. */
+  /**
+   * `illegal` if an anomaly rules out `level`. `unknown` if none does, but there were too many unread appends to
+   * analyze.
+   */
   readonly verdict: Verdict;
+  /** The level that was checked. */
   readonly level: IsolationLevel;
+  /** Up to 32 anomalies of each kind, including kinds that `level` allows. */
   readonly anomalies: readonly Anomaly[];
+  /** The number of anomalies found, by kind. */
   readonly counts: Readonly<Partial<Record<AnomalyName, number>>>;
-  /** Weakest first. */
+  /** The levels that the anomalies rule out, weakest first. */
   readonly ruledOut: readonly IsolationLevel[];
 }
 
-/** @throws TROUPE_TRANSACTION_MALFORMED, TROUPE_APPENDS_NOT_DISTINCT, TROUPE_CHECK_OPTIONS */
+/**
+ * Checks list-append transactions against an isolation level, with the method of Jepsen's Elle.
+ *
+ * Every reported anomaly is real, provided that the history is accurate. An anomaly that affects no read cannot be
+ * detected, so the verdict `ok` does not prove that the store provides the level.
+ *
+ * @throws TROUPE_TRANSACTION_MALFORMED if a transaction does not have the expected form.
+ * @throws TROUPE_APPENDS_NOT_DISTINCT if an element is appended to the same key twice.
+ * @throws TROUPE_CHECK_OPTIONS if `level` is unknown.
+ * @example
+ * const { verdict, anomalies } = checkListAppend(
+ *   [
+ *     { process: 1, outcome: 'fail', operations: [{ f: 'append', key: 'x', value: 1 }] },
+ *     { process: 2, outcome: 'ok', operations: [{ f: 'read', key: 'x', value: [1] }] },
+ *   ],
+ *   { level: 'read-committed' },
+ * );
+ * console.log(verdict, anomalies[0]?.name); // illegal G1a
+ */
 export function checkListAppend(
   transactions: readonly Transaction[],
   options: ListAppendOptions = {},
@@ -79,10 +107,10 @@ export function checkListAppend(
   }
   const ruledOut = levelsRuledOut(tally.names());
   const verdict = ruledOut.includes(level) ? 'illegal' : complete ? 'ok' : 'unknown';
-  return { verdict, level, anomalies: tally.told, counts: tally.counts(), ruledOut };
+  return { verdict, level, anomalies: tally.reported, counts: tally.counts(), ruledOut };
 }
 
-/** Undefined where the cycle does without the strongest of the orders: then it has been found before. */
+/** Returns undefined if the cycle has no edge of the strongest order, because an earlier pass has already found it. */
 function nameOf(cycle: Cycle, { kinds }: Dependencies['graph'], order: number): CycleName | undefined {
   if (order === 0) return cycle.class;
   const needed = order & REALTIME ? REALTIME : PROCESS;
@@ -99,25 +127,25 @@ function cycleAnomaly(
 ): Anomaly {
   const cycle = edges.map((edge) => explainEdge(log, orders, graph, edge));
   const transactions = cycle.map(({ from }) => from);
-  const told = cycle.slice(0, STEPS_TOLD);
-  const left = cycle.length - told.length;
+  const reported = cycle.slice(0, STEPS_SHOWN);
+  const left = cycle.length - reported.length;
   const names = [
-    ...told.map(({ from }) => transactionName(from)),
+    ...reported.map(({ from }) => transactionName(from)),
     ...(left > 0 ? ['…'] : []),
     transactionName(transactions[0]!),
   ];
-  const because = [...told.map((step) => step.because), ...(left > 0 ? [`and ${left} more`] : [])];
+  const because = [...reported.map((step) => step.because), ...(left > 0 ? [`and ${left} more`] : [])];
   return { name, transactions, explanation: `${names.join(' → ')}: ${because.join('; ')}`, cycle };
 }
 
 class Tally {
-  readonly told: Anomaly[] = [];
+  readonly reported: Anomaly[] = [];
   readonly #counts = new Map<AnomalyName, number>();
 
   add(anomaly: Anomaly): void {
     const count = (this.#counts.get(anomaly.name) ?? 0) + 1;
     this.#counts.set(anomaly.name, count);
-    if (count <= ANOMALIES_TOLD_PER_NAME) this.told.push(anomaly);
+    if (count <= ANOMALIES_PER_NAME_MAX) this.reported.push(anomaly);
   }
 
   names(): Iterable<AnomalyName> {
@@ -129,7 +157,7 @@ class Tally {
   }
 }
 
-/** Levels that a history's anomalies left standing. */
+/** Returns the isolation levels that a result does not rule out, weakest first. */
 export function levelsLeft({ ruledOut }: ListAppendResult): IsolationLevel[] {
   return ISOLATION_LEVELS.filter((level) => !ruledOut.includes(level));
 }

@@ -1,4 +1,7 @@
-/** Transactions in short: `ok('a x 1', 'r x 1 2', 'r y ?')` appends 1 to x, reads x as [1 2], and y without an answer. */
+/**
+ * A compact notation. `ok('a x 1', 'r x 1 2', 'r y ?')` appends 1 to x, reads x as [1 2], and reads y with an unknown
+ * result.
+ */
 
 import type { Outcome } from '../history/history.ts';
 import type { MicroOperation, Transaction } from './transaction.ts';
@@ -9,7 +12,7 @@ export const ok = (...operations: string[]): Transaction => transaction('ok', op
 export const fail = (...operations: string[]): Transaction => transaction('fail', operations);
 export const info = (...operations: string[]): Transaction => transaction('info', operations);
 
-/** Each of a process of its own, where `by` does not say otherwise. */
+/** Gives each transaction its own process. Use `by` to override it. */
 function transaction(outcome: Outcome, operations: readonly string[]): Transaction {
   return { process: `p${processes++}`, outcome, operations: operations.map(parse) };
 }

@@ -1,6 +1,6 @@
 /**
- * Anomalies that single reads and keys show, without any cycle: aborted and intermediate reads, lost updates, and what no
- * list of appends can look like.
+ * Finds anomalies that need no dependency graph: aborted and intermediate reads, lost updates, and lists that no
+ * sequence of appends can produce.
  */
 
 import type { Anomaly } from './anomaly.ts';
@@ -10,15 +10,15 @@ import type { AnomalyName } from './isolation-level.ts';
 import type { Element, Key } from './transaction.ts';
 import type { ObservedRead, VersionOrder } from './version-order.ts';
 
-/** Of many transactions that did the same, so many are named in words. */
-const NAMES_TOLD = 8;
+/** The maximum number of transactions named in one explanation. */
+const NAMES_SHOWN = 8;
 
 export function* findObservedAnomalies(log: AppendLog, orders: readonly VersionOrder[]): Generator<Anomaly> {
   for (let key = 0; key < orders.length; key++) {
     const order = orders[key]!;
     yield* disagreements(log, order, key);
     yield* reorderedAppends(log, order, key);
-    yield* strangeElements(log, order, key);
+    yield* abortedOrUnwrittenReads(log, order, key);
     yield* dirtyUpdates(log, order, key);
     yield* intermediateReads(log, order, key);
     yield* lostUpdates(log, order, key);
@@ -36,18 +36,18 @@ function* disagreements({ keys }: AppendLog, { reads, elements, longest }: Versi
       yield anomaly('duplicate-elements', name, [transaction], explanation);
     } else if (!prefix) {
       const other = longest!.transaction;
-      const explanation = `${reader} read ${name} as ${list(value)}, which is no prefix of ${list(elements)}, read by ${transactionName(other)}`;
+      const explanation = `${reader} read ${name} as ${list(value)}, which is not a prefix of ${list(elements)}, read by ${transactionName(other)}`;
       yield anomaly('incompatible-order', name, [transaction, other], explanation);
     }
   }
 }
 
-/** Appends of one transaction that took effect in another order than it made them; what nobody read came last. */
+/** Finds appends of one transaction that took effect out of order. An append that was never read counts as last. */
 function* reorderedAppends({ keys, committed }: AppendLog, { places, longest, elements }: VersionOrder, key: number) {
   const { key: name, appends } = keys[key]!;
   let before: AppendRecord | undefined;
   let placeBefore = -1;
-  // A transaction's appends to a key stand one after another here, as it made them.
+  // The map is in history order, so a transaction's appends to a key are consecutive.
   for (const append of appends.values()) {
     if (committed[append.transaction] === 0) continue;
     const place = places.get(append.element) ?? Number.POSITIVE_INFINITY;
@@ -60,25 +60,27 @@ function* reorderedAppends({ keys, committed }: AppendLog, { places, longest, el
   }
 }
 
-/** G1a, and elements that nobody appended: once for each element, with its first reader. */
-function* strangeElements(log: AppendLog, order: VersionOrder, key: number) {
+/**
+ * Finds aborted reads (G1a) and elements that were never appended. Reports each element once, with its first reader.
+ */
+function* abortedOrUnwrittenReads(log: AppendLog, order: VersionOrder, key: number) {
   const { key: name, appends } = log.keys[key]!;
-  const told = new Set<Element>();
+  const reported = new Set<Element>();
   const strange = (element: Element) => {
     const append = appends.get(element);
     return append === undefined || log.transactions[append.transaction]!.outcome === 'fail';
   };
   const firstStrange = order.elements.findIndex(strange);
   for (const { transaction, value, prefix } of order.reads) {
-    // Prefixes of the order are strange only where the order is: no second look at each of their elements.
+    // A prefix of the version order needs no scan unless it reaches the order's first bad element.
     if (prefix && (firstStrange === -1 || value.length <= firstStrange)) continue;
     for (const element of value) {
-      if (told.has(element) || !strange(element)) continue;
-      told.add(element);
+      if (reported.has(element) || !strange(element)) continue;
+      reported.add(element);
       const append = appends.get(element);
       const seen = `${transactionName(transaction)} read ${name} as ${list(value)}`;
       if (append === undefined) {
-        const explanation = `${seen}, but nobody appended ${element}`;
+        const explanation = `${seen}, but no transaction appended ${element}`;
         yield anomaly('unwritten-read', name, [transaction], explanation);
       } else {
         const explanation = `${seen}, but ${transactionName(append.transaction)}, which appended ${element}, aborted`;
@@ -88,7 +90,7 @@ function* strangeElements(log: AppendLog, order: VersionOrder, key: number) {
   }
 }
 
-/** A committed version that builds on an aborted one. */
+/** Finds committed appends that follow an aborted append. */
 function* dirtyUpdates({ keys, transactions, committed }: AppendLog, { elements }: VersionOrder, key: number) {
   const { key: name, appends } = keys[key]!;
   let aborted: Element | undefined;
@@ -107,20 +109,20 @@ function* dirtyUpdates({ keys, transactions, committed }: AppendLog, { elements 
 
 function* intermediateReads({ keys, transactions }: AppendLog, { reads }: VersionOrder, key: number) {
   const { key: name, appends } = keys[key]!;
-  const told = new Set<Element>();
+  const reported = new Set<Element>();
   for (const { transaction, value } of reads) {
     const last = value.at(-1);
-    if (last === undefined || told.has(last)) continue;
+    if (last === undefined || reported.has(last)) continue;
     const append = appends.get(last);
     if (append === undefined || append.last || append.transaction === transaction) continue;
     if (transactions[append.transaction]!.outcome === 'fail') continue;
-    told.add(last);
-    const explanation = `${transactionName(transaction)} read ${name} as ${list(value)}, but ${transactionName(append.transaction)} appended ${last} in passing, and more after it`;
+    reported.add(last);
+    const explanation = `${transactionName(transaction)} read ${name} as ${list(value)}, but ${transactionName(append.transaction)} appended ${last} as an intermediate write, followed by more appends`;
     yield anomaly('G1b', name, [append.transaction, transaction], explanation);
   }
 }
 
-/** Several transactions read the same version of a list, and then appended to it. */
+/** Finds transactions that read the same version of a list and all appended to it. */
 function* lostUpdates(log: AppendLog, { reads }: VersionOrder, key: number) {
   const { key: name } = log.keys[key]!;
   const updaters = new Map<Element | undefined, Map<number, ObservedRead>>();
@@ -135,9 +137,9 @@ function* lostUpdates(log: AppendLog, { reads }: VersionOrder, key: number) {
     if (readers.size < 2) continue;
     const writers = [...readers.values()].filter(({ transaction }) => appendsTo(log, transaction, name));
     if (writers.length < 2) continue;
-    const names = writers.slice(0, NAMES_TOLD).map(({ transaction }) => transactionName(transaction));
-    if (writers.length > NAMES_TOLD) names.push(`and ${writers.length - NAMES_TOLD} more`);
-    const explanation = `${names.join(', ')} each read ${name} as ${list(writers[0]!.value)} and appended to it: all but one overlooked another's`;
+    const names = writers.slice(0, NAMES_SHOWN).map(({ transaction }) => transactionName(transaction));
+    if (writers.length > NAMES_SHOWN) names.push(`and ${writers.length - NAMES_SHOWN} more`);
+    const explanation = `${names.join(', ')} each read ${name} as ${list(writers[0]!.value)} and appended to it, so at least one missed another's append`;
     yield anomaly(
       'lost-update',
       name,
@@ -151,7 +153,7 @@ function appendsTo({ transactions }: AppendLog, transaction: number, key: Key): 
   return transactions[transaction]!.operations.some((operation) => operation.f === 'append' && operation.key === key);
 }
 
-/** A transaction that does not see its own appends, or not in their order. */
+/** Finds transactions that do not read their own appends in order. */
 function* internalInconsistencies({ transactions }: AppendLog): Generator<Anomaly> {
   for (let position = 0; position < transactions.length; position++) {
     const { outcome, operations } = transactions[position]!;

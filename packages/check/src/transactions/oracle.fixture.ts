@@ -1,4 +1,4 @@
-/** Whether a small history is serializable, or fits snapshot isolation: by trying every schedule. */
+/** Brute-force oracles for serializability and snapshot isolation. They try every schedule of a small history. */
 
 import type { Element, Key, Transaction } from './transaction.ts';
 
@@ -24,7 +24,7 @@ export function fitsSnapshotIsolationByTrial(history: readonly Transaction[]): b
   return withEveryOutcome(history).some((committed) => scheduleExists(committed, [], new Map()));
 }
 
-/** Begins or commits one transaction after another, in every order; the first committer of a list wins. */
+/** Tries every interleaving of begin and commit steps, with the first-committer-wins rule. */
 function scheduleExists(
   waiting: readonly Transaction[],
   begun: readonly { readonly transaction: Transaction; readonly snapshot: Lists }[],
@@ -58,7 +58,7 @@ function scheduleExists(
   return false;
 }
 
-/** Aborted ones left out, and indeterminate ones left out or in. */
+/** Returns every possible set of committed transactions. Each indeterminate one may be in or out. */
 function withEveryOutcome(history: readonly Transaction[]): Transaction[][] {
   let choices: Transaction[][] = [[]];
   for (const transaction of history) {
@@ -69,7 +69,7 @@ function withEveryOutcome(history: readonly Transaction[]): Transaction[][] {
   return choices;
 }
 
-/** The lists after it, or undefined where it could not have read what it did. */
+/** Returns the lists after the transaction, or undefined if one of its reads does not match. */
 function run({ operations, outcome }: Transaction, before: Lists): Lists | undefined {
   const lists = new Map(before);
   for (const operation of operations) {

@@ -8,8 +8,8 @@ import type { Element, MicroOperation, Transaction } from './transaction.ts';
 const RUNS = Number(process.env['CHECK_RUNS'] ?? 1500);
 
 /**
- * Up to four transactions whose operations are done one by one on shared lists, in any order; each read sees the list, or
- * one of its prefixes, or rarely its elements the wrong way round.
+ * Generates up to four transactions whose operations interleave on shared lists. A read returns the list, a prefix of
+ * it, or rarely a reordered list.
  */
 const history: fc.Arbitrary<Transaction[]> = fc
   .record({
@@ -54,7 +54,7 @@ function untimed(transactions: readonly Transaction[]): Transaction[] {
   return transactions.map(({ process, outcome, operations }) => ({ process, outcome, operations }));
 }
 
-/** Reads all that committed, each list in the order of its appends. */
+/** A final transaction that reads every committed append. */
 function lastReader(transactions: readonly Transaction[]): Transaction {
   const left = transactions.filter(({ outcome }) => outcome !== 'fail').flatMap(({ operations }) => operations);
   const elements = (name: string) =>
@@ -68,14 +68,14 @@ function lastReader(transactions: readonly Transaction[]): Transaction {
   };
 }
 
-describe('small histories get the verdict that trying every schedule gives', () => {
+describe('small histories match the brute-force oracle', () => {
   const verdicts = { ok: 0, illegal: 0 };
   const compare = (
     transactions: Transaction[],
     level: 'serializable' | 'strict-serializable' | 'snapshot-isolation',
   ) => {
     const timed = level === 'strict-serializable' ? transactions : untimed(transactions);
-    // Which of two unread appends came first matters to snapshot isolation, and no checker can know.
+    // Snapshot isolation depends on the order of unread appends, which no checker can infer.
     if (level === 'snapshot-isolation') timed.push(lastReader(timed));
     const expected =
       level === 'snapshot-isolation' ? fitsSnapshotIsolationByTrial(timed) : isSerializableByTrial(timed);

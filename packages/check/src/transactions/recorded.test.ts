@@ -5,7 +5,7 @@ import { HistoryRecorder } from '../history/recorder.ts';
 import { checkListAppend } from './list-append.ts';
 import { transactionsOf } from './recorded.ts';
 
-it('transactions are read off a recorded history, with the order of its events', () => {
+it('converts a recorded history to transactions with event indices', () => {
   const recorder = new HistoryRecorder<Call>();
   const txn = (value: unknown) => ({ f: 'txn', value });
   recorder.invoke('a', txn([['append', 'x', 1]]));
@@ -25,7 +25,7 @@ it('transactions are read off a recorded history, with the order of its events',
   expect(checkListAppend(transactions, { level: 'strict-serializable' }).counts).toEqual({ 'G-single-realtime': 1 });
 });
 
-it('a transaction that committed without telling what it read is taken by its invocation', () => {
+it('uses the invocation of a committed transaction that has no output', () => {
   const recorder = new HistoryRecorder<Call>();
   recorder.invoke('a', {
     f: 'txn',
@@ -51,11 +51,11 @@ it.each([
   ['no list', 7],
   ['no triples', [7]],
   ['an unknown operation', [['w', 'x', 1]]],
-])('a value that is %s is refused with its place', (_, value) => {
+])('rejects a value that is %s, with its position', (_, value) => {
   const recorder = new HistoryRecorder<Call>();
   recorder.invoke('a', { f: 'txn', value: [] });
   recorder.ok('a', []);
   recorder.invoke('a', { f: 'txn', value });
   expect(() => transactionsOf(recorder.history())).toThrow(TroupeError);
-  expect(() => transactionsOf(recorder.history())).toThrow(/Expected of T2 .*, got /);
+  expect(() => transactionsOf(recorder.history())).toThrow(/Transaction T2 is malformed: expected .*, got /);
 });

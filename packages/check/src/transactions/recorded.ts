@@ -1,14 +1,16 @@
-/**
- * Transactions of a recorded history, in the form that Jepsen's logs have them: each operation is a list of triples,
- * `["append", key, element]` or `["r", key, list]`, in its invocation without the lists, in its return with them.
- */
-
 import { TroupeError } from '@troupe/protocol';
 import type { Call, History, Operation } from '../history/history.ts';
 import { shown, transactionName } from './append-log.ts';
 import type { MicroOperation, Transaction } from './transaction.ts';
 
-/** @throws TROUPE_TRANSACTION_MALFORMED */
+/**
+ * Converts a history in Jepsen's list-append format to the input of `checkListAppend`.
+ *
+ * The value of each operation is an array of `["append", key, element]` and `["r", key, list]` triples. The lists that
+ * were read appear only in the completion.
+ *
+ * @throws TROUPE_TRANSACTION_MALFORMED if an operation has another form.
+ */
 export function transactionsOf(history: History<Call>): Transaction[] {
   return history.operations.map((operation, position) => {
     const { process, outcome, invoked, completed } = operation;
@@ -19,7 +21,7 @@ export function transactionsOf(history: History<Call>): Transaction[] {
 }
 
 function triplesOf({ input, output, outcome }: Operation<Call>, position: number): readonly unknown[] {
-  // One that is known to have committed, but not with what: its appends are in its invocation.
+  // If a committed transaction has no recorded output, its invocation still lists its appends.
   const isTold = outcome === 'ok' && output !== undefined;
   const triples = isTold ? output : input?.value;
   if (Array.isArray(triples)) return triples;
@@ -28,7 +30,7 @@ function triplesOf({ input, output, outcome }: Operation<Call>, position: number
 
 function microOperation(triple: unknown, position: number): MicroOperation {
   const [f, key, value] = Array.isArray(triple) ? triple : [];
-  // What these hold is looked at by the checker, which doesn't trust anyone else either.
+  // `checkListAppend` validates the key and the value.
   if (f === 'append') return { f, key, value };
   if (f === 'r' || f === 'read') return { f: 'read', key, value: value ?? null };
   throw malformed('["append", key, element] or ["r", key, list]', triple, position);
@@ -36,6 +38,6 @@ function microOperation(triple: unknown, position: number): MicroOperation {
 
 function malformed(expected: string, got: unknown, position: number): TroupeError {
   const name = transactionName(position);
-  const message = `Expected of ${name} ${expected}, got ${shown(got)}: record transactions as such triples.`;
+  const message = `Transaction ${name} is malformed: expected ${expected}, got ${shown(got)}.`;
   return new TroupeError('TROUPE_TRANSACTION_MALFORMED', message, { data: { position } });
 }

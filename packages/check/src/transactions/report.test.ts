@@ -20,7 +20,7 @@ it("Jepsen's list-append histories are judged as they are, a read of nil being u
   expect(lines).toEqual(['ok: 4 transactions (1 aborted, 0 indeterminate), level serializable, anomalies: none']);
 });
 
-it('what is found in real time is told, and what it rules out', () => {
+it('reports real-time anomalies and the levels they rule out', () => {
   const { verdict, lines, data } = check('list-append-strict', JEPSEN);
   expect(verdict).toBe('illegal');
   expect(lines).toEqual([
@@ -38,7 +38,7 @@ it('what is found in real time is told, and what it rules out', () => {
   });
 });
 
-it('other histories, and a first value, are refused', () => {
+it('rejects other kinds of histories and the initial option', () => {
   const other = '{:process 0 :type :invoke :f :write :value 1}';
   expect(() => check('list-append', other)).toThrow(expect.objectContaining({ code: 'TROUPE_TRANSACTION_MALFORMED' }));
   expect(() => check('list-append', JEPSEN, 0)).toThrow(expect.objectContaining({ code: 'TROUPE_CHECK_OPTIONS' }));

@@ -1,4 +1,4 @@
-/** The list-append checker as the command line knows it, and what it found in words. */
+/** Wraps `checkListAppend` as a `Checker` and formats its result. */
 
 import { TroupeError } from '@troupe/protocol';
 import type { Call, History } from '../history/history.ts';
@@ -8,8 +8,8 @@ import { checkListAppend, type ListAppendResult } from './list-append.ts';
 import { transactionsOf } from './recorded.ts';
 import type { Transaction } from './transaction.ts';
 
-/** Of one name, so many anomalies are told in words; `data` has more. */
-const ANOMALIES_IN_WORDS = 3;
+/** The text report shows this many anomalies of each kind. `data` has more. */
+const ANOMALIES_SHOWN = 3;
 
 export function listAppendChecker(name: string, summary: string, level: IsolationLevel): Checker {
   return {
@@ -19,10 +19,10 @@ export function listAppendChecker(name: string, summary: string, level: Isolatio
       if (initial !== undefined) {
         throw new TroupeError(
           'TROUPE_CHECK_OPTIONS',
-          `Expected no initial value for model ${name}: lists begin empty.`,
+          `Model ${name} does not take an initial value, because lists start empty. Remove the option.`,
         );
       }
-      // What a history from a file holds is looked at as it is read.
+      // The cast is safe because `transactionsOf` validates each operation.
       const transactions = transactionsOf(history as History<Call>);
       return reportListAppend(name, transactions, checkListAppend(transactions, { level }));
     },
@@ -40,15 +40,15 @@ export function reportListAppend(
   const summary =
     `${verdict}: ${transactions.length} transactions (${aborted} aborted, ${indeterminate} indeterminate), ` +
     `level ${level}, anomalies: ${found.join(', ') || 'none'}`;
-  const told = anomalies.filter(({ name }, at) => {
-    return anomalies.slice(0, at).filter((earlier) => earlier.name === name).length < ANOMALIES_IN_WORDS;
+  const reported = anomalies.filter(({ name }, at) => {
+    return anomalies.slice(0, at).filter((earlier) => earlier.name === name).length < ANOMALIES_SHOWN;
   });
   return {
     verdict,
     lines: [
       summary,
       ...(ruledOut.length === 0 ? [] : [`ruled out: ${ruledOut.join(', ')}`]),
-      ...told.map(({ name, explanation }) => `${name}: ${explanation}`),
+      ...reported.map(({ name, explanation }) => `${name}: ${explanation}`),
     ],
     data: { verdict, model, level, committed, aborted, indeterminate, counts, ruledOut, anomalies },
   };

@@ -1,4 +1,6 @@
-/** A store of lists whose transactions run interleaved, at an isolation level of choice: histories whose level is known. */
+/**
+ * A simulated store that interleaves transactions at a chosen isolation level, to generate histories of a known level.
+ */
 
 import { Random } from '@troupe/protocol/testing';
 import type { Element, MicroOperation, Transaction } from './transaction.ts';
@@ -11,7 +13,7 @@ export interface StoreOptions {
   readonly processes: number;
   readonly keys: number;
   readonly operationsMax: number;
-  /** An integer in [0, n). */
+  /** Returns an integer in [0, n). */
   readonly choose: (n: number) => number;
 }
 
@@ -21,7 +23,7 @@ interface Running {
   readonly left: number[];
   readonly operations: MicroOperation[];
   readonly appended: Map<string, Element[]>;
-  /** How long each list was when the transaction began. */
+  /** The length of each list when the transaction began. */
   readonly snapshot: ReadonlyMap<string, number>;
   readonly read: Set<string>;
 }
@@ -67,7 +69,7 @@ export function runStore({ level, transactions, processes, keys, operationsMax, 
       for (const [key, own] of run.appended) lists.get(key)!.push(...own);
     }
     const { process, operations, invokedAt } = run;
-    // A client may not learn what became of its transaction.
+    // Sometimes the client does not learn the outcome.
     const outcome = choose(40) === 0 ? 'info' : refused ? 'fail' : 'ok';
     const forgotten = outcome === 'ok' ? operations : operations.map(forget);
     history.push({ process, outcome, operations: forgotten, invokedAt, returnedAt: events++ });

@@ -11,7 +11,7 @@ function history(level: StoreLevel, seed: number): Transaction[] {
   return runStore({ level, transactions: 60, processes: 5, keys: 1 + choose(6), operationsMax: 4, choose });
 }
 
-/** How many of the histories show each anomaly. */
+/** Counts the histories that show each anomaly. */
 function anomaliesOf(level: StoreLevel): Map<AnomalyName, number> {
   const names = new Map<AnomalyName, number>();
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -32,7 +32,7 @@ describe('a store', () => {
     expect(names.get('G2')).toBeGreaterThan(SEEDS / 4);
   });
 
-  it('that only reads what is committed shows read skew and lost updates, and no more', () => {
+  it('with read committed shows only read skew and lost updates', () => {
     const names = anomaliesOf('read-committed');
     expect(names.get('G-single')).toBeGreaterThan(SEEDS / 4);
     expect(names.get('lost-update')).toBeGreaterThan(SEEDS / 4);
@@ -47,7 +47,7 @@ describe('a store', () => {
   });
 });
 
-describe('a flaw put into a good history is found', () => {
+describe('finds a fault injected into a legal history', () => {
   const reads = (transactions: readonly Transaction[]) =>
     transactions.flatMap(({ outcome, operations }, transaction) =>
       outcome === 'ok'
@@ -95,12 +95,12 @@ describe('a flaw put into a good history is found', () => {
       const flawed = withRead(good, chosen, change(chosen.value));
       if (checkListAppend(flawed, { level: 'strict-serializable' }).verdict === 'illegal') found++;
     }
-    // Now and then the changed read is one that a correct store could have given, to overlapping transactions.
+    // Occasionally a correct store could have returned the changed read, because the transactions overlap.
     expect(found).toBeGreaterThan(0.9 * tried);
     expect(tried).toBeGreaterThan(SEEDS / 4);
   });
 
-  it('where a commit is taken for an abort', () => {
+  it('where a commit is recorded as an abort', () => {
     let found = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
       const aborted = history('serializable', seed).map((transaction, at) =>
@@ -112,7 +112,7 @@ describe('a flaw put into a good history is found', () => {
   });
 });
 
-it('a store under load is judged whatever its level is, and more is left to the stronger', () => {
+it('gives a verdict on large histories, and stronger stores rule out fewer levels', () => {
   const left = (level: StoreLevel) => {
     const choose = drawing(7);
     const transactions = runStore({ level, transactions: 2_000, processes: 20, keys: 40, operationsMax: 5, choose });

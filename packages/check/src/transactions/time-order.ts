@@ -1,4 +1,4 @@
-/** The orders that need no data: that of each process, and that of real time. */
+/** Adds the edges that do not depend on data: process order and real-time order. */
 
 import { TroupeError } from '@troupe/protocol';
 import type { DigraphBuilder } from '../graph/digraph.ts';
@@ -6,7 +6,7 @@ import { type AppendLog, transactionName } from './append-log.ts';
 import { PROCESS, REALTIME } from './dependencies.ts';
 import type { Key, Transaction } from './transaction.ts';
 
-/** An indeterminate transaction may take effect after its process went on: nothing follows it. */
+/** An indeterminate transaction may take effect after later ones of its process, so it gets no outgoing edge. */
 export function addProcessOrder({ transactions, committed }: AppendLog, out: DigraphBuilder): void {
   const before = new Map<Key, number>();
   for (let position = 0; position < transactions.length; position++) {
@@ -19,10 +19,10 @@ export function addProcessOrder({ transactions, committed }: AppendLog, out: Dig
 }
 
 /**
- * Its transitive reduction: who returned before the invocation, but not before the invocation of another who had returned
- * by then. At most as many edges for each transaction as there are concurrent processes.
+ * Adds the transitive reduction of the real-time order. Each transaction gets at most one incoming edge per concurrent
+ * process.
  *
- * @throws TROUPE_TRANSACTION_MALFORMED where the places of events are missing, or not those of one sequence
+ * @throws TROUPE_TRANSACTION_MALFORMED if event indices are missing or a return does not follow its invocation.
  */
 export function addRealTimeOrder({ transactions, committed }: AppendLog, out: DigraphBuilder): void {
   const events: { readonly at: number; readonly position: number; readonly returns: boolean }[] = [];
@@ -32,7 +32,7 @@ export function addRealTimeOrder({ transactions, committed }: AppendLog, out: Di
     events.push({ at: invokedAt, position, returns: false });
     if (transaction.outcome === 'ok') events.push({ at: returnedAt, position, returns: true });
   });
-  // Where two events share a place, whoever invoked may have come first: that claims less.
+  // If two events have the same index, put the invocation first. That treats the transactions as concurrent.
   events.sort((a, b) => a.at - b.at || Number(a.returns) - Number(b.returns));
   let frontier: number[] = [];
   for (const { position, returns } of events) {
@@ -50,8 +50,8 @@ function placesOf({ invokedAt, returnedAt, outcome }: Transaction, position: num
   }
   throw new TroupeError(
     'TROUPE_TRANSACTION_MALFORMED',
-    `Expected the places of invocation and return, in this order, of ${transactionName(position)}, ` +
-      `got ${invokedAt} and ${returnedAt}: record them, or ask for a level without real time`,
+    `Cannot order ${transactionName(position)} in real time: it needs invokedAt < returnedAt, but ` +
+      `has ${invokedAt} and ${returnedAt}. Record both indices, or check a level without real-time order.`,
     { data: { position } },
   );
 }

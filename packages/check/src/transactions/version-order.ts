@@ -1,25 +1,25 @@
 /**
- * The order of each list's versions, from the longest read of it.
+ * Infers the version order of each list from its longest read.
  *
- * Every read of a list should be a prefix of every longer one. The longest is taken for the order; what is no prefix of
- * it is an anomaly, and gives no dependency but the one on the element it ends with.
+ * Every read of a list should be a prefix of the longest one. A read that is not is an anomaly, and yields only the wr
+ * dependency on its last element.
  */
 
 import type { AppendLog } from './append-log.ts';
 import type { Element } from './transaction.ts';
 
-/** A read by a transaction that committed. */
+/** A read by a committed transaction. */
 export interface ObservedRead {
   readonly transaction: number;
   readonly key: number;
   /**
-   * Without the transaction's own appends at its end: these are no version before it commits, and others may commit in
-   * between.
+   * The list without the transaction's own trailing appends. They are not a version until it commits, and other
+   * transactions may commit first.
    */
   readonly value: readonly Element[];
-  /** How many elements the transaction itself had appended to the key before. */
+  /** The number of elements that the transaction had appended to the key before this read. */
   readonly ownAppends: number;
-  /** Whether it is a prefix of the key's order. */
+  /** Whether the value is a prefix of the key's version order. */
   prefix: boolean;
   repeats: boolean;
 }
@@ -27,16 +27,18 @@ export interface ObservedRead {
 export interface VersionOrder {
   readonly elements: readonly Element[];
   readonly places: ReadonlyMap<Element, number>;
-  /** The read it was taken from; undefined where nobody read the key. */
+  /** The read that defines the order, or undefined if the key was never read. */
   readonly longest: ObservedRead | undefined;
   readonly reads: readonly ObservedRead[];
-  /** Whether all reads agree. */
+  /** Whether every read is a prefix of the order. */
   readonly total: boolean;
-  /** What committed transactions appended, and no read shows: later than the whole order, among themselves unordered. */
+  /** Committed appends that no read observed. They follow the whole order and are unordered among themselves. */
   readonly unobserved: readonly Element[];
 }
 
-/** By key. Marks indeterminate transactions as committed where a read shows one of their appends. */
+/**
+ * Returns the order of each key. Also marks an indeterminate transaction as committed if one of its appends was read.
+ */
 export function inferVersionOrders(log: AppendLog): VersionOrder[] {
   const readsByKey: ObservedRead[][] = log.keys.map(() => []);
   for (const read of observedReads(log)) readsByKey[read.key]!.push(read);
@@ -75,7 +77,7 @@ function* observedReads({ transactions, keyNumbers }: AppendLog): Generator<Obse
   }
 }
 
-/** As it is where its end is not just what the transaction appended: that is an anomaly of some kind. */
+/** Strips the transaction's own appends from the end. If they are not there, returns the anomalous list unchanged. */
 function withoutOwn(value: readonly Element[], own: readonly Element[]): readonly Element[] {
   const start = value.length - own.length;
   return own.every((element, at) => value.indexOf(element) === start + at) ? value.slice(0, start) : value;
@@ -112,7 +114,7 @@ function repeats(value: readonly Element[]): boolean {
 function isPrefix(value: readonly Element[], of: readonly Element[]): boolean {
   if (value === of) return true;
   if (value.length > of.length) return false;
-  // From the end, where reads that differ are likelier to do so.
+  // Compare from the end, where differences are more likely.
   for (let place = value.length - 1; place >= 0; place--) if (value[place] !== of[place]) return false;
   return true;
 }
