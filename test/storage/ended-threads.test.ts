@@ -1,4 +1,4 @@
-/** Threads that are ended while LMDB's addon is at work there: nothing that was acknowledged is lost, and the process lives. */
+/** Terminating a thread that is using LMDB's addon must not lose acknowledged writes or crash the process. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import type { Ends } from './programs/ends.ts';
 
 const PROGRAM = join(import.meta.dirname, 'programs', 'ends.ts');
 const OWNER = 'cluster/n1';
-/** Without a word for so long, the program hangs. Milliseconds. */
+/** The program counts as hung after this many milliseconds without output. */
 const SILENT_MAX = 30_000;
 const root = mkdtempSync(join(tmpdir(), 'troupe-ended-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -39,27 +39,27 @@ async function end(options: Omit<Ends, 'path' | 'owner' | 'seed'>) {
   return { ended: Number(out.trim().split('\n').at(-1)), error: error.slice(0, 2_000), code, signal };
 }
 
-describe('a thread with a gate, when it is ended', () => {
+describe('terminating a thread with a gate', () => {
   for (const [way, ends] of [
     ['appends', 20],
     ['opens', 10],
     ['copies', 10],
   ] as const)
-    it(`leaves its process alive, and all that it acknowledged, where LMDB ${way}: ${ends} times`, async () => {
+    it(`keeps the process alive and all acknowledged writes while LMDB ${way}, ${ends} times`, async () => {
       expect(await end({ way, ends, isGuarded: true })).toEqual({ ended: ends, error: '', code: 0, signal: null });
     });
 
   for (const way of ['appends', 'copies'] as const)
-    it(`by the end of the process, lets that end by its own code, where LMDB ${way}`, async () => {
+    it(`by exiting the process preserves the exit code while LMDB ${way}`, async () => {
       const ended = await end({ way, ends: 1, isGuarded: true, isExit: true });
       expect(ended).toEqual({ ended: 1, error: '', code: 0, signal: null });
     });
 });
 
-describe('a thread without a gate, when it is ended', () => {
-  // So it is seen that these tests could see it.
-  it('in the middle of a copy takes its process with it, or hangs it', async () => {
-    // About every third end does; the first that does is the last.
+describe('terminating a thread without a gate', () => {
+  // This proves that the tests above can fail.
+  it('during a backup crashes or hangs the process', async () => {
+    // About one termination in three does. The test stops at the first.
     const { signal } = await end({ way: 'copies', ends: 200, isGuarded: false });
     expect(['SIGABRT', 'SIGKILL']).toContain(signal);
   });

@@ -1,20 +1,20 @@
-/** What every store refuses, before anything of a batch takes effect. */
+/** Validation shared by all stores. It runs before any part of a batch takes effect. */
 
 import type { TroupeError } from '@troupe/protocol';
 import { storageError } from './errors.ts';
 import { type BlobStatus, type LogStore, type StoreBatch, VOLUME_BOUNDS } from './store.ts';
 
-/** Accounted for each part beside its bytes, so that empty parts are bounded too. */
+/** Overhead counted for each part of a batch, so that empty parts also count towards the memory limit. */
 const PART_BYTES = 64;
-/** Values, blobs and stores are named by these, so that any implementation can order and show them. */
+/** Names of stores, values and blobs are restricted to ASCII, so that every implementation can sort and print them. */
 const NAME = /^[\w.:/@-]+$/;
 
-/** The store as a batch finds it. */
+/** The state of the store before the batch. */
 export type Target = Pick<LogStore, 'name' | 'firstIndex' | 'lastIndex' | 'get' | 'names'> & {
   blob(name: string): BlobStatus | undefined;
 };
 
-/** @throws TROUPE_STORAGE_BATCH @returns bytes that it holds until it is durable */
+/** Validates a batch and returns the bytes that it occupies until it is durable. @throws TROUPE_STORAGE_BATCH */
 export function checkBatch(target: Target, batch: StoreBatch): number {
   const refuse = (message: string, part: string) => refusal(target.name, message, part);
   const log = boundsAfter(target, batch, refuse);
@@ -39,14 +39,14 @@ type Refuse = (message: string, part: string) => TroupeError;
 function boundsAfter(target: Target, { compact, append }: StoreBatch, refuse: Refuse): number {
   let { firstIndex, lastIndex } = target;
   if (compact !== undefined) {
-    if (!isIndex(compact)) throw refuse(`a whole number from 1 as index to compact below, got ${compact}`, 'compact');
+    if (!isIndex(compact)) throw refuse(`compact to be an integer of at least 1, got ${compact}`, 'compact');
     firstIndex = Math.max(firstIndex, compact);
     lastIndex = Math.max(lastIndex, firstIndex - 1);
   }
   if (append === undefined) return 0;
   const { from, entries } = append;
   if (!isIndex(from) || from < firstIndex || from > lastIndex + 1)
-    throw refuse(`to append from an index within ${firstIndex} and ${lastIndex + 1}, got ${from}`, 'append');
+    throw refuse(`append.from to be between ${firstIndex} and ${lastIndex + 1}, got ${from}`, 'append');
   let bytes = 0;
   for (const entry of entries) {
     if (!(entry instanceof Uint8Array)) throw refuse(`bytes as an entry, got ${typeof entry}`, 'append');
@@ -72,7 +72,7 @@ function checkChunks(target: Target, { dropBlobs, chunks }: StoreBatch, refuse: 
       throw refuse(`at most ${VOLUME_BOUNDS.chunkBytesMax} bytes in a chunk of ${blob}, got ${chunk.length}`, 'chunks');
     const count = counts.get(blob) ?? target.blob(blob)?.chunks ?? 0;
     if (!Number.isInteger(index) || index < 0 || index > count)
-      throw refuse(`chunk ${count} of ${blob} next, or one that is there, got ${index}`, 'chunks');
+      throw refuse(`a chunk index from 0 to ${count} in blob ${blob}, got ${index}`, 'chunks');
     counts.set(blob, Math.max(count, index + 1));
     bytes += chunk.length + PART_BYTES;
   }
@@ -89,14 +89,14 @@ export function checkRange(
   if (isIndex(from) && isIndex(to) && from >= firstIndex && from <= to && to <= lastIndex + 1) return;
   throw refusal(
     target.name,
-    `a range of entries within ${firstIndex} and ${lastIndex + 1}, got ${from} up to ${to}`,
+    `a range of entries between ${firstIndex} and ${lastIndex + 1}, got ${from} up to ${to}`,
     'range',
   );
 }
 
 /** @throws TROUPE_STORAGE_BATCH */
 export function checkName(name: string, what: string, store: string): void {
-  // One byte a character, by the pattern.
+  // The pattern allows only ASCII, so the length in characters equals the length in bytes.
   if (typeof name === 'string' && name.length <= VOLUME_BOUNDS.nameBytesMax && NAME.test(name)) return;
   throw refusal(
     store,
@@ -105,13 +105,13 @@ export function checkName(name: string, what: string, store: string): void {
   );
 }
 
-/** Without room for these bytes beside those that wait for a sync. @throws TROUPE_STORAGE_OVERLOADED */
+/** @throws TROUPE_STORAGE_OVERLOADED if `bytes` more would exceed the limit on unsynced data. */
 export function checkRoom(unsynced: number, bytes: number): void {
-  // A single batch may be larger than the bound: it would never find room otherwise.
+  // Allow one oversized batch if nothing else is unsynced. Otherwise it could never be written.
   if (unsynced === 0 || unsynced + bytes <= VOLUME_BOUNDS.unsyncedBytesMax) return;
   throw storageError(
     'TROUPE_STORAGE_OVERLOADED',
-    `Expected at most ${VOLUME_BOUNDS.unsyncedBytesMax} bytes written without a sync, got ${unsynced + bytes}. Await sync() first.`,
+    `Cannot write: ${unsynced + bytes} unsynced bytes would exceed the limit of ${VOLUME_BOUNDS.unsyncedBytesMax}. Await sync() first.`,
     { unsynced, bytes },
   );
 }
@@ -121,5 +121,8 @@ function isIndex(value: number): boolean {
 }
 
 function refusal(store: string, expected: string, part: string): TroupeError {
-  return storageError('TROUPE_STORAGE_BATCH', `Expected ${expected}, in store ${store}.`, { store, part });
+  return storageError('TROUPE_STORAGE_BATCH', `Invalid argument for store ${store}: expected ${expected}.`, {
+    store,
+    part,
+  });
 }

@@ -1,34 +1,35 @@
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 
-/** The codes of this package: what each means, and what to do. */
+/** The error codes of this package, each with its meaning and remedy. */
 export const STORAGE_ERRORS = {
   TROUPE_STORAGE_MISSING:
-    'There is no volume at the path, or no store of that name in it, and none is made unasked: a disk that is gone must not look like a fresh start. Check the path and the mount; make a new one with create: true only where nothing was promised yet.',
+    'There is no volume at the path, or no store of that name in the volume. Neither is created implicitly, so that a lost disk is never mistaken for a fresh start. Check the path and the mount. Use `create: true` only for a member that has never acknowledged a write or voted.',
   TROUPE_STORAGE_EXISTS:
-    'There is something already where a new volume or store was to be made, or a backup restored. Open what is there, or move it away first.',
+    'The target of a new volume, store, backup or restore already exists. Open it instead, or move it away first.',
   TROUPE_STORAGE_OWNER:
-    'The volume belongs to another owner (another member, or another cluster). Give each member its own path; data has both names.',
+    'The volume belongs to another member or cluster. Give each member its own path. `data` has the expected and the actual owner.',
   TROUPE_STORAGE_VERSION:
-    'The volume was written in a format that this version does not read. Open it with the version that wrote it, and carry it over by a backup.',
+    'The volume has a format that this version cannot read. Open it with the version that wrote it, and migrate it through a backup.',
   TROUPE_STORAGE_CORRUPT:
-    'What is on the disk is not what was written: a checksum, a page or the order of the log is wrong. The message says where. Keep the files, restore the last backup, or let the member join anew from its peers.',
+    'The data on disk is damaged: a checksum, a page or the order of the log is wrong. The message gives the location. Keep the files, then restore the last backup or let the member rejoin from its peers.',
   TROUPE_STORAGE_TRUNCATED:
-    'The file of the volume ends before what it refers to. It was cut, or its disk lost writes that were synced. Keep the files, restore the last backup, or let the member join anew from its peers.',
+    'The data file is shorter than its contents require. It was truncated, or the disk lost synced writes. Keep the files, then restore the last backup or let the member rejoin from its peers.',
   TROUPE_STORAGE_LOCKED:
-    'Another live process has the volume open, or another member of a Raft cluster in this process; data.process is its id. End that one, or give this one a path of its own.',
+    'The volume is open in another running process, or in another Raft member in this process. `data.process` is the process id. Stop that process or member, or use a different path.',
   TROUPE_STORAGE_REVOKED:
-    'The volume, or the store, was opened anew elsewhere in this process, or the store was dropped, which ended this handle: its later writes have no effect. Close the older user before the newer opens.',
+    'The handle was revoked because its volume or store was reopened in this process, or the store was dropped. Further writes through it have no effect. Close the old handle before opening a new one.',
   TROUPE_STORAGE_CLOSED: 'A handle was used after it was closed. Open the store again.',
   TROUPE_STORAGE_FULL:
-    'The disk is full, or a quota is used up. Nothing written was lost from memory: make room and call sync() again.',
+    'The disk is full or a quota is exhausted. Unsynced writes are still in memory. Free some space and call sync() again.',
   TROUPE_STORAGE_FAILED:
-    'The disk refused a write, a read or a sync, so it is not known what of the unsynced batches survives. The handle is of no more use: open the volume again, and look at the disk.',
+    'A read, write or sync failed, so it is unknown which unsynced batches were stored. The handle is no longer usable. Fix the cause, which is usually the disk, and reopen the volume.',
   TROUPE_STORAGE_OVERLOADED:
-    'More was written without a sync than the named bound allows. Await sync() now and then; if it does not settle, the disk has stalled.',
+    'The amount of unsynced data reached its limit. Await sync() regularly. If sync() does not settle, the disk has stalled.',
   TROUPE_STORAGE_BATCH:
-    'A batch was refused as a whole: a gap in the log, an index below its first, a name or a size out of range. Correct the batch; the message names the part.',
+    'A batch or read is invalid: it leaves a gap in the log, or an index, name or size is out of range. No part of the batch was applied. Fix the part that the message names.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
+/** An error code of this package. */
 export type StorageErrorCode = keyof typeof STORAGE_ERRORS;
 
 export function storageError(

@@ -1,4 +1,4 @@
-/** What an open volume does with its stores, wherever it keeps them: each has one handle, and its last opening has it. */
+/** Store bookkeeping shared by all volume implementations. Only the most recent handle of each store is valid. */
 
 import { checkName } from './batch.ts';
 import type { StorageErrorCode } from './errors.ts';
@@ -10,7 +10,7 @@ export abstract class OpenStores<S extends StoreState> implements HandleHost {
   unsyncedBytes = 0;
   protected readonly path: string;
   protected readonly byName: Map<string, S>;
-  /** Why the volume is of no more use. */
+  /** The reason why the volume is no longer usable, if any. */
   protected ending: StorageErrorCode | undefined;
   private readonly handles = new Map<string, StoreHandle>();
 
@@ -56,8 +56,8 @@ export abstract class OpenStores<S extends StoreState> implements HandleHost {
 
   abstract written(store: string, batch: StoreBatch, bytes: number): void;
   abstract sync(): Promise<void>;
-  /** A new store, durable with the next sync. */
+  /** Creates a store, which becomes durable with the next sync. */
   protected abstract made(name: string): S;
-  /** It is gone with the next sync. */
+  /** Removes a store, which becomes durable with the next sync. */
   protected abstract dropped(store: S): void;
 }

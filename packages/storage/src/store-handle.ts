@@ -1,10 +1,10 @@
-/** What users hold: checks, then hands on to the store's state. Revoked where the store is opened anew, or dropped. */
+/** The `LogStore` given to callers. It validates each call and is revoked when its store is reopened or dropped. */
 
 import { checkBatch, checkRange, checkRoom } from './batch.ts';
 import { storageError } from './errors.ts';
 import type { BlobStatus, LogStore, StoreBatch } from './store.ts';
 
-/** A store as its volume keeps it. Batches and ranges come checked. */
+/** The implementation of a store. It receives only validated batches and ranges. */
 export interface StoreState {
   readonly name: string;
   readonly firstIndex: number;
@@ -18,13 +18,13 @@ export interface StoreState {
   apply(batch: StoreBatch): void;
 }
 
-/** Of the volume, what its handles need. */
+/** The part of a volume that its handles use. */
 export interface HandleHost {
-  /** Bytes that wait for a sync. */
+  /** The bytes written but not yet synced. */
   readonly unsyncedBytes: number;
-  /** @throws why the volume is of no more use */
+  /** Throws if the volume is closed, revoked or failed. */
   check(): void;
-  /** A batch took effect in memory. */
+  /** Called after a batch has been applied in memory. */
   written(store: string, batch: StoreBatch, bytes: number): void;
   sync(): Promise<void>;
 }
@@ -97,7 +97,7 @@ export class StoreHandle implements LogStore {
     if (this.isRevoked)
       throw storageError(
         'TROUPE_STORAGE_REVOKED',
-        `Expected the one handle of store ${this.name}, got one from before it was opened anew or dropped. Open it again.`,
+        `This handle of store ${this.name} was revoked because the store was reopened or dropped. Open the store again.`,
         { store: this.name },
       );
   }

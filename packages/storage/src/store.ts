@@ -1,129 +1,173 @@
-/**
- * The contract of durable storage: a volume holds stores; a store holds one append-only log, a few named values and
- * large blobs. Every implementation passes the suite of `@troupe/storage/testing`.
- *
- * - `write` is atomic, and seen by reads at once. It promises nothing about the disk.
- * - `sync` resolves once all that was written before the call would survive a crash of the process, of the machine, and
- *   a loss of power, as far as the disk keeps what it has synced.
- * - A crash keeps what was synced, and of the batches after it a prefix, in the order of their writing over all stores of the volume.
- *   No batch survives in part.
- * - So does a failed sync, or any other end of a volume. What an opening finds is durable: it was written anew where the disk may
- *   not have had it, for of what a disk has refused once, a later sync says nothing.
- * - A batch given to `write` is kept, not copied: neither it, nor its arrays and records, nor its bytes are to be changed by anybody.
- *   Nor are bytes that reads return.
- */
+/** The interfaces of durable storage. Every implementation must pass the suite in `@troupe/storage/testing`. */
 
-/** One file or environment with one sync. Batches of all its stores become durable together. */
+/**
+ * A set of stores that are synced together.
+ *
+ * - A write is atomic and immediately visible to reads, but not yet durable.
+ * - After `sync` resolves, all earlier writes survive a crash or power loss, provided that the disk honors flushes.
+ * - A crash keeps all synced batches and a prefix of the later ones, in write order across all stores. A batch never
+ * survives partially. The same holds after a failed sync, a close or a revocation.
+ * - Everything visible after opening is durable. Data that may not have reached the disk is rewritten, because a later
+ * sync does not retry a failed write.
+ */
 export interface Volume {
-  /** Who may open it: written when it was made. */
+  /** The owner recorded when the volume was created. It must be given to open the volume. */
   readonly owner: string;
-  /** Names of the stores in it, sorted. */
+  /** Returns the names of the stores, sorted. */
   stores(): readonly string[];
   /**
-   * The store of that name. One that is open already is taken over: the former handle is revoked, and what it wrote stays.
+   * Opens a store, or creates one if `create` is set. If the store is already open, the older handle is revoked and its
+   * writes are kept.
    *
-   * @throws TROUPE_STORAGE_MISSING, or with `create` TROUPE_STORAGE_EXISTS
+   * @throws TROUPE_STORAGE_MISSING if the store does not exist and `create` is not set.
+   * @throws TROUPE_STORAGE_EXISTS if it exists and `create` is set.
    */
   open(name: string, options?: { readonly create?: boolean }): LogStore;
   /**
-   * Removes a store with all that is in it; durable with the next sync. Its handle is revoked, and its name is free: a store of that name
-   * is a new one.
+   * Removes a store and its contents, and revokes its handle. The name can be reused immediately. The removal becomes
+   * durable with the next sync.
    *
-   * @throws TROUPE_STORAGE_MISSING
+   * @throws TROUPE_STORAGE_MISSING if the store does not exist.
    */
   drop(name: string): void;
-  /** @throws TROUPE_STORAGE_FULL, after which it may be called again; TROUPE_STORAGE_FAILED, TROUPE_STORAGE_REVOKED for good */
+  /**
+   * Makes all earlier writes to the volume's stores durable.
+   *
+   * @throws TROUPE_STORAGE_FULL if the disk is full. The call can be retried.
+   * @throws TROUPE_STORAGE_FAILED or TROUPE_STORAGE_REVOKED if the volume is permanently unusable and must be reopened.
+   */
   sync(options?: SyncOptions): Promise<void>;
   /**
-   * Copies what was synced to a new place, while the volume is in use; of what was written since, maybe a prefix.
+   * Copies the volume to a new path while it stays in use. The copy has all synced writes and possibly a prefix of the
+   * later ones.
    *
    * @throws TROUPE_STORAGE_EXISTS, TROUPE_STORAGE_FAILED, TROUPE_STORAGE_FULL
    */
   backup(path: string): Promise<void>;
-  /** Waits for a sync, and for backups, under way. What was never synced may be lost. Closing twice is closing once. */
+  /** Waits for pending syncs and backups, then closes the volume. Unsynced writes may be lost. Idempotent. */
   close(): Promise<void>;
 }
 
+/** Options for `restoreVolume`. */
 export interface RestoreOptions {
-  /** Path of the backup, which nobody has open. It is only read. */
+  /** The path of the backup, which must not be open. It is only read. */
   readonly backup: string;
-  /** Path of the volume that is made of it. Nothing is there yet. */
+  /** The path of the new volume. It must be absent or an empty directory. */
   readonly path: string;
-  /** Whose promises the backup keeps. One of another owner is refused. */
+  /** The expected owner of the backup. Restoring another owner's backup fails. */
   readonly owner: string;
   /**
-   * Whose the new volume is: the backup's owner, unless another is named. A member that votes again with an older state
-   * breaks its promises; so what is restored as its own owner must be the only one that is left.
+   * The owner of the new volume. Defaults to `owner`.
+   *
+   * A consensus member that resumes from an older state can contradict its earlier votes and acknowledgements. Keep the
+   * same owner only if no other member of the cluster remains.
    */
   readonly newOwner?: string;
 }
 
+/**
+ * An append-only log, a few small named values, and large blobs stored in chunks.
+ *
+ * Data is not copied. Do not modify a batch, or anything in it, after passing it to `write`. Do not modify the bytes
+ * that a read returns.
+ */
 export interface LogStore {
+  /** The name of the store within its volume. */
   readonly name: string;
-  /** Index of the oldest entry kept; where there is none, of the next that comes. A new log begins with 1. */
+  /** The index of the oldest entry, or of the next entry if the log is empty. A new log starts at 1. */
   readonly firstIndex: number;
-  /** Index of the newest entry; one below `firstIndex` where there is none. */
+  /** The index of the newest entry, or `firstIndex - 1` if the log is empty. */
   readonly lastIndex: number;
   /**
-   * Entries from `from` up to but without `to`: as many as fit into `bytesMax`, and at least one.
+   * Returns the entries from `from` (inclusive) to `to` (exclusive).
    *
-   * @throws TROUPE_STORAGE_BATCH where the range leaves the log
+   * @param bytesMax Limits the total size. The first entry is returned even if it is larger.
+   * @throws TROUPE_STORAGE_BATCH if the range is outside the log.
    */
   entries(from: number, to: number, bytesMax?: number): Uint8Array[];
+  /** Returns a named value, or undefined if it is not set. */
   get(name: string): Uint8Array | undefined;
-  /** Names that have a value, sorted. */
+  /** Returns the names of all values, sorted. */
   names(): readonly string[];
-  /** Blobs in the order of their names. */
+  /** Lists the blobs, sorted by name. */
   blobs(): readonly BlobStatus[];
+  /** Returns a chunk of a blob, or undefined if it does not exist. */
   chunk(blob: string, index: number): Uint8Array | undefined;
-  /** Takes effect whole or, where it throws, not at all. @throws TROUPE_STORAGE_BATCH, TROUPE_STORAGE_OVERLOADED */
+  /**
+   * Applies a batch atomically. Reads see it immediately, and the next `sync` makes it durable.
+   *
+   * @throws TROUPE_STORAGE_BATCH if the batch is invalid.
+   * @throws TROUPE_STORAGE_OVERLOADED if too much data is unsynced.
+   */
   write(batch: StoreBatch): void;
-  /** Of the whole volume. */
+  /** Syncs the whole volume. See `Volume.sync`. */
   sync(): Promise<void>;
 }
 
-/** Parts take effect in the order in which they stand here. */
+/** An atomic change to a store. The parts are applied in the order listed here. */
 export interface StoreBatch {
-  /** Forgets all entries below this index. Beyond the last, the log is empty and goes on from here. */
+  /**
+   * Removes all entries below this index. If it is beyond the last entry, the log becomes empty and continues there.
+   */
   readonly compact?: number;
-  /** Forgets all entries from `from` on, then appends. `from` is at most one beyond the last. */
+  /** Removes all entries from `from` on, then appends. `from` must be between `firstIndex` and `lastIndex + 1`. */
   readonly append?: { readonly from: number; readonly entries: readonly Uint8Array[] };
-  /** Null removes. */
+  /** Sets named values. Null removes a value. */
   readonly values?: Readonly<Record<string, Uint8Array | null>>;
+  /** Removes the blobs with these names. */
   readonly dropBlobs?: readonly string[];
-  /** A chunk goes to the end of its blob, whose chunks count from 0, or replaces one that is there. */
+  /** Writes chunks. Each one either extends its blob by one chunk or replaces an existing chunk. */
   readonly chunks?: readonly BlobChunk[];
 }
 
+/** Options for `Volume.sync`. */
 export interface SyncOptions {
-  /** Of who has gathered all that there is to write: nobody else's is waited for, and the disk goes to work within the call. */
+  /**
+   * Starts the flush during the call if none is in flight, instead of waiting for other writers in the same tick. Use
+   * it if the caller has already batched its writes.
+   *
+   * @default false
+   */
   readonly atOnce?: boolean;
 }
 
+/** One chunk of a blob. */
 export interface BlobChunk {
+  /** The name of the blob. */
   readonly blob: string;
+  /** The zero-based position in the blob. */
   readonly index: number;
+  /** The content. */
   readonly bytes: Uint8Array;
 }
 
+/** The size of a stored blob. */
 export interface BlobStatus {
+  /** The name of the blob. */
   readonly name: string;
+  /** The number of chunks. */
   readonly chunks: number;
+  /** The total size of the chunks. */
   readonly bytes: number;
 }
 
+/** The size limits of a volume. */
 export interface VolumeBounds {
+  /** The maximum size of a log entry. */
   readonly entryBytesMax: number;
+  /** The maximum size of a named value. */
   readonly valueBytesMax: number;
+  /** The maximum size of a blob chunk. */
   readonly chunkBytesMax: number;
-  /** Bytes of names of stores, values and blobs. */
+  /** The maximum length of the name of a store, value or blob. */
   readonly nameBytesMax: number;
-  /** Of one store; they are kept in memory. */
+  /** The maximum number of values per store. Values are kept in memory. */
   readonly valuesMax: number;
-  /** Written and not yet durable, over all stores of a volume. */
+  /** The maximum size of the unsynced writes across all stores of a volume. */
   readonly unsyncedBytesMax: number;
 }
 
+/** The limits that every volume enforces. */
 export const VOLUME_BOUNDS: VolumeBounds = {
   entryBytesMax: 64 * 1024 * 1024,
   valueBytesMax: 64 * 1024,

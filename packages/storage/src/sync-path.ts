@@ -1,6 +1,6 @@
 import { open } from 'node:fs/promises';
 
-/** Makes durable what is in a file, or which names are in a directory. */
+/** Makes the contents of a file, or the entries of a directory, durable. */
 export async function syncPath(path: string): Promise<void> {
   const file = await open(path, 'r');
   try {

@@ -1,4 +1,4 @@
-/** Refusals that every volume words alike. */
+/** Errors shared by all volume implementations. */
 
 import type { TroupeError } from '@troupe/protocol';
 import { type StorageErrorCode, storageError } from './errors.ts';
@@ -6,7 +6,7 @@ import { type StorageErrorCode, storageError } from './errors.ts';
 export function volumeMissing(path: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_MISSING',
-    `Expected a volume at ${path}, got none. Check the path and the mount; only a member that has promised nothing yet may start with create: true.`,
+    `No volume exists at ${path}. Check the path and the mount. Use create: true only for a member that has never acknowledged a write or voted.`,
     { path },
   );
 }
@@ -14,7 +14,7 @@ export function volumeMissing(path: string): TroupeError {
 export function volumeExists(path: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_EXISTS',
-    `Expected nothing at ${path}, got something. Open it without create, or move it away.`,
+    `Cannot create a volume at ${path}: the path is already in use. Open it without create, or move it away.`,
     { path },
   );
 }
@@ -22,7 +22,7 @@ export function volumeExists(path: string): TroupeError {
 export function storeMissing(path: string, store: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_MISSING',
-    `Expected store ${store} in the volume at ${path}, got none of that name. Correct the name, or make it with create: true.`,
+    `The volume at ${path} has no store named ${store}. Correct the name, or create the store with create: true.`,
     { path, store },
   );
 }
@@ -30,7 +30,7 @@ export function storeMissing(path: string, store: string): TroupeError {
 export function storeExists(path: string, store: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_EXISTS',
-    `Expected no store ${store} in the volume at ${path} yet, got one. Open it without create.`,
+    `Store ${store} already exists in the volume at ${path}. Open it without create.`,
     { path, store },
   );
 }
@@ -38,7 +38,7 @@ export function storeExists(path: string, store: string): TroupeError {
 export function foreignOwner(path: string, expected: string, owner: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_OWNER',
-    `Expected the volume of ${expected} at ${path}, got the one of ${owner}. Give each member a path of its own.`,
+    `The volume at ${path} belongs to ${owner}, not ${expected}. Give each member its own path.`,
     { path, expected, owner },
   );
 }
@@ -46,7 +46,7 @@ export function foreignOwner(path: string, expected: string, owner: string): Tro
 export function diskFull(path: string, cause?: unknown): TroupeError {
   return storageError(
     'TROUPE_STORAGE_FULL',
-    `Expected room on the disk of ${path}, got none. Nothing was lost: make room, then try again.`,
+    `No space is left for the volume at ${path}. Nothing was lost. Free some space, then try again.`,
     { path },
     cause,
   );
@@ -55,20 +55,24 @@ export function diskFull(path: string, cause?: unknown): TroupeError {
 export function diskFailed(path: string, cause?: unknown): TroupeError {
   return storageError(
     'TROUPE_STORAGE_FAILED',
-    `Expected the disk of ${path} to keep what it is given, got a failure${cause === undefined ? '' : `: ${String(cause)}`}. Look at the disk, then open the volume again.`,
+    `I/O failed for the volume at ${path}${cause === undefined ? '' : `: ${String(cause)}`}. Check the disk, then reopen the volume.`,
     { path },
     cause,
   );
 }
 
 export function volumeEnded(path: string, code: StorageErrorCode): TroupeError {
-  return storageError(code, `Expected an open volume, got ${path} after ${ENDS[code] ?? 'its end'}. Open it again.`, {
-    path,
-  });
+  return storageError(
+    code,
+    `The volume at ${path} is no longer usable because ${ENDS[code] ?? 'it failed'}. Open it again.`,
+    {
+      path,
+    },
+  );
 }
 
 const ENDS: Partial<Record<StorageErrorCode, string>> = {
-  TROUPE_STORAGE_CLOSED: 'close()',
-  TROUPE_STORAGE_REVOKED: 'it was opened anew',
+  TROUPE_STORAGE_CLOSED: 'it was closed',
+  TROUPE_STORAGE_REVOKED: 'it was reopened',
   TROUPE_STORAGE_FAILED: 'its disk failed',
 };

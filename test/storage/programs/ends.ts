@@ -1,6 +1,7 @@
 /**
- * Ends one thread after the other while LMDB's addon is at work there, and opens what each left, at once or after its end.
- * A process of its own, since an end in the middle of a call of the addon may abort it. Prints how many it has ended.
+ * Repeatedly terminates a thread that is using LMDB's addon, and reopens the volume during or after the termination.
+ * Prints the number of threads terminated so far. It is a separate process because terminating a thread inside the
+ * addon can abort it.
  */
 
 import { once } from 'node:events';
@@ -15,9 +16,9 @@ import type { Busy } from '../fixtures/busy-thread.ts';
 export interface Ends extends Pick<Busy, 'path' | 'owner' | 'way'> {
   readonly ends: number;
   readonly seed: number;
-  /** Without, threads are ended wherever they are. */
+  /** If false, threads are terminated without a gate. */
   readonly isGuarded: boolean;
-  /** At the last one the process exits, and so ends it. */
+  /** Terminate the last thread by exiting the process. */
   readonly isExit?: boolean;
 }
 
@@ -25,7 +26,7 @@ const THREAD = new URL('../fixtures/busy-thread.ts', import.meta.url);
 const { path, owner, way, ends, seed, isGuarded, isExit }: Ends = JSON.parse(process.argv[2] as string);
 const random = new Random(seed);
 
-/** The last index of the log, which has no gap. */
+/** Verifies the entries of the log and returns its last index. */
 async function lastIndex(): Promise<number> {
   const volume = await openVolume({ path, owner });
   const store = volume.open('log');
@@ -54,7 +55,7 @@ for (let end = 1; end <= ends; end++) {
   const worker = new Worker(THREAD, { workerData: setup });
   gate.closeAtExit(worker);
   worker.on('error', (error) => {
-    // It came out of the addon, and saw its successor before its end.
+    // The thread may notice the takeover before it is terminated.
     if (!isTroupeError(error, 'TROUPE_STORAGE_REVOKED')) throw error;
   });
   let told = 0;
@@ -62,7 +63,7 @@ for (let end = 1; end <= ends; end++) {
     told = Math.max(told, index);
   });
   await once(worker, 'message');
-  // Before it has a journal, or after.
+  // Vary the delay, to terminate both before and after the journal is created.
   await sleep(random.below(random.below(2) === 0 ? 10 : 300));
   if (isExit === true && end === ends) {
     console.log(end);

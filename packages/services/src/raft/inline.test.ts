@@ -761,8 +761,8 @@ describe('a cluster on disk', () => {
     await handle.propose(put('kept', 1));
     const timeout = 800;
     for (const [fault, said] of [
-      ['full', 'Expected room on the disk'],
-      ['failed', 'to keep what it is given, got a failure'],
+      ['full', 'No space is left'],
+      ['failed', 'I/O failed for the volume'],
     ] as const) {
       disk.fault = fault;
       const message = expect.stringContaining(said);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { EMPTY, modelAfter, randomBatch } from '../testing/store-model.ts';
 import { BatchReader, batchBytes, type JournalBatch, writeBatch } from './batch-codec.ts';
 
-it('reads batches of every shape as they were written, each of the size that was told', () => {
+it('round-trips batches of every shape, each with its predicted size', () => {
   const random = new Random(1);
   let model = EMPTY;
   const batches: JournalBatch[] = [

@@ -1,22 +1,23 @@
 /**
- * Batches as bytes. A byte says which parts there are, then the store's id; then the parts, in the order of `StoreBatch`:
+ * The binary encoding of batches. A batch starts with a flag byte that lists its parts, then the store id. The parts
+ * follow in this order:
  *
- * | part | bytes |
+ * | part | encoding |
  * | --- | --- |
  * | create | the name of a new store |
- * | drop | none: the store is removed |
+ * | drop | nothing: the flag removes the store |
  * | compact | an index |
- * | append | an index, a count, and each entry |
- * | values | a count, and each name with its value; that of one removed has the length FFFFFFFF |
- * | dropBlobs | a count, and each name |
- * | chunks | a count, and each name, number and chunk |
+ * | append | an index, a count, then each entry |
+ * | values | a count, then each name and value (length FFFFFFFF marks a removal) |
+ * | dropBlobs | a count, then each name |
+ * | chunks | a count, then each blob name, chunk index and chunk |
  *
- * Indices are doubles, counts and lengths four bytes, those of names one; all little-endian.
+ * Log indices are doubles. Counts and lengths take four bytes, and name lengths one. All numbers are little-endian.
  */
 
 import type { StoreBatch } from '../store.ts';
 
-/** What a volume writes down: a batch of a store, a new store, or the end of one. */
+/** One change to a volume: a batch written to a store, or the creation or removal of a store. */
 export interface JournalBatch {
   readonly store: number;
   readonly create?: string;
@@ -54,7 +55,7 @@ export function batchBytes({ create, batch }: JournalBatch): number {
   return bytes;
 }
 
-/** @returns where it ends */
+/** Encodes a batch at `start` and returns its end offset. */
 export function writeBatch(out: Buffer, start: number, { store, create, drop, batch }: JournalBatch): number {
   const { compact, append, values, dropBlobs, chunks } = batch;
   let parts = drop === undefined ? 0 : Part.Drop;
@@ -112,7 +113,7 @@ function writeBytes(out: Buffer, at: number, bytes: Uint8Array): number {
   return start + bytes.length;
 }
 
-/** Reads what `writeBatch` wrote, one after the other. What it returns lies in the bytes that it is given. */
+/** Decodes consecutive batches written by `writeBatch`. Entries and chunks are views of the input, not copies. */
 export class BatchReader {
   private readonly bytes: Buffer;
   private at = 0;
@@ -163,7 +164,7 @@ export class BatchReader {
     return this.bytes.subarray(this.at - length, this.at);
   }
 
-  /** A copy: values are kept for long. */
+  /** Copies the value, because values stay in memory and would keep the whole input alive. */
   private valueOrNull(): Buffer | null {
     if (this.bytes.readUInt32LE(this.at) !== REMOVED) return Buffer.from(this.content());
     this.at += COUNT_BYTES;

@@ -14,7 +14,7 @@ vi.mock('node:fs', async (original) => {
   return { ...fs, openSync };
 });
 
-test('a file of a journal is made, and appended to, on a mount that gives it to another owner', async () => {
+test('creates and appends to a journal file on a mount that assigns it to another owner', async () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-journal-'));
   const path = join(folder.path, 'journal');
   const file = await JournalFile.make(path, 1, Buffer.alloc(LIFE_BYTES));

@@ -1,10 +1,10 @@
 /**
- * One file of a journal: a head, and then records. All its bytes are written and synced before its first record, so that
- * an append changes nothing but bytes: the file system has nothing to note, and a full disk can't refuse it. An append is
- * one write through a descriptor that syncs each (O_DSYNC): one trip to the thread pool.
+ * One journal file: a header followed by records. The whole file is written and synced before the first record. An
+ * append therefore changes no file system metadata and, on file systems that write in place, cannot run out of space.
+ * An append is a single write to a descriptor opened with O_DSYNC, so it takes one trip to the thread pool.
  *
- * The head: four bytes of magic, four of format, the epoch as a double, the life, a CRC-32 of these. A byte after it is the
- * mark of a successor; only threads that live look at it.
+ * The header holds a magic number (4 bytes), the format (4 bytes), the epoch (a double), the journal id, and a CRC-32
+ * of those fields. A separate byte is the takeover flag. It matters only to running threads and need not be durable.
  */
 
 import { closeSync, constants, openSync, readFileSync, readSync, write, writeSync } from 'node:fs';
@@ -14,24 +14,27 @@ import type { JournalMark } from '../lmdb/record.ts';
 import { LIFE_BYTES, RECORD_ALIGNMENT } from './journal-record.ts';
 
 export const JOURNAL_FILE_BYTES: number = 4 * 1024 * 1024;
-/** Where records begin. */
+/** The offset of the first record. */
 export const RECORDS_AT = 4_096;
 const MAGIC = 0x4a50_5254;
 const FORMAT = 1;
 const At = { Magic: 0, Format: 4, Epoch: 8, Life: 16, Checksum: 16 + LIFE_BYTES, Taken: 64 } as const;
-/** A whole page, so that the mark never shares one with a record. */
+/** The header fills a page, so the takeover flag never shares a page with a record. */
 const HEAD_BYTES = RECORDS_AT;
-/** Linux caches a file in pieces as large as the writes that filled it, and goes through a whole piece to append to it and to sync that. */
+/**
+ * Linux caches a file in folios as large as the writes that filled it. Small folios make later appends and syncs
+ * cheaper.
+ */
 const FILL_BYTES = 64 * 1024;
 
 export class JournalFile {
-  /** Sequence number of the last batch in it. */
+  /** The sequence number of the last batch in the file. */
   last = 0;
   private readonly file: number;
   private end = RECORDS_AT;
   private readonly mark = Buffer.alloc(1);
 
-  /** Durable, but for its name in the directory. */
+  /** Creates and syncs the file. The caller must sync the directory. */
   static async make(path: string, epoch: number, life: Buffer): Promise<JournalFile> {
     const bytes = Buffer.alloc(JOURNAL_FILE_BYTES);
     writeHead(bytes, epoch, life);
@@ -53,12 +56,12 @@ export class JournalFile {
     return this.end + bytes <= JOURNAL_FILE_BYTES;
   }
 
-  /** From its beginning, over what it had. */
+  /** Makes later appends overwrite the file from the start. */
   restart(): void {
     this.end = RECORDS_AT;
   }
 
-  /** A record; durable once that resolves. Nobody appends meanwhile. */
+  /** Appends a record and resolves when it is durable. Calls must not overlap. */
   append(record: Buffer, last: number): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const start = this.end;
@@ -76,7 +79,7 @@ export class JournalFile {
     return promise;
   }
 
-  /** Whether a successor has begun to read it. */
+  /** Whether another opening of the volume has taken over this file. */
   isTaken(): boolean {
     readSync(this.file, this.mark, 0, 1, At.Taken);
     return this.mark[0] !== 0;
@@ -87,7 +90,7 @@ export class JournalFile {
   }
 }
 
-/** From here on whoever appends to it sees that it has a successor, and acknowledges nothing more. */
+/** Sets the takeover flag. The file's writer checks it after each append and then stops acknowledging writes. */
 export function takeFile(path: string): void {
   const file = openSync(path, 'r+');
   try {
@@ -97,7 +100,7 @@ export function takeFile(path: string): void {
   }
 }
 
-/** Its bytes and its life; or, in words that go after "got", what is wrong with it. */
+/** Returns the file's contents and journal id, or a description of the damage. */
 export function readJournalFile(
   path: string,
   { epoch, life: expected }: JournalMark,
@@ -108,21 +111,24 @@ export function readJournalFile(
     bytes.readUInt32LE(At.Magic) !== MAGIC ||
     crc32(bytes.subarray(0, At.Checksum)) !== bytes.readUInt32LE(At.Checksum)
   )
-    return 'a head whose checksum is wrong';
+    return 'a header whose checksum is wrong';
   const found = bytes.readDoubleLE(At.Epoch);
-  if (found !== epoch) return `the journal of opening ${found}`;
+  if (found !== epoch) return `the journal of epoch ${found}`;
   const life = bytes.subarray(At.Life, At.Life + LIFE_BYTES);
   if (expected !== undefined && life.toString('hex') !== expected) return 'the journal of another volume';
   return { bytes, life };
 }
 
-/** To look at the mark would change the time of access, which a file system without a log of its own writes with the next append. */
+/**
+ * Uses O_NOATIME because reading the takeover flag would update the access time. A file system without its own journal
+ * would write that update with the next append.
+ */
 function openToAppend(path: string): number {
   const flags = constants.O_RDWR | constants.O_DSYNC;
   try {
     return openSync(path, flags | (constants.O_NOATIME ?? 0));
   } catch {
-    // That is for a file's owner alone, and some mounts give every file to another.
+    // Only the file's owner may use O_NOATIME, and some mounts assign every file to another user.
     return openSync(path, flags);
   }
 }
@@ -135,5 +141,5 @@ function writeHead(bytes: Buffer, epoch: number, life: Buffer): void {
   bytes.writeUInt32LE(crc32(bytes.subarray(0, At.Checksum)), At.Checksum);
 }
 
-/** Bytes of the largest record. */
+/** The size of the largest record that fits in a file. */
 export const RECORD_BYTES_MAX: number = JOURNAL_FILE_BYTES - HEAD_BYTES - RECORD_ALIGNMENT;

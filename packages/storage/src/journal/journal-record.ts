@@ -1,13 +1,13 @@
 /**
- * A record of a journal: the batches of one append. Records begin at multiples of eight bytes.
+ * A journal record holds the batches of one append. Records are aligned to eight bytes.
  *
- * | at | bytes | |
+ * | offset | bytes | field |
  * | --- | --- | --- |
- * | 0 | 4 | CRC-32 of all that follows |
+ * | 0 | 4 | CRC-32 of the rest of the record |
  * | 4 | 4 | length of the batches |
- * | 8 | 8 | the life that wrote it: random, so that nothing else on a disk is taken for a record of it |
- * | 16 | 8 | sequence number of the first batch, a double |
- * | 24 | 4 | how many batches |
+ * | 8 | 8 | journal id (`life`): random, so that unrelated data is never mistaken for a record |
+ * | 16 | 8 | sequence number of the first batch, as a double |
+ * | 24 | 4 | number of batches |
  * | 28 | 4 | zero |
  * | 32 | | the batches |
  */
@@ -20,7 +20,7 @@ export const LIFE_BYTES = 8;
 export const RECORD_ALIGNMENT = 8;
 
 export interface JournalRecord {
-  /** Sequence numbers of its first and last batch. */
+  /** The sequence numbers of the first and last batch. */
   readonly first: number;
   readonly last: number;
   readonly batches: () => JournalBatch[];
@@ -32,7 +32,7 @@ export function recordBytes(batches: readonly JournalBatch[]): number {
   return aligned(bytes);
 }
 
-/** @returns bytes written */
+/** Encodes a record and returns its size, including padding. */
 export function writeRecord(out: Buffer, life: Buffer, first: number, batches: readonly JournalBatch[]): number {
   out.set(life, At.Life);
   out.writeDoubleLE(first, At.First);
@@ -48,12 +48,12 @@ export function writeRecord(out: Buffer, life: Buffer, first: number, batches: r
 }
 
 /**
- * All whole records of a life, wherever they are. A journal is written anew from its beginning while its end still has
- * older ones; and whole ones after one that is not are what tells damage from an append that was cut off.
+ * Yields every intact record with the given journal id. It scans past invalid bytes, because an intact record after a
+ * broken one distinguishes corruption from a torn final append. Files are reused, so old records may follow new ones.
  */
-export function* wholeRecords(bytes: Buffer, start: number, life: Buffer): Generator<JournalRecord> {
+export function* intactRecords(bytes: Buffer, start: number, life: Buffer): Generator<JournalRecord> {
   for (let at = start; at + At.Batches <= bytes.length; ) {
-    const end = wholeEnd(bytes, at, life);
+    const end = intactEnd(bytes, at, life);
     if (end === undefined) {
       at += RECORD_ALIGNMENT;
       continue;
@@ -66,7 +66,7 @@ export function* wholeRecords(bytes: Buffer, start: number, life: Buffer): Gener
   }
 }
 
-function wholeEnd(bytes: Buffer, at: number, life: Buffer): number | undefined {
+function intactEnd(bytes: Buffer, at: number, life: Buffer): number | undefined {
   const lifeAt = at + At.Life;
   if (bytes[lifeAt] !== life[0] || life.compare(bytes, lifeAt, lifeAt + LIFE_BYTES) !== 0) return undefined;
   const end = at + At.Batches + bytes.readUInt32LE(at + At.Length);
@@ -74,7 +74,7 @@ function wholeEnd(bytes: Buffer, at: number, life: Buffer): number | undefined {
   return crc32(bytes.subarray(at + At.Length, end)) === bytes.readUInt32LE(at + At.Checksum) ? end : undefined;
 }
 
-/** Of a copy, so that what lasts of them does not keep a whole file in memory. */
+/** Decodes from a copy, so that retained batches do not keep the whole file in memory. */
 function batchesIn(content: Buffer, count: number): JournalBatch[] {
   const reader = new BatchReader(Buffer.from(content));
   return Array.from({ length: count }, () => reader.next());

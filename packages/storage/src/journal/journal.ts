@@ -1,7 +1,9 @@
 /**
- * The journal of one life of a volume: two files, written in turn. A file is written anew only where the checkpoint has all
- * that is in it. Each opening makes its own, under its epoch, and never writes to those of another: a write that an ended
- * thread has left in the thread pool lands in a file that nobody reads any more.
+ * The write-ahead journal of one opening of a volume: two files, used alternately. A file is overwritten only after a
+ * checkpoint contains all of its batches.
+ *
+ * Each opening creates its own files, named by its epoch, and never appends to those of another. A write that a
+ * terminated thread left in the thread pool therefore lands in a file that is no longer read.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -14,7 +16,7 @@ import { LIFE_BYTES, recordBytes, writeRecord } from './journal-record.ts';
 
 export const JOURNAL_FILES: readonly number[] = [0, 1];
 const NAME = /^journal-(\d+)-[01]$/;
-/** Appends share a buffer of this size; a larger one has its own. */
+/** Appends up to this size reuse one buffer. Larger ones allocate their own. */
 const BUFFER_BYTES = 256 * 1024;
 
 export function journalPath(directory: string, epoch: number, file: number): string {
@@ -22,12 +24,13 @@ export function journalPath(directory: string, epoch: number, file: number): str
 }
 
 export class Journal {
+  /** The random id of this journal, stored in its file headers and records. */
   readonly life: Buffer;
   private readonly buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   private current: JournalFile;
   private other: JournalFile;
 
-  /** Its files, durable. */
+  /** Creates both files durably. */
   static async make(directory: string, epoch: number): Promise<Journal> {
     const life = randomBytes(LIFE_BYTES);
     const files: JournalFile[] = [];
@@ -53,24 +56,26 @@ export class Journal {
     return this.current.hasRoom(bytes);
   }
 
-  /** Sequence number that a checkpoint must have reached before the files change their turns. */
-  get turnsAfter(): number {
+  /** The sequence number that a checkpoint must reach before `rotate` may reuse the other file. */
+  get rotatesAfter(): number {
     return this.other.last;
   }
 
-  turn(): void {
+  rotate(): void {
     [this.current, this.other] = [this.other, this.current];
     this.current.restart();
   }
 
-  /** Durable once that resolves; there is room, and nobody appends meanwhile. */
+  /**
+   * Appends batches and resolves when they are durable. The caller checks `hasRoom` first, and calls must not overlap.
+   */
   append(batches: readonly JournalBatch[], first: number, bytes: number): Promise<void> {
     const buffer = bytes <= BUFFER_BYTES ? this.buffer : Buffer.allocUnsafeSlow(bytes);
     const end = writeRecord(buffer, this.life, first, batches);
     return this.current.append(buffer.subarray(0, end), first + batches.length - 1);
   }
 
-  /** Whether a successor has begun to read it: then what was appended may have been too late. */
+  /** Whether another opening has taken over the journal. If so, it may have missed the last append. */
   isTaken(): boolean {
     return this.current.isTaken();
   }
@@ -81,7 +86,7 @@ export class Journal {
   }
 }
 
-/** Bytes that an append takes; undefined where no file would hold them. */
+/** Returns the size of the record for these batches, or undefined if it does not fit in a file. */
 export function appendBytes(batches: readonly JournalBatch[]): number | undefined {
   const bytes = recordBytes(batches);
   return bytes <= RECORD_BYTES_MAX ? bytes : undefined;
@@ -91,12 +96,12 @@ export function isJournal(name: string): boolean {
   return NAME.test(name);
 }
 
-/** The last opening that has left one; 0 where none has. */
+/** Returns the highest epoch that has a journal in the directory, or 0 if there is none. */
 export function lastJournal(directory: string): number {
   return Math.max(0, ...readdirSync(directory).map((name) => Number(NAME.exec(name)?.[1] ?? 0)));
 }
 
-/** Those of openings before an epoch. */
+/** Removes the journals of all epochs below `before`. */
 export function removeJournals(directory: string, before: number): void {
   for (const name of readdirSync(directory)) {
     const epoch = NAME.exec(name)?.[1];

@@ -1,4 +1,4 @@
-/** A journal that was cut off, damaged, or taken over: what is found is a prefix with all that was acknowledged, or it says so. */
+/** Reading a truncated, damaged or taken-over journal either returns every acknowledged batch or reports an error. */
 
 import {
   closeSync,
@@ -41,7 +41,7 @@ const batch = (index: number) => ({
   batch: { append: { from: index, entries: [Buffer.from(`entry ${index};`.padEnd(index % 90, '.'))] } },
 });
 
-/** Where each append of so many batches ended. */
+/** Appends groups of batches and returns the end offset of each append. */
 async function journalOf(directory: string, counts: readonly number[]): Promise<readonly number[]> {
   const journal = await Journal.make(directory, 1);
   const file = journalPath(directory, 1, 0);
@@ -67,14 +67,14 @@ function writeAt(path: string, at: number, byte: number): void {
 }
 
 describe('a journal', () => {
-  it('has what was appended, from after the checkpoint on, also within an append', async () => {
+  it('returns the batches after the checkpoint, even from the middle of an append', async () => {
     const directory = freshPath();
     await journalOf(directory, [1, 3, 2]);
     for (let sequence = 0; sequence <= 6; sequence++)
       expect(found(directory, sequence)).toEqual(upTo(6).slice(sequence));
   });
 
-  it('is a prefix, of whole appends, wherever the last one was cut off', async () => {
+  it('returns only complete appends, wherever the last one was torn', async () => {
     const directory = freshPath();
     const [, , before, end] = (await journalOf(directory, [1, 3, 2, 3])) as [number, number, number, number];
     const start = Math.ceil(before / RECORD_ALIGNMENT) * RECORD_ALIGNMENT;
@@ -85,7 +85,7 @@ describe('a journal', () => {
       bytes.fill(0, cut);
       writeFileSync(file, bytes);
       expect(found(directory), `cut at ${cut}`).toEqual(upTo(6));
-      // Parts may also arrive in another order: its beginning is what is missing.
+      // Sectors can reach the disk out of order, so the start of the append may be missing instead.
       bytes.set(whole);
       bytes.fill(0xff, start, cut + 1);
       writeFileSync(file, bytes);
@@ -93,46 +93,46 @@ describe('a journal', () => {
     }
   });
 
-  it('is damaged where any byte changed of an append that another came after', async () => {
+  it('reports a change to any byte of an append that is not the last', async () => {
     const directory = freshPath();
     const ends = await journalOf(directory, [1, 3, 2]);
     const file = journalPath(directory, 1, 0);
     const whole = readFileSync(file);
     for (let at = RECORDS_AT; at < (ends[1] as number); at++) {
-      // What fills up a record says nothing.
+      // Padding is not covered by the checksum.
       if (at >= (ends[0] as number) && at < Math.ceil((ends[0] as number) / RECORD_ALIGNMENT) * RECORD_ALIGNMENT)
         continue;
       const was = whole[at] as number;
       writeAt(file, at, was ^ 0x10);
-      expect(() => found(directory), `changed at ${at}`).toThrow(/without the batches \d+ to \d+ of opening 1/);
-      // Unless the checkpoint has it.
+      expect(() => found(directory), `changed at ${at}`).toThrow(/without the batches \d+ to \d+ of epoch 1/);
+      // The damage does not matter if the checkpoint covers that append.
       if (at % 16 === 0) expect(found(directory, 4)).toEqual(upTo(6).slice(4));
       writeAt(file, at, was);
     }
     expect(found(directory)).toEqual(upTo(6));
   });
 
-  it('does not take for new what an earlier turn has left', async () => {
+  it('ignores stale records in a reused file', async () => {
     const directory = freshPath();
     const journal = await Journal.make(directory, 1);
     await journal.append(upTo(20), 1, 100_000);
-    journal.turn();
+    journal.rotate();
     await journal.append([batch(21)], 21, 1_000);
-    journal.turn();
-    // Over the first; what is left of it is older than the checkpoint, which had to have it before.
+    journal.rotate();
+    // Overwrites the first file. Its remaining records are older than the checkpoint.
     await journal.append([batch(22)], 22, 1_000);
     journal.close();
     expect(found(directory, 20)).toEqual([batch(21), batch(22)]);
   });
 
-  it('tells its life that it has a successor, which then reads it', async () => {
+  it('notifies its writer of a takeover, and can then be read', async () => {
     const directory = freshPath();
     const journal = await Journal.make(directory, 1);
     await journal.append(upTo(2), 1, 1_000);
     expect(journal.isTaken()).toBe(false);
     expect(takeJournal(directory, { epoch: 1, sequence: 0 })).toEqual(upTo(2));
     expect(journal.isTaken()).toBe(true);
-    journal.turn();
+    journal.rotate();
     expect(journal.isTaken()).toBe(true);
     journal.close();
     removeJournals(directory, 1);
@@ -142,11 +142,11 @@ describe('a journal', () => {
   });
 });
 
-describe('a volume whose user ended without closing it', () => {
-  it('has what only its journal has; so have its restored copies', async () => {
+describe('a volume that was not closed', () => {
+  it('recovers its journal, as do copies restored from it', async () => {
     const copy = await leftOpen();
     expect(await contentOf(copy)).toEqual(['a', 'b', 'c']);
-    // Once more, from LMDB: the journal that was read is gone.
+    // The second opening reads from LMDB, because the replayed journal has been removed.
     expect(readdirSync(copy).filter((name) => name.startsWith('journal'))).toEqual([]);
     expect(await contentOf(copy)).toEqual(['a', 'b', 'c']);
     const path = join(freshPath(), 'restored');
@@ -155,27 +155,27 @@ describe('a volume whose user ended without closing it', () => {
     expect(await contentOf(path)).toEqual(['a', 'b', 'c']);
   });
 
-  it('is refused, with the place, where a file of the journal is gone, cut, of another volume, or no journal', async () => {
+  it('is rejected, naming the file, if a journal file is missing, truncated, foreign or invalid', async () => {
     const other = await leftOpen();
     for (const [harm, message] of [
       [(file: string) => rmSync(file), 'no journal'],
       [(file: string) => truncateSync(file, 5_000), `5000 bytes of ${JOURNAL_FILE_BYTES}`],
-      [(file: string) => writeFileSync(file, Buffer.alloc(JOURNAL_FILE_BYTES)), 'a head whose checksum is wrong'],
-      // It was opened as often, so its journal has the same name.
+      [(file: string) => writeFileSync(file, Buffer.alloc(JOURNAL_FILE_BYTES)), 'a header whose checksum is wrong'],
+      // The other volume has the same epoch, so its journal has the same file name.
       [(file: string) => copyFileSync(join(other, basename(file)), file), 'the journal of another volume'],
     ] as const) {
       const copy = await leftOpen();
       const file = join(copy, readdirSync(copy).find((name) => name.endsWith('-1')) as string);
       harm(file);
       const refusal = { code: 'TROUPE_STORAGE_CORRUPT', message: expect.stringContaining(message) };
-      // A failure shows what was given instead, and a volume takes minutes to show.
+      // Keep the volume out of the assertion, because printing one on failure takes minutes.
       const open = () => openVolume({ path: copy, owner: OWNER }).then(() => 'a volume');
       await expect(open()).rejects.toMatchObject(refusal);
       await expect(open()).rejects.toMatchObject(refusal);
     }
   });
 
-  it('is refused where its LMDB file is older than its journal: from a backup, or of a disk that lost what was synced', async () => {
+  it('is rejected if its LMDB file is older than its journal', async () => {
     const copy = await leftOpen();
     const before = readFileSync(join(copy, 'data.mdb'));
     const volume = (await openVolume({ path: copy, owner: OWNER })) as LmdbVolume;
@@ -185,13 +185,13 @@ describe('a volume whose user ended without closing it', () => {
     writeFileSync(join(later, 'data.mdb'), before);
     const refusal = {
       code: 'TROUPE_STORAGE_CORRUPT',
-      message: expect.stringContaining('opening 1, beside the journal of opening 2'),
+      message: expect.stringContaining('epoch 1 next to the journal of epoch 2'),
       data: { path: later },
     };
     await expect(openVolume({ path: later, owner: OWNER })).rejects.toMatchObject(refusal);
   });
 
-  it('is refused where the disk has lost an append that others came after', async () => {
+  it('is rejected if the disk lost an append that is not the last', async () => {
     const copy = await leftOpen();
     const file = join(copy, readdirSync(copy).find((name) => name.endsWith('-0')) as string);
     const bytes = readFileSync(file);
@@ -203,7 +203,7 @@ describe('a volume whose user ended without closing it', () => {
     });
   });
 
-  it('keeps all that was synced while the files take turns, also batches that no file would hold', async () => {
+  it('keeps all synced data across file rotations, including batches too large for a file', async () => {
     const path = join(freshPath(), 'v');
     let volume = await openVolume({ path, owner: OWNER, create: true });
     let store = volume.open('log', { create: true });
@@ -212,7 +212,7 @@ describe('a volume whose user ended without closing it', () => {
       if (at % 20 === 0) await (volume as LmdbVolume).prepare();
       await append(volume, store, text(at));
       if (at % 20 !== 19) continue;
-      // An end without a close.
+      // Reopen without closing.
       volume = await openVolume({ path, owner: OWNER });
       store = volume.open('log');
       expect(store.lastIndex).toBe(at + 1);
@@ -227,7 +227,7 @@ async function append(volume: Volume, store: LogStore, text: string): Promise<vo
   await volume.sync();
 }
 
-/** A copy of a volume as a crash would leave it: all of its entries are in the journal. */
+/** Returns a copy of a volume as a crash would leave it, with all entries in the journal. */
 async function leftOpen(): Promise<string> {
   const path = join(freshPath(), 'v');
   const volume = await openVolume({ path, owner: OWNER, create: true });
@@ -239,7 +239,7 @@ async function leftOpen(): Promise<string> {
   return copy;
 }
 
-/** What a killed process leaves: nobody commits meanwhile. */
+/** Copies the files as a killed process would leave them. No commit may run during the copy. */
 function copyOf(path: string): string {
   const copy = freshPath();
   for (const name of readdirSync(path)) if (name !== 'lock.mdb') copyFileSync(join(path, name), join(copy, name));

@@ -1,22 +1,22 @@
 /**
- * What a journal has beyond the checkpoint.
+ * Reads the batches that a journal holds beyond the checkpoint.
  *
- * Its life appended one record at a time, and the next only after the last was durable. So a whole record says that all
- * before it were durable: where one of these is missing, the disk has lost it, and that is damage. Only after the last whole
- * record may be what is not: the append that was under way at the end, of which nobody was told. A last record that was
- * acknowledged and then damaged looks the same; nothing on a disk could tell the two apart.
+ * The writer appends a record only after the previous one is durable. An intact record therefore proves that all
+ * earlier records were durable, and a gap before it is corruption. Invalid data after the last intact record is treated
+ * as a torn append, which was never acknowledged. An acknowledged last record that was damaged later looks the same, so
+ * that case cannot be detected.
  */
 
 import type { JournalMark } from '../lmdb/record.ts';
 import type { JournalBatch } from './batch-codec.ts';
 import { JOURNAL_FILES, journalPath } from './journal.ts';
 import { RECORDS_AT, readJournalFile, takeFile } from './journal-file.ts';
-import { type JournalRecord, wholeRecords } from './journal-record.ts';
+import { intactRecords, type JournalRecord } from './journal-record.ts';
 
-/** In words that go after "got". */
+/** The message is a noun phrase that describes the damage, for use in `corrupt`. */
 export class JournalDamage extends Error {}
 
-/** Ends the life that may still append, in another thread of this process; then reads. @throws JournalDamage */
+/** Sets the takeover flag, which stops a writer in another thread, then reads the journal. @throws JournalDamage */
 export function takeJournal(directory: string, mark: JournalMark): JournalBatch[] {
   return withoutMissing(() => {
     for (const file of JOURNAL_FILES) takeFile(journalPath(directory, mark.epoch, file));
@@ -24,15 +24,15 @@ export function takeJournal(directory: string, mark: JournalMark): JournalBatch[
   });
 }
 
-/** Batches after the checkpoint, in their order. @throws JournalDamage */
+/** Returns the batches after the checkpoint, in order. @throws JournalDamage */
 export function readJournal(directory: string, mark: JournalMark): JournalBatch[] {
   const { epoch, sequence } = mark;
   const records: JournalRecord[] = [];
   for (const number of JOURNAL_FILES) {
     const path = journalPath(directory, epoch, number);
     const file = readJournalFile(path, mark);
-    if (typeof file === 'string') throw new JournalDamage(`in ${path} ${file}`);
-    for (const record of wholeRecords(file.bytes, RECORDS_AT, file.life))
+    if (typeof file === 'string') throw new JournalDamage(`${file} in ${path}`);
+    for (const record of intactRecords(file.bytes, RECORDS_AT, file.life))
       if (record.last > sequence) records.push(record);
   }
   records.sort((a, b) => a.first - b.first);
@@ -41,7 +41,7 @@ export function readJournal(directory: string, mark: JournalMark): JournalBatch[
   for (const record of records) {
     if (record.first > next)
       throw new JournalDamage(
-        `a journal without the batches ${next} to ${record.first - 1} of opening ${epoch}, though ${record.first} to ${record.last} are there`,
+        `a journal without the batches ${next} to ${record.first - 1} of epoch ${epoch}, though ${record.first} to ${record.last} are there`,
       );
     for (const batch of record.batches().slice(next - record.first)) batches.push(batch);
     next = record.last + 1;

@@ -1,4 +1,4 @@
-/** The blobs of one store in an LMDB volume. Chunks are in memory until they are durable. */
+/** The blobs of one store in an LMDB volume. Chunks stay in memory until a checkpoint has written them. */
 
 import type { BlobChunk, BlobStatus } from '../store.ts';
 import type { Operations, ReadContent } from './log-state.ts';
@@ -6,11 +6,11 @@ import { chunkKey, seal } from './record.ts';
 
 interface Blob {
   readonly name: string;
-  /** Bytes of each chunk. */
+  /** The size of each chunk. */
   readonly sizes: number[];
-  /** Chunks that the disk has, or may have. */
+  /** The number of chunks that are, or may be, in LMDB. */
   onDisk: number;
-  /** Chunks that are not durable yet. */
+  /** Chunks that are not in LMDB yet. */
   readonly unsynced: Map<number, Uint8Array>;
 }
 
@@ -23,7 +23,7 @@ export class BlobState {
   private readonly store: number;
   private readonly read: ReadContent;
   private readonly blobs = new Map<string, Blob>();
-  /** Chunks to be removed from the disk, by blob. */
+  /** For each dropped blob, the number of chunks to remove from LMDB. */
   private dropped = new Map<string, number>();
   private dirty: { readonly blob: Blob; readonly index: number }[] = [];
 
@@ -32,7 +32,7 @@ export class BlobState {
     this.read = read;
   }
 
-  /** A chunk that is on the disk. They come in order. False where one is missing. */
+  /** Registers a chunk found on disk. Chunks arrive in order. Returns false if the previous chunk is missing. */
   load(name: string, index: number, bytes: number): boolean {
     const blob = this.of(name);
     if (index !== blob.sizes.length) return false;
@@ -71,7 +71,7 @@ export class BlobState {
     this.dirty.push({ blob, index });
   }
 
-  /** All that the disk has of them. */
+  /** Removes all blobs from LMDB. */
   remove(out: Operations): void {
     for (const name of [...this.blobs.keys()]) this.drop(name);
     this.removeDropped(this.dropped, out);

@@ -1,52 +1,53 @@
 /**
- * How the batches of a volume become durable. A sync is one append to the journal. LMDB is the checkpoint: it gets all that
- * was written since the last one in one transaction, in the background, when a file of the journal is full. So entries come
- * to it in large blocks, and those that were compacted meanwhile never do.
+ * Makes the batches of a volume durable. A sync is normally one append to the journal. LMDB holds the checkpoint: when
+ * a journal file fills up, one background transaction writes all changes since the last checkpoint. Entries therefore
+ * reach LMDB in large blocks, and entries compacted in the meantime never reach it.
  *
- * A commit of LMDB is durable, too. It serves the sync where the journal does not: for the first ones of an opening, until
- * its journal is made, and the one that names it; for batches that no file would hold; and where the disk has no room for a
- * journal, until the volume is opened again.
+ * An LMDB commit is also durable. A sync uses one instead of the journal:
+ * - after opening, until the journal exists and a checkpoint refers to it;
+ * - for batches too large for a journal file;
+ * - if the disk has no space for a journal, until the volume is reopened.
  */
 
 import { batchBytes, type JournalBatch } from '../journal/batch-codec.ts';
 import { appendBytes, Journal, removeJournals } from '../journal/journal.ts';
 import type { StoreBatch } from '../store.ts';
 import { diskFailed, diskFull, volumeEnded } from '../volume-errors.ts';
-import { hadNoRoom } from './disk-errors.ts';
+import { wasOutOfSpace } from './disk-errors.ts';
 import type { Environment } from './environment.ts';
 import type { LmdbStore, Taken } from './lmdb-store.ts';
 import { FENCE_KEY, VOLUME_KEY, volumeRecord } from './record.ts';
 import { VolumeFiles } from './volume-files.ts';
 
-/** Flushes before a journal is made: a volume that is only opened, changed a little and closed needs none. */
+/** The journal is created after this many flushes, so that a briefly used volume does not need one. */
 const FLUSHES_BEFORE_JOURNAL = 8;
 
 export interface CommitParts {
   readonly path: string;
   readonly owner: string;
   readonly environment: Environment;
-  /** Of this opening. A newer one makes every transaction of this one void. */
+  /** The epoch of this opening. Once a newer epoch is stored, this opening's transactions have no effect. */
   readonly epoch: number;
 }
 
 export class Commits {
   private readonly parts: CommitParts;
   private readonly files: VolumeFiles;
-  /** Number of the last batch that was written. */
+  /** The sequence number of the last batch written. */
   private sequence = 0;
-  /** Written, and not durable. */
+  /** Batches that are not durable yet. */
   private batches: JournalBatch[] = [];
-  /** Stores with batches that LMDB does not have, and bytes of these. */
+  /** Stores with batches that are not in LMDB yet. `dirtyBytes` is the size of those batches. */
   private dirty = new Set<LmdbStore>();
   private dirtyBytes = 0;
   private flushes = 0;
   private making: Promise<void> | undefined;
   private isMaking = false;
   private journal: Journal | undefined;
-  /** LMDB says that the journal goes on from it. */
-  private isNamed = false;
+  /** Whether the last checkpoint refers to the journal. Until it does, recovery would not read the journal. */
+  private isJournalLinked = false;
   private checkpointing: Promise<void> | undefined;
-  /** Number of the last batch that LMDB has. */
+  /** The sequence number of the last batch in LMDB. */
   private checkpointed = 0;
   private failure: unknown;
 
@@ -59,22 +60,23 @@ export class Commits {
     return this.batches.length > 0;
   }
 
-  /** A batch took effect in memory. @param act where the store is new, or dropped */
+  /** Queues a batch that has been applied in memory. @param act Set if the store was created or dropped. */
   add(store: LmdbStore, batch: StoreBatch, act?: Pick<JournalBatch, 'create' | 'drop'>): void {
     const added: JournalBatch = { store: store.id, batch, ...act };
     this.batches.push(added);
     this.noteDirty(store, added);
   }
 
-  /** A batch that was found in the journal of an earlier opening, and took effect in memory. */
+  /** Includes a batch replayed from an earlier opening's journal in the next checkpoint. */
   addFound(store: LmdbStore, found: JournalBatch): void {
     this.noteDirty(store, found);
   }
 
   /**
-   * Makes durable what was added before. One at a time.
+   * Makes all added batches durable. Calls must not overlap.
    *
-   * @throws TROUPE_STORAGE_FULL, after which all is as before; TROUPE_STORAGE_FAILED, TROUPE_STORAGE_REVOKED for good
+   * @throws TROUPE_STORAGE_FULL, which loses nothing and can be retried.
+   * @throws TROUPE_STORAGE_FAILED or TROUPE_STORAGE_REVOKED, which are permanent.
    */
   async flush(): Promise<void> {
     const { batches } = this;
@@ -83,7 +85,7 @@ export class Commits {
     try {
       this.checkFailure();
       const appended = this.append(batches, last);
-      // While the disk is at work.
+      // Check for removed files while the append is in flight.
       const missing = this.files.missing(this.journal !== undefined);
       if (++this.flushes === FLUSHES_BEFORE_JOURNAL && missing === 'nothing') void this.prepare();
       if (!(await appended)) await this.checkpointInstead();
@@ -95,7 +97,10 @@ export class Commits {
     }
   }
 
-  /** All that was added is in LMDB once that resolves. What was added before the call and nothing else, where none is under way. */
+  /**
+   * Writes all added batches to LMDB. If a checkpoint is in progress, waits for it and also includes batches added
+   * meanwhile.
+   */
   checkpoint(): Promise<void> {
     const before = this.checkpointing;
     const own = before === undefined ? this.commit() : before.catch(() => {}).then(() => this.commit());
@@ -106,13 +111,15 @@ export class Commits {
     return done;
   }
 
-  /** Makes the journal, unless it is made, or there was no room for one. */
+  /** Creates the journal. Only the first call makes an attempt. */
   prepare(): Promise<void> {
     this.making ??= this.make();
     return this.making;
   }
 
-  /** LMDB has all there is, and the journal goes; where that can't be, the next opening finds it in the journal. */
+  /**
+   * Writes a final checkpoint and removes the journal. If that fails, the journal stays for the next opening to replay.
+   */
   async finish(): Promise<void> {
     await this.making;
     await this.checkpointing?.catch(() => {});
@@ -122,11 +129,11 @@ export class Commits {
     journal.close();
     if (this.failure !== undefined) return;
     try {
-      if (this.isNamed) await this.checkpoint();
-      // Another volume may have come to its path.
+      if (this.isJournalLinked) await this.checkpoint();
+      // Another volume may have been moved to this path. Leave its journal alone.
       if (this.files.missing(false) === 'nothing') removeJournals(this.parts.path, this.parts.epoch + 1);
     } catch {
-      // It stands in for what LMDB has not.
+      // Keep the journal, which holds the batches that LMDB lacks.
     }
   }
 
@@ -136,7 +143,7 @@ export class Commits {
     try {
       this.journal = await Journal.make(path, epoch);
     } catch (error) {
-      if (!(await hadNoRoom(error, path, 0))) this.failed(diskFailed(path, error));
+      if (!(await wasOutOfSpace(error, path, 0))) this.failed(diskFailed(path, error));
     } finally {
       this.isMaking = false;
     }
@@ -148,17 +155,17 @@ export class Commits {
     this.dirtyBytes += batchBytes(batch);
   }
 
-  /** False where the journal can't serve these. */
+  /** Appends to the journal. Returns false if the caller must use a checkpoint instead. */
   private async append(batches: readonly JournalBatch[], last: number): Promise<boolean> {
     const { journal } = this;
     const bytes = appendBytes(batches);
-    if (journal === undefined || !this.isNamed || bytes === undefined) return false;
-    if (!journal.hasRoom(bytes)) await this.turn(journal);
+    if (journal === undefined || !this.isJournalLinked || bytes === undefined) return false;
+    if (!journal.hasRoom(bytes)) await this.rotate(journal);
     try {
       await journal.append(batches, last - batches.length + 1, bytes);
     } catch (error) {
-      // A file system that does not write in place may find no room. Nothing may come after a record that is not whole.
-      if (!(await hadNoRoom(error, this.parts.path, 0))) throw this.failed(diskFailed(this.parts.path, error));
+      // A copy-on-write file system can run out of space here. No record may follow a torn one, so abandon the journal.
+      if (!(await wasOutOfSpace(error, this.parts.path, 0))) throw this.failed(diskFailed(this.parts.path, error));
       journal.close();
       this.journal = undefined;
       return false;
@@ -167,26 +174,28 @@ export class Commits {
     return true;
   }
 
-  /** The full file may be written anew once a checkpoint, from here on, has all of it. */
-  private async turn(journal: Journal): Promise<void> {
-    if (this.checkpointed < journal.turnsAfter) await (this.checkpointing ?? this.checkpoint());
-    if (this.checkpointed < journal.turnsAfter) await this.checkpoint();
-    journal.turn();
-    // Those who wait for this append come first. If the disk is full, the next turn finds out; any other failure is that of
-    // the next flush.
+  /** Switches to the other journal file once a checkpoint covers it, then schedules a checkpoint for the full file. */
+  private async rotate(journal: Journal): Promise<void> {
+    if (this.checkpointed < journal.rotatesAfter) await (this.checkpointing ?? this.checkpoint());
+    if (this.checkpointed < journal.rotatesAfter) await this.checkpoint();
+    journal.rotate();
+    // Deferred so that the pending append goes first. A full disk resurfaces at the next rotation, and any other
+    // failure at the next flush.
     setImmediate(() => {
-      if (this.journal === journal && this.checkpointed < journal.turnsAfter) this.checkpoint().catch(() => {});
+      if (this.journal === journal && this.checkpointed < journal.rotatesAfter) this.checkpoint().catch(() => {});
     });
   }
 
-  /** What it alone had is still in memory: LMDB gets that, and refers to it no more. */
+  /**
+   * Abandons the journal. Its batches are still in memory, so a checkpoint saves them and drops the reference to it.
+   */
   private async leaveJournal(): Promise<void> {
     this.journal?.close();
     this.journal = undefined;
     await this.checkpoint();
   }
 
-  /** A journal that is being made may have taken the last room, and give it back. */
+  /** Retries if a journal was being created, because that may have temporarily used the last free space. */
   private async checkpointInstead(): Promise<void> {
     const { isMaking } = this;
     try {
@@ -215,8 +224,8 @@ export class Commits {
     } catch (error) {
       if (this.failure !== undefined) throw this.failure;
       const cause = await reasonOf(error);
-      if (!(await hadNoRoom(cause, path, bytes))) throw this.failed(diskFailed(path, cause));
-      // A transaction that found no room has changed nothing.
+      if (!(await wasOutOfSpace(cause, path, bytes))) throw this.failed(diskFailed(path, cause));
+      // A transaction that ran out of space changed nothing, so its changes can be written again later.
       for (const each of taken) each.store.giveBack(each);
       for (const store of stores) this.dirty.add(store);
       this.dirtyBytes += bytes;
@@ -224,10 +233,10 @@ export class Commits {
     }
     for (const each of taken) each.store.settle(each);
     this.checkpointed = sequence;
-    this.isNamed = journal !== undefined;
+    this.isJournalLinked = journal !== undefined;
   }
 
-  /** After it nothing is sure any more. */
+  /** Records a permanent failure and returns the first one. */
   private failed(error: unknown): unknown {
     this.failure ??= error;
     return this.failure;
@@ -239,10 +248,10 @@ export class Commits {
 }
 
 function misplaced(path: string): Error {
-  return diskFailed(path, 'its files were removed, or moved, while it was open');
+  return diskFailed(path, 'its files were removed or moved while it was open');
 }
 
-/** lmdb-js rejects with an error of its own, and puts LMDB's into a promise in it. */
+/** Unwraps LMDB's error, which lmdb-js puts in the `commitError` promise of its own error. */
 async function reasonOf(error: unknown): Promise<unknown> {
   const { commitError } = error as { commitError?: Promise<unknown> };
   if (commitError === undefined) return error;

@@ -1,4 +1,6 @@
-/** What an error of the disk means: it is full, or a quota or limit is reached; or it is not known what it has. */
+/**
+ * Classifies I/O errors as either "out of space", which can be retried, or a failure that leaves the data uncertain.
+ */
 
 import { randomUUID } from 'node:crypto';
 import { open, rm, stat } from 'node:fs/promises';
@@ -6,27 +8,29 @@ import { join } from 'node:path';
 import { diskFailed, diskFull } from '../volume-errors.ts';
 import { dataFile } from './read-volume.ts';
 
-/** ENOSPC, EFBIG, EDQUOT, as Node and as LMDB tell them; LMDB's map could not grow. */
+/** ENOSPC, EFBIG and EDQUOT as Node.js and LMDB report them, and LMDB's MDB_MAP_FULL. */
 const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EFBIG', 'EDQUOT', 28, 27, 122, -28, -27, -122, -30792]);
-/** All that lmdb-js says where a copy finds no room. */
+/** When a backup runs out of space, lmdb-js reports only this message and no code. */
 const NO_ROOM = 'No space left on device';
 const EIO = 5;
-/** What a commit may write beside its records: branch pages, lists of free pages. */
+/** Space that a commit may need in addition to its records, for branch pages and free lists. */
 const MARGIN_BYTES = 1024 * 1024;
 const PIECE_BYTES = 1024 * 1024;
 
 function isFull(error: unknown): boolean {
   const { code, errno, message } = error as { code?: unknown; errno?: unknown; message?: unknown };
-  // Node has no name for EDQUOT.
+  // Node.js has no code for EDQUOT, so check the number too.
   return FULL.has(code) || FULL.has(errno) || (code === undefined && message === NO_ROOM);
 }
 
 /**
- * Whether a commit of so many bytes failed for want of room. Of a write that was cut short, as the first on a full disk
- * is, LMDB says EIO, as of a broken disk: then a file of that size is tried beside its own, from where that ends, since
- * the limit may be one on the size of a file.
+ * Returns whether a commit of `bytes` bytes failed for lack of space.
+ *
+ * LMDB reports a short write on a full disk as EIO, just like a hardware failure. To distinguish them, this function
+ * writes a probe file of similar size. It writes from the offset where the data file ends, so that it also detects a
+ * file size limit.
  */
-export async function hadNoRoom(error: unknown, path: string, bytes: number): Promise<boolean> {
+export async function wasOutOfSpace(error: unknown, path: string, bytes: number): Promise<boolean> {
   if ((error as { code?: unknown }).code !== EIO) return isFull(error);
   const probe = join(path, `.${randomUUID()}.room`);
   try {
@@ -38,14 +42,14 @@ export async function hadNoRoom(error: unknown, path: string, bytes: number): Pr
   } catch (refusal) {
     return isFull(refusal);
   } finally {
-    // A file system that has failed may take nothing more, this neither. Whoever asks must be told all the same.
+    // A failed file system may reject the removal too. That must not hide the result.
     await rm(probe, { force: true }).catch(() => {});
   }
 }
 
-/** The error to be thrown: that of the disk in our words, any other as it is. */
+/** Wraps an I/O error as TROUPE_STORAGE_FULL or TROUPE_STORAGE_FAILED. Returns a Troupe error unchanged. */
 export async function diskError(error: unknown, path: string, directory: string = path): Promise<unknown> {
   const { code } = error as { code?: unknown };
   if (typeof code === 'string' && code.startsWith('TROUPE_')) return error;
-  return (await hadNoRoom(error, directory, 0)) ? diskFull(path, error) : diskFailed(path, error);
+  return (await wasOutOfSpace(error, directory, 0)) ? diskFull(path, error) : diskFailed(path, error);
 }

@@ -21,8 +21,8 @@ afterAll(() => {
 const canLimit = spawnSync('prlimit', ['--version']).status === 0;
 const hasProc = spawnSync('test', ['-d', '/proc/self/fd']).status === 0;
 
-describe('an LMDB volume whose disk refuses', () => {
-  it.skipIf(!canLimit)('loses nothing where its file may not grow, and goes on (needs prlimit)', async () => {
+describe('an LMDB volume under disk faults', () => {
+  it.skipIf(!canLimit)('loses nothing at a file size limit, and recovers (needs prlimit)', async () => {
     const path = await made(join(root, 'limited'));
     const { codes, refusedAt, lastIndex } = faulty(path, 'full');
     expect(codes).toEqual(['TROUPE_STORAGE_FULL', 'TROUPE_STORAGE_FULL', 'TROUPE_STORAGE_FULL']);
@@ -40,15 +40,15 @@ describe('an LMDB volume whose disk refuses', () => {
     },
   );
 
-  it.skipIf(!hasProc)('says so, and is of no more use, until it is opened again (needs /proc)', async () => {
+  it.skipIf(!hasProc)('reports a failure and stays unusable until it is reopened (needs /proc)', async () => {
     const path = await made(join(root, 'failed'));
     const { codes, lastIndex } = faulty(path, 'failed');
     expect(codes).toEqual(Array(5).fill('TROUPE_STORAGE_FAILED'));
     await expectEntries(path, lastIndex);
   });
 
-  it('acknowledges nothing more once its files were removed, or moved away', async () => {
-    const failed = { code: 'TROUPE_STORAGE_FAILED', message: expect.stringContaining('removed, or moved') };
+  it('stops acknowledging writes once its files are removed or moved', async () => {
+    const failed = { code: 'TROUPE_STORAGE_FAILED', message: expect.stringContaining('removed or moved') };
     for (const hasJournal of [false, true]) {
       const path = await made(join(root, `removed-${hasJournal}`));
       const volume = await openVolume({ path, owner: OWNER });
@@ -70,7 +70,7 @@ describe('an LMDB volume whose disk refuses', () => {
     }
   });
 
-  it('fails the next sync where its journal alone was removed, and loses nothing by that', async () => {
+  it('fails the next sync without losing data if only its journal was removed', async () => {
     const path = await made(join(root, 'journal-removed'));
     const volume = await openVolume({ path, owner: OWNER });
     await (volume as LmdbVolume).prepare();
@@ -80,7 +80,7 @@ describe('an LMDB volume whose disk refuses', () => {
       await volume.sync();
     };
     await sync();
-    // So that its directory is known, and no longer looked through.
+    // Let the volume cache the state of its directory.
     await new Promise((resolve) => setTimeout(resolve, 100));
     await sync();
     await sync();
@@ -90,7 +90,7 @@ describe('an LMDB volume whose disk refuses', () => {
     await expectEntries(path, 4);
   });
 
-  it('fails the next sync where its lock file was removed, and loses nothing by that', async () => {
+  it('fails the next sync without losing data if its lock file was removed', async () => {
     const path = await made(join(root, 'lock-removed'));
     const volume = await openVolume({ path, owner: OWNER });
     await (volume as LmdbVolume).prepare();
@@ -103,8 +103,8 @@ describe('an LMDB volume whose disk refuses', () => {
     await expectEntries(path, 3);
   });
 
-  it('leaves the journal of another volume alone that has come to its path', async () => {
-    // At the eighth sync it makes a journal, and removes what it can't make.
+  it('does not touch the journal of another volume moved to its path', async () => {
+    // The eighth sync creates a journal, and cleans up if that fails.
     for (const syncs of [7, 20]) {
       const path = await made(join(root, `replaced-${syncs}`));
       const volume = await openVolume({ path, owner: OWNER });
@@ -127,11 +127,11 @@ describe('an LMDB volume whose disk refuses', () => {
     }
   });
 
-  it.skipIf(!isMounted)('is not made at a mount point, and says so (needs mount)', async () => {
-    await expect(openVolume({ path: small, owner: OWNER, create: true })).rejects.toThrow('got a mount point');
+  it.skipIf(!isMounted)('reports that it cannot be created at a mount point (needs mount)', async () => {
+    await expect(openVolume({ path: small, owner: OWNER, create: true })).rejects.toThrow('it is a mount point');
   });
 
-  it.skipIf(!isMounted)('is made whole or not at all, however little room there is (needs mount)', async () => {
+  it.skipIf(!isMounted)('is created atomically however little space is free (needs mount)', async () => {
     const [path, filler] = [join(small, 'volume'), join(small, 'filler')];
     const codes = new Set<unknown>();
     for (let room = 1; room <= 24; room++) {
@@ -146,7 +146,7 @@ describe('an LMDB volume whose disk refuses', () => {
     expect([...codes]).toEqual(['TROUPE_STORAGE_FULL', undefined]);
   });
 
-  it.skipIf(!isMounted)('loses nothing on a full disk, and goes on where there is room (needs mount)', async () => {
+  it.skipIf(!isMounted)('loses nothing on a full disk, and recovers when space is freed (needs mount)', async () => {
     const path = await made(join(small, 'volume'));
     const filler = join(small, 'filler');
     writeFileSync(filler, Buffer.alloc(1024 * 1024));
@@ -160,7 +160,7 @@ describe('an LMDB volume whose disk refuses', () => {
     const fill = async () => {
       for (;;) await sync();
     };
-    const full = { code: 'TROUPE_STORAGE_FULL', message: expect.stringContaining('make room') };
+    const full = { code: 'TROUPE_STORAGE_FULL', message: expect.stringContaining('Free some space') };
     await expect(fill()).rejects.toMatchObject(full);
     volume.drop('dropped');
     await expect(sync()).rejects.toMatchObject(full);
@@ -174,7 +174,7 @@ describe('an LMDB volume whose disk refuses', () => {
     await expectEntries(path, lastIndex);
   });
 
-  it.skipIf(!isMounted)('does not end the process where large entries find no room (needs mount)', async () => {
+  it.skipIf(!isMounted)('does not crash the process when large entries do not fit (needs mount)', async () => {
     const resize = (size: string) => execFileSync('mount', ['-o', `remount,size=${size}`, small]);
     resize('4m');
     const volume = await openVolume({ path: await made(join(small, 'large')), owner: OWNER });
@@ -185,7 +185,7 @@ describe('an LMDB volume whose disk refuses', () => {
     await volume.sync();
     expect(() => writeFileSync(join(small, 'filler'), Buffer.alloc(4_000_000))).toThrow('ENOSPC');
     append(10);
-    // LMDB's own account of each refusal went beyond the memory it had for it, up to 3.5.6.
+    // Up to version 3.5.6, lmdb-js overflowed the buffer for this error message.
     for (let round = 0; round < 50; round++)
       await expect(volume.sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FULL' });
     resize('64m');

@@ -1,10 +1,9 @@
 /**
- * An environment of LMDB: how it is opened, what a commit of it means, and every way into its addon.
+ * Wraps an LMDB environment. Every call into the native addon goes through this class.
  *
- * Without overlapping sync, LMDB commits as its author wrote it: it writes the changed pages, calls fdatasync, and then
- * writes the meta page through a descriptor opened with O_DSYNC. lmdb-js reports the commit after that, from its write
- * thread: so a reported commit is durable. (Its default is to make commits visible first and sync them later; a flush
- * that fails then is reported to nobody.)
+ * With `overlappingSync` off, LMDB commits by writing the changed pages, calling fdatasync, and then writing the meta
+ * page through an O_DSYNC descriptor. lmdb-js reports the commit only after that, so a reported commit is durable. By
+ * default lmdb-js would publish commits first and sync later, and would not report a failed sync.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -13,46 +12,46 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Key, RootDatabase } from 'lmdb';
 import type { Operations } from './log-state.ts';
-import { guarded, guardedToItsEnd, type ThreadGuard, threadGuard } from './thread-guard.ts';
+import { guarded, guardedAsync, type ThreadGuard, threadGuard } from './thread-guard.ts';
 
 type Database = RootDatabase<Buffer, Buffer & Key>;
 type Method = (...args: unknown[]) => unknown;
 
-/** What its types leave out. */
+/** Members of the database object that lmdb-js's type declarations omit. */
 interface Hidden {
-  /** The addon's own object. */
+  /** The addon's native environment object. */
   readonly env: Record<string, Method>;
   backup(path: string): Promise<void>;
   readerList(): string;
-  /** What `close` waits for. */
+  /** `close` waits for this function's result. */
   _endWrites: Method | undefined;
 }
 
-/** The addon itself, which its types leave out, too. */
+/** The addon, which the type declarations also omit. */
 interface Addon {
   readonly nativeAddon: { readonly Txn: new (env: Hidden['env'], flags: number) => { abort(): void } };
 }
 
 const READ_ONLY = 0x20000;
-/** What the write thread says while all is well. Anything else is the number of an error. */
+/** Status codes of the write thread that indicate progress. Any other value is an error number. */
 const PROGRESS: ReadonlySet<unknown> = new Set([0, 1, 2]);
-/** What fcntl says of a lock that another process has. */
+/** The errors that fcntl returns if another process holds a lock. */
 const TAKEN: ReadonlySet<unknown> = new Set([constants.errno.EAGAIN, constants.errno.EACCES]);
 
-/** Room for LMDB's mutexes and for some 250 readers. */
+/** Space for LMDB's mutexes and about 250 readers. */
 const LOCK_BYTES = 16 * 1024;
 
 export class Environment {
   private readonly database: Database;
   private readonly guard: ThreadGuard;
   private readonly addon: Addon['nativeAddon'];
-  /** The commit that lmdb-js has said nothing of yet. */
+  /** The commit in flight, if any. */
   private committing: PromiseWithResolvers<boolean> | undefined;
 
   static async open(path: string): Promise<Environment> {
     if (!existsSync(lockFile(path))) makeLockFile(path);
     const guard = threadGuard();
-    const lmdb = await guardedToItsEnd(guard, () => import('lmdb'));
+    const lmdb = await guardedAsync(guard, () => import('lmdb'));
     const { open, nativeAddon } = lmdb as typeof lmdb & Addon;
     const options = {
       path,
@@ -61,8 +60,8 @@ export class Environment {
       keyEncoding: 'binary',
       compression: false,
       overlappingSync: false,
-      // lmdb-js makes a batch of each turn of the event loop, and drops its promise: the disk is full, and an unhandled
-      // rejection ends the process. A flush is one batch anyway.
+      // With this on, lmdb-js batches each event loop turn and discards the batch's promise, so a full disk would crash
+      // the process with an unhandled rejection. A flush is already a single batch.
       eventTurnBatching: false,
       cache: false,
       maxDbs: 1,
@@ -86,10 +85,13 @@ export class Environment {
     return guarded(this.guard, () => this.database.getBinary(key as never));
   }
 
-  /** Commits what `write` puts and removes, where the version of a record is this one. Resolves, durable, to whether it is. One at a time. */
+  /**
+   * Commits the operations of `write` if the record at `key` has this version. Resolves to true once the commit is
+   * durable, or to false if the version differs. Calls must not overlap.
+   */
   commitIf(key: Buffer, version: number, write: (out: Operations) => void): Promise<boolean> {
     const { database } = this;
-    // Each operation fails with its transaction, which says so itself.
+    // An operation fails only together with its transaction, whose promise reports the error.
     const ignore = () => {};
     const out: Operations = {
       put: (each, record) => void database.put(each as never, record).catch(ignore),
@@ -101,7 +103,10 @@ export class Environment {
     return commit.promise;
   }
 
-  /** Works under LMDB's lock of writers, which holds across threads and processes. Durable when it returns. */
+  /**
+   * Runs a synchronous transaction under LMDB's writer lock, which excludes other threads and processes. Durable on
+   * return.
+   */
   transact(work: (put: Operations['put']) => void): void {
     const { database } = this;
     const put = (key: Buffer, record: Buffer) => void database.putSync(key as never, record);
@@ -109,9 +114,10 @@ export class Environment {
   }
 
   /**
-   * Takes the lock of the operating system that LMDB has for each id of a process: the first reader does. False where another
-   * process of this id has it: in containers, where each has ids of its own, most are number 1. Before any other read: lmdb-js
-   * would try again for 10 s, and have the thread wait.
+   * Takes LMDB's per-PID file lock by opening a read transaction. Returns false if another process with the same PID
+   * holds it, which is common in containers, where many processes have PID 1.
+   *
+   * Call this before any other read. Otherwise lmdb-js would block the thread while it retries for 10 seconds.
    */
   lockProcessId(): boolean {
     const { env } = this.hidden;
@@ -124,12 +130,12 @@ export class Environment {
     }
   }
 
-  /** Takes a slot in LMDB's table of readers, which other processes see for as long as this one lives. */
+  /** Takes a slot in LMDB's reader table, which is visible to other processes while this process is alive. */
   takeReaderSlot(): void {
     guarded(this.guard, () => this.database.useReadTransaction().done());
   }
 
-  /** What is committed now keeps its pages while the work runs. Its slot in the table of readers goes at the end. */
+  /** Holds a read transaction while `work` runs, so that LMDB does not reuse the pages of the current commit. */
   async pinned<T>(work: () => Promise<T>): Promise<T> {
     const transaction = guarded(this.guard, () => this.database.useReadTransaction());
     try {
@@ -139,14 +145,14 @@ export class Environment {
     }
   }
 
-  /** Ids of the processes that have the environment open. */
+  /** Returns the ids of the processes that have the environment open. */
   readingProcesses(): number[] {
     const table = guarded(this.guard, () => this.hidden.readerList());
     return [...table.matchAll(/^\s*(\d+)\s+[\da-f]+\s+\S+\s*$/gm)].map(([, process]) => Number(process));
   }
 
   backup(path: string): Promise<void> {
-    return guardedToItsEnd(this.guard, () => this.hidden.backup(path));
+    return guardedAsync(this.guard, () => this.hidden.backup(path));
   }
 
   close(): Promise<void> {
@@ -157,7 +163,7 @@ export class Environment {
     return this.database as unknown as Hidden;
   }
 
-  /** lmdb-js enters its addon by itself, too: it starts writing, and closes, in tasks of its own. */
+  /** Guards the addon's methods, because lmdb-js also calls them from its own tasks to start writing and to close. */
   private guardTasks(): void {
     const { guard } = this;
     const { env } = this.hidden;
@@ -169,8 +175,9 @@ export class Environment {
   }
 
   /**
-   * Where LMDB can't even begin a transaction, lmdb-js logs that and never settles the commit. `close` would wait for that commit,
-   * and then hold up the thread for good: the write thread has kept a mutex of the addon, which `resumeWriting` lets go of.
+   * Works around a hang in lmdb-js. If LMDB cannot begin a transaction, lmdb-js logs the error and never settles the
+   * commit. `close` would wait for that commit and then block forever on a mutex that the write thread still holds.
+   * `resumeWriting` releases the mutex.
    */
   private watchWriting(): void {
     const { hidden } = this;
@@ -183,7 +190,7 @@ export class Environment {
     };
     hidden.env['startWriting'] = (address, tell) =>
       start(address, (status: unknown) => {
-        // Any other failure it has told by then.
+        // lmdb-js reports every other kind of failure before the immediate runs.
         if (!PROGRESS.has(status)) setImmediate(giveUp, this.committing, status);
         return (tell as Method)(status);
       });
@@ -195,8 +202,11 @@ export function lockFile(path: string): string {
 }
 
 /**
- * LMDB would make this file of a hole, map it, and write into the map: on a full disk the process ends with SIGBUS. It
- * appears with all its bytes, since another thread may open it at once; and they are durable, or a loss of power leaves a hole.
+ * Creates the lock file with all of its blocks allocated. LMDB would create a sparse file and write to it through a
+ * memory map, which kills the process with SIGBUS on a full disk.
+ *
+ * The file appears atomically, because another thread may open it concurrently. It is synced so that a power loss
+ * cannot leave it sparse.
  */
 function makeLockFile(path: string): void {
   const part = join(path, `.${randomUUID()}.part`);

@@ -1,4 +1,4 @@
-/** Opens a volume, says so, and keeps it until it is killed; or says why it could not. */
+/** Opens a volume, prints its stores and keeps it open until killed. Prints the error code if opening fails. */
 
 import { isTroupeError } from '@troupe/protocol';
 import { openVolume } from './open-volume.ts';

@@ -1,4 +1,4 @@
-/** Processes that are killed in the middle of their writes, and threads that lose their volume: nothing that was acknowledged is lost. */
+/** No acknowledged write is lost when a process is killed mid-write or a thread's volume is taken over. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,8 +19,8 @@ const KILLS = 30;
 const root = mkdtempSync(join(tmpdir(), 'troupe-killed-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-describe('a volume whose user was ended in mid-write', () => {
-  it(`has all that was acknowledged, by ${KILLS} processes that were killed`, { timeout: 120_000 }, async () => {
+describe('a volume whose writer was interrupted', () => {
+  it(`keeps all acknowledged writes across ${KILLS} killed processes`, { timeout: 120_000 }, async () => {
     const path = await made('process');
     const random = new Random(1);
     let acknowledged = 0;
@@ -28,7 +28,7 @@ describe('a volume whose user was ended in mid-write', () => {
       const child = spawn(process.execPath, [PROGRAM, loadOf(path, random)], { stdio: ['ignore', 'pipe', 'inherit'] });
       const told = tellingOf(child);
       await told.opened;
-      // Some before there is a journal.
+      // Some kills happen before the journal exists.
       await sleep(random.below(random.below(4) === 0 ? 40 : 400));
       child.kill('SIGKILL');
       await once(child, 'close');
@@ -39,13 +39,13 @@ describe('a volume whose user was ended in mid-write', () => {
     expect(acknowledged).toBeGreaterThan(KILLS);
   });
 
-  it('is taken over from a thread that is alive, whose commits are void from then on', async () => {
+  it('can be taken over from a running thread, whose later commits have no effect', async () => {
     const path = await made('alive');
     const worker = new Worker(PROGRAM, { argv: [JSON.stringify({ path, owner: OWNER, outstanding: 8 })] });
     const exited = once(worker, 'exit');
     const told = tellingOf(worker);
     await told.opened;
-    // Some by LMDB, then by the journal.
+    // The first syncs use LMDB, and later ones the journal.
     while (told.last() < 1_000) await sleep(1);
     const volume = await openVolume({ path, owner: OWNER });
     const store = volume.open('log');
@@ -74,7 +74,7 @@ function loadOf(path: string, random: Random): string {
   return JSON.stringify(load);
 }
 
-/** What a load has told so far. */
+/** Collects the messages of a load generator. */
 function tellingOf(load: ChildProcess | Worker) {
   const opened = Promise.withResolvers<void>();
   let last = 0;
@@ -100,14 +100,14 @@ function tellingOf(load: ChildProcess | Worker) {
   return { opened: opened.promise, last: () => last, ending: () => ending };
 }
 
-/** Opens the volume as a successor does, and says where its log ends. */
+/** Reopens the volume, verifies it and returns the last index of its log. */
 async function expectWhole(path: string, acknowledged: number, which: string): Promise<number> {
   const volume = await openVolume({ path, owner: OWNER });
   const store = volume.open('log');
   const { lastIndex } = store;
   expect(lastIndex, which).toBeGreaterThanOrEqual(acknowledged);
   expect(indicesOf(store), which).toEqual(range(store.firstIndex, lastIndex));
-  // A batch is there whole: the value came with the entry.
+  // Batches are atomic, so the value must match the last entry.
   if (lastIndex > 0) expect(String(store.get('term')), which).toBe(`${lastIndex}`);
   await volume.close();
   return lastIndex;

@@ -1,7 +1,9 @@
 /**
- * A process whose disk takes no more: `full`, by a limit on the size of its files, which is then lifted; `journal-full`, by one
- * that its journal meets, and LMDB does not; or `failed`, by the volume's descriptors closed behind its back. Says what happened
- * as one line of JSON.
+ * Writes to a volume under an injected fault and prints the outcome as one line of JSON.
+ *
+ * - `full`: a file size limit that is lifted later.
+ * - `journal-full`: a file size limit that only the journal reaches.
+ * - `failed`: the volume's file descriptors are closed underneath it.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -33,7 +35,7 @@ async function codeOf(use: () => unknown): Promise<string | undefined> {
   }
 }
 
-/** Appends until a sync fails; at most so many. */
+/** Appends up to `max` entries, stopping at the first failed sync. */
 async function appendUntilRefused(of: Volume, max: number): Promise<void> {
   for (let round = 0; round < max; round++) {
     append();
@@ -50,7 +52,7 @@ if (fault === 'full') {
   limit(`${statSync(file).size + 200_000}:unlimited`);
   await appendUntilRefused(volume, 100);
   const refusedAt = store.lastIndex;
-  // It is full for as long as it is full; what is written meanwhile waits.
+  // Syncs keep failing while the limit is in place, and new writes stay in memory.
   await appendUntilRefused(volume, 1);
   await appendUntilRefused(volume, 1);
   limit('unlimited:unlimited');
@@ -61,7 +63,7 @@ if (fault === 'full') {
 } else if (fault === 'journal-full') {
   await (volume as LmdbVolume).prepare();
   limit(`${statSync(file).size + 500_000}:unlimited`);
-  // Of a log that is compacted LMDB gets little.
+  // Compaction keeps the LMDB file small.
   for (let round = 0; round < 150; round++) {
     store.write({ compact: Math.max(1, store.lastIndex - 1) });
     append();
@@ -75,7 +77,7 @@ if (fault === 'full') {
   await appendUntilRefused(volume, 3);
   const synced = store.lastIndex;
   for (const descriptor of readdirSync('/proc/self/fd')) if (isOf(descriptor)) closeSync(Number(descriptor));
-  // One sync is under way, and one waits for it: both are told.
+  // Both the sync in flight and the one queued behind it must reject.
   append();
   const underWay = codeOf(() => volume.sync());
   await new Promise(process.nextTick);
@@ -85,7 +87,7 @@ if (fault === 'full') {
   codes.push(await codeOf(() => volume.sync()), await codeOf(append), await codeOf(() => store.entries(1, 2)));
   console.log(JSON.stringify({ codes, lastIndex: synced }));
 }
-// As it is: the environment is not to be closed where its descriptors are gone.
+// Exit without closing the environment, whose descriptors may be gone.
 process.exit(0);
 
 function isOf(descriptor: string, files = [file, journal]): boolean {

@@ -1,4 +1,4 @@
-/** One store of an LMDB volume: its log, its values, its blobs. */
+/** One store of an LMDB volume, with its log, values and blobs. */
 
 import type { BlobStatus, StoreBatch } from '../store.ts';
 import type { StoreState } from '../store-handle.ts';
@@ -6,7 +6,7 @@ import { BlobState, type TakenBlobs } from './blob-state.ts';
 import { LogState, type Operations, type ReadContent, type TakenLog } from './log-state.ts';
 import { nameKey, seal, valueKey } from './record.ts';
 
-/** What a flush has taken of a store. */
+/** The changes to a store that a checkpoint is writing. */
 export interface Taken {
   readonly store: LmdbStore;
   readonly isNew: boolean;
@@ -15,11 +15,11 @@ export interface Taken {
   readonly values: ReadonlySet<string>;
 }
 
-/** What was found on the disk. */
+/** The state of a store as loaded from disk. */
 export interface Loaded {
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** Index of the first entry of each block, ascending. */
+  /** The index of the first entry of each block, ascending. */
   readonly blocks: number[];
   readonly values: Map<string, Uint8Array>;
   readonly blobs: BlobState;
@@ -89,12 +89,14 @@ export class LmdbStore implements StoreState {
     for (const chunk of chunks ?? []) this.blobState.put(chunk);
   }
 
-  /** Nothing of it is to stay on the disk. */
+  /** Marks the store for removal at the next checkpoint. */
   drop(): void {
     this.isDropped = true;
   }
 
-  /** Null where it is dropped: that can be asked for again, as nothing else is done to it any more. */
+  /**
+   * Adds the store's changes to a transaction. Returns null for a dropped store, whose removal can simply be repeated.
+   */
   collect(out: Operations): Taken | null {
     if (this.isDropped) {
       this.remove(out);
@@ -123,13 +125,13 @@ export class LmdbStore implements StoreState {
     this.blobState.remove(out);
   }
 
-  /** What was taken is durable. */
+  /** Call after the collected changes have been committed. */
   settle(taken: Taken): void {
     this.log.settle(taken.log);
     this.blobState.settle(taken.blobs);
   }
 
-  /** Nothing of what was taken has reached the disk. */
+  /** Call if the commit changed nothing. Marks the collected changes as dirty again. */
   giveBack(taken: Taken): void {
     this.isNew ||= taken.isNew;
     for (const name of taken.values) this.dirtyValues.add(name);

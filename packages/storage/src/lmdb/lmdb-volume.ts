@@ -1,6 +1,6 @@
 /**
- * An open LMDB volume. Batches gather in memory; a flush takes all of them and makes them durable together. While one is
- * under way the next gathers, so a slow disk gets larger flushes and not a longer queue.
+ * An open LMDB volume with group commit. Batches accumulate in memory, and a flush makes them all durable together. The
+ * next group accumulates while a flush is in flight, so a slow disk causes larger flushes rather than a longer queue.
  */
 
 import type { StorageErrorCode } from '../errors.ts';
@@ -19,9 +19,9 @@ export interface VolumeParts {
   readonly commits: Commits;
   readonly read: ReadContent;
   readonly stores: readonly LmdbStore[];
-  /** Copies the environment to a path where nothing is. */
+  /** Copies the environment to a new path. */
   readonly copy: (path: string) => Promise<void>;
-  /** Called once it is closed. */
+  /** Called after the volume has closed. */
   readonly forget: () => void;
 }
 
@@ -29,7 +29,7 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
   readonly owner: string;
   private readonly parts: VolumeParts;
   private flushing: Promise<void> | undefined;
-  /** Those who wait for the flush after this one. */
+  /** Settles when the flush after the current one completes. */
   private next: PromiseWithResolvers<void> | undefined;
   private readonly backups = new Set<Promise<void>>();
   private nextId: number;
@@ -62,7 +62,7 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
     if (!this.parts.commits.hasMore) return this.flushing ?? Promise.resolve();
     const isFirst = this.next === undefined;
     const next = (this.next ??= Promise.withResolvers());
-    // A sync that nobody awaits any more (its actor died) may fail too.
+    // Avoid an unhandled rejection if the caller, such as a stopped actor, no longer awaits the sync.
     if (isFirst) next.promise.catch(() => {});
     if (this.flushing === undefined) {
       if (atOnce) this.flush();
@@ -79,13 +79,13 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
     return backup;
   }
 
-  /** All that was written before is in LMDB once that resolves. It happens by itself; who looks at LMDB's file can't wait. */
+  /** Writes all earlier batches to LMDB. Checkpoints are automatic, so only code that reads LMDB's file needs this. */
   async checkpoint(): Promise<void> {
     this.check();
     await this.parts.commits.checkpoint();
   }
 
-  /** The next syncs are by the journal, as they come to be by themselves. */
+  /** Switches to the journal immediately instead of after the first few syncs. */
   async prepare(): Promise<void> {
     this.check();
     await this.parts.commits.prepare();
@@ -101,7 +101,7 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
     return this.closed;
   }
 
-  /** Opened anew in this thread. */
+  /** Revokes and closes the volume because this thread has reopened it. */
   async abandon(): Promise<void> {
     this.end('TROUPE_STORAGE_REVOKED');
     await this.close();
@@ -112,12 +112,12 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
     this.parts.commits.add(this.byName.get(store) as LmdbStore, batch);
   }
 
-  /** A volume that is being closed may still fail. */
+  /** A failure during close replaces TROUPE_STORAGE_CLOSED as the reason. */
   private end(code: StorageErrorCode): void {
     if (this.ending === undefined || this.ending === 'TROUPE_STORAGE_CLOSED') this.ending = code;
   }
 
-  /** Serves all who called before. LMDB ends the process where it is closed while it is copied. */
+  /** Waits for pending syncs and backups. Closing LMDB during a backup would crash the process. */
   private async settle(): Promise<void> {
     for (;;) {
       const due = this.flushing ?? this.next?.promise ?? this.backups.values().next().value;
@@ -126,7 +126,7 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
     }
   }
 
-  /** After all that this turn still has to do: whoever was told of the last flush may write for the next. */
+  /** Defers the flush, so that callers resumed by the previous flush can add their writes to this one. */
   private schedule(): void {
     process.nextTick(() => this.flush());
   }

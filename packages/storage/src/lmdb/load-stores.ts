@@ -1,4 +1,4 @@
-/** From the records of a volume to its stores; every checksum and the order of every log is looked at. */
+/** Builds the stores of a volume from its records, verifying every checksum and the continuity of every log. */
 
 import type { TroupeError } from '@troupe/protocol';
 import { storageError } from '../errors.ts';
@@ -21,7 +21,7 @@ import {
 export interface VolumeContent {
   readonly owner: string;
   readonly epoch: number;
-  /** Where more is than here. */
+  /** The journal that continues from this checkpoint, if any. */
   readonly journal: JournalMark | null;
   readonly stores: readonly LmdbStore[];
 }
@@ -37,7 +37,7 @@ interface Found {
   readonly blobs: BlobState;
 }
 
-/** Bytes, and bytes accounted for each record, between two pauses. */
+/** The loader yields after this many bytes. Each record counts as its length plus RECORD_BYTES. */
 const STRIDE_BYTES = 256 * 1024;
 const RECORD_BYTES = 128;
 
@@ -70,7 +70,7 @@ export function* loadStores(path: string, pages: PageFile, read: ReadContent): G
     }
   }
   yield* pages.checkFree();
-  if (volume === undefined || epoch === undefined) throw corrupt(path, 'a volume that does not say what it is');
+  if (volume === undefined || epoch === undefined) throw corrupt(path, 'no valid volume header');
   return { ...volume, epoch, stores: [...found].map(([id, store]) => made(path, id, store, read)) };
 }
 
@@ -88,7 +88,7 @@ function add(path: string, store: Found, key: StoreKey, content: Buffer): void {
     throw corrupt(path, `chunk ${key.index} of blob ${key.blob} without the one before`);
 }
 
-/** Keys come in order: the first index before the blocks, the blocks ascending. */
+/** Relies on key order: the first index comes before the blocks, and the blocks are ascending. */
 function addBlock(path: string, store: Found, start: number, count: number): void {
   if (start > store.firstIndex && start > store.end)
     throw corrupt(
@@ -113,7 +113,7 @@ function readHead(path: string, content: Buffer): Pick<VolumeContent, 'owner' | 
   if (format < OLDEST_FORMAT || format > FORMAT)
     throw storageError(
       'TROUPE_STORAGE_VERSION',
-      `Expected a volume of format ${FORMAT} at ${path}, got one of format ${format}. Open it with the version that wrote it.`,
+      `The volume at ${path} has format ${format}, but this version reads formats ${OLDEST_FORMAT} to ${FORMAT}. Open it with the version that wrote it.`,
       { path, expected: FORMAT, format },
     );
   return { owner, journal };
@@ -122,12 +122,12 @@ function readHead(path: string, content: Buffer): Pick<VolumeContent, 'owner' | 
 export function corrupt(path: string, got: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_CORRUPT',
-    `Expected the volume that was written at ${path}, got ${got}. Keep the files, and restore the last backup or let the member join anew.`,
+    `The volume at ${path} is damaged: found ${got}. Keep the files, then restore the last backup or let the member rejoin from its peers.`,
     { path },
   );
 }
 
-/** The error of a file whose pages are not in order. */
+/** Converts a `PageDamage` to a storage error. Returns other errors unchanged. */
 export function damaged(path: string, error: unknown): unknown {
   if (!(error instanceof PageDamage)) return error;
   if (error.kind === 'corrupt') return corrupt(path, error.message);
@@ -135,8 +135,8 @@ export function damaged(path: string, error: unknown): unknown {
   const advice =
     error.kind === 'version'
       ? 'Open it with the version that wrote it.'
-      : 'Keep the files, and restore the last backup or let the member join anew.';
-  return storageError(code, `Expected the volume that was written at ${path}, got ${error.message}. ${advice}`, {
+      : 'Keep the files, then restore the last backup or let the member rejoin from its peers.';
+  return storageError(code, `Cannot read the volume at ${path}: found ${error.message}. ${advice}`, {
     path,
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Loads a volume, in a process or in a thread: appends entries that say their index, and tells each when its sync has
- * resolved, until it is ended or has told enough. What it was that ended it, it tells too.
+ * Generates write load in a process or thread. Each entry contains its index and is acknowledged after its sync
+ * resolves. Runs until it is killed or reaches `count`, and reports any error that stops it.
  */
 
 import { writeSync } from 'node:fs';
@@ -11,19 +11,19 @@ import { openVolume } from '../index.ts';
 export interface Load {
   readonly path: string;
   readonly owner: string;
-  /** Entries that wait for their sync at once. */
+  /** The number of concurrent writers. */
   readonly outstanding: number;
-  /** Entries told after which it stops; none where it is ended from outside. */
+  /** Stop after this many acknowledgements. If omitted, run until killed. */
   readonly count?: number;
-  /** Tells before the sync: so that whoever looks at the order can be seen to fail. */
+  /** Acknowledge before the sync, to prove that the tests detect that bug. */
   readonly isHasty?: boolean;
-  /** The log starts anew below the last entries, now and then. */
+  /** Compact the log periodically. */
   readonly isCompacted?: boolean;
-  /** Of each; without it they differ. */
+  /** A fixed entry size. By default, sizes vary. */
   readonly entryBytes?: number;
 }
 
-/** Large enough that one flush of many writes several pages. */
+/** Entries are large enough for a group commit to span several pages. */
 const entryOf = (index: number): Buffer =>
   Buffer.from(`entry ${index};`.padEnd(entryBytes ?? 100 + (index % 7) * 200, '.'));
 
@@ -36,7 +36,7 @@ function tell(what: string): void {
     try {
       written += writeSync(1, line, written);
     } catch (error) {
-      // Whoever reads has fallen behind.
+      // The pipe is full, so retry.
       if ((error as { code?: string }).code !== 'EAGAIN') throw error;
     }
   }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { BLOCKS_REMOVED_MAX, LogState, type TakenLog } from './log-state.ts';
 import { blockCount, firstKey, parseKey, readFirst, unseal } from './record.ts';
 
-/** A disk that takes what a flush gathered, or doesn't. */
+/** A fake disk that either applies or discards the operations of a flush. */
 class Records {
   readonly byKey = new Map<string, Buffer>();
   private pending: (() => void)[] = [];
@@ -24,7 +24,7 @@ class Records {
     this.pending = [];
   }
 
-  /** The log that an opening would find. */
+  /** Returns the log as it would be loaded after reopening. */
   opened(): LogState {
     const blocks: number[] = [];
     let end = 0;
@@ -41,12 +41,12 @@ class Records {
 
 const textOf = (log: LogState) =>
   log.entries(log.firstIndex, log.lastIndex + 1, Number.POSITIVE_INFINITY).map((entry) => String(entry));
-/** An entry whose block is not written again with the next. */
+/** An entry large enough that its block is not merged with the next. */
 const large = (index: number) => Buffer.alloc(2_000, `${index}.`);
 const bytes = (...texts: string[]) => texts.map((text) => Buffer.from(text));
 
 describe('the log of a store', () => {
-  it('keeps in memory what a flush has taken, until that is durable', () => {
+  it('keeps collected entries in memory until they are durable', () => {
     const disk = new Records();
     const log = new LogState(0, disk.read);
     log.append(1, bytes('a', 'b'));
@@ -61,7 +61,7 @@ describe('the log of a store', () => {
     expect(textOf(disk.opened())).toEqual(['a', 'B', 'c']);
   });
 
-  it('takes all of it again where nothing reached the disk', () => {
+  it('collects the same changes again after a failed commit', () => {
     const disk = new Records();
     const log = new LogState(0, disk.read);
     log.append(1, bytes('a', 'b', 'c'));
@@ -75,7 +75,7 @@ describe('the log of a store', () => {
     expect([disk.opened().firstIndex, textOf(disk.opened())]).toEqual([2, ['x']]);
   });
 
-  it('writes a small last block again with what follows, and so has few', () => {
+  it('merges a small last block with the following entries', () => {
     const disk = new Records();
     const log = new LogState(0, disk.read);
     for (let index = 1; index <= 1_000; index++) {
@@ -84,13 +84,13 @@ describe('the log of a store', () => {
     }
     expect(disk.byKey.size).toBeLessThan(70);
     expect(textOf(disk.opened()).map(Number)).toEqual(Array.from({ length: 1_000 }, (_, at) => at + 1));
-    // A cut into it, without anything new.
+    // Truncate inside the block without appending.
     log.append(1_000, []);
     flush(log, disk, true);
     expect(disk.opened().lastIndex).toBe(999);
   });
 
-  it('removes old blocks at leisure, so many a flush', () => {
+  it('removes a limited number of old blocks per flush', () => {
     const disk = new Records();
     const log = new LogState(0, disk.read);
     const blocks = BLOCKS_REMOVED_MAX + 10;
@@ -108,7 +108,7 @@ describe('the log of a store', () => {
     expect([...disk.byKey.keys()].length).toBe(3);
   });
 
-  it('is on the disk what it was when its last flush began, in random histories', () => {
+  it('stores the log as it was when the last flush began, in random histories', () => {
     for (let seed = 1; seed <= 300; seed++) {
       const random = new Random(seed);
       const disk = new Records();

@@ -1,41 +1,41 @@
 /**
- * The log of one store in an LMDB volume: which blocks are on the disk, and which entries are not there yet.
+ * The log of one store in an LMDB volume. It tracks which blocks are in LMDB and which entries are only in memory.
  *
- * A flush takes what has changed (`collect`), and says afterwards whether that is durable (`settle`) or nothing of it
- * is (`giveBack`). Meanwhile the log goes on.
+ * A checkpoint calls `collect` to get the changes, then `settle` if the commit succeeded or `giveBack` if it changed
+ * nothing. The log accepts writes in between.
  */
 
 import { LogTail } from './log-tail.ts';
 import { blockCount, blockEntries, blockKey, blockRecord, firstKey, firstRecord } from './record.ts';
 
-/** Gathers what one transaction of LMDB does. */
+/** Collects the operations of one LMDB transaction. */
 export interface Operations {
   put(key: Buffer, record: Buffer): void;
   remove(key: Buffer): void;
 }
 
-/** Reads the content of a record that is on the disk. */
+/** Reads and verifies the content of a record in LMDB. */
 export type ReadContent = (key: Buffer) => Buffer;
 
-/** A block is closed when it has reached so many bytes. */
+/** A block takes no more entries once it reaches this size. */
 const BLOCK_BYTES = 256 * 1024;
 /**
- * A last block that is smaller is written again with what follows it, from memory: it lies within a page, which is
- * written anyway. So entries that come one by one don't stay one by one. Three of them fit into a page.
+ * A last block below this size stays in memory and is rewritten together with the next entries. Its page is rewritten
+ * anyway, and merging avoids one block per entry. Three such blocks fit in a page.
  */
 const SMALL_BYTES = 1_200;
-/** Blocks below the first index that one flush removes; more wait for the next. */
+/** The maximum number of compacted blocks that one checkpoint removes. The rest wait for the next. */
 export const BLOCKS_REMOVED_MAX = 4_096;
 
 export interface TakenLog {
-  /** Where the change began; Infinity where only old blocks go. */
+  /** The first index rewritten, or Infinity if only compacted blocks are removed. */
   readonly from: number;
   readonly isFirstChanged: boolean;
   readonly removedFront: number;
   readonly added: readonly number[];
-  /** From here on entries stay in memory: they are in a small last block. */
+  /** Entries from this index on stay in memory, because they are in a small last block. */
   readonly kept: number;
-  /** One beyond the last entry that the disk will have. */
+  /** The index after the last entry in LMDB once the commit succeeds. */
   readonly end: number;
 }
 
@@ -43,12 +43,12 @@ export class LogState {
   firstIndex: number;
   private readonly store: number;
   private readonly read: ReadContent;
-  /** Index of the first entry of each block on the disk, ascending. */
+  /** The index of the first entry of each block in LMDB, ascending. */
   private blocks: number[];
-  /** One beyond the last entry on the disk. */
+  /** The index after the last entry in LMDB. */
   private blocksEnd: number;
   private readonly tail: LogTail;
-  /** The lowest index whose entry, or absence, the disk does not have; Infinity where it has all. */
+  /** The lowest index at which LMDB differs from this log, or Infinity if it is up to date. */
   private dirtyFrom = Number.POSITIVE_INFINITY;
   private isFirstChanged = false;
 
@@ -94,7 +94,7 @@ export class LogState {
     return found;
   }
 
-  /** Entries from `from` on that lie together: the rest of their block, or of the tail. */
+  /** Returns entries from `from` up to `to`, stopping at the end of their block or of the tail. */
   private run(from: number, to: number): Uint8Array[] {
     if (from >= this.tail.start) return this.tail.slice(from, to);
     const position = this.blockOf(from);
@@ -103,7 +103,7 @@ export class LogState {
     return blockEntries(this.read(blockKey(this.store, start)), from - start, end - start);
   }
 
-  /** Position of the block on the disk that has an entry. */
+  /** Returns the position in `blocks` of the block that contains `index`. */
   private blockOf(index: number): number {
     let low = 0;
     let high = this.blocks.length - 1;
@@ -115,7 +115,7 @@ export class LogState {
     return low;
   }
 
-  /** All that the disk has of it. */
+  /** Removes the whole log from LMDB. */
   remove(out: Operations): void {
     out.remove(firstKey(this.store));
     for (const start of this.blocks) out.remove(blockKey(this.store, start));
@@ -139,13 +139,13 @@ export class LogState {
     return { from: begin, isFirstChanged, removedFront, end, ...this.rewrite(begin, removedFront, out) };
   }
 
-  /** Where to write from, so that entries from `from` on are written: with the last block, where that is in memory. */
+  /** Returns the index to rewrite from. It moves back to the start of the last block if that block is in memory. */
   private beginFor(from: number): number {
     const last = this.blocks.at(-1);
     return last !== undefined && last >= this.tail.start ? Math.min(last, from) : from;
   }
 
-  /** Blocks wholly below the first index; those from `end` on are another matter. */
+  /** Removes blocks that lie entirely below the first index. Blocks from `end` on are left to `rewrite`. */
   private removeOld(end: number, out: Operations): number {
     let removed = 0;
     while (removed < this.blocks.length && removed < BLOCKS_REMOVED_MAX) {
@@ -158,7 +158,7 @@ export class LogState {
     return removed;
   }
 
-  /** The disk's log is to be what it was below `from`, and the tail after that. */
+  /** Replaces the entries in LMDB from index `from` on with those of the tail. */
   private rewrite(from: number, removedFront: number, out: Operations): Pick<TakenLog, 'added' | 'kept'> {
     for (let at = this.blocks.length - 1; at >= 0 && (this.blocks[at] as number) >= from; at--)
       out.remove(blockKey(this.store, this.blocks[at] as number));
@@ -178,7 +178,9 @@ export class LogState {
     return { added, kept };
   }
 
-  /** With no block after it that would cut it, the last one must lose its end itself, even where all of it is old. */
+  /**
+   * Truncates the last block at `from`, even if it is fully compacted. Needed when no later block overrides its end.
+   */
   private cut(from: number, removedFront: number, out: Operations): void {
     const position = this.blockOf(from - 1);
     const start = this.blocks[position];

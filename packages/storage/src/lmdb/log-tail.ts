@@ -1,7 +1,7 @@
-/** The entries of a log that are not durable yet: from `start` to the end of the log. Older ones are on the disk. */
+/** The end of a log, from index `start` on, held in memory. Older entries are in LMDB. */
 
 export class LogTail {
-  /** Index of the first entry here, or of the next to come. */
+  /** The index of the first entry, or of the next one if the tail is empty. */
   start: number;
   private entries: Uint8Array[] = [];
 
@@ -9,12 +9,12 @@ export class LogTail {
     this.start = start;
   }
 
-  /** One beyond the last. */
+  /** The index after the last entry. */
   get end(): number {
     return this.start + this.entries.length;
   }
 
-  /** Drops the entries from `from` on; where that lies before the start, the tail begins there from now on. */
+  /** Drops the entries from `from` on. If `from` is below `start`, the tail now starts there. */
   truncate(from: number): void {
     if (from < this.start) this.restart(from);
     else this.entries.length = from - this.start;
@@ -24,7 +24,7 @@ export class LogTail {
     this.entries.push(entry);
   }
 
-  /** Entries below `index` are durable, or of no more interest. */
+  /** Releases the entries below `index`, which have been checkpointed or compacted. */
   forget(index: number): void {
     if (index <= this.start) return;
     if (index >= this.end) this.restart(index);

@@ -8,19 +8,19 @@ import { openVolume } from './open-volume.ts';
 
 const OWNER = 'cluster/n1';
 const PAGE_BYTES = 4_096;
-/** In each of the two: the last page and the transaction, which are two words. */
+/** The last page number and the transaction id, two words in each meta page. */
 const META_TAILS = [144, PAGE_BYTES + 144];
 const META_TAIL_BYTES = 16;
 const root = fs.mkdtempSync(join(tmpdir(), 'troupe-power-'));
 afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
 
-describe('a loss of power', () => {
+describe('a power loss', () => {
   afterEach(() => {
     vi.restoreAllMocks();
     syncBuiltinESMExports();
   });
 
-  it('leaves no hole in the file of locks: on a full disk it would end the process', async () => {
+  it('does not leave a sparse lock file, which would crash the process on a full disk', async () => {
     const synced = new Set<number>();
     const named: [string, boolean][] = [];
     const { fsyncSync, linkSync } = fs;
@@ -39,7 +39,7 @@ describe('a loss of power', () => {
     expect(named).not.toContainEqual(['lock.mdb', false]);
   });
 
-  it('after a commit that was said to have failed, though the disk has it, takes nothing that was synced', async () => {
+  it('loses no synced data after a commit that reported failure but reached the disk', async () => {
     const path = join(root, 'failed');
     const volume = (await openVolume({ path, owner: OWNER, create: true })) as LmdbVolume;
     const store = volume.open('log', { create: true });
@@ -54,11 +54,11 @@ describe('a loss of power', () => {
     const synced = store.lastIndex;
     const disk = await committed();
     await volume.close();
-    // What LMDB does where the last write of a commit fails.
+    // Mimic what LMDB does when the last write of a commit fails.
     const cache = Buffer.from(disk);
     for (const at of META_TAILS) before.copy(cache, at, at, at + META_TAIL_BYTES);
     const reopened = made('reopened', cache);
-    // From here on the disk's meta pages are those that are written and synced before LMDB commits.
+    // From here on, the simulated disk sees only meta pages written and synced before LMDB commits.
     let metaPages = disk.subarray(0, 2 * PAGE_BYTES);
     const { fsyncSync } = fs;
     vi.spyOn(fs, 'fsyncSync').mockImplementation((file) => {
@@ -76,7 +76,7 @@ describe('a loss of power', () => {
     await found.close();
   });
 
-  it('takes nothing that an opening has found, where the page cache alone had it', async () => {
+  it('loses nothing that was visible after opening, even if it was only in the page cache', async () => {
     const path = join(root, 'cached');
     const volume = (await openVolume({ path, owner: OWNER, create: true })) as LmdbVolume;
     const store = volume.open('log', { create: true });
@@ -92,7 +92,7 @@ describe('a loss of power', () => {
     await volume.close();
     const again = await openVolume({ path, owner: OWNER });
     expect(again.open('log').lastIndex).toBe(1);
-    // A commit of LMDB has it by now, and not the journal alone whose write had failed.
+    // The entry must now be in LMDB, not only in the journal whose write failed.
     const found = await openVolume({ path: made('uncached', contentOf(path)), owner: OWNER });
     expect(found.open('log').lastIndex).toBe(1);
     await Promise.all([again.close(), found.close()]);

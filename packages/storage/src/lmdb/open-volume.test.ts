@@ -54,7 +54,7 @@ describe('an LMDB volume', () => {
   };
   for (const { name, run } of VOLUME_CASES) it(`by its journal ${name}`, { timeout: 60_000 }, () => run(journaled));
 
-  it('goes to its disk within the call for who wants that, and once for all who write in turn', async () => {
+  it('flushes immediately with atOnce, and otherwise once for all writers in a tick', async () => {
     const flush = vi.spyOn(Commits.prototype, 'flush');
     onTestFinished(() => flush.mockRestore());
     const volume = await openVolume({ path: freshPath(), owner: OWNER, create: true });
@@ -74,7 +74,7 @@ describe('an LMDB volume', () => {
     await volume.close();
   });
 
-  it('leaves nothing of it in memory once it is closed', async () => {
+  it('releases its memory when it is closed', async () => {
     setFlagsFromString('--expose-gc');
     const collectGarbage = runInNewContext('gc') as () => void;
     const openAndClose = async (): Promise<WeakRef<Volume>> => {
@@ -89,7 +89,7 @@ describe('an LMDB volume', () => {
     }, 60_000);
   });
 
-  it('leaves nothing beside it where it could not be made', async () => {
+  it('leaves no files behind if creation fails', async () => {
     const path = freshPath();
     mkdirSync(path);
     writeFileSync(join(path, 'other.txt'), '');
@@ -101,7 +101,7 @@ describe('an LMDB volume', () => {
     await expect(openVolume({ path, owner: OWNER })).rejects.toMatchObject({ code: 'TROUPE_STORAGE_MISSING' });
   });
 
-  it('is not said to be missing where it can not be read', async () => {
+  it('is not reported as missing if it is unreadable', async () => {
     const path = freshPath();
     mkdirSync(path);
     symlinkSync('data.mdb', join(path, 'data.mdb'));
@@ -110,7 +110,7 @@ describe('an LMDB volume', () => {
     await expect(restoreVolume({ backup: path, path: freshPath(), owner: OWNER })).rejects.toMatchObject(refusal);
   });
 
-  it('says in its own words that its file opens and can not be read, as a directory', async () => {
+  it('reports a typed error if its data file is a directory', async () => {
     const path = freshPath();
     mkdirSync(join(path, 'data.mdb', 'within'), { recursive: true });
     const refusal = { code: 'TROUPE_STORAGE_FAILED', message: expect.stringContaining('EISDIR'), data: { path } };
@@ -118,7 +118,7 @@ describe('an LMDB volume', () => {
     await expect(restoreVolume({ backup: path, path: freshPath(), owner: OWNER })).rejects.toMatchObject(refusal);
   });
 
-  it('is refused while another process has it, and free once that was killed', async () => {
+  it('is locked while another process has it open, and free once that process is killed', async () => {
     const path = await written(20);
     const other = await holding(path);
     await expect(openVolume({ path, owner: OWNER })).rejects.toMatchObject({
@@ -131,23 +131,26 @@ describe('an LMDB volume', () => {
     await volume.close();
   });
 
-  // The last process to close it, as that one takes itself for, destroys the mutexes in the lock file.
-  it.skipIf(process.platform !== 'linux')('fails a sync, and closes, where LMDB begins no transaction', async () => {
-    const path = await written(20);
-    const volume = await openVolume({ path, owner: OWNER });
-    readFileSync(join(path, 'lock.mdb'));
-    const opener = new URL('./open-volume.ts', import.meta.url);
-    const visit = `await (await (await import('${opener}')).openVolume(${JSON.stringify({ path, owner: OWNER })})).close()`;
-    expect(spawnSync(process.execPath, ['--input-type=module', '--eval', visit]).status).toBe(0);
-    const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
-    onTestFinished(() => logged.mockRestore());
-    volume.open('log').write({ values: { term: bytes('2') } });
-    await expect(volume.sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
-    await volume.close();
-    expect(await contentOf(path)).toMatchObject({ term: '1' });
-  });
+  // A process that believes it is the last to close the volume destroys the mutexes in the lock file.
+  it.skipIf(process.platform !== 'linux')(
+    'fails a sync and still closes if LMDB cannot begin a transaction',
+    async () => {
+      const path = await written(20);
+      const volume = await openVolume({ path, owner: OWNER });
+      readFileSync(join(path, 'lock.mdb'));
+      const opener = new URL('./open-volume.ts', import.meta.url);
+      const visit = `await (await (await import('${opener}')).openVolume(${JSON.stringify({ path, owner: OWNER })})).close()`;
+      expect(spawnSync(process.execPath, ['--input-type=module', '--eval', visit]).status).toBe(0);
+      const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
+      onTestFinished(() => logged.mockRestore());
+      volume.open('log').write({ values: { term: bytes('2') } });
+      await expect(volume.sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+      await volume.close();
+      expect(await contentOf(path)).toMatchObject({ term: '1' });
+    },
+  );
 
-  // In containers most processes are number 1.
+  // In containers, many processes have PID 1.
   it.skipIf(!hasOwnIds())(
     'is refused at once while a process of the same id has it, in another container',
     async () => {
@@ -162,7 +165,7 @@ describe('an LMDB volume', () => {
     },
   );
 
-  it('says what is wrong with a file that was cut, wherever', async () => {
+  it('reports a file truncated at any point', async () => {
     const source = await written(3_000);
     const whole = await contentOf(source);
     const size = statSync(join(source, 'data.mdb')).size;
@@ -173,7 +176,7 @@ describe('an LMDB volume', () => {
       const path = copyOf(source);
       truncateSync(join(path, 'data.mdb'), cut);
       try {
-        // At the end of the file may be pages that nothing refers to.
+        // The file may end with unreferenced pages.
         expect(await contentOf(path), `cut to ${cut}`).toEqual(whole);
       } catch (error) {
         expect(error, `cut to ${cut}`).toMatchObject({ code: 'TROUPE_STORAGE_TRUNCATED' });
@@ -184,7 +187,7 @@ describe('an LMDB volume', () => {
     expect(refused).toBeGreaterThan(40);
   });
 
-  it('refuses the format of another version, its own or of LMDB', async () => {
+  it('rejects an unsupported volume format or LMDB version', async () => {
     const source = await written(10);
     const older = copyOf(source);
     patch(older, (data) => {
@@ -204,7 +207,7 @@ describe('an LMDB volume', () => {
     });
   });
 
-  it('opens a volume of the former format, without a journal, and makes it one of this', async () => {
+  it('opens and upgrades a volume of the older format without a journal', async () => {
     const path = await written(10);
     const environment = await Environment.open(path);
     const record = seal(VOLUME_KEY, bytes(JSON.stringify({ format: 1, owner: OWNER })));
@@ -221,7 +224,7 @@ describe('an LMDB volume', () => {
     expect(readFileSync(join(path, 'data.mdb')).includes(`{"format":${FORMAT},"owner"`)).toBe(true);
   });
 
-  it('refuses to restore a backup that was damaged, and leaves nothing', async () => {
+  it('rejects a damaged backup and leaves no files behind', async () => {
     const backup = await written(10);
     patch(backup, (data) => {
       data[data.indexOf('entry 7')] = 0;
@@ -229,13 +232,13 @@ describe('an LMDB volume', () => {
     const path = freshPath();
     await expect(restoreVolume({ backup, path, owner: OWNER })).rejects.toMatchObject({
       code: 'TROUPE_STORAGE_CORRUPT',
-      message: expect.stringContaining(`written at ${backup}, got`),
+      message: expect.stringContaining(`at ${backup} is damaged`),
       data: { path: backup },
     });
     expect(readdirSync(root).filter((name) => name.endsWith('.part') || name === basename(path))).toEqual([]);
   });
 
-  it('lets others have their turn while it is opened', async () => {
+  it('yields to the event loop while opening', async () => {
     const path = await written(20_000);
     const volume = await openVolume({ path, owner: OWNER });
     const store = volume.open('log');
@@ -254,7 +257,7 @@ describe('an LMDB volume', () => {
     expect(turns).toBeGreaterThan(3);
   });
 
-  it('says which record is not what was written', async () => {
+  it('identifies a damaged record', async () => {
     const path = await written(10);
     patch(path, (data) => {
       data[data.indexOf('entry 7')] = 0;
@@ -265,7 +268,7 @@ describe('an LMDB volume', () => {
     });
   });
 
-  it('finds bytes that were changed, or holds what was written', async () => {
+  it('either detects changed bytes or returns the data as written', async () => {
     const source = await written(3_000);
     const whole = await contentOf(source);
     const found = { TROUPE_STORAGE_CORRUPT: 0, TROUPE_STORAGE_TRUNCATED: 0, TROUPE_STORAGE_VERSION: 0, unharmed: 0 };
@@ -273,12 +276,12 @@ describe('an LMDB volume', () => {
     for (let round = 0; round < 400; round++) {
       const path = copyOf(source);
       patch(path, (data) => {
-        // Every fourth in the two meta pages, most of which are padding.
+        // Every fourth change hits the two meta pages, which are mostly padding.
         const at = random.below(4) === 0 ? random.below(2) * 4_096 + random.below(184) : random.below(data.length);
         data[at] = (data[at] as number) ^ (1 + random.below(255));
       });
       try {
-        // What no record and no page refers to may differ: free pages, padding.
+        // Changes to free pages and padding go undetected and do no harm.
         expect(await contentOf(path), `round ${round}`).toEqual(whole);
         found.unharmed++;
       } catch (error) {
@@ -291,7 +294,7 @@ describe('an LMDB volume', () => {
   });
 });
 
-/** A volume that was closed, with so many entries, a hundred in a commit of LMDB, and a blob of several pages. */
+/** Creates and closes a volume with a multi-page blob and the given number of entries, 100 per LMDB commit. */
 async function written(entries: number): Promise<string> {
   const path = freshPath();
   const volume = (await openVolume({ path, owner: OWNER, create: true })) as LmdbVolume;
@@ -332,7 +335,7 @@ async function contentOf(path: string): Promise<unknown> {
   return content;
 }
 
-/** A process that has opened the volume, or was refused. @param within what starts it, and takes it along to its end */
+/** Starts a process that tries to open the volume. @param within A wrapper command, which also kills it on exit. */
 async function holding(path: string, within: readonly string[] = []) {
   const [program, ...rest] = [...within, process.execPath, join(import.meta.dirname, 'holder.fixture.ts'), path, OWNER];
   const child = spawn(program as string, rest, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -345,7 +348,7 @@ async function holding(path: string, within: readonly string[] = []) {
   return { pid: child.pid, says: String(says), end };
 }
 
-/** Whether a process may be started that is number 1 to itself. */
+/** Whether a process can be started as PID 1 of a new namespace. */
 function hasOwnIds(): boolean {
   const [program, ...rest] = [...OWN_IDS, 'true'];
   return spawnSync(program as string, rest).status === 0;

@@ -1,9 +1,11 @@
 /**
- * Opens LMDB volumes. Every page and record is looked at first, in turns, while a reader of LMDB keeps those pages from
- * being used again. Then, under LMDB's lock of writers, which holds across threads and processes, the opening refuses
- * where another process has the volume open, sees that nothing was committed since, and raises the epoch. From then on
- * transactions of an earlier opening in this process, even one that a dead thread has left under way, are void. Last, what
- * only the journal of an earlier opening has comes into LMDB; it acknowledges nothing more once it is read.
+ * Opens an LMDB volume in three steps:
+ *
+ * 1. Validate every page and record incrementally, while a read transaction keeps LMDB from reusing those pages.
+ * 2. Under LMDB's writer lock, check that no other process has the volume open and that nothing was committed since
+ * step 1, then increment the epoch. This fences off the transactions of any earlier opening in this process, including
+ * one left in flight by a terminated thread.
+ * 3. Take over the earlier opening's journal and replay it into LMDB.
  */
 
 import { rm } from 'node:fs/promises';
@@ -17,39 +19,53 @@ import { Commits } from './commits.ts';
 import { backUp, makeVolume } from './copy-volume.ts';
 import { diskError } from './disk-errors.ts';
 import { Environment } from './environment.ts';
+import { runIncrementally, runSynchronously } from './incremental.ts';
 import { LmdbVolume } from './lmdb-volume.ts';
 import type { ReadContent } from './log-state.ts';
 import { newestTransaction, type ReadVolume, readerOf, readVolume, rewriteMetaPages } from './read-volume.ts';
 import { FENCE_KEY, fenceRecord } from './record.ts';
-import { recover, refuseOlder } from './recover.ts';
-import { atOnce, inTurns } from './turns.ts';
+import { assertNotStale, recover } from './recover.ts';
 
+/** Options for `openVolume`. */
 export interface VolumeOptions {
-  /** Directory of the volume; one on a local disk. */
+  /** The directory of the volume. It must be on a local disk. */
   readonly path: string;
-  /** Whose promises it keeps, such as `cluster-7/n1`. A volume of another owner is refused. */
+  /** Identifies the member that the data belongs to, such as `cluster-7/n1`. Opening another owner's volume fails. */
   readonly owner: string;
-  /** Makes a new volume, and refuses where anything is. Without it a volume that is not there is an error. */
+  /** Creates a new volume, and fails if the path is in use. Without it, the volume must exist. @default false */
   readonly create?: boolean;
 }
 
-/** Readings in turns that an earlier opening may outrun by its commits. Then one reading holds everybody up. */
-const READINGS_MAX = 3;
+/**
+ * Incremental validations to try while an earlier opening keeps committing. After that, validate under the writer lock.
+ */
+const VALIDATIONS_MAX = 3;
 
-/** Open in this thread. */
+/** The volumes open in this thread, by path. */
 const volumes = new Map<string, LmdbVolume>();
 
 /**
- * Opens the volume at a path, or makes a new one there; the two are different acts.
+ * Opens an existing volume, or creates one if `create` is set. Opening validates all stored data. If the volume is
+ * already open in this process, the older handle is revoked.
  *
- * @throws TROUPE_STORAGE_MISSING, TROUPE_STORAGE_EXISTS, TROUPE_STORAGE_OWNER, TROUPE_STORAGE_VERSION,
- * TROUPE_STORAGE_CORRUPT, TROUPE_STORAGE_TRUNCATED, TROUPE_STORAGE_LOCKED, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED,
- * TROUPE_STORAGE_REVOKED where another opening came meanwhile
+ * @throws TROUPE_STORAGE_MISSING if there is no volume and `create` is not set.
+ * @throws TROUPE_STORAGE_EXISTS if `create` is set and `path` is a file or a non-empty directory.
+ * @throws TROUPE_STORAGE_OWNER if the volume has another owner.
+ * @throws TROUPE_STORAGE_LOCKED if another process has the volume open.
+ * @throws TROUPE_STORAGE_VERSION, TROUPE_STORAGE_CORRUPT or TROUPE_STORAGE_TRUNCATED if the data cannot be read.
+ * @throws TROUPE_STORAGE_FULL or TROUPE_STORAGE_FAILED if the disk is full or fails.
+ * @throws TROUPE_STORAGE_REVOKED if a concurrent call took over the volume.
+ * @example
+ * const volume = await openVolume({ path: 'data/n1', owner: 'cluster-7/n1', create: true });
+ * const log = volume.open('log', { create: true });
+ * log.write({ append: { from: 1, entries: [Buffer.from('hello')] } });
+ * await log.sync();
+ * await volume.close();
  */
 export async function openVolume(options: VolumeOptions): Promise<Volume> {
   const path = resolve(options.path);
   if (options.create === true) await makeVolume(path, options.owner);
-  // Before LMDB sees it: of a file without pages it would make a new one.
+  // Validate the file before LMDB opens it, because LMDB would initialize an empty file as a new database.
   newestTransaction(path);
   let environment: Environment | undefined;
   try {
@@ -72,14 +88,14 @@ export async function openVolume(options: VolumeOptions): Promise<Volume> {
   } catch (error) {
     const refusal = await diskError(error, path);
     await environment?.close();
-    // Nobody was told of it, and it would be in the way of the next try. The directory itself stays where a disk is mounted there.
+    // Remove the unused new volume so that a retry can create it. A directory that is a mount point stays.
     if (options.create === true && isTroupeError(refusal, 'TROUPE_STORAGE_FULL'))
       await rm(path, { recursive: true }).catch(() => {});
     throw refusal;
   }
 }
 
-/** What is in the volume, under an epoch that nobody had before. */
+/** Validates the volume, stores a new epoch, and returns the contents. */
 async function claim(
   environment: Environment,
   path: string,
@@ -88,17 +104,17 @@ async function claim(
 ): Promise<Pick<ReadVolume, 'stores' | 'journal' | 'epoch'>> {
   if (!environment.lockProcessId()) throw locked(path, process.pid, 'another container');
   for (let reading = 1; ; reading++) {
-    refuseOthers(environment, path);
-    const seen = await environment.pinned(() => inTurns(readVolume(path, read)));
+    assertNoOtherProcess(environment, path);
+    const seen = await environment.pinned(() => runIncrementally(readVolume(path, read)));
     environment.takeReaderSlot();
     let claimed: ReadVolume | undefined;
     environment.transact((put) => {
-      refuseOthers(environment, path);
+      assertNoOtherProcess(environment, path);
       if (seen.transaction === newestTransaction(path)) claimed = seen;
-      else if (reading === READINGS_MAX) claimed = atOnce(readVolume(path, read));
+      else if (reading === VALIDATIONS_MAX) claimed = runSynchronously(readVolume(path, read));
       else return;
       if (claimed.owner !== owner) throw foreignOwner(path, owner, claimed.owner);
-      refuseOlder(path, claimed.epoch);
+      assertNotStale(path, claimed.epoch);
       rewriteMetaPages(path);
       put(FENCE_KEY, fenceRecord(claimed.epoch + 1));
     });
@@ -106,7 +122,7 @@ async function claim(
   }
 }
 
-function refuseOthers(environment: Environment, path: string): void {
+function assertNoOtherProcess(environment: Environment, path: string): void {
   const other = environment.readingProcesses().find((id) => id !== process.pid);
   if (other !== undefined) throw locked(path, other);
 }
@@ -114,7 +130,7 @@ function refuseOthers(environment: Environment, path: string): void {
 function locked(path: string, other: number, where?: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_LOCKED',
-    `Expected the volume at ${path} for this process alone, got one that process ${other}${where === undefined ? '' : ` of ${where}`} has open. End that process, or use another path.`,
+    `The volume at ${path} is open in process ${other}${where === undefined ? '' : ` of ${where}`}. Stop that process, or use another path.`,
     { path, process: other },
   );
 }

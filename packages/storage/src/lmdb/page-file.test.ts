@@ -16,7 +16,7 @@ let file: number;
 let whole: Buffer;
 let records: readonly string[];
 
-/** With branch pages, leaf pages, records of many pages, and free pages. */
+/** A data file with branch pages, leaf pages, multi-page records and free pages. */
 beforeAll(async () => {
   const path = join(root, 'v');
   const volume = (await openVolume({ path, owner: 'o', create: true })) as LmdbVolume;
@@ -38,7 +38,7 @@ afterAll(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** Key and checksum of each record; of one whose checksum is wrong, that it is. */
+/** Lists the key and checksum of each record, marking invalid checksums. */
 function readAll(length: number): string[] {
   const pages = new PageFile(file, length);
   const found: string[] = [];
@@ -50,7 +50,7 @@ function readAll(length: number): string[] {
   return found;
 }
 
-/** What reading gives with these bytes there instead. */
+/** Reads the file with some bytes replaced. */
 function mutated(at: number, bytes: Buffer): string[] | PageDamage {
   const former = Buffer.from(whole.subarray(at, at + bytes.length));
   writeSync(file, bytes, 0, former.length, at);
@@ -64,8 +64,8 @@ function mutated(at: number, bytes: Buffer): string[] | PageDamage {
   }
 }
 
-describe('a file of pages', () => {
-  it('has every record of the log, in the order of the keys', () => {
+describe('a page file', () => {
+  it('yields every record in key order', () => {
     const keys = records.map((record) => record.split(' ')[0] as string);
     expect(keys).toEqual([...keys].sort());
     expect(keys.filter((key) => key.startsWith('05')).length).toBe(300);
@@ -73,7 +73,7 @@ describe('a file of pages', () => {
     expect(readSync(file, Buffer.alloc(1), 0, 1, whole.length)).toBe(0);
   });
 
-  it('is found to be damaged, or is whole, however it was changed: it never ends the process, and loses no record', () => {
+  it('is reported as damaged or read completely after any change, and never crashes the process', () => {
     const random = new Random(7);
     const pages = whole.length / PAGE;
     const pageAt = () => random.below(pages) * PAGE;
@@ -82,11 +82,11 @@ describe('a file of pages', () => {
     let damaged = 0;
     const changes: readonly (() => readonly [at: number, bytes: Buffer])[] = [
       () => [random.below(whole.length - 8), noise(1 + random.below(8))],
-      // Heads of pages, and what they say of their nodes.
+      // Change page headers and node pointers.
       () => [pageAt() + random.below(60), noise(1 + random.below(4))],
       () => [pageAt(), Buffer.alloc(PAGE)],
       () => [pageAt(), copyOf(pageAt())],
-      // A page under its own number, with another's nodes: a write that went astray.
+      // Simulate a misdirected write: the right page number with the nodes of another page.
       () => {
         const to = pageAt();
         return [to, Buffer.concat([whole.subarray(to, to + 8), copyOf(pageAt()).subarray(8)])];
@@ -98,7 +98,7 @@ describe('a file of pages', () => {
       const found = mutated(at, bytes);
       if (found instanceof PageDamage) damaged++;
       else {
-        // Which record is wrong, its checksum says.
+        // Checksums identify the damaged records.
         expect(found.length, `round ${round}`).toBe(records.length);
         found.forEach((record, index) => {
           const isFence = records[index]?.startsWith('00 ');
@@ -109,7 +109,7 @@ describe('a file of pages', () => {
     expect(damaged).toBeGreaterThan(ROUNDS / 8);
   });
 
-  it('is refused where its list of free pages names one in use, which LMDB would write over', () => {
+  it('is rejected if its free list contains a page in use', () => {
     const { meta } = new PageFile(file, whole.length);
     const page = whole.subarray(meta.free.root * PAGE, (meta.free.root + 1) * PAGE);
     expect([page.readUInt16LE(18), meta.free.depth]).toEqual([2, 1]);

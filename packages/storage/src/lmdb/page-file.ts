@@ -1,28 +1,27 @@
 /**
- * Reads an LMDB data file without LMDB, and trusts nothing in it. LMDB has no checksums and follows what a page says: of
- * a damaged or cut file it reads beyond pages, or beyond the file, which ends the process with a signal. So before it
- * sees a file, every page that it would follow is looked at here: that it is there, is the page that it should be, holds
- * what its parents have counted, and is neither used twice nor listed as free. What the records themselves say is for
- * their checksums.
+ * Reads and validates an LMDB data file without using LMDB. LMDB has no checksums and trusts its pages, so a damaged or
+ * truncated file can crash the process with a signal. This module checks every reachable page first: it must exist,
+ * have the expected number and type, match the tree's counts, and be neither used twice nor listed as free. The
+ * contents of records are covered by their own checksums.
  *
- * The format is that of LMDB's data version 2, little-endian (`mdb.c` of its 1.0 line).
+ * The format is LMDB's data version 2, little-endian (`mdb.c` in the 1.0 line).
  */
 
 import { readSync } from 'node:fs';
 
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
-/** Bytes before the pointers of a page. */
+/** The size of a page header, which precedes the node pointers. */
 const HEAD = 24;
 const NODE_HEAD = 8;
-/** Bytes of a meta page that say something. */
+/** The number of meaningful bytes in a meta page. */
 const META_END = HEAD + 160;
 const PageFlag = { Branch: 1, Leaf: 2, Overflow: 4, Meta: 8 } as const;
 const NODE_IS_BIG = 1;
 const DEPTH_MAX = 64;
 const ID_BYTES = 8;
 
-/** What is wrong with a file, in words that go after "got". */
+/** The message is a noun phrase that describes the damage, for use in `damaged`. */
 export class PageDamage extends Error {
   readonly kind: 'corrupt' | 'truncated' | 'version' | 'empty';
 
@@ -64,9 +63,9 @@ export class PageFile {
   private readonly file: number;
   private readonly fileBytes: number;
   private counted = { branchPages: 0, leafPages: 0, overflowPages: 0, entries: 0 };
-  /** The key, or the bound of a branch page, after which the next one comes. */
+  /** Tracks the previous key or branch separator, to verify key order. */
   private order: Order = { compare: Buffer.compare, bound: undefined, isKey: false };
-  /** A bit for each page of the file that something refers to. */
+  /** One bit per page, set if the page is referenced. */
   private readonly used: Uint8Array;
 
   /** @throws PageDamage */
@@ -78,13 +77,13 @@ export class PageFile {
     this.used = new Uint8Array(Math.ceil(fileBytes / this.meta.pageBytes / 8));
   }
 
-  /** Keys and values of the main tree, in order of the keys. Once. @throws PageDamage */
+  /** Yields the keys and values of the main tree in key order. Call it only once. @throws PageDamage */
   *records(): Generator<readonly [key: Buffer, value: Buffer]> {
     yield* this.tree(this.meta.main, 'main tree', Buffer.compare);
   }
 
   /**
-   * Looks at the tree of free pages, after all records were read: LMDB would write over a page that is wrongly in it.
+   * Validates the tree of free pages, because LMDB would overwrite a used page listed there. Call it after `records`.
    *
    * @throws PageDamage
    */
@@ -100,7 +99,10 @@ export class PageFile {
     }
   }
 
-  /** A count, then so many words: a page, or minus the length of a run whose first page follows; 0 says nothing. */
+  /**
+   * A free list is a count followed by that many words. A word is a page number, a negated run length followed by the
+   * run's first page, or 0 for an unused slot.
+   */
   private checkFreeList(list: Buffer): void {
     const count = list.length < 8 ? -1 : Number(list.readBigInt64LE(0));
     if (count < 0 || 8 * (count + 1) > list.length)
@@ -132,16 +134,16 @@ export class PageFile {
 
   private newestMeta(): Meta {
     const { pageBytes } = this.metaAt(this.bytes(0, META_END, 'meta page 0'), 0);
-    // Both at once: while the file is not locked, the commits of others may change them between two reads.
+    // Read both pages in one call. The file is not locked, so a commit could change them between two reads.
     const pages = this.bytes(0, pageBytes + META_END, 'meta page 1');
     const first = this.metaAt(pages, 0);
     const second = this.metaAt(pages.subarray(pageBytes), 1);
     const [older, newer] = first.transaction < second.transaction ? [first, second] : [second, first];
-    // Each commit writes the page of its parity: so the two are neighbours, except in a file never written to.
+    // Commits alternate between the two pages, so their transaction ids are consecutive unless the file is new.
     if (newer.transaction !== older.transaction + 1 && newer.transaction !== 0)
       throw new PageDamage(
         'corrupt',
-        `transactions ${first.transaction} and ${second.transaction} in its two meta pages, which should be neighbours`,
+        `transactions ${first.transaction} and ${second.transaction} in its two meta pages, which should be consecutive`,
       );
     return newer;
   }
@@ -149,7 +151,7 @@ export class PageFile {
   private metaAt(page: Buffer, index: number): Meta {
     const meta = page.subarray(HEAD);
     if (meta.readUInt32LE(0) !== MAGIC || page.readUInt16LE(18) !== PageFlag.Meta)
-      throw new PageDamage('corrupt', `meta page ${index} without LMDB's mark`);
+      throw new PageDamage('corrupt', `meta page ${index} without LMDB's magic number`);
     const version = meta.readUInt32LE(4) & 0xffff;
     if (version !== DATA_VERSION)
       throw new PageDamage('version', `LMDB's data version ${version}, not ${DATA_VERSION}`);
@@ -160,7 +162,7 @@ export class PageFile {
     if (transaction > 0 && transaction % 2 !== index)
       throw new PageDamage('corrupt', `transaction ${transaction} in meta page ${index}`);
     const lastPage = number(meta, 120);
-    // LMDB would write the next page after it, beyond what it has mapped.
+    // Otherwise LMDB would write its next page outside the memory map.
     if ((lastPage + 1) * pageBytes > number(meta, 16))
       throw new PageDamage('corrupt', `a last page ${lastPage} beyond the map in meta page ${index}`);
     return { pageBytes, free: treeAt(meta, 24), main: treeAt(meta, 72), lastPage, transaction };
@@ -187,7 +189,7 @@ export class PageFile {
     const isLeaf = depth === 1;
     const index = number(page, 0);
     if (page.readUInt16LE(18) !== (isLeaf ? PageFlag.Leaf : PageFlag.Branch) || depth < 1 || depth > DEPTH_MAX)
-      throw new PageDamage('corrupt', `a page of another kind as page ${index} of the ${what}`);
+      throw new PageDamage('corrupt', `the wrong page type at page ${index} of the ${what}`);
     this.counted[isLeaf ? 'leafPages' : 'branchPages']++;
     const lower = page.readUInt16LE(20);
     if (lower % 2 !== 0 || HEAD + lower > page.length || page.readUInt16LE(22) < lower)
@@ -200,7 +202,7 @@ export class PageFile {
       const keyEnd = node + NODE_HEAD + page.readUInt16LE(node + 6);
       if (keyEnd > page.length) throw this.badNode(index, what);
       const key = page.subarray(node + NODE_HEAD, keyEnd);
-      // The first of a branch page has no meaning.
+      // The first key of a branch page is unused.
       if ((isLeaf || at > 0) && !this.isNext(key, isLeaf))
         throw new PageDamage('corrupt', `page ${index} of the ${what} with a key out of order`);
       if (isLeaf) {
@@ -210,7 +212,7 @@ export class PageFile {
     }
   }
 
-  /** A branch page's key is above all keys before it, and at most the next. */
+  /** Checks key order. A branch separator must exceed all earlier keys and be at most the next key. */
   private isNext(key: Buffer, isKey: boolean): boolean {
     const { order } = this;
     if (order.compare === compareIds && key.length !== ID_BYTES) return false;
@@ -233,7 +235,7 @@ export class PageFile {
       head.readUInt16LE(18) !== PageFlag.Overflow ||
       first + pages - 1 > this.meta.lastPage
     )
-      throw new PageDamage('corrupt', `a page of another kind as page ${first}, which continues a record`);
+      throw new PageDamage('corrupt', `the wrong page type at page ${first}, which continues a record`);
     if (HEAD + size > pages * this.meta.pageBytes) throw this.badNode(number(page, 0), what);
     if ((first + pages) * this.meta.pageBytes > this.fileBytes)
       throw this.cut(`page ${first + pages - 1} of the ${what}`);
@@ -247,7 +249,7 @@ export class PageFile {
       throw new PageDamage('corrupt', `a reference to page ${index} in the ${what}, of ${this.meta.lastPage + 1}`);
     const page = this.bytes(index * this.meta.pageBytes, this.meta.pageBytes, `page ${index} of the ${what}`);
     if (number(page, 0) !== index || number(page, 8) > this.meta.transaction)
-      throw new PageDamage('corrupt', `page ${index} of the ${what} that names itself ${number(page, 0)}`);
+      throw new PageDamage('corrupt', `page ${index} of the ${what} whose header has page number ${number(page, 0)}`);
     this.use(index, 1);
     return page;
   }
@@ -267,7 +269,7 @@ export class PageFile {
   }
 }
 
-/** Keys of the tree of free pages: the transactions that freed them. */
+/** Compares keys of the tree of free pages, which are the ids of the transactions that freed them. */
 function compareIds(a: Buffer, b: Buffer): number {
   return number(a, 0) - number(b, 0);
 }
@@ -283,7 +285,7 @@ function treeAt(meta: Buffer, at: number): Tree {
   };
 }
 
-/** Beyond the safe integers it is wrong anyway, and stays too large. */
+/** Reads a 64-bit integer. Values above 2^53 lose precision, but are still large enough to fail validation. */
 function number(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32;
 }

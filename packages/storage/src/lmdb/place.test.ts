@@ -8,7 +8,7 @@ import { corrupt } from './load-stores.ts';
 import { openVolume } from './open-volume.ts';
 import { place } from './place.ts';
 
-it('removes what a killed process has begun to make at the same place, and nothing else', async () => {
+it('removes only the staging directories that a killed process left for the same path', async () => {
   const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
   const began = async (at: string): Promise<string> => {
     let part = '';
@@ -28,7 +28,7 @@ it('removes what a killed process has begun to make at the same place, and nothi
   await promises.rm(root, { recursive: true });
 });
 
-it('is not taken for left where the clock of its disk, as of one in a network, is behind', async () => {
+it('keeps its own staging directory if the clock of the disk is behind', async () => {
   const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
   const now = Date.now();
   const clock = vi.spyOn(Date, 'now').mockReturnValue(now + 3_600_000);
@@ -42,21 +42,21 @@ it('is not taken for left where the clock of its disk, as of one in a network, i
 });
 
 it.each([
-  ['its own, where that is full', diskFull, '/n1'],
-  ['that which was copied, where it is damaged', (path: string) => corrupt(path, 'a hole'), '/backup'],
-])('names as the place of an error %s', async (_, errorAt, named) => {
+  ['as the target if the disk is full', diskFull, '/n1'],
+  ['as the source if the copied data is damaged', (path: string) => corrupt(path, 'a hole'), '/backup'],
+])('reports the path of an error %s', async (_, errorAt, named) => {
   const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
   const fill = async (directory: string) => {
     throw errorAt(directory);
   };
   await expect(place(`${root}/n1`, fill, `${root}/backup`)).rejects.toMatchObject({
-    message: expect.stringContaining(`${root}${named},`),
+    message: expect.stringContaining(`at ${root}${named}`),
     data: { path: `${root}${named}` },
   });
   await promises.rm(root, { recursive: true });
 });
 
-it('makes durable the names of all directories that a new volume needed, or a loss of power takes it along', async () => {
+it('syncs every directory created for a new volume', async () => {
   const root = await promises.mkdtemp(join(tmpdir(), 'troupe-place-'));
   const { open } = promises;
   const synced = new Set<unknown>();

@@ -10,20 +10,23 @@ import { volumeExists } from '../volume-errors.ts';
 import { diskError } from './disk-errors.ts';
 import { dataFile } from './read-volume.ts';
 
-/** Ends the name of a directory that is being filled, or that a crash has left so. */
+/** The suffix of a staging directory, which is either being filled or was left by a crash. */
 const PART = '.part';
 
-/** Names of the volumes in a directory, whoever has them open; none where there is no such directory. */
+/**
+ * Lists the names of the volumes in a directory, whether or not they are open. Returns `[]` if there is no such
+ * directory.
+ */
 export function volumesIn(directory: string): readonly string[] {
   if (!existsSync(directory) || !statSync(directory).isDirectory()) return [];
   return readdirSync(directory).filter((name) => !name.endsWith(PART) && existsSync(dataFile(join(directory, name))));
 }
 
 /**
- * Fills a directory beside the path, makes it durable, and renames it: so what is at the path is whole.
+ * Creates a directory atomically: fills a staging directory next to `path`, syncs it, and renames it.
  *
- * @param source of what is a copy: what is wrong with the copy, but for its disk, is said of that, since the copy is removed
- * @throws TROUPE_STORAGE_EXISTS, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED, and what `fill` throws
+ * @param source The volume being copied. Errors about the copied data name this path, because the copy is removed.
+ * @throws TROUPE_STORAGE_EXISTS, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED, or any error from `fill`.
  */
 export async function place(
   path: string,
@@ -34,12 +37,12 @@ export async function place(
   const directory = partOf(path);
   try {
     const first = (await mkdir(directory, { recursive: true })) ?? directory;
-    await removeLeft(path, directory);
+    await removeLeftovers(path, directory);
     await fill(directory);
     await syncPath(dataFile(directory));
     await syncPath(directory);
     await rename(directory, path);
-    // With the name of each directory above it that was not there.
+    // Sync the parent directory, and the parent of every directory that mkdir created.
     let named = path;
     do await syncPath((named = dirname(named)));
     while (named !== dirname(first));
@@ -50,14 +53,14 @@ export async function place(
       ? volumeExists(path)
       : code === 'EBUSY'
         ? mountPoint(path, error)
-        : saidOf(path, source, directory, await diskError(error, path, directory));
-    // What has kept it from being made may keep it from being looked for.
+        : withPublicPath(path, source, directory, await diskError(error, path, directory));
+    // The original failure may make the cleanup fail too. Report the original.
     await rm(directory, { recursive: true, force: true }).catch(() => {});
     throw refusal;
   }
 }
 
-/** Where it is made: a name that fits wherever the path's own does, and says which path it is. */
+/** Returns a staging path. It uses a hash of the target's name, so its length does not depend on that name. */
 function partOf(path: string): string {
   return join(dirname(path), `${markOf(path)}${randomUUID()}${PART}`);
 }
@@ -67,13 +70,14 @@ function markOf(path: string): string {
 }
 
 /**
- * What a killed process had begun to make at that path. Threads of this one may be at it, too: what is theirs is younger than the
- * process. Of another process that lives after all it loses its name first: so that one fails, and never says that half of a copy is made.
+ * Removes staging directories that a killed process left for this path. Directories newer than this process are kept,
+ * because they may belong to one of its threads. Each directory is renamed before removal. If its process is in fact
+ * alive, that process then fails instead of publishing a partial copy.
  *
- * @param own that of this call. It tells the time by the clock of that disk, which may be another machine's: by a clock that is ahead of
- * it, all that is being made would be old, this one too
+ * @param own This call's staging directory. Its mtime gives the current time on the file system's clock. On a network
+ * disk, the local clock could be ahead and make every staging directory look old.
  */
-async function removeLeft(path: string, own: string): Promise<void> {
+async function removeLeftovers(path: string, own: string): Promise<void> {
   const began = (await stat(own)).mtimeMs - process.uptime() * 1_000;
   const parent = dirname(path);
   for (const name of await readdir(parent)) {
@@ -85,13 +89,13 @@ async function removeLeft(path: string, own: string): Promise<void> {
       await rename(left, removed);
       await rm(removed, { recursive: true });
     } catch {
-      // It is in nobody's way.
+      // A leftover directory does no harm.
     }
   }
 }
 
-/** The disk is that on which it is made; all else was copied. */
-function saidOf(path: string, source: string, copy: string, error: unknown): unknown {
+/** Replaces the staging path in an error. Disk errors name the target, and errors about the data name the source. */
+function withPublicPath(path: string, source: string, copy: string, error: unknown): unknown {
   if (!isTroupeError(error) || error.data['path'] !== copy) return error;
   const isOfDisk = error.code === 'TROUPE_STORAGE_FULL' || error.code === 'TROUPE_STORAGE_FAILED';
   const said = isOfDisk ? path : source;
@@ -100,7 +104,7 @@ function saidOf(path: string, source: string, copy: string, error: unknown): unk
 }
 
 function mountPoint(path: string, cause: unknown): Error {
-  const message = `Expected a place for a new directory at ${path}, got a mount point. Nothing was made: take a path below it.`;
+  const message = `Cannot create a volume at ${path}: it is a mount point. Use a subdirectory of it.`;
   return storageError('TROUPE_STORAGE_FAILED', message, { path }, cause);
 }
 

@@ -1,8 +1,8 @@
 /**
- * Reads the file of a volume, and looks at all that is in it.
+ * Reads and validates the data file of a volume.
  *
- * The pages of a transaction stay what they are while nobody commits, or while a reader of LMDB holds on to that
- * transaction or an older one; whoever reads sees to it.
+ * The caller must keep the pages stable, either by preventing commits or by holding an LMDB read transaction that is no
+ * newer than the commit being read.
  */
 
 import { closeSync, fstatSync, fsyncSync, openSync, readSync, writeSync } from 'node:fs';
@@ -15,7 +15,7 @@ import { PageDamage, PageFile } from './page-file.ts';
 import { unseal } from './record.ts';
 
 export interface ReadVolume extends VolumeContent {
-  /** LMDB's number of the commit that was read. */
+  /** The LMDB transaction id of the commit that was read. */
   readonly transaction: number;
 }
 
@@ -46,7 +46,7 @@ export function* readVolume(path: string, read: ReadContent): Generator<void, Re
   }
 }
 
-/** Number of the newest commit. @throws TROUPE_STORAGE_MISSING, and as `readVolume` */
+/** Returns the id of the newest commit. @throws TROUPE_STORAGE_MISSING, or any error of `readVolume`. */
 export function newestTransaction(path: string): number {
   const { pages, close } = openPages(path);
   close();
@@ -54,14 +54,15 @@ export function newestTransaction(path: string): number {
 }
 
 /**
- * Brings both meta pages to the disk as they are seen. Under LMDB's lock of writers, before the first commit of an opening:
+ * Writes both meta pages from the page cache to the disk. Call it under LMDB's writer lock, before the first commit of
+ * an opening. It prevents this sequence:
  *
- * 1. The meta page of a commit is said to have failed, and the disk has it all the same. LMDB puts back what was there before, in the
- *    page cache alone.
- * 2. The volume is opened again, and its first commit writes over pages of the failed one, which are free to it.
- * 3. Power is lost before that is synced. What the disk's meta page refers to is half gone.
+ * 1. Writing a commit's meta page reports an error, but the page reaches the disk. LMDB restores the old page only in
+ * the page cache.
+ * 2. The volume is reopened. Its first commit overwrites pages of the failed commit, which it considers free.
+ * 3. Power is lost before that commit is synced. The meta page on disk now refers to overwritten pages.
  *
- * Written anew, since a sync does not try again what the disk has refused once.
+ * A sync alone is not enough, because the kernel does not retry a write that has failed.
  */
 export function rewriteMetaPages(path: string): void {
   const file = openSync(dataFile(path), 'r+');
@@ -81,7 +82,7 @@ function openPages(path: string): { readonly pages: PageFile; close(): void } {
   try {
     file = openSync(dataFile(path), 'r');
   } catch (error) {
-    // Only then: what can't be read may well be there.
+    // Report MISSING only if the file is definitely absent. An unreadable file may still exist.
     throw ABSENT.has((error as { code?: unknown }).code) ? volumeMissing(path) : diskFailed(path, error);
   }
   const close = () => closeSync(file);

@@ -1,35 +1,37 @@
 /**
- * Keys and records in an LMDB volume. Every record carries a CRC-32 of its key and its bytes, so that one that has
- * changed, or lies under another key, is seen.
+ * Keys and records of an LMDB volume. Each record carries a CRC-32 of its key and content, which detects both changed
+ * bytes and a record stored under the wrong key.
  *
  * | key | record |
  * | --- | --- |
- * | `00` | fence: the epoch of the newest opening, first, as a double, where LMDB's conditional writes look for it |
- * | `01` | the volume: format, owner, and which journal goes on from here |
+ * | `00` | fence: the newest epoch, as a leading double, which is where lmdb-js reads a record's version |
+ * | `01` | the volume: format, owner, and the journal that continues from this checkpoint |
  * | `02` store | the store's name |
- * | `03` store | the first index of its log, where that is not 1 |
+ * | `03` store | the first index of its log, if that is not 1 |
  * | `04` store name | a value |
- * | `05` store index | a block: consecutive entries, the first of which has this index |
+ * | `05` store index | a block of consecutive entries, starting at this index |
  * | `06` store blob `00` chunk | a chunk |
  *
- * An entry belongs to the block with the greatest index up to its own: so a block that is written over the middle of an
- * earlier one cuts it. Compaction moves the first index; blocks wholly below it are removed at leisure.
+ * An entry belongs to the last block that starts at or before its index. A block that starts inside an earlier block
+ * therefore truncates it. Compaction only advances the first index, and blocks below it are removed lazily.
  */
 
 import { crc32 } from 'node:zlib';
 
 /**
- * Goes up with every change of the layout above, or of the journal's. Format 1 had no journal, and in that of format 2 no store is
- * dropped; such a volume becomes one of this with its first commit.
+ * Increment this with every change to the layout above or to the journal's. Format 1 had no journal, and the journal of
+ * format 2 could not drop stores. An older volume is upgraded by its first commit.
  */
 export const FORMAT = 3;
 export const OLDEST_FORMAT = 1;
 
-/** The journal of which opening goes on where this checkpoint ends: after the batch with this number. */
+/** Points from a checkpoint to its journal. Recovery replays that epoch's batches after `sequence`. */
 export interface JournalMark {
   readonly epoch: number;
   readonly sequence: number;
-  /** Whose files they are, in hex: other volumes have openings of the same number. A former version wrote none. */
+  /**
+   * The journal id in hex, which distinguishes journals of other volumes with the same epoch. Older versions omit it.
+   */
   readonly life?: string;
 }
 
@@ -85,7 +87,7 @@ export type ParsedKey =
   | { readonly kind: 'block'; readonly store: number; readonly index: number }
   | { readonly kind: 'chunk'; readonly store: number; readonly blob: string; readonly index: number };
 
-/** Undefined where no key of this format looks like that. */
+/** Returns undefined if the key is not valid in this format. */
 export function parseKey(key: Buffer): ParsedKey | undefined {
   const tag = key[0];
   if (key.length === 1)
@@ -106,10 +108,10 @@ export function parseKey(key: Buffer): ParsedKey | undefined {
   return undefined;
 }
 
-/** Bytes before what a record holds. */
+/** The size of the checksum that precedes a record's content. */
 const SEAL_BYTES = 4;
 
-/** A record of these bytes under that key. */
+/** Builds a record by prefixing the content with its checksum. */
 export function seal(key: Buffer, content: Uint8Array): Buffer {
   const record = Buffer.allocUnsafeSlow(SEAL_BYTES + content.length);
   record.set(content, SEAL_BYTES);
@@ -121,19 +123,19 @@ function sealed(key: Buffer, record: Buffer): Buffer {
   return record;
 }
 
-/** What the record holds; undefined where it is not what was written under that key. */
+/** Returns the content of a record, or undefined if its checksum does not match. */
 export function unseal(key: Buffer, record: Buffer): Buffer | undefined {
   if (record.length < SEAL_BYTES) return undefined;
   const content = record.subarray(SEAL_BYTES);
   return crc32(content, crc32(key)) === record.readUInt32LE(0) ? content : undefined;
 }
 
-/** @param journal null where all that there is is here */
+/** @param journal Null if LMDB holds all data. */
 export function volumeRecord(owner: string, journal: JournalMark | null): Buffer {
   return seal(VOLUME_KEY, Buffer.from(JSON.stringify({ format: FORMAT, owner, journal })));
 }
 
-/** The epoch, then its checksum: not sealed as the others are. */
+/** Unlike other records, the fence has its checksum last, because the epoch must come first. */
 export function fenceRecord(epoch: number): Buffer {
   const record = Buffer.allocUnsafeSlow(12);
   record.writeDoubleLE(epoch, 0);
@@ -156,7 +158,7 @@ export function readFirst(content: Buffer): number {
   return readIndex(content, 0);
 }
 
-/** Entries as one record: their count, their lengths, their bytes. */
+/** Encodes entries as one record: the count, the lengths, then the bytes. */
 export function blockRecord(key: Buffer, entries: readonly Uint8Array[]): Buffer {
   const head = SEAL_BYTES + 4 + 4 * entries.length;
   let length = head;
@@ -178,7 +180,7 @@ export function blockCount(content: Buffer): number {
   return content.readUInt32LE(0);
 }
 
-/** Entries `from` up to but without `to`, counted within the block. */
+/** Returns the entries from `from` (inclusive) to `to` (exclusive), counted from the start of the block. */
 export function blockEntries(content: Buffer, from: number, to: number): Uint8Array[] {
   let at = 4 + 4 * blockCount(content);
   for (let index = 0; index < from; index++) at += content.readUInt32LE(4 + 4 * index);

@@ -1,11 +1,12 @@
 /**
- * What only the journal of an earlier opening has comes into LMDB. Its life may still go on, in another thread:
+ * Replays the journal of an earlier opening into LMDB. That opening may still be running in another thread, so the
+ * order matters:
  *
- * 1. The epoch is raised: no checkpoint of that life commits any more, so none of its files is written anew.
- * 2. Its files are marked, and then read.
- * 3. That life looks for the mark after each append, before it acknowledges. So what it acknowledged was there before the
- *    mark, and is read; and it appends nothing after the one that is under way.
- * 4. What was read is committed, and the volume no longer refers to that journal. An append that ends later has no effect.
+ * 1. The epoch is incremented. The old writer can no longer checkpoint, so it cannot overwrite a journal file.
+ * 2. The takeover flag is set in its files, and then they are read.
+ * 3. The old writer checks the flag after each append, before acknowledging. Every acknowledged append therefore
+ * preceded the flag and is read. The writer starts no append after the one in flight.
+ * 4. The batches are committed, and the volume stops referring to that journal. A later append has no effect.
  */
 
 import { lastJournal } from '../journal/journal.ts';
@@ -15,7 +16,10 @@ import { LmdbStore } from './lmdb-store.ts';
 import { corrupt, type VolumeContent } from './load-stores.ts';
 import type { ReadContent } from './log-state.ts';
 
-/** @returns all stores @throws TROUPE_STORAGE_CORRUPT, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED, TROUPE_STORAGE_REVOKED */
+/**
+ * Returns all stores. @throws TROUPE_STORAGE_CORRUPT, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED,
+ * TROUPE_STORAGE_REVOKED
+ */
 export async function recover(
   path: string,
   commits: Commits,
@@ -27,8 +31,7 @@ export async function recover(
   for (const found of takenFrom(path, journal)) {
     if (found.create !== undefined) byId.set(found.store, new LmdbStore(found.store, found.create, read));
     const store = byId.get(found.store);
-    if (store === undefined)
-      throw corrupt(path, `a journal with a batch of the store ${found.store}, which is not there`);
+    if (store === undefined) throw corrupt(path, `a journal batch for the unknown store ${found.store}`);
     store.apply(found.batch);
     if (found.drop === true) {
       store.drop();
@@ -41,14 +44,14 @@ export async function recover(
 }
 
 /**
- * An opening makes its journal after LMDB has its epoch. So where one is newer than LMDB's file, that is an older copy, or its disk has
- * lost what it had synced.
+ * Rejects a data file that is older than a journal next to it. A journal is created only after its epoch is stored in
+ * LMDB, so such a file is an old copy, or the disk lost synced writes.
  *
  * @throws TROUPE_STORAGE_CORRUPT
  */
-export function refuseOlder(path: string, epoch: number): void {
+export function assertNotStale(path: string, epoch: number): void {
   const last = lastJournal(path);
-  if (last > epoch) throw corrupt(path, `one as it was at opening ${epoch}, beside the journal of opening ${last}`);
+  if (last > epoch) throw corrupt(path, `a data file of epoch ${epoch} next to the journal of epoch ${last}`);
 }
 
 function takenFrom(path: string, mark: NonNullable<VolumeContent['journal']>) {

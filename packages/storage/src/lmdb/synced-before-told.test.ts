@@ -1,7 +1,7 @@
 /**
- * What the kernel sees of a volume under load: no acknowledgement leaves before it is on the disk. That is by a write to the
- * journal, whose descriptor syncs each; or by a commit of LMDB: its pages by fdatasync, and then the meta page that refers to
- * them. A killed process could not show that, since the page cache outlives it.
+ * Traces system calls to verify that no write is acknowledged before it is on disk. A write is on disk after a journal
+ * write with O_DSYNC, or after an LMDB commit (fdatasync of the pages, then the meta page). Killing a process cannot
+ * test this, because the page cache survives.
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -18,13 +18,13 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 const canTrace = spawnSync('strace', ['-o', join(root, 'probe'), 'true']).status === 0;
 
-describe('what the kernel sees', () => {
-  it.skipIf(!canTrace)('is each sync before the acknowledgement of what it covers (needs strace)', async () => {
+describe('the system call trace', () => {
+  it.skipIf(!canTrace)('shows each sync before the acknowledgements that it covers (needs strace)', async () => {
     for (const outstanding of [1, 16]) {
       const { early, told, syncs, metaWrites, appends } = await traced({ outstanding, count: 500 * outstanding });
       expect(early).toEqual([]);
       expect(told).toBeGreaterThanOrEqual(500 * outstanding);
-      // Each commit of LMDB has one of each, and they take turns.
+      // Each LMDB commit has one of each, so they alternate.
       expect(metaWrites).toBe(syncs);
       expect(appends).toBeGreaterThan(syncs);
       expect(syncs + appends).toBeGreaterThanOrEqual(told / outstanding);
@@ -46,7 +46,7 @@ describe('what the kernel sees', () => {
     },
   );
 
-  it.skipIf(!canTrace)('shows an acknowledgement that leaves too early, where one does (needs strace)', async () => {
+  it.skipIf(!canTrace)('reveals an acknowledgement that is sent too early (needs strace)', async () => {
     const { early } = await traced({ outstanding: 4, count: 20, isHasty: true });
     expect(early).not.toEqual([]);
   });
@@ -66,7 +66,7 @@ async function traced(load: Pick<Load, 'outstanding' | 'count' | 'isHasty' | 'en
   return examined(readFileSync(trace, 'latin1'), path);
 }
 
-/** Begin and end of each call in the order of the trace: a call that another thread's interrupts has two lines. */
+/** Parses the start and end of each call, in trace order. A call interrupted by another thread spans two lines. */
 function* steps(trace: string): Generator<{ readonly call: string; readonly is: 'begin' | 'end' | 'both' }> {
   const open = new Map<string, string>();
   for (const line of trace.split('\n')) {
@@ -83,10 +83,10 @@ function* steps(trace: string): Generator<{ readonly call: string; readonly is: 
 }
 
 function examined(trace: string, path: string) {
-  /** Descriptors of files that sync each write by themselves. */
+  /** Descriptors opened with O_DSYNC. */
   let meta = '';
   const journals = new Set<string>();
-  /** Entries that are in a write to LMDB's file, in a write that was synced, in one that a meta page refers to. */
+  /** Entries that were written to LMDB's file, then synced, then referenced by a meta page. */
   let written = new Set<number>();
   let synced = new Set<number>();
   const durable = new Set<number>();
@@ -116,7 +116,7 @@ function examined(trace: string, path: string) {
       for (const index of synced) durable.add(index);
       synced = new Set();
     } else if (journals.has(to)) {
-      // All of it, not a part.
+      // Only a complete write counts.
       expect(call).toMatch(/, (\d+), \d+\s*\)\s+= \1$/);
       counts.appends++;
       for (const index of entries) durable.add(index);

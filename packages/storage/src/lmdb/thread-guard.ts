@@ -1,13 +1,15 @@
 /**
- * LMDB's addon must not be entered by a thread that is being ended, nor be ended within: Node aborts the whole process where
- * an addon can't throw any more, and a write transaction that a thread was ended in is never let go.
+ * A worker thread must not be terminated while it is inside LMDB's addon, nor enter the addon while terminating.
+ * Node.js aborts the process if an addon can no longer throw, and an interrupted write transaction never releases its
+ * lock.
  *
- * So a thread that others may end has a guard, which these others wait for. A node of Troupe has one; for threads of your
- * own `ThreadGate` of `@troupe/threads` makes one. The main thread needs none: it is ended between tasks.
+ * A thread that can be terminated therefore has a guard, and the terminating thread waits for it. Troupe's own threads
+ * have one. For other threads, use `ThreadGate` from `@troupe/threads`. The main thread needs none, because it exits
+ * only between tasks.
  */
 
 export interface ThreadGuard {
-  /** Does not return where the thread is being ended. */
+  /** Never returns if the thread is being terminated. */
   enter(): void;
   leave(): void;
 }
@@ -28,8 +30,8 @@ export function guarded<T>(guard: ThreadGuard, call: () => T): T {
   }
 }
 
-/** For calls that the addon ends in a task of its own. */
-export async function guardedToItsEnd<T>(guard: ThreadGuard, call: () => Promise<T>): Promise<T> {
+/** Holds the guard until an asynchronous call into the addon settles. */
+export async function guardedAsync<T>(guard: ThreadGuard, call: () => Promise<T>): Promise<T> {
   guard.enter();
   try {
     return await call();

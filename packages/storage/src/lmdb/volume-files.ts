@@ -1,9 +1,9 @@
 /**
- * Whether the files of an open volume still have their names. One without a name takes what it is given, and is gone with the last
- * process that has it open.
+ * Detects that the files of an open volume were removed or replaced. Writes to an unlinked file succeed, but the data
+ * is lost when the last process closes it.
  *
- * A look costs one system call: at the directory, whose time changes with each name in it. A file of the journal is never asked for
- * its own times: after that, Linux writes its inode with the next append.
+ * A check usually costs one stat of the directory, whose ctime changes whenever its entries do. Journal files are never
+ * passed to stat, because Linux would then write their inode with the next append.
  */
 
 import { existsSync, type Stats, statSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { JOURNAL_FILES, journalPath } from '../journal/journal.ts';
 import { lockFile } from './environment.ts';
 import { dataFile } from './read-volume.ts';
 
-/** Changes within so long may be given the same time: by the kernel's clock, and by a file system of whole seconds. @units milliseconds */
+/** Timestamp granularity of the kernel, and of file systems with whole-second times. @units milliseconds */
 const GRAIN = 50;
 const COARSE_GRAIN = 2_000;
 
@@ -20,9 +20,9 @@ export type Missing = 'nothing' | 'journal' | 'data';
 export class VolumeFiles {
   private readonly path: string;
   private readonly journals: readonly string[];
-  /** The files of LMDB, whatever is at their paths by now. Beside a new lock file another process would write, too. */
+  /** The original inodes of LMDB's files. If the lock file were replaced, another process could write concurrently. */
   private readonly inodes: readonly (readonly [file: string, inode: number | undefined])[];
-  /** The directory as it was when nothing was missing. */
+  /** The directory's stats at the last check that found nothing missing. */
   private whole: Stats | undefined;
 
   constructor(path: string, epoch: number) {

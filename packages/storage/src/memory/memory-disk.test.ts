@@ -15,7 +15,7 @@ describe('a memory disk', () => {
   };
   for (const { name, run } of VOLUME_CASES) it(name, () => run(harness));
 
-  it('refuses with the codes of every volume', async () => {
+  it('throws the same error codes as other volumes', async () => {
     const disk = new MemoryDisk();
     const refused = (use: () => unknown) => {
       try {
@@ -34,7 +34,7 @@ describe('a memory disk', () => {
     expect(refused(() => newer.stores())).toBe('TROUPE_STORAGE_CLOSED');
   });
 
-  it('keeps what was synced and a prefix of the rest when it crashes, as is chosen', async () => {
+  it('keeps synced writes and a chosen prefix of the rest after a crash', async () => {
     for (const kept of [0, 1, 2, 3]) {
       const crashing = new MemoryDisk();
       const store = crashing.open('v', { owner: OWNER, create: true }).open('log', { create: true });
@@ -56,7 +56,7 @@ describe('a memory disk', () => {
     }
   });
 
-  it('loses what a sync under way had not covered yet, and that sync fails', async () => {
+  it('fails a sync in flight during a crash and loses its writes', async () => {
     const gate = Promise.withResolvers<undefined>();
     let isHeld = false;
     const crashing = new MemoryDisk({ onSync: () => (isHeld ? gate.promise : undefined) });
@@ -72,7 +72,7 @@ describe('a memory disk', () => {
     expect(crashing.open('v', { owner: OWNER }).open('log').lastIndex).toBe(0);
   });
 
-  it('is full, and then goes on with all that was written', async () => {
+  it('keeps all writes while it is full, and recovers', async () => {
     let fault: SyncFault | undefined;
     const disk = new MemoryDisk({ onSync: () => fault });
     const store = disk.open('v', { owner: OWNER, create: true }).open('log', { create: true });
@@ -87,7 +87,7 @@ describe('a memory disk', () => {
     expect(disk.open('v', { owner: OWNER }).open('log').lastIndex).toBe(2);
   });
 
-  it('is of no more use once a sync has failed, and it is open what of it survives, with a crash and without', async () => {
+  it('is unusable after a failed sync, and may keep unsynced writes with or without a crash', async () => {
     for (const crashes of [true, false])
       for (const kept of [0, 1, 2]) {
         let fault: SyncFault | undefined;
@@ -98,12 +98,12 @@ describe('a memory disk', () => {
         fault = 'failed';
         for (const index of [1, 2]) store.write({ append: { from: index, entries: [bytes('a')] } });
         await expect(store.sync()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
-        expect(() => store.write({})).toThrow('Expected an open volume');
+        expect(() => store.write({})).toThrow('is no longer usable');
         fault = undefined;
         if (crashes) disk.crash(choose);
         const again = disk.open('v', { owner: OWNER });
         expect(again.open('log').lastIndex).toBe(kept);
-        // What was found stays, and no sync brings back what was not.
+        // Recovered writes stay, and a later sync does not bring back lost ones.
         await again.sync();
         disk.crash(() => 0);
         expect(disk.open('v', { owner: OWNER }).open('log').lastIndex).toBe(kept);

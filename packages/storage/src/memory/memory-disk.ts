@@ -1,30 +1,40 @@
-/**
- * A disk in memory that is as unkind as real ones: what was synced stays, and of what was written since a prefix, as a chooser
- * says; after a crash, and after a sync that has failed. For simulations and tests; its volumes have the contract of all volumes,
- * and faults on demand.
- */
-
 import type { RestoreOptions, Volume } from '../store.ts';
 import { foreignOwner, volumeExists, volumeMissing } from '../volume-errors.ts';
 import { MemoryVolume } from './memory-volume.ts';
 import { VolumeImage } from './volume-image.ts';
 
-/** `full`: nothing more reaches the disk until there is room. `failed`: it is not known what has reached it. */
+/**
+ * A fault to inject into a sync. `full` rejects with TROUPE_STORAGE_FULL and can be retried. `failed` rejects with
+ * TROUPE_STORAGE_FAILED and makes the volume unusable.
+ */
 export type SyncFault = 'full' | 'failed';
 
+/** Options for `MemoryDisk`. */
 export interface MemoryDiskOptions {
-  /** Asked at the end of each sync. A promise holds the sync up; what is written meanwhile waits for the next. */
-  readonly onSync?: () => SyncFault | undefined | Promise<SyncFault | undefined>;
   /**
-   * Where a volume is opened again without a crash, how many of the writes are still there that no sync had covered. Default: none,
-   * whatever has become of them: they are to be written anew.
+   * Called during each sync to inject a fault. Return a promise to delay the sync. Writes made meanwhile wait for the
+   * next sync.
    */
+  readonly onSync?: () => SyncFault | undefined | Promise<SyncFault | undefined>;
+  /** Chooses how many unsynced writes survive when a volume is reopened without a crash. By default none survive. */
   readonly choose?: Choose;
 }
 
-/** Of `n` possibilities one, from 0. */
+/** Returns an integer from 0 to `n - 1`. */
 type Choose = (label: string, n: number) => number;
 
+/**
+ * An in-memory disk for tests and simulations. Its volumes follow the `Volume` contract, and faults can be injected.
+ * After a crash or a failed sync, it keeps all synced writes and a chosen prefix of the rest.
+ *
+ * @example
+ * const disk = new MemoryDisk();
+ * const volume = disk.open('n1', { owner: 'n1', create: true });
+ * volume.open('log', { create: true });
+ * await volume.sync();
+ * disk.crash(() => 0);
+ * console.log(disk.open('n1', { owner: 'n1' }).stores()); // ['log']
+ */
 export class MemoryDisk {
   private readonly onSync: NonNullable<MemoryDiskOptions['onSync']>;
   private readonly choose: Choose;
@@ -36,7 +46,7 @@ export class MemoryDisk {
     this.choose = options.choose ?? (() => 0);
   }
 
-  /** As `openVolume` does it for a directory. One that is open is taken over. */
+  /** Opens or creates a volume, like `openVolume`. If the volume is already open, the older handle is revoked. */
   open(path: string, options: { readonly owner: string; readonly create?: boolean }): Volume {
     if (options.create === true) this.place(path, new VolumeImage(options.owner));
     const image = this.images.get(path);
@@ -49,7 +59,7 @@ export class MemoryDisk {
     return volume;
   }
 
-  /** As `restoreVolume` does it for a directory. */
+  /** Creates a volume from a backup, like `restoreVolume`. */
   restore({ backup, path, owner, newOwner = owner }: RestoreOptions): void {
     const image = this.images.get(backup);
     if (image === undefined) throw volumeMissing(backup);
@@ -58,8 +68,8 @@ export class MemoryDisk {
   }
 
   /**
-   * The machine stops. Every volume is of no more use, and its disk keeps what was synced and, of the later writes, the
-   * first `choose('writes kept', n)`: 0 keeps none.
+   * Simulates a machine crash, which makes every open volume unusable. Each volume keeps its synced writes and the
+   * first `choose('writes kept', n)` unsynced ones.
    */
   crash(choose: Choose): void {
     for (const volume of this.volumes.values()) volume.end('TROUPE_STORAGE_FAILED');

@@ -37,7 +37,7 @@ export class MemoryVolume extends OpenStores<StoreImage> implements Volume {
     this.image.write({ store: name, batch: 'drop' });
   }
 
-  /** One after another: each has a definite set of writes. */
+  /** Runs syncs one at a time, so that each covers a well-defined set of writes. */
   override async sync(): Promise<void> {
     this.check();
     const next = this.syncing.then(() => this.syncOnce());

@@ -1,4 +1,4 @@
-/** One store in memory. Applying a batch is all that changes it, so a disk is an image and the batches that it lacks. */
+/** The contents of one store, in memory. It changes only through `apply`. */
 
 import type { BlobStatus, StoreBatch } from '../store.ts';
 import type { StoreState } from '../store-handle.ts';

@@ -1,4 +1,4 @@
-/** What a disk has of one volume for sure, and what it may have. */
+/** The simulated on-disk state of a volume: its durable stores, and the writes that may or may not survive a crash. */
 
 import type { StoreBatch } from '../store.ts';
 import { StoreImage } from './store-image.ts';
@@ -18,7 +18,7 @@ export class VolumeImage {
     return this.unsynced.length;
   }
 
-  /** As an opening finds it. */
+  /** Returns a copy of the durable stores. */
   found(): Map<string, StoreImage> {
     return cloneAll(this.durable);
   }
@@ -27,12 +27,12 @@ export class VolumeImage {
     this.unsynced.push(write);
   }
 
-  /** The first `count` of the writes that wait have reached the disk. */
+  /** Makes the first `count` unsynced writes durable. */
   settle(count: number): void {
     applyAll(this.durable, this.unsynced.splice(0, count));
   }
 
-  /** But for the first of them, as many as are chosen. */
+  /** Keeps a chosen prefix of the unsynced writes and discards the rest. */
   loseUnsynced(choose: (label: string, n: number) => number): void {
     if (this.unsynced.length > 0) this.settle(choose('writes kept', this.unsynced.length + 1));
     this.unsynced = [];

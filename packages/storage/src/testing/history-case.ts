@@ -1,4 +1,4 @@
-/** Random histories beside a naive model, for every volume. */
+/** A conformance case that compares a volume with a naive model under random operations. */
 
 import { deepStrictEqual, ok } from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
@@ -7,18 +7,18 @@ import { EMPTY, modelAfter, modelOf, randomBatch, type StoreModel } from './stor
 import { made, OWNER, type VolumeCase, type VolumeHarness } from './volume-case.ts';
 
 export const HISTORY_CASE: VolumeCase = {
-  name: 'does what a naive model does, and keeps after an end without a sync a prefix that has all that was synced',
+  name: 'matches a naive model, and reopens with a prefix of the writes that includes all synced ones',
   async run(harness) {
     for (let seed = 1; seed <= 12; seed++) await runHistory(harness, seed);
   },
 };
 
-/** Random batches, syncs, drops, and takings over: each of these last is an end without a close. */
+/** Runs random batches, syncs, drops and takeovers. A takeover reopens the volume without closing it. */
 async function runHistory(harness: VolumeHarness, seed: number): Promise<void> {
   const random = new Random(seed);
   const largest = random.below(3) === 0 ? 3_000 : 40;
   let { path, volume, store } = await made(harness);
-  /** The model after each batch of this opening; what a sync has covered ends at `durable`. */
+  /** The model after each batch of this opening. `durable` is the index of the last synced one. */
   let written = [EMPTY];
   let durable = 0;
   let syncs: Promise<void>[] = [];
@@ -28,7 +28,7 @@ async function runHistory(harness: VolumeHarness, seed: number): Promise<void> {
     const covered = () => {
       if (life === written) durable = Math.max(durable, at);
     };
-    // It may fail where the volume is taken over meanwhile, and then covers nothing.
+    // The sync may fail only if the volume was taken over meanwhile.
     syncs.push(store.sync().then(covered, (error) => ok(life !== written, String(error))));
   };
   for (let step = 0; step < 150; step++) {
@@ -39,7 +39,7 @@ async function runHistory(harness: VolumeHarness, seed: number): Promise<void> {
       store.write(batch);
       written.push(modelAfter(model, batch));
     } else if (what < 16) {
-      // What follows may be written while the sync is under way.
+      // Later batches may be written while the sync is in flight.
       sync();
       if (random.below(2) === 0) await Promise.all(syncs.splice(0));
     } else if (what < 19) deepStrictEqual(modelOf(store, random.below(200)), model, `seed ${seed}, step ${step}`);
@@ -52,7 +52,7 @@ async function runHistory(harness: VolumeHarness, seed: number): Promise<void> {
       const left = written;
       written = [];
       volume = await harness.open(path, { owner: OWNER });
-      // Of a drop, and of the new store after it, the first alone may have survived.
+      // A drop may have survived without the creation that followed it.
       store = volume.open('log', { create: volume.stores().length === 0 });
       const found = modelOf(store);
       ok(

@@ -1,4 +1,4 @@
-/** What every store must do with its log, its values and its blobs. */
+/** Conformance cases for the log, values and blobs of a store. */
 
 import { deepStrictEqual, strictEqual, throws } from 'node:assert';
 import { VOLUME_BOUNDS } from '../store.ts';
@@ -7,7 +7,7 @@ import { code, made, OWNER, refuses, type VolumeCase } from './volume-case.ts';
 
 export const LOG_CASES: readonly VolumeCase[] = [
   {
-    name: 'begins a log with index 1',
+    name: 'starts a log at index 1',
     async run(harness) {
       const { volume, store } = await made(harness);
       deepStrictEqual([store.firstIndex, store.lastIndex], [1, 0]);
@@ -19,7 +19,7 @@ export const LOG_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'shows what was written at once, and after a sync, and when it is opened again',
+    name: 'shows writes immediately, after a sync, and after reopening',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       store.write({
@@ -76,7 +76,7 @@ export const LOG_CASES: readonly VolumeCase[] = [
       store.write({ compact: 2 });
       strictEqual(store.firstIndex, 3);
       await store.sync();
-      // A log snapshot from a peer: what the log had goes, and it continues after the snapshot.
+      // As when a peer's snapshot is installed: the old log is discarded and continues after the snapshot.
       store.write({ compact: 100, append: { from: 100, entries: [bytesOf('x')] } });
       await store.sync();
       await volume.close();
@@ -86,7 +86,7 @@ export const LOG_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'goes on from where an emptied log was compacted to, also when it is opened again',
+    name: 'keeps the first index of an emptied log after reopening',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: ['a', 'b', 'c', 'd', 'e'].map(bytesOf) } });
@@ -114,7 +114,7 @@ export const LOG_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'reads across what is durable and what is not',
+    name: 'reads across synced and unsynced entries',
     async run(harness) {
       const { volume, store } = await made(harness);
       for (let index = 1; index <= 9; index++) {
@@ -127,7 +127,7 @@ export const LOG_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'refuses a batch as a whole',
+    name: 'rejects an invalid batch without applying any part of it',
     async run(harness) {
       const { volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: ['a', 'b'].map(bytesOf) }, values: { term: bytesOf('1') } });
@@ -162,7 +162,7 @@ export const LOG_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'refuses to hold more in memory than its bound',
+    name: 'limits the amount of unsynced data',
     async run(harness) {
       const { volume, store } = await made(harness);
       const chunk = new Uint8Array(VOLUME_BOUNDS.chunkBytesMax);

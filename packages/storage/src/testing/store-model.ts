@@ -1,10 +1,10 @@
-/** What a store should be, as naively as it can be said, and random batches to try it with. */
+/** A naive reference model of a store, and a generator of random batches. */
 
 import { deepStrictEqual } from 'node:assert';
 import type { Random } from '@troupe/protocol/testing';
 import type { BlobChunk, LogStore, StoreBatch } from '../store.ts';
 
-/** All that can be read of a store, as text. */
+/** The readable contents of a store, as strings. */
 export interface StoreModel {
   readonly first: number;
   readonly log: readonly string[];
@@ -33,7 +33,7 @@ export function modelAfter(model: StoreModel, batch: StoreBatch): StoreModel {
   return { first, log, values, blobs };
 }
 
-/** Reads all of a store, its log in pieces of any size. */
+/** Reads a whole store, fetching the log in pieces of up to `bytesMax` bytes. */
 export function modelOf(store: LogStore, bytesMax = 1_000): StoreModel {
   const log: string[] = [];
   while (store.firstIndex + log.length <= store.lastIndex)
@@ -60,7 +60,7 @@ export function bytesOf(text: string): Uint8Array {
 const NAMES = ['term', 'vote', 'snapshot'] as const;
 const BLOBS = ['a', 'b/1'] as const;
 
-/** A batch that the store can take: appends mostly, some that cut, compactions that may go beyond the end. */
+/** Generates a valid batch. Most append, some truncate, and some compact, possibly beyond the end of the log. */
 export function randomBatch(random: Random, model: StoreModel, largest: number): StoreBatch {
   const text = () => String.fromCharCode(97 + random.below(26)).repeat(random.below(random.below(largest) + 1));
   const bytes = () => bytesOf(text());

@@ -1,18 +1,24 @@
-/** What a case of the suite of volumes is given, and what cases share. */
+/** Types and functions shared by the conformance cases. */
 
 import { rejects, strictEqual } from 'node:assert';
 import type { StorageErrorCode } from '../errors.ts';
 import type { LogStore, RestoreOptions, Volume } from '../store.ts';
 
+/** Connects the conformance suite to a volume implementation. */
 export interface VolumeHarness {
-  /** A path where nothing is. */
+  /** Returns a new, unused path. */
   freshPath(): string;
+  /** Opens or creates a volume, like `openVolume`. */
   open(path: string, options: { readonly owner: string; readonly create?: boolean }): Volume | Promise<Volume>;
+  /** Creates a volume from a backup, like `restoreVolume`. */
   restore(options: RestoreOptions): void | Promise<void>;
 }
 
+/** One test of the conformance suite. */
 export interface VolumeCase {
+  /** The behavior that the case tests. */
   readonly name: string;
+  /** Runs the case, and rejects if the implementation fails it. */
   run(harness: VolumeHarness): Promise<void>;
 }
 

@@ -1,8 +1,4 @@
-/**
- * What every volume must do. Whoever implements one runs all of these:
- *
- *     for (const { name, run } of VOLUME_CASES) it(name, () => run(harness));
- */
+/** The conformance suite for `Volume` implementations. */
 
 import { deepStrictEqual, strictEqual } from 'node:assert';
 import type { StoreBatch } from '../store.ts';
@@ -13,7 +9,7 @@ import { made, OWNER, refuses, type VolumeCase } from './volume-case.ts';
 
 const OWN_CASES: readonly VolumeCase[] = [
   {
-    name: 'never makes a volume, or a store, unasked',
+    name: 'never creates a volume or store without the create option',
     async run(harness) {
       const path = harness.freshPath();
       await refuses(() => harness.open(path, { owner: OWNER }), 'TROUPE_STORAGE_MISSING');
@@ -25,7 +21,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'never makes one where something is',
+    name: 'never creates a volume or store over an existing one',
     async run(harness) {
       const { path, volume } = await made(harness);
       await refuses(() => volume.open('log', { create: true }), 'TROUPE_STORAGE_EXISTS');
@@ -35,12 +31,12 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'is opened by its owner alone',
+    name: 'can be opened only by its owner',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       await refuses(() => harness.open(path, { owner: 'other/n1' }), 'TROUPE_STORAGE_OWNER');
       strictEqual(volume.owner, OWNER);
-      // Whoever was refused has not harmed the one that has it.
+      // The rejected attempt must not affect the open volume.
       store.write({ append: { from: 1, entries: [bytesOf('a')] } });
       await store.sync();
       await volume.close();
@@ -63,7 +59,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'drops a store with all that is in it, and makes a new one of that name',
+    name: 'drops a store with its contents, and lets its name be reused',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       const other = volume.open('other', { create: true });
@@ -75,7 +71,7 @@ const OWN_CASES: readonly VolumeCase[] = [
       };
       for (const each of [store, other]) each.write(all);
       await volume.sync();
-      // Of this as well, whether or not it ever reaches the disk.
+      // Unsynced writes must be dropped too.
       store.write({ append: { from: 5, entries: [bytesOf('c')] }, values: { vote: null, more: bytesOf('2') } });
       volume.drop('log');
       await refuses(() => store.get('term'), 'TROUPE_STORAGE_REVOKED');
@@ -83,7 +79,7 @@ const OWN_CASES: readonly VolumeCase[] = [
       await refuses(() => volume.drop('log'), 'TROUPE_STORAGE_MISSING');
       deepStrictEqual(volume.stores(), ['other']);
       await volume.sync();
-      // Taken over, and not closed.
+      // Take the volume over without closing it.
       let again = await harness.open(path, { owner: OWNER });
       deepStrictEqual(again.stores(), ['other']);
       again.open('log', { create: true }).write({ values: { term: bytesOf('2') } });
@@ -97,7 +93,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'hands a store over to whoever opens it last',
+    name: 'revokes the older handle when a store is reopened',
     async run(harness) {
       const { volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: [bytesOf('a')] } });
@@ -109,7 +105,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'hands a volume over to whoever opens it last, with all that was synced',
+    name: 'revokes the older handle and keeps synced writes when a volume is reopened',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: [bytesOf('a')] } });
@@ -122,7 +118,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'serves a sync that was called before it is closed',
+    name: 'completes syncs that were requested before close',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: [bytesOf('a')] } });
@@ -137,7 +133,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'serves a sync that is wanted at once, with one that was called before it and one after',
+    name: 'completes a mix of atOnce and ordinary syncs',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       const syncs: Promise<void>[] = [];
@@ -153,7 +149,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'says that it is closed',
+    name: 'rejects calls after close',
     async run(harness) {
       const { volume, store } = await made(harness);
       await volume.close();
@@ -171,7 +167,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'copies what was synced, while it is written to',
+    name: 'backs up synced data while writes continue',
     async run(harness) {
       const { volume, store } = await made(harness);
       store.write({
@@ -191,7 +187,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'is closed once the backups that are being made of it are whole',
+    name: 'waits for running backups before it closes',
     async run(harness) {
       const { volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: [bytesOf('a'.repeat(100_000))] } });
@@ -208,7 +204,7 @@ const OWN_CASES: readonly VolumeCase[] = [
     },
   },
   {
-    name: 'is restored from a backup, to its owner or, where that is said, to another, and never over anything',
+    name: 'restores a backup for the same or a new owner, but never over an existing volume',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       store.write({ append: { from: 1, entries: [bytesOf('a')] }, values: { term: bytesOf('7') } });
@@ -233,14 +229,14 @@ const OWN_CASES: readonly VolumeCase[] = [
         await again.sync();
         await again.close();
       }
-      // What became of the copies is not in the backup.
+      // Writes to the restored copies must not change the backup.
       const kept = await harness.open(backup, { owner: OWNER });
       deepStrictEqual(modelOf(kept.open('log')).log, ['a']);
       await kept.close();
     },
   },
   {
-    name: 'serves many who wait at once, each after its own write',
+    name: 'completes the syncs of many concurrent writers',
     async run(harness) {
       const { path, volume, store } = await made(harness);
       let next = 1;
@@ -259,4 +255,10 @@ const OWN_CASES: readonly VolumeCase[] = [
   },
 ];
 
+/**
+ * The conformance tests that every `Volume` implementation must pass.
+ *
+ * @example
+ * for (const { name, run } of VOLUME_CASES) it(name, () => run(harness));
+ */
 export const VOLUME_CASES: readonly VolumeCase[] = [...OWN_CASES, ...LOG_CASES, HISTORY_CASE];

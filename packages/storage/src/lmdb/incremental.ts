@@ -1,11 +1,11 @@
-/** Work that takes long is a generator, which yields wherever it may pause. Whoever drives it says whether it does. */
+/** Runs long work, written as a generator that yields wherever it can pause, either incrementally or synchronously. */
 
 import { setImmediate } from 'node:timers/promises';
 
-/** The event loop is let go after so long. */
+/** Yield to the event loop after this long. */
 const TURN_MILLISECONDS = 5;
 
-export async function inTurns<T>(work: Generator<void, T>): Promise<T> {
+export async function runIncrementally<T>(work: Generator<void, T>): Promise<T> {
   let begin = performance.now();
   for (;;) {
     const step = work.next();
@@ -16,7 +16,7 @@ export async function inTurns<T>(work: Generator<void, T>): Promise<T> {
   }
 }
 
-export function atOnce<T>(work: Generator<void, T>): T {
+export function runSynchronously<T>(work: Generator<void, T>): T {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;
