@@ -1,9 +1,10 @@
 /** Programs written against release 0.1.0 keep working: no export, flag or error code may disappear. */
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import released from './0.1.0/public-names.json' with { type: 'json' };
 import { exportedNames } from './exported-names.ts';
-import { troupe } from './fixtures/troupe.ts';
+import { ROOT, troupe } from './fixtures/troupe.ts';
 
 const missing = (names: string[], present: string[]) => names.filter((name) => !present.includes(name));
 
@@ -17,7 +18,7 @@ describe('release 0.1.0', () => {
   });
 
   it('still has its error codes', () => {
-    const list = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
+    const list = readFileSync(join(ROOT, 'docs/errors.md'), 'utf8');
     expect(missing(released.errorCodes, list.match(/TROUPE_[A-Z_]+/g) ?? [])).toEqual([]);
   });
 });

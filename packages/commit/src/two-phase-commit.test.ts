@@ -23,6 +23,7 @@ function network(faults: Partial<NetworkFaults> = {}, seed = 1): TestNetwork<Two
     nodes: 3,
     options: (self, nodes) => ({ self, nodes, coordinator: nodes[0] as NodeId }),
     faults,
+    record: true,
   });
 }
 

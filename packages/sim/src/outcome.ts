@@ -56,7 +56,7 @@ export function isSameFailure(a: Violation | undefined, b: Violation | undefined
 }
 
 function expectedIn({ property, message }: Violation): string | undefined {
-  if (property.startsWith('TROUPE_SIM_')) return undefined;
+  if (/^TROUPE_SIM_/.test(property)) return undefined;
   return message.split(/, got\b|\n +at /, 1)[0]?.replace(/\d+/g, '#');
 }
 

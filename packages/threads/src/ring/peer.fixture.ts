@@ -1,5 +1,5 @@
 /**
- * The worker for threads.test.ts. It reads, echoes or writes frames according to its role, until it is done or killed.
+ * The worker for threads.long.test.ts. It reads, echoes or writes frames according to its role, until it is done or killed.
  */
 import * as util from 'node:util';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
