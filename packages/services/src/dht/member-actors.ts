@@ -1,0 +1,91 @@
+/** Starts and stops the member actors of a store, each with its failure detector. */
+import { type CoreSubscriber, memberName, type OwnedRef, type Ref, type System } from '@troupe/actors';
+import type { Dht, DhtRequest, Ring } from '@troupe/dht';
+import type { NodeId } from '@troupe/protocol';
+import { clientHost } from '@troupe/replication';
+import { DhtMember } from './actors.ts';
+import { FailureDetector } from './failure-detector.ts';
+import { MemberRefs } from './member-refs.ts';
+import type { StoreSettings } from './options.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+/** A member that fails repeatedly must not exhaust the system's restart intensity. */
+const BACKOFF = { min: 1_000, max: 30_000 };
+/** A member answers its first request only after it has loaded its records. In milliseconds. */
+const START_TIMEOUT = 600_000;
+
+export class MemberActors {
+  readonly refs: MemberRefs;
+  readonly detector: FailureDetector;
+  readonly #system: System;
+  readonly #settings: StoreSettings;
+  readonly #directory: StoreDirectory | undefined;
+  readonly #subscriber: Ref<CoreSubscriber<Dht>>;
+  readonly #running = new Map<string, Promise<OwnedRef<unknown>>>();
+
+  /** @param subscriber receives the members' indications */
+  constructor(
+    system: System,
+    settings: StoreSettings,
+    directory: StoreDirectory | undefined,
+    subscriber: Ref<CoreSubscriber<Dht>>,
+  ) {
+    this.#system = system;
+    this.#settings = settings;
+    this.#directory = directory;
+    this.#subscriber = subscriber;
+    this.refs = new MemberRefs(clientHost(system), settings.name);
+    this.detector = new FailureDetector(system, settings.name, (id, members) =>
+      this.tell(id, { kind: 'suspect', members }),
+    );
+  }
+
+  get ids(): readonly string[] {
+    return [...this.#running.keys()];
+  }
+
+  /** Starts the members of the ring, and waits until each has loaded its records. */
+  async startAll(nodes: ReadonlyMap<string, string>, ring: Ring): Promise<void> {
+    const restarted = this.#directory?.isReopened ?? false;
+    const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
+    const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings.probeInterval)]);
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  /** Starts a member that the ring does not list yet. */
+  async add(id: string, node: string, ring: Ring): Promise<void> {
+    await this.#spawn(id, node, ring, false);
+    await this.detector.add(id, node);
+  }
+
+  async stop(id: string): Promise<void> {
+    this.detector.drop(id);
+    await this.#stop(id);
+  }
+
+  /** The request is lost if the member is down. A member that restarts reports its ring, and is then updated. */
+  tell(id: string, request: DhtRequest): void {
+    this.refs.ask(id as NodeId, request, {}).catch(() => {});
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.detector.close(), ...this.ids.map((id) => this.#stop(id))]);
+  }
+
+  async #spawn(id: string, node: string, ring: Ring, restarted: boolean): Promise<void> {
+    const { name, core } = this.#settings;
+    const self = id as NodeId;
+    const options = { ...core, self, nodes: [self], ring, restarted, volume: this.#directory?.volumeOf(id) };
+    const start = { group: name, options, subscriber: this.#subscriber };
+    const spawning = this.#system.spawn(DhtMember, start, { node, name: memberName(name, self), backoff: BACKOFF });
+    this.#running.set(id, spawning);
+    await spawning;
+    await this.refs.ask(self, { kind: 'status' }, { timeout: START_TIMEOUT });
+  }
+
+  async #stop(id: string): Promise<void> {
+    const ref = await this.#running.get(id)?.catch(() => undefined);
+    await ref?.[Symbol.asyncDispose]();
+    this.#running.delete(id);
+  }
+}

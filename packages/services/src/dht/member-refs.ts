@@ -1,0 +1,66 @@
+/** Finds member actors by name and asks them. */
+import { type AskOptions, memberName } from '@troupe/actors';
+import { type DhtReply, type DhtRequest, errorOf } from '@troupe/dht';
+import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import type { ClientHost } from '@troupe/replication';
+import type { MemberRef } from './actors.ts';
+import { dhtError } from './errors.ts';
+
+/** An ask that fails with one of these codes never reached a handler. */
+const NOT_SENT = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF', 'TROUPE_DHT_UNAVAILABLE']);
+
+export class MemberRefs {
+  readonly #host: ClientHost;
+  readonly #store: string;
+  readonly #refs = new Map<NodeId, MemberRef>();
+
+  constructor(host: ClientHost, store: string) {
+    this.#host = host;
+    this.#store = store;
+  }
+
+  async find(id: NodeId): Promise<MemberRef | undefined> {
+    const ref = await this.#host.whereis<MemberRef>(memberName(this.#store, id));
+    if (ref !== undefined) this.#refs.set(id, ref);
+    return ref;
+  }
+
+  /** The caller must be detached from any actor, so that the ask inherits no deadline. */
+  send(id: NodeId, request: DhtRequest, options: AskOptions): Promise<DhtReply> {
+    // An ask to a node that is down fails with the same error as an ask that was in flight when the node crashed.
+    const ask = (ref: MemberRef | undefined): Promise<DhtReply> =>
+      ref !== undefined && this.#host.isUp(ref.node) ? ref.ask.request(request, options) : this.#notRunning(id);
+    const known = this.#refs.get(id);
+    return known === undefined ? this.find(id).then(ask, () => this.#notRunning(id)) : ask(known);
+  }
+
+  /** Records a failed `send`. @returns whether the member certainly did not receive the request */
+  failed(id: NodeId, error: unknown): boolean {
+    // Another actor may be started under the same id.
+    if (isTroupeError(error, 'TROUPE_DEAD_REF')) this.#refs.delete(id);
+    return isTroupeError(error) && NOT_SENT.has(error.code);
+  }
+
+  /** Sends a request that is safe to repeat, and turns a failure reply into a rejection. */
+  async ask<Reply extends DhtReply>(id: NodeId, request: DhtRequest, options: AskOptions): Promise<Reply> {
+    const send = (): Promise<DhtReply> => this.#host.detached(() => this.send(id, request, options));
+    const reply = await send()
+      .catch((error: unknown) => (this.failed(id, error) ? send() : Promise.reject(error)))
+      .catch((error: unknown) => Promise.reject(causeOfRefusal(error)));
+    if (reply.kind === 'failed') throw errorOf(reply);
+    return reply as Reply;
+  }
+
+  #notRunning(id: NodeId): Promise<never> {
+    return Promise.reject(
+      dhtError('TROUPE_DHT_UNAVAILABLE', `Member '${id}' of store '${this.#store}' is not running.`),
+    );
+  }
+}
+
+/** A member that could not open its storage rejects every request, and attaches the code of the original error. */
+function causeOfRefusal(error: unknown): unknown {
+  if (!isTroupeError(error, 'TROUPE_REFUSED') || typeof error.data['code'] !== 'string') return error;
+  const { code, ...data } = error.data;
+  return new TroupeError(code as `TROUPE_${string}`, error.message, { data, cause: error });
+}
