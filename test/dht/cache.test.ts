@@ -1,0 +1,153 @@
+import { connect, start } from 'troupe/cache';
+import { VALUE_LENGTH_MAX } from 'troupe/dht';
+import { describe, expect, it } from 'vitest';
+import { CacheClient } from './fixtures/clients.ts';
+import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
+
+const THREE = { nodes: ['n1', 'n2', 'n3'], rebalance: false } as const;
+const ONE = { nodes: ['n1'], rebalance: false } as const;
+
+describe('a cache', () => {
+  it('expires entries at their TTL, frees them, and counts hits and misses', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, { ...THREE, ttl: 500, near: true });
+      await Promise.all([
+        cache.set('', 'a:b'),
+        cache.set('__proto__', { at: new Date(1) }),
+        cache.set('kept', 0, { ttl: Infinity }),
+      ]);
+      const readAll = () => Promise.all(['', '__proto__', 'kept'].map((key) => cache.get(key)));
+      await world.sleep(400);
+      expect(await readAll()).toEqual(['a:b', { at: new Date(1) }, 0]);
+      await world.sleep(100);
+      expect(await readAll()).toEqual([undefined, undefined, 0]);
+      await cache.delete('kept');
+      expect(await cache.get('kept')).toBeUndefined();
+      await world.sleep(1_100);
+      const counts = { hits: 4, nearHits: 1, misses: 3, loads: 0, evictions: 0, expirations: 2, entries: 0, bytes: 0 };
+      expect(await cache.stats()).toEqual(counts);
+      expect(await cache.invalidateAll('*')).toBe(0);
+    }));
+
+  it('evicts the least recently used entries beyond maxEntries or maxBytes', () =>
+    simulate(1, async (system) => {
+      const cache = await start(system, { ...ONE, maxEntries: 3, maxBytes: 1_000 });
+      const present = async () => (await Promise.all([...'abcde'].map((key) => cache.get(key)))).join('');
+      for (const key of 'abc') await cache.set(key, key);
+      await cache.get('a');
+      await cache.set('d', 'd');
+      expect(await present()).toBe('acd');
+      await cache.set('a', 'x'.repeat(2_000));
+      expect(await present()).toBe('cd');
+      await cache.set('d', 'x'.repeat(985));
+      expect(await cache.stats()).toMatchObject({ evictions: 3, entries: 1, bytes: 995 });
+    }));
+
+  it('keeps its entries and its bound through a crash', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, { ...THREE, maxEntries: 90 });
+      await Promise.all(keysOf(30).map((key) => cache.set(key, key)));
+      world.crash('n2');
+      await Promise.all(keysOf(30).map((key) => cache.set(key, `${key}!`)));
+      await world.sleep(3_000);
+      expect(await Promise.all(keysOf(30).map((key) => cache.get(key)))).toEqual(keysOf(30).map((key) => `${key}!`));
+      world.crash('n3');
+      await world.sleep(3_000);
+      await Promise.all(keysOf(300, 'more-').map((key) => cache.set(key, key)));
+      expect([await cache.invalidateAll('key-*'), await cache.invalidateAll('*')]).toEqual([0, 90]);
+    }));
+
+  it('invalidates by pattern, including the near caches of other nodes', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, { ...THREE, near: { ttl: Infinity } });
+      const client = await system.spawn(CacheClient, undefined, { node: 'n2' });
+      const keys = ['user:1', 'user:1:cart', 'user:2', 'page.1', 'pageX1'];
+      const readAll = () => Promise.all(keys.map((key) => client.ask.get(key)));
+      await Promise.all(keys.map((key) => cache.set(key, 'old')));
+      await world.sleep(10);
+      await readAll();
+      await readAll();
+      await world.sleep(100);
+      expect(await cache.stats()).toMatchObject({ hits: 10, nearHits: 5 });
+      await cache.set('user:2', 'new');
+      expect([await cache.invalidateAll('user:1*'), await cache.invalidateAll(/\.\d$/g)]).toEqual([2, 1]);
+      await world.sleep(10);
+      expect(await readAll()).toEqual([undefined, undefined, 'new', undefined, 'old']);
+    }));
+
+  it('rejects bad input', () =>
+    simulate(3, async (system) => {
+      expect(await codeOf(connect(system))).toBe('TROUPE_DHT_NOT_RUNNING');
+      for (const options of [
+        { ttl: 0 },
+        { maxEntries: 2 },
+        { maxEntries: 1e9 },
+        { near: { size: 1 } },
+        { storage: 'memory' },
+      ]) {
+        expect(await codeOf(start(system, { ...THREE, ...(options as object) }))).toBe('TROUPE_OPTION_INVALID');
+      }
+      const cache = await start(system, THREE);
+      expect(await codeOf(cache.set('key', 1, { ttl: Number.NaN }))).toBe('TROUPE_OPTION_INVALID');
+      expect(await codeOf(cache.invalidateAll(1 as never))).toBe('TROUPE_OPTION_INVALID');
+      expect(await codeOf(cache.get(1 as never))).toBe('TROUPE_DHT_INVALID');
+      expect(await codeOf(cache.set('key', 'x'.repeat(VALUE_LENGTH_MAX)))).toBe('TROUPE_DHT_TOO_LARGE');
+      expect(await codeOf(cache.getOrLoad('key', () => Symbol()))).toBe('TROUPE_VALUE_REFUSED');
+      const writing = cache.set('key', 1);
+      await cache.close();
+      expect([await codeOf(writing), await codeOf(cache.get('key'))]).toEqual(['resolved', 'TROUPE_DHT_NOT_RUNNING']);
+    }));
+});
+
+describe('getOrLoad', () => {
+  it('loads once for concurrent callers on all nodes', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, THREE);
+      const clients = await Promise.all(THREE.nodes.map((node) => system.spawn(CacheClient, undefined, { node })));
+      const values = await Promise.all([
+        ...clients.map((client) => client.ask.load({ key: 'key', delay: 300 })),
+        ...keysOf(10).map(() => cache.getOrLoad('key', () => world.sleep(300).then(() => 'main'))),
+      ]);
+      expect(new Set(values).size).toBe(1);
+      expect(await cache.stats()).toMatchObject({ loads: 1, misses: 13 });
+    }));
+
+  it('caches neither an error nor undefined', () =>
+    simulate(1, async (system, world) => {
+      const cache = await start(system, ONE);
+      const started = world.now;
+      expect(await codeOf(cache.getOrLoad('key', () => Promise.reject(new Error('failed'))))).toBe('failed');
+      expect(await cache.getOrLoad('key', () => undefined)).toBeUndefined();
+      expect(await cache.getOrLoad('key', () => null)).toBeNull();
+      expect(await cache.getOrLoad('key', () => 'unused')).toBeNull();
+      expect(world.now - started).toBeLessThan(1_000);
+    }));
+
+  it('does not store a value whose key was written or invalidated during the load', () =>
+    simulate(1, async (system, world) => {
+      const cache = await start(system, ONE);
+      const slow = ['set', 'deleted', 'matched'].map((key) =>
+        cache.getOrLoad(key, () => world.sleep(500).then(() => 'stale')),
+      );
+      await world.sleep(100);
+      await Promise.all([cache.set('set', 'new'), cache.delete('deleted'), cache.invalidateAll('m*')]);
+      const later = cache.getOrLoad('deleted', () => 'fresh');
+      expect(await Promise.all([...slow, later])).toEqual(['stale', 'stale', 'stale', 'fresh']);
+      expect(await Promise.all(['set', 'deleted', 'matched'].map((key) => cache.get(key)))).toEqual([
+        'new',
+        'fresh',
+        undefined,
+      ]);
+    }));
+
+  it('takes over after loadTimeout if the loading node crashes', () =>
+    simulate(2, async (system, world) => {
+      const cache = await start(system, { ...ONE, loadTimeout: 1_000 });
+      const client = await system.spawn(CacheClient, undefined, { node: 'n2' });
+      const lost = codeOf(client.ask.load({ key: 'key', delay: 4_000 }));
+      await world.sleep(100);
+      world.crash('n2');
+      expect([await cache.getOrLoad('key', () => 'main'), await lost]).toEqual(['main', 'TROUPE_NODE_DOWN']);
+      expect((await cache.stats()).loads).toBe(2);
+    }));
+});

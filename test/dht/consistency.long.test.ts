@@ -1,0 +1,11 @@
+import { LEVELS } from 'troupe/dht';
+import { expect, it } from 'vitest';
+import { PROMISES, recordHistory } from './fixtures/histories.ts';
+
+const SEEDS = process.env['TROUPE_LONG'] === 'short' ? 1 : 30;
+
+it.each(LEVELS)('keeps the promise of %s under many schedules', async (level) => {
+  for (let seed = 2; seed < 2 + SEEDS; seed++) {
+    expect([seed, PROMISES[level](await recordHistory(level, seed))]).toEqual([seed, 'ok']);
+  }
+});

@@ -1,0 +1,139 @@
+import { type DhtHandle, type PartitionStrategy, type RebalanceProgress, start } from 'troupe/dht';
+import { describe, expect, it } from 'vitest';
+import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
+
+const SMALL = { nodes: ['n1', 'n2', 'n3'], partitions: 16, rebalance: false } as const;
+const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
+const KEYS = keysOf(200);
+
+const fill = (store: DhtHandle, options = {}) => Promise.all(KEYS.map((key) => store.put(key, key, options)));
+const readAll = (store: DhtHandle, options = {}) => Promise.all(KEYS.map((key) => store.get(key, options)));
+
+async function copies(store: DhtHandle): Promise<number[]> {
+  return [...(await store.status()).members.values()].map((status) => (status instanceof Error ? -1 : status.keys));
+}
+
+const sum = (counts: number[]): number => counts.reduce((a, b) => a + b);
+
+describe('members', () => {
+  it('join and leave until none of the first is left, without losing a key', () =>
+    simulate(4, async (system) => {
+      const store = await start(system, { ...SMALL, nodes: ['n1'], strongPrefixes: ['!'] });
+      await fill(store);
+      await store.put('!strong', 1);
+      const reports: RebalanceProgress[] = [];
+      const joined = await store.join('n2', { onProgress: (progress) => reports.push(progress) });
+      expect(joined).toMatchObject({ keys: KEYS.length, done: joined.total });
+      expect([reports[0]?.done, reports.at(-1)]).toEqual([0, joined]);
+      await Promise.all([store.join('n3'), store.join({ id: 'extra', node: 'n4', weight: 2 })]);
+      await store.leave('n1');
+      expect(store.ring.members.map(({ id }) => id)).toEqual(['extra', 'n2', 'n3']);
+      expect(await system.whereis('dht/n1')).toBeUndefined();
+      expect(await copies(store)).toEqual([200, 200, 200]);
+      await store.join('n1');
+      await store.remove('n2');
+      expect(await readAll(store, { r: 3 })).toEqual(KEYS);
+      expect(await store.get('!strong')).toBe(1);
+    }));
+
+  it('cannot be added twice, removed if unknown, or all leave', () =>
+    simulate(1, async (system) => {
+      const store = await start(system, { ...SMALL, nodes: ['n1'] });
+      expect(await codeOf(store.join('n1'))).toBe('TROUPE_DHT_DUPLICATE_MEMBER');
+      expect(await codeOf(store.join('n2'))).toBe('TROUPE_OPTION_INVALID');
+      expect(await codeOf(store.join({ id: 'b', node: 'n1', weight: 0 }))).toBe('TROUPE_DHT_INVALID');
+      expect(await codeOf(store.remove('n2'))).toBe('TROUPE_DHT_NOT_MEMBER');
+      expect(await codeOf(store.leave('n1'))).toBe('TROUPE_DHT_INVALID');
+      expect(store.ring.epoch).toBe(1);
+    }));
+
+  it('are refilled after each crash, so that a rolling restart keeps every key in memory', () =>
+    simulate(5, async (system, world) => {
+      const store = await start(system, { ...SMALL, nodes: FIVE, strongPrefixes: ['!'] });
+      await fill(store, { w: 3 });
+      await store.put('!strong', 1);
+      for (const node of FIVE) {
+        world.crash(node);
+        await world.sleep(5);
+        await store.put('during', node);
+        await system.whenUp(node);
+        await store.rebalanced();
+      }
+      expect(await readAll(store)).toEqual(KEYS);
+      expect([await store.get('during'), await store.get('!strong')]).toEqual(['n5', 1]);
+      expect(sum(await copies(store))).toBe(3 * (KEYS.length + 1));
+    }));
+
+  it('recover when a majority crashes at once, but never report the lost strong keys as absent', () =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, { ...SMALL, strongPrefixes: ['!'] });
+      await fill(store, { w: 3 });
+      await store.put('!strong', 1);
+      world.crash('n1');
+      world.crash('n2');
+      await world.sleep(5);
+      await store.rebalanced();
+      expect(await readAll(store, { r: 3 })).toEqual(KEYS);
+      expect(await codeOf(store.get('!strong'))).toBe('TROUPE_DHT_UNAVAILABLE');
+    }));
+
+  it('hold hints for a member that hangs, and hand them over when it returns', () =>
+    simulate(5, async (system, world) => {
+      const store = await start(system, { ...SMALL, nodes: FIVE, antiEntropyInterval: 1e6 });
+      world.pause('n1', 8_000);
+      // Every member coordinates once, so the client learns to avoid n1.
+      for (const _ of FIVE) await store.get('key');
+      await fill(store, { w: 3 });
+      expect((await store.check()).unreachable).toEqual(['n1']);
+      await world.sleep(10_000);
+      expect(await store.check()).toEqual({ differences: 0, samples: [], unreachable: [] });
+      expect(sum(await copies(store))).toBe(3 * KEYS.length);
+    }));
+});
+
+it('reports diverging replicas with check() and fixes them with repair()', () =>
+  simulate(3, async (system) => {
+    const store = await start(system, { ...SMALL, antiEntropyInterval: 1e6 });
+    await store.put('lonely', 1, { n: 1, w: 1 });
+    const found = await store.check();
+    expect(found.samples.map(({ key }) => key)).toEqual(['lonely', 'lonely']);
+    expect(await store.check()).toEqual(found);
+    expect(await store.repair()).toMatchObject({ differences: 2, unreachable: [] });
+    expect((await store.check()).differences).toBe(0);
+    expect(await copies(store)).toEqual([1, 1, 1]);
+  }));
+
+describe('while only one of three members is reachable', () => {
+  const PAUSE = 30_000;
+  const cases: [PartitionStrategy, get: string, put: string][] = [
+    ['continue', 'resolved', 'resolved'],
+    ['read-only', 'resolved', 'TROUPE_DHT_PARTITIONED'],
+    ['fail-fast', 'TROUPE_DHT_PARTITIONED', 'TROUPE_DHT_PARTITIONED'],
+    ['wait', 'TROUPE_DHT_ABANDONED', 'TROUPE_DHT_ABANDONED'],
+  ];
+
+  it.each(cases)('%s: a get is %s, a put is %s, and strong keys are unavailable', (partitionStrategy, get, put) =>
+    simulate(3, async (system, world) => {
+      const store = await start(system, {
+        ...SMALL,
+        partitionStrategy,
+        w: 1,
+        strongPrefixes: ['!'],
+        probeInterval: 100,
+      });
+      await store.put('key', 'old', { w: 3 });
+      const healsAt = world.now + PAUSE;
+      world.pause('n2', PAUSE);
+      world.pause('n3', PAUSE);
+      await world.sleep(12_000);
+      for (const _ of SMALL.nodes) await codeOf(store.get('key', { timeout: 3_000 }));
+      expect(await codeOf(store.get('key', { timeout: 500 }))).toBe(get);
+      expect(await codeOf(store.put('key', 'new', { timeout: 500 }))).toBe(put);
+      expect(await codeOf(store.get('!key'))).toBe('TROUPE_DHT_UNAVAILABLE');
+      expect(world.now).toBeLessThan(healsAt);
+      if (partitionStrategy !== 'wait') return;
+      expect(await store.get('key')).toBe('old');
+      expect(world.now).toBeGreaterThanOrEqual(healsAt);
+    }),
+  );
+});
