@@ -1,3 +1,36 @@
+/** Redis with two replicas, through ioredis. A put counts only if a replica acknowledged it, a get only if it returned the value. */
+import type { Redis } from 'ioredis';
+import type { Bench } from '../harness/outcome.ts';
+import { redisVersion, startRedis } from '../peers/redis/cluster.ts';
+import { CLIENTS, clientsBench, KEYS, VALUE } from '../workloads/dht.ts';
 import type { Subject } from './subject.ts';
 
-export const subjects: readonly Subject[] = [];
+export const subjects: readonly Subject[] = [
+  {
+    name: 'redis',
+    kind: 'peer',
+    note: `Redis ${redisVersion() ?? ''}: primary-replica, not a quorum store, in three processes behind loopback sockets; ${CLIENTS} ioredis connections to the primary; a put is SET pipelined with WAIT 1, a get reads the primary alone`,
+    unavailable: () => (redisVersion() === undefined ? '`redis-server` is not on the PATH' : undefined),
+    suites: {
+      dht: {
+        'put-64': () => bench('put-64', put),
+        'get-64': () => bench('get-64', async (connection, key) => (await connection.get(key)) === VALUE),
+      },
+    },
+  },
+];
+
+async function put(connection: Redis, key: string): Promise<boolean> {
+  const replies = await connection.pipeline().set(key, VALUE).wait(1, 0).exec();
+  return replies?.[0]?.[1] === 'OK' && Number(replies[1]?.[1]) >= 1;
+}
+
+async function bench(name: string, operation: (connection: Redis, key: string) => Promise<boolean>): Promise<Bench> {
+  const cluster = await startRedis();
+  const connections = await Promise.all(Array.from({ length: CLIENTS }, () => cluster.connect()));
+  await Promise.all(KEYS.map((key) => connections[0]?.set(key, VALUE)));
+  return {
+    ...clientsBench(name, (key, client) => operation(connections[client] as Redis, key)),
+    close: () => cluster.close(),
+  };
+}

@@ -1,3 +1,58 @@
+/** Troupe's DHT with default settings: five members on worker threads, and the clients on the calling thread. */
+import { createSystem } from 'troupe';
+import { type DhtStore, type StartOptions, start } from 'troupe/dht';
+import type { Bench } from '../harness/outcome.ts';
+import { clientsBench, KEYS, REBALANCED_KEYS, VALUE } from '../workloads/dht.ts';
 import type { Prepare } from './subject.ts';
 
-export const dht: Readonly<Record<string, Prepare>> = {};
+export const dht: Readonly<Record<string, Prepare>> = {
+  'put-64': () => steady('put-64', put, {}),
+  'get-64': () => steady('get-64', get, {}),
+  'put-strong-64': () => steady('put-strong-64', put, { level: 'strong' }),
+  'get-strong-64': () => steady('get-strong-64', get, { level: 'strong' }),
+  'put-rebalancing-64': rebalancing,
+};
+
+type Store = DhtStore<string>;
+type Settings = Omit<StartOptions<string>, 'nodes'>;
+
+const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'];
+const SPARE = 'n6';
+const LOADED_AT_ONCE = 1_000;
+
+/** `put` resolves only after W replicas have acknowledged it. */
+const put = (store: Store, key: string): Promise<boolean> => store.put(key, VALUE).then(() => true);
+const get = (store: Store, key: string): Promise<boolean> => store.get(key).then((value) => value === VALUE);
+
+async function loaded(settings: Settings, keys: number, spareNodes: readonly string[] = []) {
+  const system = await createSystem({ nodes: [...NODES, ...spareNodes], logLevel: 'error' });
+  const store = await start<string>(system, { nodes: NODES, ...settings });
+  for (let first = 0; first < keys; first += LOADED_AT_ONCE) {
+    await Promise.all(Array.from({ length: LOADED_AT_ONCE }, (_, n) => store.put(`key-${first + n}`, VALUE)));
+  }
+  return { store, close: () => store.close().then(() => system[Symbol.asyncDispose]()) };
+}
+
+async function steady(name: string, operation: typeof put, settings: Settings): Promise<Bench> {
+  const { store, close } = await loaded(settings, KEYS.length);
+  return { ...clientsBench(name, (key) => operation(store, key)), close };
+}
+
+async function rebalancing(): Promise<Bench> {
+  const { store, close } = await loaded({}, REBALANCED_KEYS, [SPARE]);
+  let isRunning = true;
+  const changes = (async () => {
+    while (isRunning) {
+      await store.join(SPARE);
+      await store.leave(SPARE);
+    }
+  })();
+  return {
+    ...clientsBench('put-rebalancing-64', (key) => put(store, key)),
+    async close() {
+      isRunning = false;
+      await changes;
+      await close();
+    },
+  };
+}

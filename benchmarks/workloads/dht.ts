@@ -1,3 +1,61 @@
-import type { Workload } from './workload.ts';
+import { type Bench, timed } from '../harness/outcome.ts';
+import { latencyFigures } from './round-trips.ts';
+import { cost, rate, type Workload } from './workload.ts';
 
-export const DHT: readonly Workload[] = [];
+const VALUE_BYTES = 64;
+export const VALUE: string = 'x'.repeat(VALUE_BYTES);
+/** Used in rotation. */
+export const KEYS: readonly string[] = Array.from({ length: 10_000 }, (_, n) => `key-${n}`);
+/** Each client has one operation in flight. */
+export const CLIENTS = 64;
+/** Keys that the store holds while it rebalances. */
+export const REBALANCED_KEYS = 100_000;
+
+const SETUP = `${VALUE_BYTES}-byte values, ${CLIENTS} clients, five members in memory`;
+
+function workload(name: string, unit: string, about: string): Workload {
+  const results = [rate(name, unit), cost(`${name}-p50`, 'µs'), cost(`${name}-p99`, 'µs')];
+  return { name, about, results, count: 500_000, warmsAfter: 300_000 };
+}
+
+/** A replicated key-value store. Every workload reports throughput and latency percentiles. */
+export const DHT: readonly Workload[] = [
+  workload('put-64', 'puts/s', `Puts acknowledged by two of three replicas: ${SETUP}.`),
+  workload('get-64', 'gets/s', `Gets answered by two of three replicas: ${SETUP}.`),
+  workload('put-strong-64', 'puts/s', 'The puts of put-64 at the strong level, which go through Raft.'),
+  workload('get-strong-64', 'gets/s', 'The gets of get-64 at the strong level, which are linearizable.'),
+  workload(
+    'put-rebalancing-64',
+    'puts/s',
+    `The puts of put-64 while a sixth member repeatedly joins and leaves a store of ${REBALANCED_KEYS.toLocaleString('en')} keys.`,
+  ),
+];
+
+/**
+ * Runs an operation from all clients concurrently and records each latency.
+ *
+ * @param operation resolves to whether the store gave the expected answer
+ */
+export function clientsBench(name: string, operation: (key: string, client: number) => Promise<boolean>): Bench {
+  return {
+    async run(count) {
+      const latencies = new Float64Array(count);
+      let started = 0;
+      let correct = 0;
+      const runClient = async (_: unknown, client: number): Promise<void> => {
+        while (started < count) {
+          const n = started++;
+          const start = performance.now();
+          if (await operation(KEYS[n % KEYS.length] as string, client)) correct++;
+          latencies[n] = performance.now() - start;
+        }
+      };
+      const outcome = await timed(
+        count,
+        () => Promise.all(Array.from({ length: CLIENTS }, runClient)),
+        () => correct,
+      );
+      return { ...outcome, figures: latencyFigures(name, latencies) };
+    },
+  };
+}

@@ -33,9 +33,9 @@ export interface Cluster {
   close(): Promise<void>;
 }
 
-const GUARD = path.join(import.meta.dirname, 'guard.sh');
+export const GUARD: string = path.join(import.meta.dirname, 'guard.sh');
 /** Not the system's temporary folder, which may be in memory. */
-const FOLDER = path.join(import.meta.dirname, '../../../tmp');
+export const FOLDER: string = path.join(import.meta.dirname, '../../../tmp');
 const UP_MILLISECONDS_MAX = 10_000;
 const POLL_MILLISECONDS = 10;
 
@@ -152,7 +152,7 @@ async function syncSeconds(member: Member): Promise<number> {
 }
 
 /** All are held at once, so that they differ. */
-async function freePorts(count: number): Promise<readonly number[]> {
+export async function freePorts(count: number): Promise<readonly number[]> {
   const servers = await Promise.all(
     Array.from({ length: count }, async () => {
       const server = createServer();
