@@ -11,6 +11,9 @@ import { getEntry, setEntry } from './merkle-store.ts';
 import { type Body, type DhtMessage, MESSAGE_VERSION } from './messages.ts';
 import type { Changes, DhtState, Step } from './state.ts';
 
+/** Further replies are dropped. Their recipients resend their requests. */
+const HELD_MAX = 16_384;
+
 export function noChanges(): Changes {
   return { keys: new Set(), hasMeta: false, held: [] };
 }
@@ -52,7 +55,8 @@ export function sendWhenDurable({ state, out }: Step, to: NodeId, body: Body): v
   const changes = isEmpty(open) ? writing : open;
   const message = envelope(state, body, state.generation);
   if (changes === null) out.send(to, message);
-  else changes.held.push({ to, message });
+  else if (changes.held.length < HELD_MAX) changes.held.push({ to, message });
+  else out.ignore('reply dropped while the disk is stalled');
 }
 
 /** Starts writing the open changes unless a record is in flight. */
