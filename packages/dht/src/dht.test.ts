@@ -10,7 +10,7 @@ const put = (key: string, value: string, more = {}): Operation => ({ kind: 'put'
 const get = (key: string, more = {}): Operation => ({ kind: 'get', key, ...more });
 const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
 const contextIn = (result: Result): Context => (result.kind === 'read' && result.context) || [];
-const failed = (code: string): object => ({ kind: 'failed', code: `TROUPE_DHT_${code}` });
+const failed = (code: string): object => ({ kind: 'failed', code });
 
 function filled(cluster: Cluster, count: number): Cluster {
   cluster.batch(
@@ -100,7 +100,7 @@ describe('siblings', () => {
   it('rejects a write beyond the sibling limit until the conflict is resolved', () => {
     const cluster = new Cluster({ members: 3, layout, settings: { siblingsMax: 2 } });
     const results = cluster.batch('n1', [put('a', '1'), put('a', '2'), put('a', '3')]);
-    expect(results).toMatchObject([{ kind: 'written' }, { kind: 'written' }, failed('TOO_MANY_SIBLINGS')]);
+    expect(results).toMatchObject([{ kind: 'written' }, { kind: 'written' }, failed('TROUPE_DHT_TOO_MANY_SIBLINGS')]);
     cluster.one('n2', put('a', '1+2', { context: contextIn(cluster.one('n2', get('a'))) }));
     expect(cluster.one('n3', get('a'))).toMatchObject({ values: ['1+2'] });
   });
@@ -124,10 +124,10 @@ describe('failures', () => {
     const { owners, fallbacks } = cluster.replicasOf('a');
     const [first, second, third] = owners as [NodeId, NodeId, NodeId];
     cluster.isolate(second, third);
-    expect(cluster.one(first, put('a', '1', { level: 'causal' }))).toMatchObject(failed('UNAVAILABLE'));
+    expect(cluster.one(first, put('a', '1', { level: 'causal' }))).toMatchObject(failed('TROUPE_DHT_UNAVAILABLE'));
     expect(cluster.one(first, put('a', '1', { w: 3 }))).toEqual({ kind: 'written' });
     expect(cluster.one(first, get('a'))).toMatchObject({ values: ['1'] });
-    expect(cluster.one(first, get('a', { r: 2 }))).toMatchObject(failed('UNAVAILABLE'));
+    expect(cluster.one(first, get('a', { r: 2 }))).toMatchObject(failed('TROUPE_DHT_UNAVAILABLE'));
     expect(fallbacks.map((id) => cluster.status(id).hints)).toEqual([1, 1]);
     cluster.isolate();
     cluster.run(30);
@@ -139,16 +139,18 @@ describe('failures', () => {
       const cluster = new Cluster({ settings: { sloppy } });
       const [first, ...others] = cluster.replicasOf('a').owners as [NodeId, ...NodeId[]];
       for (const id of others) cluster.network.crash(id);
-      expect(cluster.one(first, put('a', '1'))).toMatchObject(sloppy ? { kind: 'written' } : failed('OUTCOME_UNKNOWN'));
-      expect(cluster.one(first, get('a'))).toMatchObject(sloppy ? { values: ['1'] } : failed('UNAVAILABLE'));
+      expect(cluster.one(first, put('a', '1'))).toMatchObject(
+        sloppy ? { kind: 'written' } : failed('TROUPE_DHT_OUTCOME_UNKNOWN'),
+      );
+      expect(cluster.one(first, get('a'))).toMatchObject(sloppy ? { values: ['1'] } : failed('TROUPE_DHT_UNAVAILABLE'));
     }
   });
 
   it.each([
     ['continue', { kind: 'read' }, { kind: 'written' }],
-    ['read-only', { kind: 'read' }, failed('PARTITIONED')],
-    ['fail-fast', failed('PARTITIONED'), failed('PARTITIONED')],
-    ['wait', failed('PARTITIONED'), failed('PARTITIONED')],
+    ['read-only', { kind: 'read' }, failed('TROUPE_DHT_PARTITIONED')],
+    ['fail-fast', failed('TROUPE_DHT_PARTITIONED'), failed('TROUPE_DHT_PARTITIONED')],
+    ['wait', failed('TROUPE_DHT_PARTITIONED'), failed('TROUPE_DHT_PARTITIONED')],
   ] as const)('applies the strategy %s only on the minority side', (partitionStrategy, read, write) => {
     const cluster = new Cluster({ settings: { partitionStrategy } });
     const { owners, fallbacks } = cluster.replicasOf('a');
@@ -198,7 +200,7 @@ describe('failures', () => {
     for (const id of cluster.network.ids) {
       cluster.network.crash(id);
       cluster.network.restart(id);
-      expect(cluster.one(id, get('key-0'))).toMatchObject(failed('UNAVAILABLE'));
+      expect(cluster.one(id, get('key-0'))).toMatchObject(failed('TROUPE_DHT_UNAVAILABLE'));
       cluster.run(5);
       cluster.settle();
     }
