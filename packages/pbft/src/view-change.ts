@@ -17,6 +17,7 @@ import { computeOSet, hasValidSets, highestStable, type ViewChange, viewChangeBy
 import { primaryOf } from './options.ts';
 import { prePrepare } from './ordering.ts';
 import { broadcastFrame, isPrimary, persist, type Replica, sendFrame, sign } from './replica.ts';
+import { needsState } from './state.ts';
 import { askForView } from './status.ts';
 
 /**
@@ -26,6 +27,8 @@ import { askForView } from './status.ts';
  */
 export function runViewTimer(replica: Replica, overdue: string | null): void {
   const { state, settings, durable, rules } = replica;
+  // A replica that is fetching state cannot tell whether the primary makes progress.
+  if (durable.isActive && needsState(state)) return;
   if (durable.isActive && (state.watched === null || !state.pending.has(state.watched))) {
     state.watched = overdue;
     state.waited = 0;

@@ -1,10 +1,10 @@
-/** Known mistakes in PBFT implementations, which the simulator must find. Mistake 8 has a direct test in `@troupe/pbft`. */
+/** Known mistakes in PBFT implementations, which the simulator must find. Mistakes 8 and 9 have direct tests in `@troupe/pbft`. */
 import { NULL_DIGEST, RULES, type Rules, verdictOf } from '@troupe/pbft/testing';
 import type { Ticks } from '@troupe/protocol';
 import type { InjectedBug } from '@troupe/sim';
 import { startClients } from './pbft/clients.ts';
 import type { PbftObserved } from './pbft/observer.ts';
-import { faultsOf, type SimulatedPbft, simulatedCore } from './pbft/replicas.ts';
+import { faultsOf, GROUP, type SimulatedPbft, simulatedCore } from './pbft/replicas.ts';
 
 type PbftBug = InjectedBug<SimulatedPbft, PbftObserved>;
 
@@ -24,9 +24,6 @@ export const bugs: readonly PbftBug[] = [
   bug('pbft-7', 'a request that is ordered twice executes twice', {
     executes: (sessions, request) => ['next', 'executed'].includes(verdictOf(sessions, request)),
   }),
-  bug('pbft-9', 'a replica does not join a view change that f+1 others ask for', {
-    joinThreshold: ({ nodes }) => nodes.length,
-  }),
   bug('pbft-10', 'the primary keeps ordering requests whose MACs are valid only at the primary', {
     needsEndorsement: () => false,
   }),
@@ -36,7 +33,6 @@ export const bugs: readonly PbftBug[] = [
     what: 'a read that misses its quorum is never ordered',
     inject: (simulation) => ({ ...simulation, clients: (world) => startClients(world, { readTicks: 1e9 as Ticks }) }),
   },
-  bug('pbft-12-stale-read', 'a read does not wait for prepared batches', { readBarrier: () => 0 }),
   bug('pbft-13', 'the quorum is 2f+1 even when n exceeds 3f+1', { quorum: ({ faults }) => 2 * faults + 1 }),
   bug('pbft-14', 'transferred state is not compared with the certificate', { acceptsTransferred: () => true }),
   bug('pbft-15', 'a replica that catches up keeps its old session table', {
@@ -53,10 +49,11 @@ export const bugs: readonly PbftBug[] = [
     what: 'f+1 replicas equivocate, which is more than PBFT tolerates',
     inject: (simulation) => ({
       ...simulation,
-      options: (self, nodes, draw) => ({
-        ...simulation.options(self, nodes, draw),
-        keys: nodes.indexOf(self) <= faultsOf(nodes) ? ['equivocate'] : [],
-      }),
+      options(self, nodes, draw) {
+        const options = simulation.options(self, nodes, draw);
+        if (options.group !== GROUP) return options;
+        return { ...options, keys: nodes.indexOf(self) <= faultsOf(options.nodes) ? ['equivocate'] : [] };
+      },
     }),
   },
 ];

@@ -5,6 +5,7 @@
 import { counterMachine } from '@troupe/pbft/testing';
 import { defineSimulation, type Properties, type View } from '@troupe/sim';
 import { SAFETY_TICKS, startClients } from './pbft/clients.ts';
+import { exploration } from './pbft/exploration.ts';
 import { observer, type PbftObserved, SAFETY_PROPERTIES } from './pbft/observer.ts';
 import { faultsOf, replicaOptions, type SimulatedPbft, simulatedCore } from './pbft/replicas.ts';
 
@@ -53,6 +54,7 @@ export default defineSimulation<SimulatedPbft, PbftObserved>({
   sometimes: properties(Object.keys(MILESTONES) as (keyof typeof MILESTONES)[], (name, { observed }) =>
     observed.reached.has(MILESTONES[name]),
   ),
+  exploration,
   eventually: { 'every call completes, and the correct replicas converge': hasSettled },
 });
 

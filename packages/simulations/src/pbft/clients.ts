@@ -1,5 +1,5 @@
 /** The simulated clients: several instances of the shipped `PbftClient` on a lossy network, and one faulty client. */
-import { type Authentication, PbftClient, type PbftClientOptions, type PbftOutcome } from '@troupe/pbft';
+import { type GroupOptions, PbftClient, type PbftClientOptions, type PbftOutcome } from '@troupe/pbft';
 import { decodeNumber, encodeFrame, encodeNumber, serialize, standInCryptography } from '@troupe/pbft/testing';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import type { ClientWorld } from '@troupe/sim';
@@ -7,8 +7,8 @@ import { CORRECT_CLIENTS, FAULTY_CLIENT, GROUP, type Report, type SimulatedPbft 
 
 type World = ClientWorld<SimulatedPbft>;
 
-export const SAFETY_TICKS = 900;
-/** The calls that one client makes in a row after the faults end. */
+export const SAFETY_TICKS = 700;
+/** In some runs, one client makes this many calls in a row after the faults end. */
 const FINAL_CALLS = 12;
 const FAULTY_ROUNDS = 16;
 const POLL_TICKS = 40;
@@ -16,14 +16,14 @@ const POLL_TICKS = 40;
 /** @param overrides replaces options of the correct clients, to inject bugs */
 export function startClients(world: World, overrides: Partial<PbftClientOptions> = {}): void {
   let hasStarted = false;
-  // The mode is an option that is drawn for the replicas, so the clients ask for it.
+  // The group's size and mode are drawn for the replicas, so the clients ask for them.
   const ask = (): void => {
     if (hasStarted) return;
     for (const node of world.nodes) {
-      world.request(node, { kind: 'authentication' }, (reply) => {
-        if (hasStarted || reply.kind !== 'authentication') return;
+      world.request(node, { kind: 'group' }, (reply) => {
+        if (hasStarted || reply.kind !== 'group') return;
         hasStarted = true;
-        new Workload(world, reply.authentication, overrides).start();
+        new Workload(world, reply.group, overrides).start();
       });
     }
     world.after(POLL_TICKS, ask);
@@ -33,7 +33,7 @@ export function startClients(world: World, overrides: Partial<PbftClientOptions>
 
 class Workload {
   readonly #world: World;
-  readonly #authentication: Authentication;
+  readonly #group: GroupOptions;
   readonly #overrides: Partial<PbftClientOptions>;
   readonly #isLossy: boolean;
   readonly #clients: PbftClient[] = [];
@@ -43,9 +43,9 @@ class Workload {
   /** The highest count that any completed call returned. Every later call must return at least this. */
   #highest = 0;
 
-  constructor(world: World, authentication: Authentication, overrides: Partial<PbftClientOptions>) {
+  constructor(world: World, group: GroupOptions, overrides: Partial<PbftClientOptions>) {
     this.#world = world;
-    this.#authentication = authentication;
+    this.#group = group;
     this.#overrides = overrides;
     this.#isLossy = world.choose('clients lose messages', 2) === 1;
   }
@@ -55,7 +55,7 @@ class Workload {
     const [alice, bob] = CORRECT_CLIENTS;
     const shared = this.#open(alice);
     // Two loops share an instance, so it has several requests in flight. The third opens new instances under the same key.
-    this.#loop(() => shared, FINAL_CALLS);
+    this.#loop(() => shared, world.choose('many final calls', 8) === 1 ? FINAL_CALLS : 1);
     this.#loop(() => shared, 0);
     let current = this.#open(alice);
     this.#loop(() => {
@@ -64,9 +64,9 @@ class Workload {
     }, 0);
     const other = this.#open(bob);
     this.#loop(() => other, 1);
-    if (world.choose('faulty client', 8) === 1) {
+    if (world.choose('faulty client', 16) === 1) {
       this.#running++;
-      world.after(SAFETY_TICKS - world.choose('faulty client starts', 500), () => this.#attack(0));
+      world.after(SAFETY_TICKS - world.choose('faulty client starts', 400), () => this.#attack(0));
     }
     this.#poll();
   }
@@ -83,15 +83,13 @@ class Workload {
 
   /** Reports to every replica that is up, because any of them may crash before it takes the request. */
   #report(report: Report): void {
-    for (const node of this.#world.nodes) this.#world.request(node, { kind: 'report', report });
+    for (const node of this.#group.nodes) this.#world.request(node, { kind: 'report', report });
   }
 
   #open(name: string): PbftClient {
     const world = this.#world;
     const options: PbftClientOptions = {
-      group: GROUP,
-      nodes: world.nodes,
-      authentication: this.#authentication,
+      ...this.#group,
       client: name,
       instance: `i${++this.#instances}`,
       retransmitTicks: 80 as Ticks,
@@ -157,6 +155,7 @@ class Workload {
       this.#running--;
       return;
     }
+    const { nodes, authentication } = this.#group;
     const cryptography = standInCryptography(FAULTY_CLIENT);
     const send = (target: NodeId, timestamp: number, isValidAt: (node: NodeId) => boolean): void => {
       const request = {
@@ -168,12 +167,12 @@ class Workload {
       };
       const body = serialize(GROUP, FAULTY_CLIENT, { kind: 'request', mode: 'open', ...request });
       const digest = cryptography.digest(body);
-      const macs = world.nodes.map((node) => (isValidAt(node) ? cryptography.mac(node, digest) : 'wrong'));
-      const tags = this.#authentication === 'mac' ? macs : [timestamp === 0 ? 'wrong' : cryptography.sign(digest)];
+      const macs = nodes.map((node) => (isValidAt(node) ? cryptography.mac(node, digest) : 'wrong'));
+      const tags = authentication === 'mac' ? macs : [timestamp === 0 ? 'wrong' : cryptography.sign(digest)];
       world.request(target, { kind: 'request', frame: encodeFrame(body, tags) });
     };
-    for (const target of world.nodes) send(target, 0, (node) => node === target);
-    send(world.nodes[round % world.nodes.length] as NodeId, 5, () => true);
+    for (const target of nodes) send(target, 0, (node) => node === target);
+    send(nodes[round % nodes.length] as NodeId, 5, () => true);
     world.after(100, () => this.#attack(round + 1));
   }
 }

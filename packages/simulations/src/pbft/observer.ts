@@ -25,7 +25,8 @@ export const SAFETY_PROPERTIES = [
 type SafetyProperty = (typeof SAFETY_PROPERTIES)[number];
 
 export interface PbftObserved {
-  readonly nodes: readonly NodeId[];
+  /** The replicas of the group. */
+  nodes: readonly NodeId[];
   readonly byzantine: Set<NodeId>;
   /** The agreed order: the operation, time and result at each index. */
   readonly order: Map<number, { readonly operation: number; readonly time: number; readonly result: number }>;
@@ -106,6 +107,12 @@ function onIndication(
   reached.add(indication.kind === 'ignored' ? indication.reason : indication.kind);
   if (indication.kind === 'byzantine') {
     byzantine.add(node);
+  } else if (indication.kind === 'correct') {
+    observed.nodes = indication.nodes;
+  } else if (indication.kind === 'ignored') {
+    const { reason, blamed } = indication;
+    if (blamed === null || byzantine.has(blamed as NodeId)) return;
+    broken.set('only Byzantine replicas are accused', `${node} rejects a message from ${blamed}: ${reason}`);
   } else if (indication.kind === 'view-change-started') {
     if (now > SAFETY_TICKS) observed.lateViews.add(indication.view);
   } else if (indication.kind === 'equivocation-detected') {

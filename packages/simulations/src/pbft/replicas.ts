@@ -1,6 +1,6 @@
 /** The simulated replicas: their options, which of them are Byzantine, and what they report to the observer. */
 import type {
-  Authentication,
+  GroupOptions,
   Pbft,
   PbftIndication,
   PbftOptions,
@@ -19,8 +19,9 @@ import {
   type Rules,
   standInCryptography,
 } from '@troupe/pbft/testing';
-import type { Core, Effects, NodeId, Ticks } from '@troupe/protocol';
+import type { Core, Effects, Event, NodeId, Ticks } from '@troupe/protocol';
 import type { DrawOption } from '@troupe/sim';
+import { exploredStep, isExplored } from './exploration.ts';
 
 export const GROUP = 'sim';
 export const CORRECT_CLIENTS = ['alice', 'bob'] as const;
@@ -35,6 +36,7 @@ export type Report =
 /** What a simulated replica tells the observer, in addition to its own indications. */
 type Probe =
   | { readonly kind: 'byzantine' }
+  | { readonly kind: 'correct'; readonly nodes: readonly NodeId[] }
   | {
       readonly kind: 'sent';
       readonly vote: 'pre-prepare' | 'prepare' | 'commit';
@@ -42,11 +44,11 @@ type Probe =
       readonly sequence: number;
       readonly digest: string;
     }
-  | { readonly kind: 'ignored'; readonly reason: string };
+  | { readonly kind: 'ignored'; readonly reason: string; readonly blamed: string | null };
 
 export type SimulatedPbft = Omit<Pbft, 'Request' | 'Reply' | 'Indication'> & {
-  Request: PbftRequest | { readonly kind: 'report'; readonly report: Report } | { readonly kind: 'authentication' };
-  Reply: PbftReply | { readonly kind: 'authentication'; readonly authentication: Authentication };
+  Request: PbftRequest | { readonly kind: 'report'; readonly report: Report } | { readonly kind: 'group' };
+  Reply: PbftReply | { readonly kind: 'group'; readonly group: Required<GroupOptions> };
   Indication: PbftIndication | Probe;
 };
 
@@ -54,9 +56,13 @@ export function faultsOf(nodes: readonly NodeId[]): number {
   return Math.floor((nodes.length - 1) / 3);
 }
 
-export function replicaOptions(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): PbftOptions {
+export function replicaOptions(self: NodeId, all: readonly NodeId[], draw: DrawOption): PbftOptions {
+  // A run's cost grows with the square of the group, so most runs use four replicas and leave the other nodes silent.
+  const nodes = draw('all nodes are replicas', 3) === 1 ? all : all.slice(0, 4);
+  if (!nodes.includes(self))
+    return { group: 'unused', self, nodes: all, clients: [], keys: ['silent'], retransmitTicks: 1_000 as Ticks };
   const pick = <T>(label: string, values: readonly T[]): T => values[draw(label, values.length)] as T;
-  const checkpointInterval = pick('checkpoint interval', [4, 2, 8, 64]);
+  const checkpointInterval = pick('checkpoint interval', [4, 2, 2, 64]);
   return {
     group: GROUP,
     self,
@@ -64,14 +70,14 @@ export function replicaOptions(self: NodeId, nodes: readonly NodeId[], draw: Dra
     clients: [...CORRECT_CLIENTS, FAULTY_CLIENT],
     keys: drawBehaviours(self, nodes, draw),
     authentication: pick('authentication', ['mac', 'signed'] as const),
-    retransmitTicks: 30 as Ticks,
-    viewChangeTicks: pick('view-change timeout', [120, 60]) as Ticks,
+    retransmitTicks: 40 as Ticks,
+    viewChangeTicks: pick('view-change timeout', [120, 80]) as Ticks,
     clockSkewTicks: 200 as Ticks,
     checkpointInterval,
     logWindow: checkpointInterval * pick('checkpoints in the window', [4, 2]),
     pipelineMax: pick('pipeline', [4, 1, 2]),
     batchRequestsMax: pick('batch size', [16, 1, 2]),
-    sessionsMax: pick('sessions', [8, 8, 8, 2]),
+    sessionsMax: pick('sessions', [8, 8, 1]),
     chunkBytes: pick('chunk size', [1 << 16, 100]),
   };
 }
@@ -95,28 +101,37 @@ export function behavioursOf({ keys }: PbftSettings): readonly Behaviour[] {
 
 export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
   const cryptographyOf = ({ self }: PbftSettings) => standInCryptography(self);
-  const core = byzantine(cryptographyOf, behavioursOf, { core: pbftWith(cryptographyOf, rules) });
+  const correct = pbftWith(cryptographyOf, rules);
+  const core = byzantine(cryptographyOf, behavioursOf, { core: correct });
   return {
     ...core,
     step(state, event, out) {
       if (event.kind === 'request' && event.request.kind === 'report') return;
-      if (event.kind === 'request' && event.request.kind === 'authentication') {
-        return out.reply(event.id, { kind: 'authentication', authentication: state.settings.authentication });
-      }
       const inner = out as Effects<Pbft>;
-      const step = (effects: Effects<Pbft>) => core.step(state, event as Parameters<typeof core.step>[1], effects);
+      const step = (effects: Effects<Pbft>) => core.step(state, event as Event<Pbft>, effects);
+      if (isExplored(state.settings)) return exploredStep(correct, state, event as Event<Pbft>, inner);
       if (behavioursOf(state.settings).length > 0) {
         if (event.kind === 'start') out.indicate({ kind: 'byzantine' });
         return step(inner);
       }
+      const { settings } = state;
+      if (event.kind === 'request' && event.request.kind === 'group')
+        return out.reply(event.id, { kind: 'group', group: settings });
+      if (event.kind === 'start') out.indicate({ kind: 'correct', nodes: settings.nodes });
+      const ignore = (reason: string): void => {
+        const isInvalid = event.kind === 'message' && /^(invalid|corrupt) /.test(reason);
+        out.indicate({ kind: 'ignored', reason, blamed: (isInvalid && decode(event.message, GROUP)?.sender) || null });
+      };
+      // Votes are broadcast, so it is enough to decode the frames for one recipient.
+      const watched = settings.nodes[settings.self === settings.nodes[0] ? 1 : 0];
       const send = (to: NodeId, bytes: Uint8Array): void => {
         out.send(to, bytes);
-        const frame = decode(bytes, GROUP);
+        const frame = to === watched ? decode(bytes, GROUP) : undefined;
         if (frame?.sender !== state.settings.self || !('digest' in frame.message && 'view' in frame.message)) return;
         const { kind: vote, view, sequence, digest } = frame.message;
         out.indicate({ kind: 'sent', vote, view, sequence, digest });
       };
-      step(intercept(inner, { send, ignore: (reason) => out.indicate({ kind: 'ignored', reason }) }));
+      step(intercept(inner, { send, ignore }));
     },
   };
 }
