@@ -1,0 +1,67 @@
+import type { Ticks } from '@troupe/protocol';
+import { describe, expect, it } from 'vitest';
+import { Cluster, requestFrame } from './cluster.fixture.ts';
+import { REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import { decodeNumber, encodeNumber } from './testing/index.ts';
+
+describe('PbftClient', () => {
+  it('executes more operations than fit in its window, in order, with a bounded reply cache', () => {
+    const cluster = new Cluster({ authentication: 'mac' });
+    const values = Array.from({ length: 3 * REQUESTS_IN_FLIGHT_MAX }, (_, i) => i + 1);
+    expect(cluster.client().write(...values)).toEqual(values);
+    expect(cluster.node(1).executed.map(({ data }) => decodeNumber(data))).toEqual(values);
+    const [session] = cluster.state(1).sessions.get('alice')?.sessions.values() ?? [];
+    expect(session?.replies.length).toBeLessThanOrEqual(REQUESTS_IN_FLIGHT_MAX);
+  });
+
+  it('keeps the order of submission when an earlier request is lost', () => {
+    const cluster = new Cluster();
+    const { write, client } = cluster.client();
+    write(1);
+    cluster.reaches = () => false;
+    const lost = write(2);
+    cluster.reaches = () => true;
+    const later = write(3);
+    expect([later, client.deadline]).toEqual([[], 20]);
+    cluster.tick(2);
+    expect([lost, later, client.deadline]).toEqual([[2], [3], undefined]);
+  });
+
+  it('lets several instances share one key', () => {
+    const cluster = new Cluster();
+    const [first, second] = [cluster.client(), cluster.client()];
+    expect([first.write(1), second.write(1), first.write(1)]).toEqual([[1], [2], [3]]);
+  });
+
+  it('reports an evicted session once, and continues in a new one', () => {
+    const cluster = new Cluster({ sessionsMax: 1 });
+    const first = cluster.client();
+    expect([first.write(1), cluster.client().write(2)]).toEqual([[1], [2]]);
+    expect([first.write(3), first.write(4), cluster.client().write(5)]).toEqual([['session-expired'], [3], [4]]);
+  });
+
+  it('never has a request of an evicted session executed again, even if the primary orders it', () => {
+    const cluster = new Cluster({ sessionsMax: 1 });
+    cluster.submit(requestFrame());
+    cluster.submit(requestFrame({ instance: 'other' }));
+    for (const to of [1, 2, 3]) cluster.inject(0, to, cluster.prePrepare(3, [requestFrame()]).frame);
+    expect(cluster.state(1)).toMatchObject({ lastExecuted: 3, index: 2 });
+  });
+
+  it('cancels a queued operation, and completes a sent one without its callback', () => {
+    const cluster = new Cluster();
+    const { client, write } = cluster.client();
+    const outcomes: unknown[] = [];
+    const submit = () => client.submit(cluster.now, encodeNumber(1), (outcome) => outcomes.push(outcome));
+    expect([client.cancel(submit()), write(2)]).toEqual([true, [1]]);
+    expect([client.cancel(submit()), write(3), outcomes]).toEqual([false, [3], []]);
+  });
+
+  it('rejects an oversized operation with TROUPE_PBFT_REQUEST_TOO_LARGE', () => {
+    const { client } = new Cluster().client({ requestBytesMax: 8 });
+    expect(() => client.submit(0 as Ticks, new Uint8Array(9), () => {})).toThrow(
+      expect.objectContaining({ code: 'TROUPE_PBFT_REQUEST_TOO_LARGE', data: { bytes: 9, limit: 8 } }),
+    );
+    expect(client.deadline).toBeUndefined();
+  });
+});

@@ -1,0 +1,83 @@
+/** Feeds a replica damaged copies of real frames. */
+import { fingerprint } from '@troupe/protocol';
+import { Random } from '@troupe/protocol/testing';
+import { Cluster, GROUP, nameOf, requestFrame } from './cluster.fixture.ts';
+import { decode, equalBytes } from './frames.ts';
+import type { Authentication } from './options.ts';
+
+const TARGET = 1;
+
+/** Collects frames for the target from a run with batches, checkpoints, an equivocation, a view change and a state transfer. */
+function corpus(authentication: Authentication): Uint8Array[] {
+  const cluster = new Cluster({ authentication, chunkBytes: 64 });
+  const request = (timestamp: number) =>
+    requestFrame({ timestamp }, authentication === 'mac' ? [0, 1, 2, 3] : undefined);
+  cluster.node(TARGET).isUp = false;
+  for (let timestamp = 0; timestamp < 6; timestamp++) cluster.submit(request(timestamp), [0]);
+  cluster.restart(TARGET);
+  cluster.delivers = ({ message }) => message.kind !== 'pre-prepare';
+  cluster.tick(4);
+  cluster.submit(request(6), [2]);
+  cluster.tick(3);
+  cluster.delivers = ({ message }) => message.kind !== 'new-view';
+  for (const to of [2, 3]) cluster.inject(0, to, cluster.prePrepare(8, [request(7)], to).frame);
+  cluster.delivers = ({ from, message }) => from !== TARGET || message.kind !== 'new-view';
+  cluster.tick(20);
+  cluster.inject(TARGET, 2, { kind: 'fetch-state', sequence: 4, chunk: 0 });
+  const byKind = Map.groupBy(
+    cluster.sent.filter(({ to }) => to === TARGET),
+    ({ message }) => message.kind,
+  );
+  return [request(0), ...[...byKind.values()].flatMap((sent) => sent.slice(0, 3).map(({ frame }) => frame))];
+}
+
+function mutate(frame: Uint8Array, other: Uint8Array, random: Random): Uint8Array {
+  const bytes = [...frame];
+  const at = random.below(bytes.length);
+  const edits = [
+    () => bytes.splice(at, 1, (bytes[at] as number) ^ (1 << random.below(8))),
+    () => bytes.splice(at, 1, random.below(256)),
+    () => bytes.splice(at, 0, random.below(256)),
+    () => bytes.splice(at, 1 + random.below(8)),
+    () => bytes.splice(at),
+    () => bytes.splice(at, 5, 0xc4 + random.below(28), 0xff, 0xff, 0xff, 0xff),
+    () => bytes.splice(at, bytes.length, ...other.subarray(at)),
+  ];
+  edits[random.below(edits.length)]?.();
+  return Uint8Array.from(bytes);
+}
+
+/** A damaged MAC for another replica, or a splice of two frames, may leave a frame that is still genuine. */
+function isGenuine(bytes: Uint8Array, originals: readonly Uint8Array[]): boolean {
+  const frame = decode(bytes, GROUP);
+  return originals.some((original) => {
+    if (frame?.message.kind !== 'request' || frame.tags.length === 1) return equalBytes(bytes, original);
+    const genuine = decode(original, GROUP);
+    return genuine !== undefined && equalBytes(frame.body, genuine.body) && frame.tags[TARGET] === genuine.tags[TARGET];
+  });
+}
+
+/** Gives `count` mutated frames to a new replica, each as a message and as a request, and then the originals. */
+export function feedMutatedFrames(authentication: Authentication, count: number) {
+  const frames = corpus(authentication);
+  const cluster = new Cluster({ authentication, chunkBytes: 64 });
+  const { driver } = cluster.node(TARGET);
+  const print = () => fingerprint([{ ...driver.state, dropped: null }, cluster.sent.length]);
+  const before = print();
+  const random = new Random(count);
+  const pick = () => frames[random.below(frames.length)] as Uint8Array;
+  for (let fed = 0; fed < count; ) {
+    const originals = [pick(), pick()] as const;
+    const frame = mutate(...originals, random);
+    if (isGenuine(frame, originals)) continue;
+    driver.message(cluster.now, nameOf(0), frame);
+    driver.request(cluster.now, null, { kind: 'request', frame });
+    fed++;
+  }
+  cluster.settle();
+  const isChangedByMutants = print() !== before;
+  const dropped = Object.values(driver.state.dropped).reduce((sum, each) => sum + each, 0);
+  for (const frame of frames) cluster.inject(0, TARGET, frame);
+  const kinds = new Set(frames.map((frame) => decode(frame, GROUP)?.message.kind));
+  return { isChangedByMutants, isChangedByOriginals: print() !== before, dropped, kinds };
+}
