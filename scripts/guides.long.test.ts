@@ -3,6 +3,8 @@ import { programsOf, TROUPE } from './guides.fixture.ts';
 
 it.each([
   ['README.md', 'raft.ts', ['hello']],
+  ['README.md', 'pbft.ts', ['100']],
+  ['README.md', 'dht.ts', ['Ann', 'Welcome']],
   ['README.md', 'snapshot.ts', ['n1/counter']],
   ['packages/troupe/README.md', 'main.ts', ['Hello, world, from n2!']],
   ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
