@@ -8,7 +8,8 @@ import { compileSnippets, readSnippets, type Snippet } from './snippets.ts';
 import { isTestMaterial, type Package } from './workspace.ts';
 
 /** Errors about generated type imports, undeclared names, missing local modules and the loose types that result. */
-const FRAGMENT_ERRORS = /^TS(1484|2304|2552|18004|7006|7031|18046|1108):|^TS2307: Cannot find module '\.|<unknown>'/;
+const FRAGMENT_ERRORS =
+  /^TS(1484|2304|2552|18004|7006|7031|18046|1108):|^TS2307: Cannot find module '\.|<unknown>'|of type 'never'/;
 
 export async function checkExamples(packages: readonly Package[], folder = 'dist/examples'): Promise<Finding[]> {
   const findings = await compileSnippets(readExamples(packages), folder);
