@@ -1,6 +1,7 @@
 /** Validates a history of transactions, numbers its keys, and indexes its appends by element. */
 
 import { TroupeError } from '@troupe/protocol';
+import { jsonOrText } from '../show/json.ts';
 import type { Element, Key, MicroOperation, Transaction } from './transaction.ts';
 
 /** One append. `last` is false if the same transaction appended to the key again. */
@@ -105,6 +106,6 @@ function isAtom(value: unknown): boolean {
 
 /** Formats an unexpected value for an error message. */
 export function shown(value: unknown): string {
-  const text = (typeof value === 'object' ? JSON.stringify(value) : undefined) ?? String(value);
+  const text = typeof value === 'object' ? jsonOrText(value) : String(value);
   return text.length > 80 ? `${text.slice(0, 77)}...` : text;
 }

@@ -43,6 +43,7 @@ export type LocalAnomalyName =
   | 'dirty-update'
   | 'lost-update'
   | 'internal'
+  | 'future-read'
   | 'unwritten-read'
   | 'duplicate-elements'
   | 'incompatible-order';
@@ -57,6 +58,7 @@ const RULED_OUT: Readonly<Record<CycleClass | LocalAnomalyName, readonly Isolati
   G1b: ['read-committed'],
   G1c: ['read-committed'],
   'dirty-update': ['read-committed'],
+  'future-read': ['read-committed'],
   internal: ['snapshot-isolation', 'repeatable-read'],
   'G-single': ['snapshot-isolation', 'repeatable-read'],
   'G-nonadjacent': ['snapshot-isolation', 'repeatable-read'],

@@ -49,6 +49,7 @@ describe('reports exactly the expected anomaly for', () => {
     // Write skew.
     ['G2', [ok('r x', 'a y 1'), ok('r y', 'a x 1')]],
     ['internal', [ok('a x 1', 'r x')]],
+    ['future-read', [ok('r x 1', 'a x 1')]],
     ['unwritten-read', [ok('r x 7')]],
     ['duplicate-elements', [ok('a x 1'), ok('r x 1 1')]],
     ['incompatible-order', [ok('a x 1'), ok('a x 2'), ok('r x 1 2'), ok('r x 2')]],
@@ -72,6 +73,11 @@ describe('a lost update', () => {
       "T1, T2 each read x as [] and appended to it, so at least one missed another's append",
     );
     expect(levelsLeft(result)).not.toContain('snapshot-isolation');
+  });
+
+  it('is found if each transaction reads the list only after appending to it', () => {
+    const result = check([ok('a x 1', 'r x 1'), ok('a x 2', 'r x 2')], 'snapshot-isolation');
+    expect(result).toMatchObject({ verdict: 'illegal', counts: { 'lost-update': 1 } });
   });
 
   it('names only the first few of many transactions', () => {
@@ -103,7 +109,22 @@ describe('reading from a transaction that is not known to have committed', () =>
 
 describe('a second read within a transaction', () => {
   it('is a fuzzy read if another transaction appended in between', () => {
-    expect(names(check([ok('r x', 'r x 1'), ok('a x 1')]))).toEqual(['G-single']);
+    expect(names(check([ok('r x', 'r x 1'), ok('a x 1')]))).toEqual(['G-single', 'internal']);
+  });
+
+  it.each([
+    [['r x 1', 'r x'], 'T2 read x as [1], and then read it as []'],
+    [['r x 1', 'a x 2', 'r x 2'], 'T2 read x as [1], appended 2 to x, and then read it as [2]'],
+    [['a x 2', 'r x 2 1'], 'T2 appended 2 to x, and then read it as [2 1]'],
+  ])('must equal the previous read plus its own appends: %j', (operations, explanation) => {
+    const { anomalies } = check([ok('a x 1'), ok(...operations)]);
+    expect(anomalies).toContainEqual({ name: 'internal', key: 'x', transactions: [1], explanation });
+  });
+
+  it('must not show an element that the transaction appends later, even at read committed', () => {
+    const result = check([ok('a x 1', 'r x 1 2', 'a x 2')], 'read-committed');
+    expect(result.verdict).toBe('illegal');
+    expect(result.anomalies.at(-1)!.explanation).toBe('T1 read x as [1 2] before it appended 2');
   });
 
   it('must show its own appends in their order', () => {

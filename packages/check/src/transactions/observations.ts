@@ -6,6 +6,7 @@
 import type { Anomaly } from './anomaly.ts';
 import { type AppendLog, type AppendRecord, transactionName } from './append-log.ts';
 import { list } from './explain.ts';
+import { findInternalAnomalies } from './internal.ts';
 import type { AnomalyName } from './isolation-level.ts';
 import type { Element, Key } from './transaction.ts';
 import type { ObservedRead, VersionOrder } from './version-order.ts';
@@ -23,7 +24,7 @@ export function* findObservedAnomalies(log: AppendLog, orders: readonly VersionO
     yield* intermediateReads(log, order, key);
     yield* lostUpdates(log, order, key);
   }
-  yield* internalInconsistencies(log);
+  yield* findInternalAnomalies(log);
 }
 
 function* disagreements({ keys }: AppendLog, { reads, elements, longest }: VersionOrder, key: number) {
@@ -127,7 +128,7 @@ function* lostUpdates(log: AppendLog, { reads }: VersionOrder, key: number) {
   const { key: name } = log.keys[key]!;
   const updaters = new Map<Element | undefined, Map<number, ObservedRead>>();
   for (const read of reads) {
-    if (read.ownAppends > 0) continue;
+    if (read.missesOwnAppends) continue;
     const version = read.value.at(-1);
     const known = updaters.get(version);
     if (known === undefined) updaters.set(version, new Map([[read.transaction, read]]));
@@ -151,31 +152,6 @@ function* lostUpdates(log: AppendLog, { reads }: VersionOrder, key: number) {
 
 function appendsTo({ transactions }: AppendLog, transaction: number, key: Key): boolean {
   return transactions[transaction]!.operations.some((operation) => operation.f === 'append' && operation.key === key);
-}
-
-/** Finds transactions that do not read their own appends in order. */
-function* internalInconsistencies({ transactions }: AppendLog): Generator<Anomaly> {
-  for (let position = 0; position < transactions.length; position++) {
-    const { outcome, operations } = transactions[position]!;
-    if (outcome !== 'ok') continue;
-    const own = new Map<Key, Element[]>();
-    for (const { f, key, value } of operations) {
-      const appended = own.get(key);
-      if (f === 'append') {
-        if (appended === undefined) own.set(key, [value]);
-        else appended.push(value);
-      } else if (appended !== undefined && value !== null && !isSubsequence(appended, value)) {
-        const explanation = `${transactionName(position)} appended ${appended.join(', ')} to ${key}, and then read it as ${list(value)}`;
-        yield anomaly('internal', key, [position], explanation);
-      }
-    }
-  }
-}
-
-function isSubsequence(part: readonly Element[], whole: readonly Element[]): boolean {
-  let next = 0;
-  for (const element of whole) if (next < part.length && element === part[next]) next++;
-  return next === part.length;
 }
 
 function anomaly(name: AnomalyName, key: Key, transactions: readonly number[], explanation: string): Anomaly {

@@ -9,7 +9,7 @@ const RUNS = Number(process.env['CHECK_RUNS'] ?? 1500);
 
 /**
  * Generates up to four transactions whose operations interleave on shared lists. A read returns the list, a prefix of
- * it, or rarely a reordered list.
+ * it, or rarely a reordered list or one with future appends.
  */
 const history: fc.Arbitrary<Transaction[]> = fc
   .record({
@@ -22,7 +22,7 @@ const history: fc.Arbitrary<Transaction[]> = fc
         by: fc.nat(3),
         key: fc.constantFrom('x', 'x', 'y'),
         append: fc.boolean(),
-        stale: fc.constantFrom(0, 0, 0, 0, 0, 1, 2, -1),
+        stale: fc.constantFrom(0, 0, 0, 0, 0, 1, 2, -1, -2),
       }),
       { minLength: 2, maxLength: 10 },
     ),
@@ -38,7 +38,9 @@ const history: fc.Arbitrary<Transaction[]> = fc
       last[transaction] = 2 * at + 1;
       const list = lists[key]!;
       if (append) list.push(at);
-      const value = stale < 0 ? list.toReversed() : list.slice(0, Math.max(0, list.length - stale));
+      // The list itself, unlike a copy, also gains all later appends.
+      const value =
+        stale === -2 ? list : stale < 0 ? list.toReversed() : list.slice(0, Math.max(0, list.length - stale));
       done[transaction]!.push(append ? { f: 'append', key, value: at } : { f: 'read', key, value });
     });
     return outcomes.map((outcome, at) => ({

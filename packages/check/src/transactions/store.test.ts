@@ -32,11 +32,11 @@ describe('a store', () => {
     expect(names.get('G2')).toBeGreaterThan(SEEDS / 4);
   });
 
-  it('with read committed shows only read skew and lost updates', () => {
+  it('with read committed shows only read skew, fuzzy reads and lost updates', () => {
     const names = anomaliesOf('read-committed');
     expect(names.get('G-single')).toBeGreaterThan(SEEDS / 4);
     expect(names.get('lost-update')).toBeGreaterThan(SEEDS / 4);
-    for (const name of names.keys()) expect(name).toMatch(/^(G-single|G-nonadjacent|G2|lost-update)/);
+    for (const name of names.keys()) expect(name).toMatch(/^(G-single|G-nonadjacent|G2|lost-update|internal)/);
   });
 
   it('without isolation shows dirty writes and dirty reads', () => {

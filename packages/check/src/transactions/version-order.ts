@@ -17,8 +17,8 @@ export interface ObservedRead {
    * transactions may commit first.
    */
   readonly value: readonly Element[];
-  /** The number of elements that the transaction had appended to the key before this read. */
-  readonly ownAppends: number;
+  /** Whether the list did not end with the transaction's earlier appends, so that `value` is the whole list. */
+  readonly missesOwnAppends: boolean;
   /** Whether the value is a prefix of the key's version order. */
   prefix: boolean;
   repeats: boolean;
@@ -71,7 +71,8 @@ function* observedReads({ transactions, keyNumbers }: AppendLog): Generator<Obse
         else appended.push(operation.value);
       } else if (operation.value !== null) {
         const value = appended === undefined ? operation.value : withoutOwn(operation.value, appended);
-        yield { transaction, key, value, ownAppends: appended?.length ?? 0, prefix: true, repeats: false };
+        const missesOwnAppends = appended !== undefined && value === operation.value;
+        yield { transaction, key, value, missesOwnAppends, prefix: true, repeats: false };
       }
     }
   }
@@ -80,6 +81,7 @@ function* observedReads({ transactions, keyNumbers }: AppendLog): Generator<Obse
 /** Strips the transaction's own appends from the end. If they are not there, returns the anomalous list unchanged. */
 function withoutOwn(value: readonly Element[], own: readonly Element[]): readonly Element[] {
   const start = value.length - own.length;
+  if (start < 0) return value;
   return own.every((element, at) => value.indexOf(element) === start + at) ? value.slice(0, start) : value;
 }
 
