@@ -20,7 +20,8 @@ export {
 export type { Violation } from './consistency/violation.ts';
 export { CHECK_ERRORS } from './errors.ts';
 export type { Call, History, HistoryEvent, Operation, Outcome, Process } from './history/history.ts';
-export { type JepsenOptions, readJepsenEdn, readJepsenLog } from './history/jepsen.ts';
+export { readJepsenEdn, readJepsenLog } from './history/jepsen.ts';
+export type { JepsenOptions } from './history/jepsen-events.ts';
 export { HISTORY_VERSION, readJsonl, writeHistory } from './history/jsonl.ts';
 export { HISTORY_FORMATS, type HistoryFormat, type ReadOptions, readHistory } from './history/read-history.ts';
 export { HistoryRecorder, historyOf } from './history/recorder.ts';

@@ -123,3 +123,20 @@ test('a history with no completed operation is ok, with a warning', async () => 
     stdout: expect.stringContaining('the verdict proves nothing'),
   });
 });
+
+test('reads a history from a pipe that is larger than the pipe buffer', async () => {
+  const piped = await check(['-', '--model', 'register'], `${HEADER}\n${WRITE}\n${`${read(1)}\n`.repeat(4_000)}`);
+  expect(piped).toMatchObject({ code: 0, stdout: expect.stringMatching(/^ok: 4,001 operations/) });
+});
+
+test('suggests --keyed if the values are [key value] pairs', async () => {
+  const keyed = file(
+    'keyed.txt',
+    '0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2 nil]\n0 :ok :read [2 nil]',
+  );
+  expect(await check([keyed, '--model', 'register'])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('--keyed'),
+  });
+  expect(await check([keyed, '--model', 'register', '--keyed'])).toMatchObject({ code: 0, stderr: '' });
+});

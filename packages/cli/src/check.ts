@@ -1,10 +1,13 @@
 /** `troupe check`: checks a recorded history against a consistency model. */
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 import {
   assertModel,
+  type Call,
   CHECKERS,
   type Checker,
   type CheckReport,
@@ -21,7 +24,8 @@ import { assertWritable } from './output-file.ts';
 
 const NAME = 'check';
 const BUDGET_SECONDS = 60;
-const STDIN = 0;
+const KEYED_HINT =
+  'troupe: every value looks like a Jepsen [key value] pair. Without --keyed, the verdict may be wrong.\n';
 
 const HELP = `Usage: troupe check FILE --model MODEL [OPTION …]
 
@@ -30,7 +34,7 @@ Use '-' as FILE to read standard input.
 
   --model MODEL      A model listed below, or the path of a module (./my-model.ts) that exports a model as its
                      default export or as 'model'.
-  --format FORMAT    ${HISTORY_FORMATS.join(', ')}. Default: detected from the content.
+  --format FORMAT    ${HISTORY_FORMATS.join(', ')}. Default: detected.
   --initial JSON     The initial value of a register or key. Default: null.
   --keyed            Jepsen: each value is a [key value] pair, and each key is an independent object.
   --failed-cas WHAT  Jepsen: the meaning of a failed :cas. did-not-happen (default) implies nothing about the
@@ -59,7 +63,8 @@ export const check: Command = {
       const checker = await findChecker(options.model);
       if (options.html !== undefined && checker.hasPage !== true)
         throw new UsageError(NAME, `Model ${checker.name} does not support --html. Only linearizability models do.`);
-      const history = readHistory(readText(options.file), options);
+      const history = readHistory(await readText(options.file), options);
+      if (!options.isKeyed && looksKeyed(history)) process.stderr.write(KEYED_HINT);
       const report = runChecker(checker, history, options);
       if (options.html !== undefined && report.html !== undefined) writeFileSync(options.html, report.html());
       printReport(report, history, options);
@@ -165,16 +170,28 @@ async function findChecker(name: string): Promise<Checker> {
   return linearizabilityChecker('', model);
 }
 
-function readText(file: string): string {
+async function readText(file: string): Promise<string> {
   try {
-    const bytes = readFileSync(file === '-' ? STDIN : file);
+    // Read standard input as a stream. A synchronous read of a non-blocking pipe fails with EAGAIN if the writer is slow.
+    const bytes = await (file === '-' ? buffer(process.stdin) : readFile(file));
     // PowerShell redirects output as UTF-16 with a byte order mark.
-    const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8';
+    const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
     // Reject invalid bytes. Replacing them with U+FFFD could make distinct keys or values compare equal.
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (error) {
     throw new UsageError(NAME, `Cannot read ${file}: ${(error as Error).message}.`);
   }
+}
+
+/** Whether all inputs are pairs, including one that makes sense only with a key: `[key nil]` or a cas of `[key [from to]]`. */
+function looksKeyed({ operations }: History): boolean {
+  let hasEvidence = false;
+  for (const { input } of operations) {
+    const { f, key, value } = (input ?? {}) as Partial<Call>;
+    if (key !== undefined || !Array.isArray(value) || value.length !== 2 || value[0] === null) return false;
+    hasEvidence ||= f === 'cas' ? Array.isArray(value[1]) && !Array.isArray(value[0]) : value[1] === null;
+  }
+  return hasEvidence;
 }
 
 function printReport({ lines, data, verdict }: CheckReport, history: History, { json, html }: CheckArguments): void {

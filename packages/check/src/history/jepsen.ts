@@ -1,137 +1,118 @@
-/**
- * Reads what Jepsen writes: histories in EDN (one map an event, in a vector or one after another), and the lines of its
- * log that tell of operations.
- *
- * An operation's input is `{ f, value }` of its invocation, its output the `:value` of its completion. What the nemesis
- * does is no operation, and left out.
- */
+/** Parsers for the file formats of Jepsen, Maelstrom, Elle and elle-cli. `jepsen-events.ts` interprets their events. */
 
-import { toJson } from '../show/json.ts';
 import { EdnReader } from './edn.ts';
-import type { Call, History, HistoryEvent } from './history.ts';
-import { malformed, recordLine } from './malformed.ts';
-import { HistoryRecorder } from './recorder.ts';
+import { canonical, EdnMap, EdnName } from './edn-values.ts';
+import type { History } from './history.ts';
+import { historyOfJepsen, type JepsenEvent, type JepsenOptions } from './jepsen-events.ts';
+import { parseJsonObject } from './jsonl.ts';
+import { LINE_END, malformed } from './malformed.ts';
 
-export interface JepsenOptions {
-  /** Values are `[key value]`, as those of `jepsen.independent`. Default false. */
-  readonly isKeyed?: boolean;
-  /**
-   * What a `:fail` of a `:cas` says. Default `did-not-happen`, which claims nothing about the register; `mismatch`: it
-   * saw another value than the expected one, as where the client gives no other reason to fail.
-   */
-  readonly failedCas?: 'did-not-happen' | 'mismatch';
-}
+/** The start of an event in text form: the process and the type. The function, value and error follow. */
+const EVENT = String.raw`(?:\d+|:\S+)\s+:`;
+export const TEXT_LINE: RegExp = new RegExp(String.raw`^\s*${EVENT}`);
+/** These loggers also write lines that are not events. */
+const LOG_LINE = new RegExp(String.raw`(?:^|\s)jepsen\.(?:util|print)(?:\s+-|:)?\s+(${EVENT}.*)$`, 's');
 
-type Fields = Readonly<Record<string, unknown>>;
-
-const TYPES = ['invoke', 'ok', 'fail', 'info'];
-/** Of a line of the log: the rest is process, type, function and value. This logger says other things too. */
-const LOG_LINE = /(?:^|\s)jepsen\.util(?:\s+-|:)?\s+((?:\d+|:\S+)\s+:.*)$/;
-
-/** @throws TROUPE_HISTORY_MALFORMED */
+/**
+ * Parses a Jepsen history in EDN: one map per event, either in a vector or one after another.
+ *
+ * An operation's input is the `{ f, value }` of its invocation, and its output is the `:value` of its completion. Nemesis
+ * events are skipped. Keywords and symbols become strings, and sets become sorted arrays.
+ *
+ * @throws TROUPE_HISTORY_MALFORMED with the line number in `data.line`.
+ */
 export function readJepsenEdn(text: string, options: JepsenOptions = {}): History {
-  const events = new Events(options);
+  const events: JepsenEvent[] = [];
   const reader = new EdnReader(text);
   if (reader.atEnd()) throw malformed(1, 'events', 'an empty file');
-  const isSequence = reader.take('[', '(');
-  for (;;) {
-    if (isSequence && reader.take(']', ')')) break;
-    if (reader.atEnd()) {
-      if (isSequence) throw malformed(reader.line, 'a bracket that closes the first', 'the end');
-      break;
-    }
+  const closer = reader.take('[') ? ']' : reader.take('(') ? ')' : undefined;
+  while (closer === undefined ? !reader.atEnd() : !reader.take(closer)) {
+    if (reader.atEnd()) throw malformed(reader.line, `a ${closer} after the last event`, 'the end');
     const { line } = reader;
-    const value = reader.value();
-    if (typeof value !== 'object' || value === null || Array.isArray(value))
-      throw malformed(line, 'a map', told(value));
-    events.add(value as Fields, line);
+    const map = reader.value();
+    if (!(map instanceof EdnMap)) throw malformed(line, 'a map', canonical(map));
+    const fields = map.entries.map(([key, value]) => [key instanceof EdnName ? key.name : key, value]);
+    events.push(eventOf(Object.fromEntries(fields.filter(([name]) => typeof name === 'string')), line));
   }
   if (!reader.atEnd()) throw malformed(reader.line, 'the end after the last event', 'more');
-  return events.history();
+  return historyOfJepsen(events, options);
 }
 
-/** @throws TROUPE_HISTORY_MALFORMED */
+/**
+ * Extracts a history from a Jepsen log (`jepsen.log`). Lines that are not events are ignored. Operations are converted as
+ * in `readJepsenEdn`.
+ *
+ * @throws TROUPE_HISTORY_MALFORMED with the line number in `data.line`.
+ */
 export function readJepsenLog(text: string, options: JepsenOptions = {}): History {
-  const events = new Events(options);
-  let found = false;
-  for (const [index, content] of text.split(/\r?\n/).entries()) {
+  const events = text.split(LINE_END).flatMap((content, index) => {
     const rest = LOG_LINE.exec(content)?.[1];
-    if (rest === undefined) continue;
-    found = true;
-    const line = index + 1;
-    const reader = new EdnReader(rest, line);
-    const [process, type, f, value] = [0, 1, 2, 3].map(() => reader.value());
-    events.add({ process, type, f, value }, line);
-  }
-  if (!found) throw malformed(1, 'a line as "INFO jepsen.util - 0 :invoke :read nil"', 'none');
-  return events.history();
+    return rest === undefined ? [] : [parseColumns(rest, index + 1).event];
+  });
+  if (events.length === 0) throw malformed(1, 'a line such as "INFO jepsen.util - 0 :invoke :read nil"', 'none');
+  return historyOfJepsen(events, options);
 }
 
-class Events {
-  readonly #recorder = new HistoryRecorder();
-  readonly #options: JepsenOptions;
-  /** By client: what it has invoked last. */
-  readonly #invoked = new Map<number, string>();
-  #leftOut: { readonly process: string; readonly line: number } | undefined;
-
-  constructor(options: JepsenOptions) {
-    this.#options = options;
-  }
-
-  add(fields: Fields, line: number): void {
-    const { process, type, f } = fields;
-    if (typeof type !== 'string' || !TYPES.includes(type))
-      throw malformed(line, `:type to be one of :${TYPES.join(', :')}`, told(type));
-    // Clients are numbered; anything else is the nemesis, or a thread of its kind.
-    if (typeof process === 'string') {
-      this.#leftOut ??= { process, line };
-      return;
+/** Parses Jepsen's `history.txt`, which has one event per line. @throws TROUPE_HISTORY_MALFORMED */
+export function readJepsenText(text: string, options: JepsenOptions): History {
+  const events: JepsenEvent[] = [];
+  // Jepsen prints an error unescaped, so it can continue on the following lines.
+  let isInError = false;
+  for (const [index, content] of text.split(LINE_END).entries()) {
+    if (TEXT_LINE.test(content)) {
+      const { event, hasMore } = parseColumns(content, index + 1);
+      events.push(event);
+      isInError = hasMore;
+    } else if (!isInError && content.trim() !== '') {
+      throw malformed(index + 1, 'a line such as "0 :invoke :read nil"', content);
     }
-    if (typeof process !== 'number') throw malformed(line, ':process to be a number', told(process));
-    if (typeof f !== 'string') throw malformed(line, ':f to be a keyword', told(f));
-    const { key, value } = keyAndValue(fields, line, this.#options);
-    const call = { f, ...(key === undefined ? {} : { key }), value };
-    recordLine(this.#recorder, eventOf(type, process, call, this.#options), line);
-    const invoked = this.#invoked.get(process);
-    if (type === 'invoke') this.#invoked.set(process, f);
-    else if (f !== invoked) throw malformed(line, `:f to be :${invoked}, as it was invoked`, told(f));
   }
-
-  history(): History {
-    // Where clients have names, nothing is left of them, and nothing is always linearizable.
-    if (this.#invoked.size === 0 && this.#leftOut !== undefined)
-      throw malformed(
-        this.#leftOut.line,
-        'clients, whose :process is a number',
-        `only such as ${told(this.#leftOut.process)}`,
-      );
-    return this.#recorder.history();
-  }
+  if (events.length === 0) throw malformed(1, 'events', 'an empty file');
+  return historyOfJepsen(events, options);
 }
 
-function eventOf(type: string, process: number, call: Call, { failedCas }: JepsenOptions): HistoryEvent {
-  if (type === 'invoke') return { type, process, input: call };
-  if (type === 'ok') return { type, process, output: call.value };
-  if (type === 'fail' && call.f === 'cas' && failedCas === 'mismatch') return { type: 'ok', process, output: false };
-  return { type: type as 'fail' | 'info', process };
-}
-
-function keyAndValue(
-  { type, key, value = null }: Fields,
-  line: number,
-  { isKeyed = false }: JepsenOptions,
-): Pick<Call, 'key' | 'value'> {
-  if (key !== undefined) {
-    if (typeof key !== 'string' && typeof key !== 'number')
-      throw malformed(line, ':key to be text or a number', told(key));
-    return { key, value };
+/** Parses Jepsen events as JSON objects, either in an array or one after another. @throws TROUPE_HISTORY_MALFORMED */
+export function readJepsenJson(text: string, options: JepsenOptions): History {
+  const events: JepsenEvent[] = [];
+  // Split the text into top-level objects, so that each event has a line number.
+  const outside: string[] = [];
+  let line = 1;
+  let depth = 0;
+  let start = { at: 0, line };
+  for (const { 0: token, index } of text.matchAll(/"[^"\\\r\n]*(?:\\.[^"\\\r\n]*)*"|\r\n?|\n|\S/g)) {
+    if (LINE_END.test(token)) line++;
+    else if (token === '{') {
+      if (depth++ === 0) start = { at: index, line };
+    } else if (depth === 0) {
+      const isExpected = token === '[' ? outside.length + events.length === 0 : outside.at(-1) === '[';
+      if (!isExpected || !'[,]'.includes(token)) throw malformed(line, 'a JSON object', token);
+      if (token !== ',') outside.push(token);
+    } else if (token === '}' && --depth === 0) {
+      events.push(eventOf(parseJsonObject(text.slice(start.at, index + 1), start.line), start.line));
+    }
   }
-  if (!isKeyed) return { value };
-  // A completion that failed or is unknown may have something else here: its value isn't looked at.
-  if (type === 'fail' || type === 'info') return { value };
-  const [first, second] = Array.isArray(value) && value.length === 2 ? value : [];
-  if (typeof first !== 'string' && typeof first !== 'number') throw malformed(line, 'a value [key value]', told(value));
-  return { key: first, value: second };
+  if (depth > 0) throw malformed(start.line, 'a } for this {', 'the end');
+  if (outside.at(-1) === '[') throw malformed(line, 'a ] after the last event', 'the end');
+  if (outside.length + events.length === 0) throw malformed(1, 'events', 'an empty file');
+  return historyOfJepsen(events, options);
 }
 
-const told = (value: unknown): string => (value === undefined ? 'none' : toJson(value));
+/** Parses `process type f value`. `hasMore` is true if unparsed text follows, such as an error. */
+function parseColumns(text: string, line: number): { event: JepsenEvent; hasMore: boolean } {
+  const reader = new EdnReader(text, line);
+  const process = reader.value();
+  // The nemesis can print anything as its value.
+  if (process instanceof EdnName) return { event: eventOf({ process }, line), hasMore: true };
+  const [type, f, value] = [reader.value(), reader.value(), reader.value()];
+  return { event: eventOf({ process, type, f, value }, line), hasMore: reader.rest.trim() !== '' };
+}
+
+function eventOf({ process, type, f, key, value }: Readonly<Record<string, unknown>>, line: number): JepsenEvent {
+  return { line, process: nameOf(process), type: nameOf(type), f: nameOf(f), key, value };
+}
+
+/** JSON exporters write a keyword with or without its colon. */
+function nameOf(field: unknown): unknown {
+  if (field instanceof EdnName) return field.name;
+  return typeof field === 'string' ? field.replace(/^:/, '') : field;
+}

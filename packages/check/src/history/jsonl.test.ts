@@ -52,7 +52,7 @@ test('keeps distinct integers above 2^53 distinct', () => {
   expect(again?.input).toEqual([1_234_567_890_123_456, -9_223_372_036_854_775_807n, '9007199254740993']);
 });
 
-test('a list in place of lines is told that lines were expected', () => {
+test('rejects its events in an array, asking for one object per line', () => {
   expect(() => readHistory(`[\n${HEADER},\n{"type":"invoke","process":1,"input":0}\n]`)).toThrow(
     'Line 1: expected a JSON object, got [.',
   );

@@ -12,7 +12,7 @@
 import { TroupeError } from '@troupe/protocol';
 import { toJson } from '../show/json.ts';
 import type { History, HistoryEvent } from './history.ts';
-import { malformed, recordLine } from './malformed.ts';
+import { LINE_END, malformed, recordLine } from './malformed.ts';
 import { HistoryRecorder } from './recorder.ts';
 
 /** The version of the JSON Lines format that `writeHistory` writes and `readJsonl` reads. */
@@ -50,10 +50,10 @@ export function writeHistory(events: Iterable<HistoryEvent>): string {
 export function readJsonl(text: string): History {
   const recorder = new HistoryRecorder();
   let isHeaderDue = true;
-  for (const [index, content] of text.split('\n').entries()) {
+  for (const [index, content] of text.split(LINE_END).entries()) {
     if (content.trim() === '') continue;
     const line = index + 1;
-    const value = parse(content, line);
+    const value = parseJsonObject(content, line);
     if (isHeaderDue) readHeader(value, content, line);
     else recordLine(recorder, readEvent(value, content, line), line);
     isHeaderDue = false;
@@ -64,7 +64,8 @@ export function readJsonl(text: string): History {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function parse(content: string, line: number): Fields {
+/** Parses a JSON object and keeps its large integers exact. @throws TROUPE_HISTORY_MALFORMED */
+export function parseJsonObject(content: string, line: number): Fields {
   let value: unknown;
   try {
     value = LONG.test(content) ? JSON.parse(content, exactly) : JSON.parse(content);

@@ -3,6 +3,9 @@ import { isTroupeError, TroupeError } from '@troupe/protocol';
 import type { HistoryEvent } from './history.ts';
 import type { HistoryRecorder } from './recorder.ts';
 
+/** Matches a line ending of Unix, Windows or classic Mac OS. */
+export const LINE_END: RegExp = /\r\n?|\n/;
+
 const SHOWN_MAX = 80;
 
 /** @param line The line number, starting at 1. */

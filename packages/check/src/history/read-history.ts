@@ -1,22 +1,41 @@
-/** Reads a history in any of the formats, which it tells by how the file begins. */
 import { unknownOption } from '../option.ts';
 import type { History } from './history.ts';
-import { type JepsenOptions, readJepsenEdn, readJepsenLog } from './jepsen.ts';
+import { readJepsenEdn, readJepsenJson, readJepsenLog, readJepsenText, TEXT_LINE } from './jepsen.ts';
+import type { JepsenOptions } from './jepsen-events.ts';
 import { readJsonl } from './jsonl.ts';
-import { malformed } from './malformed.ts';
+import { LINE_END, malformed } from './malformed.ts';
 
-export const HISTORY_FORMATS = ['jsonl', 'edn', 'jepsen-log'] as const;
+/**
+ * The formats that `readHistory` supports.
+ *
+ * - `jsonl`: Troupe's own format, as written by `writeHistory`.
+ * - `edn`: Jepsen's `history.edn`.
+ * - `jepsen-log`: Jepsen's `jepsen.log`.
+ * - `jepsen-txt`: Jepsen's `history.txt`.
+ * - `jepsen-json`: Jepsen events as JSON objects, in an array (as for elle-cli) or one per line.
+ */
+export const HISTORY_FORMATS = ['jsonl', 'edn', 'jepsen-log', 'jepsen-txt', 'jepsen-json'] as const;
 
+/** One of `HISTORY_FORMATS`. */
 export type HistoryFormat = (typeof HISTORY_FORMATS)[number];
 
+/** Options for `readHistory`. */
 export interface ReadOptions extends JepsenOptions {
-  /** Default: told by how the text begins. */
+  /** The format of the text. By default it is detected. */
   readonly format?: HistoryFormat;
 }
 
-/** @throws TROUPE_HISTORY_MALFORMED with the line in its data */
+/**
+ * Parses a history in any of the `HISTORY_FORMATS`.
+ *
+ * @throws TROUPE_HISTORY_MALFORMED with the line number in `data.line`.
+ * @throws TROUPE_CHECK_OPTIONS if `format` is unknown.
+ * @example
+ * const history = readHistory(await readFile('history.edn', 'utf8'), { isKeyed: true });
+ * const { verdict } = checkLinearizability(history as History<Call>, casRegister());
+ */
 export function readHistory(given: string, options: ReadOptions = {}): History {
-  // Some editors and shells begin a file with a byte order mark.
+  // Some editors and shells start a file with a byte order mark.
   const text = given.replace(/^\uFEFF/, '');
   const format = options.format ?? detect(text);
   switch (format) {
@@ -26,6 +45,10 @@ export function readHistory(given: string, options: ReadOptions = {}): History {
       return readJepsenEdn(text, options);
     case 'jepsen-log':
       return readJepsenLog(text, options);
+    case 'jepsen-txt':
+      return readJepsenText(text, options);
+    case 'jepsen-json':
+      return readJepsenJson(text, options);
     default:
       throw unknownOption('format', HISTORY_FORMATS, format satisfies never);
   }
@@ -33,14 +56,20 @@ export function readHistory(given: string, options: ReadOptions = {}): History {
 
 function detect(text: string): HistoryFormat {
   const begin = text.trimStart();
-  // A list of JSON objects too: its reader says best what it expected.
-  if (/^\[?\s*\{\s*"/.test(begin)) return 'jsonl';
-  if (/^[{[(;#]/.test(begin)) return 'edn';
-  if (/(?:^|\s)jepsen\.util\b/m.test(text)) return 'jepsen-log';
-  const line = text.slice(0, text.length - begin.length).split('\n').length;
+  if (/^\[?\s*\{\s*"/.test(begin)) {
+    // The first known field decides. Troupe's events without their header also go to its reader, which explains that.
+    const field = /"(format|input|f|value)"\s*:/.exec(begin)?.[1];
+    return field === 'f' || field === 'value' ? 'jepsen-json' : 'jsonl';
+  }
+  if (TEXT_LINE.test(begin)) return 'jepsen-txt';
+  const isLog = (): boolean => /(?:^|\s)jepsen\.(?:util|print)\b/.test(text);
+  // A log line can start with a bracket too, as in "[2026-01-02 …]".
+  if (/^[{[(;#^,]/.test(begin) && !(/^\[\w/.test(begin) && isLog())) return 'edn';
+  if (isLog()) return 'jepsen-log';
+  const line = text.slice(0, text.length - begin.length).split(LINE_END).length;
   throw malformed(
     line,
-    'a history as JSON lines, EDN or a log of Jepsen',
-    begin === '' ? 'an empty file' : (begin.split('\n')[0] as string),
+    'a history in JSON, EDN, or the text or log format of Jepsen',
+    begin === '' ? 'an empty file' : (begin.split(LINE_END, 1)[0] as string),
   );
 }
