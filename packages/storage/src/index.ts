@@ -14,3 +14,4 @@ export {
   type Volume,
   type VolumeBounds,
 } from './store.ts';
+export { syncDirectory } from './sync-path.ts';

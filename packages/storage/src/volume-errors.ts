@@ -55,10 +55,25 @@ export function diskFull(path: string, cause?: unknown): TroupeError {
 export function diskFailed(path: string, cause?: unknown): TroupeError {
   return storageError(
     'TROUPE_STORAGE_FAILED',
-    `I/O failed for the volume at ${path}${cause === undefined ? '' : `: ${String(cause)}`}. Check the disk, then reopen the volume.`,
+    `I/O failed for the volume at ${path}${cause === undefined ? '' : `: ${String(cause)}`}. ${flagAdvice(cause) ?? 'Check the disk, then reopen the volume.'}`,
     { path },
     cause,
   );
+}
+
+export function lmdbUnavailable(path: string, cause: unknown): TroupeError {
+  const advice = flagAdvice(cause) ?? 'Reinstall the lmdb package, and check that it supports this platform.';
+  const message = `Cannot open the volume at ${path} because the lmdb package failed to load: ${String(cause)}. ${advice}`;
+  return storageError('TROUPE_STORAGE_FAILED', message, { path }, cause);
+}
+
+/** Returns the remedy for an error that a Node.js flag causes. */
+function flagAdvice(cause: unknown): string | undefined {
+  if (cause instanceof EvalError) return 'Run Node.js without --disallow-code-generation-from-strings.';
+  const code = (cause as { code?: unknown } | null | undefined)?.code;
+  if (code === 'ERR_DLOPEN_DISABLED') return 'Run Node.js without --no-addons and without --permission.';
+  if (code === 'ERR_ACCESS_DENIED') return 'Durable storage needs fsync, so run Node.js without --permission.';
+  return undefined;
 }
 
 export function volumeEnded(path: string, code: StorageErrorCode): TroupeError {

@@ -1,16 +1,20 @@
 /**
  * One journal file: a header followed by records. The whole file is written and synced before the first record. An
  * append therefore changes no file system metadata and, on file systems that write in place, cannot run out of space.
- * An append is a single write to a descriptor opened with O_DSYNC, so it takes one trip to the thread pool.
+ *
+ *
+ * On Linux, an append is a single write to a descriptor opened with O_DSYNC, so it takes one trip to the thread pool.
+ * Other platforms follow the write with fdatasync.
  *
  * The header holds a magic number (4 bytes), the format (4 bytes), the epoch (a double), the journal id, and a CRC-32
  * of those fields. A separate byte is the takeover flag. It matters only to running threads and need not be durable.
  */
 
-import { closeSync, constants, openSync, readFileSync, readSync, write, writeSync } from 'node:fs';
+import { closeSync, constants, fdatasync, openSync, readFileSync, readSync, write, writeSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import type { JournalMark } from '../lmdb/record.ts';
+import { hasDurableWrites } from '../sync-path.ts';
 import { LIFE_BYTES, RECORD_ALIGNMENT } from './journal-record.ts';
 
 export const JOURNAL_FILE_BYTES: number = 4 * 1024 * 1024;
@@ -31,6 +35,7 @@ export class JournalFile {
   /** The sequence number of the last batch in the file. */
   last = 0;
   private readonly file: number;
+  private readonly needsFlush = !hasDurableWrites();
   private end = RECORDS_AT;
   private readonly mark = Buffer.alloc(1);
 
@@ -65,15 +70,18 @@ export class JournalFile {
   append(record: Buffer, last: number): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const start = this.end;
+    const finish = (error: Error | null): void => {
+      if (error !== null) return reject(error);
+      this.end = start + record.length;
+      this.last = last;
+      resolve();
+    };
     const from = (written: number): void =>
       write(this.file, record, written, record.length - written, start + written, (error, more) => {
         if (error !== null) reject(error);
         else if (written + more < record.length) from(written + more);
-        else {
-          this.end = start + record.length;
-          this.last = last;
-          resolve();
-        }
+        else if (this.needsFlush) fdatasync(this.file, finish);
+        else finish(null);
       });
     from(0);
     return promise;
@@ -124,7 +132,7 @@ export function readJournalFile(
  * would write that update with the next append.
  */
 function openToAppend(path: string): number {
-  const flags = constants.O_RDWR | constants.O_DSYNC;
+  const flags = constants.O_RDWR | (hasDurableWrites() ? constants.O_DSYNC : 0);
   try {
     return openSync(path, flags | (constants.O_NOATIME ?? 0));
   } catch {

@@ -9,7 +9,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { syncPath } from '../sync-path.ts';
+import { syncDirectory } from '../sync-path.ts';
 import type { JournalBatch } from './batch-codec.ts';
 import { JournalFile, RECORD_BYTES_MAX } from './journal-file.ts';
 import { LIFE_BYTES, recordBytes, writeRecord } from './journal-record.ts';
@@ -37,7 +37,7 @@ export class Journal {
     try {
       for (const file of JOURNAL_FILES)
         files.push(await JournalFile.make(journalPath(directory, epoch, file), epoch, life));
-      await syncPath(directory);
+      await syncDirectory(directory);
     } catch (error) {
       for (const file of files) file.close();
       removeJournals(directory, epoch + 1);

@@ -231,6 +231,12 @@ export class Commits {
       this.dirtyBytes += bytes;
       throw diskFull(path, cause);
     }
+    try {
+      await environment.flushCommits();
+    } catch (error) {
+      // The transaction is already visible, so this cannot be retried even if the disk is full.
+      throw this.failed(diskFailed(path, error));
+    }
     for (const each of taken) each.store.settle(each);
     this.checkpointed = sequence;
     this.isJournalLinked = journal !== undefined;

@@ -4,6 +4,8 @@
  * With `overlappingSync` off, LMDB commits by writing the changed pages, calling fdatasync, and then writing the meta
  * page through an O_DSYNC descriptor. lmdb-js reports the commit only after that, so a reported commit is durable. By
  * default lmdb-js would publish commits first and sync later, and would not report a failed sync.
+ *
+ * That guarantee holds only on Linux. On other platforms a commit is durable after `flushCommits`.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -11,7 +13,10 @@ import { existsSync, linkSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Key, RootDatabase } from 'lmdb';
+import { hasDurableWrites, syncFile } from '../sync-path.ts';
+import { lmdbUnavailable } from '../volume-errors.ts';
 import type { Operations } from './log-state.ts';
+import { dataFile } from './read-volume.ts';
 import { guarded, guardedAsync, type ThreadGuard, threadGuard } from './thread-guard.ts';
 
 type Database = RootDatabase<Buffer, Buffer & Key>;
@@ -42,6 +47,7 @@ const TAKEN: ReadonlySet<unknown> = new Set([constants.errno.EAGAIN, constants.e
 const LOCK_BYTES = 16 * 1024;
 
 export class Environment {
+  private readonly path: string;
   private readonly database: Database;
   private readonly guard: ThreadGuard;
   private readonly addon: Addon['nativeAddon'];
@@ -51,7 +57,9 @@ export class Environment {
   static async open(path: string): Promise<Environment> {
     if (!existsSync(lockFile(path))) makeLockFile(path);
     const guard = threadGuard();
-    const lmdb = await guardedAsync(guard, () => import('lmdb'));
+    const lmdb = await guardedAsync(guard, () => import('lmdb')).catch((error: unknown) => {
+      throw lmdbUnavailable(path, error);
+    });
     const { open, nativeAddon } = lmdb as typeof lmdb & Addon;
     const options = {
       path,
@@ -67,13 +75,15 @@ export class Environment {
       maxDbs: 1,
     } as const;
     return new Environment(
+      path,
       guarded(guard, () => open<Buffer, Buffer & Key>(options)),
       guard,
       nativeAddon,
     );
   }
 
-  private constructor(database: Database, guard: ThreadGuard, addon: Addon['nativeAddon']) {
+  private constructor(path: string, database: Database, guard: ThreadGuard, addon: Addon['nativeAddon']) {
+    this.path = path;
     this.database = database;
     this.guard = guard;
     this.addon = addon;
@@ -111,6 +121,11 @@ export class Environment {
     const { database } = this;
     const put = (key: Buffer, record: Buffer) => void database.putSync(key as never, record);
     guarded(this.guard, () => database.transactionSync(() => work(put)));
+  }
+
+  /** Completes the durability of earlier commits on platforms where LMDB's O_DSYNC write of the meta page is not enough. */
+  async flushCommits(): Promise<void> {
+    if (!hasDurableWrites()) await syncFile(dataFile(this.path));
   }
 
   /**

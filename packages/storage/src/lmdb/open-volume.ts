@@ -73,6 +73,7 @@ export async function openVolume(options: VolumeOptions): Promise<Volume> {
     const read = readerOf(environment, path);
     const { owner } = options;
     const { epoch, ...found } = await claim(environment, path, owner, read);
+    await environment.flushCommits();
     const commits = new Commits({ path, owner, environment, epoch });
     const stores = await recover(path, commits, found, read);
     removeJournals(path, epoch);

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { storageError } from '../errors.ts';
-import { syncPath } from '../sync-path.ts';
+import { syncDirectory, syncFile } from '../sync-path.ts';
 import { volumeExists } from '../volume-errors.ts';
 import { diskError } from './disk-errors.ts';
 import { dataFile } from './read-volume.ts';
@@ -39,12 +39,14 @@ export async function place(
     const first = (await mkdir(directory, { recursive: true })) ?? directory;
     await removeLeftovers(path, directory);
     await fill(directory);
-    await syncPath(dataFile(directory));
-    await syncPath(directory);
+    await syncFile(dataFile(directory));
+    await syncDirectory(directory);
+    // Windows cannot rename over an empty directory.
+    if (process.platform === 'win32' && existsSync(path)) await rmdir(path);
     await rename(directory, path);
     // Sync the parent directory, and the parent of every directory that mkdir created.
     let named = path;
-    do await syncPath((named = dirname(named)));
+    do await syncDirectory((named = dirname(named)));
     while (named !== dirname(first));
   } catch (error) {
     const { code } = error as { code?: unknown };

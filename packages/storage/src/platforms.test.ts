@@ -1,0 +1,103 @@
+/** Simulates other platforms by changing `process.platform` and observing the file system calls. */
+
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import type { LmdbVolume } from './lmdb/lmdb-volume.ts';
+import { openVolume } from './lmdb/open-volume.ts';
+
+const disk = vi.hoisted(() => ({ flushed: [] as string[], failure: null as Error | null }));
+
+vi.mock('node:fs', async (original) => {
+  const fs = await original<typeof import('node:fs')>();
+  const fdatasync = (file: number, done: (error: Error | null) => void): void =>
+    fs.fdatasync(file, (error) => {
+      disk.flushed.push('journal');
+      done(error ?? disk.failure);
+    });
+  return { ...fs, fdatasync };
+});
+
+vi.mock('node:fs/promises', async (original) => {
+  const fs = await original<typeof import('node:fs/promises')>();
+  const open = async (path: string, flags: string) => {
+    const handle = await fs.open(path, flags);
+    const sync = handle.sync.bind(handle);
+    handle.sync = async () => {
+      if (process.platform === 'win32' && flags === 'r') throw Object.assign(new Error('fsync'), { code: 'EPERM' });
+      if (disk.failure !== null) throw disk.failure;
+      await sync();
+      disk.flushed.push(basename(path));
+    };
+    return handle;
+  };
+  return { ...fs, open };
+});
+
+// The lmdb package must select its addon for the real platform.
+beforeAll(() => import('lmdb').then(() => {}));
+
+async function openOn(platform: string) {
+  const real = process.platform;
+  const folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-platform-'));
+  Object.defineProperty(process, 'platform', { value: platform });
+  onTestFinished(() => {
+    Object.defineProperty(process, 'platform', { value: real });
+    disk.failure = null;
+    folder.remove();
+  });
+  const path = join(folder.path, 'n1');
+  mkdirSync(path);
+  const volume = (await openVolume({ path, owner: 'n1', create: true })) as LmdbVolume;
+  const store = volume.open('log', { create: true });
+  /** Appends an entry and returns the files that were flushed before the sync resolved. */
+  const append = async (): Promise<string[]> => {
+    disk.flushed = [];
+    store.write({ append: { from: store.lastIndex + 1, entries: [Buffer.from('entry')] } });
+    await store.sync();
+    return [...disk.flushed];
+  };
+  return { path, volume, append };
+}
+
+it.each([
+  ['linux', [], []],
+  ['darwin', ['data.mdb'], ['journal']],
+  ['win32', ['data.mdb'], ['journal']],
+])('on %s, explicitly flushes %j after a commit and %j after an append', async (platform, commit, journal) => {
+  const { path, volume, append } = await openOn(platform);
+  expect(await append()).toEqual(commit);
+  await volume.prepare();
+  expect(await append()).toEqual(journal);
+  await volume.close();
+  const reopened = await openVolume({ path, owner: 'n1' });
+  expect(reopened.open('log').lastIndex).toBe(2);
+  await reopened.close();
+});
+
+it.each(['commit', 'append'])('does not acknowledge a write if the flush after the %s fails', async (kind) => {
+  const { volume, append } = await openOn('darwin');
+  if (kind === 'append') await volume.prepare();
+  disk.failure = Object.assign(new Error('flush failed'), { code: 'EIO' });
+  await expect(append()).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
+  await volume.close();
+});
+
+it.each([
+  ['--disallow-code-generation-from-strings'],
+  ['--no-addons'],
+  ['--permission', '--allow-fs-read=*', '--allow-fs-write=*', '--allow-addons'],
+])('names %s, not the disk, as the reason why a volume cannot be created', (...flags) => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'troupe-flags-'));
+  const options = JSON.stringify({ path: join(folder.path, 'n1'), owner: 'n1', create: true });
+  const program = `import { openVolume } from '${new URL('./index.ts', import.meta.url)}';
+    await openVolume(${options}).catch((error) => console.log(error.code, error.message));`;
+  const { stdout } = spawnSync(process.execPath, [...flags, '--input-type=module', '--eval', program], {
+    encoding: 'utf8',
+  });
+  expect(stdout).toContain('TROUPE_STORAGE_FAILED');
+  expect(stdout).toContain(`without ${flags[0]}`);
+  expect(stdout).not.toContain('the disk');
+});
