@@ -5,6 +5,7 @@ import { type FileHandle, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import { syncDirectory } from '@troupe/storage';
 
 const CHECKSUM_BYTES = 32;
 
@@ -80,8 +81,7 @@ export class BackupFile implements AsyncDisposable {
       mustNotExist(this.file);
       await rename(this.currentPath, this.file);
       this.currentPath = this.file;
-      await using directory = await open(dirname(this.file));
-      await directory.sync();
+      await syncDirectory(dirname(this.file));
       this.isDurable = true;
     } catch (error) {
       throw writeFailed(this.format, this.file, error);

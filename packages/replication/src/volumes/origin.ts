@@ -3,10 +3,11 @@
  * clusters apart: if a store is copied between two clusters of the same name, its entries have matching indices and terms but
  * different commands, and the protocol never notices. A start compares the origins before any replica runs.
  */
-import { open, readFile, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { TroupeError } from '@troupe/protocol';
+import { syncDirectory } from '@troupe/storage';
 import type { StoreLocation } from './location.ts';
 
 /** Compared by number, because Node.js has no name for EDQUOT. */
@@ -23,8 +24,7 @@ export async function writeOrigin(location: StoreLocation, origin: string): Prom
   const path = fileOf(location);
   try {
     await writeFile(path, origin, { flush: true });
-    await using directory = await open(location.path);
-    await directory.sync();
+    await syncDirectory(location.path);
   } catch (error) {
     const cause = error as NodeJS.ErrnoException;
     const code = FULL.has(cause.errno) ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED';
