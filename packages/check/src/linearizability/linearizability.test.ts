@@ -198,7 +198,7 @@ test('one illegal object makes the history illegal even if another exceeds the b
 });
 
 test.each([[{ milliseconds: -1, now: () => 0 }], [{ milliseconds: 5 }], [{ bytes: 0 }]])(
-  'a budget out of range is refused: %j',
+  'rejects an invalid budget: %j',
   (budget) => {
     expect(() => checkLinearizability(written(''), register(), budget)).toThrow(
       expect.objectContaining({ code: 'TROUPE_CHECK_OPTIONS' }),

@@ -31,7 +31,7 @@ describe('an LMDB volume under disk faults', () => {
   });
 
   it.skipIf(!canLimit || !hasProc)(
-    'goes on by LMDB alone where its journal finds no room (needs prlimit, /proc)',
+    'falls back to LMDB commits if the journal runs out of space (needs prlimit, /proc)',
     async () => {
       const path = await made(join(root, 'journal'));
       const { codes, journals, lastIndex } = faulty(path, 'journal-full');

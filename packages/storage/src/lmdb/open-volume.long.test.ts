@@ -152,7 +152,7 @@ describe('an LMDB volume', () => {
 
   // In containers, many processes have PID 1.
   it.skipIf(!hasOwnIds())(
-    'is refused at once while a process of the same id has it, in another container',
+    'fails immediately if a process with the same PID in another container has it open',
     async () => {
       const path = await written(20);
       const first = await holding(path, OWN_IDS);

@@ -33,7 +33,7 @@ describe('the system call trace', () => {
   });
 
   it.skipIf(!canTrace)(
-    'is that of LMDB where the journal is passed by: an entry too large for it (needs strace)',
+    'shows an LMDB commit for an entry too large for the journal (needs strace)',
     async () => {
       const { early, told, syncs, metaWrites, appends } = await traced({
         outstanding: 1,
