@@ -37,7 +37,7 @@ describe('the origin of a store', () => {
     const open = vi.spyOn(fs.promises, 'open').mockResolvedValue(directory);
     syncBuiltinESMExports();
     await writeOrigin(place, 'id');
-    expect(open).toHaveBeenCalledWith(place.path);
+    expect(open).toHaveBeenCalledWith(place.path, 'r');
     expect(sync).toHaveBeenCalled();
   });
 });
