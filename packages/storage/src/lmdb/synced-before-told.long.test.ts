@@ -32,19 +32,16 @@ describe('the system call trace', () => {
     }
   });
 
-  it.skipIf(!canTrace)(
-    'shows an LMDB commit for an entry too large for the journal (needs strace)',
-    async () => {
-      const { early, told, syncs, metaWrites, appends } = await traced({
-        outstanding: 1,
-        count: 20,
-        entryBytes: 4_500_000,
-      });
-      expect(early).toEqual([]);
-      expect([told, appends, metaWrites]).toEqual([20, 0, syncs]);
-      expect(syncs).toBeGreaterThanOrEqual(told + 1);
-    },
-  );
+  it.skipIf(!canTrace)('shows an LMDB commit for an entry too large for the journal (needs strace)', async () => {
+    const { early, told, syncs, metaWrites, appends } = await traced({
+      outstanding: 1,
+      count: 20,
+      entryBytes: 4_500_000,
+    });
+    expect(early).toEqual([]);
+    expect([told, appends, metaWrites]).toEqual([20, 0, syncs]);
+    expect(syncs).toBeGreaterThanOrEqual(told + 1);
+  });
 
   it.skipIf(!canTrace)('reveals an acknowledgement that is sent too early (needs strace)', async () => {
     const { early } = await traced({ outstanding: 4, count: 20, isHasty: true });
