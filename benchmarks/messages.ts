@@ -1,7 +1,6 @@
 /**
- * The two messages that every subject carries: a small one, and a realistic one
- * (Raft's AppendEntries with two entries, the shape that most traffic between nodes has).
- * A fresh object each time, as a program would make it, with a constant key order.
+ * The two messages that every subject sends: a small one, and a realistic one (Raft's AppendEntries with two entries).
+ * Each is a fresh object with a constant key order, as in a real program.
  */
 export interface Small {
   readonly type: 'inc';
@@ -40,7 +39,7 @@ export function realistic(index: number): Realistic {
   };
 }
 
-/** More than any codec's cache of strings holds: commands differ, as those of a program do. */
+/** More distinct commands than any codec's string cache holds, as in a real program. */
 const COMMANDS = Array.from({ length: 10_007 }, (_, n) => `set x ${n}`);
 
 function commandOf(index: number): string {

@@ -32,7 +32,7 @@ const honest = subject('honest', (count) => count);
 const lossy = subject('lossy', (count) => count - 1);
 const absent = subject('absent', (count) => count, { unavailable: () => 'Expected it here, found none' });
 
-/** Runs in this process, with subjects of the test's own. */
+/** Creates a `World` that runs the given subjects in this process. */
 function world(subjects: readonly Subject[], broken: readonly { name: string; reason: string }[] = []) {
   const printed: string[] = [];
   const warned: string[] = [];
@@ -59,13 +59,13 @@ function world(subjects: readonly Subject[], broken: readonly { name: string; re
 }
 
 describe('a run', () => {
-  test('in which every subject handled what was sent ends with 0', async () => {
+  test('exits with code 0 if every subject handled what was sent', async () => {
     const { made, out } = world([honest]);
     expect(await bench(['local', '--quick'], made)).toBe(0);
     expect(out()).toContain('counting (messages/s)  honest');
   });
 
-  test('says which figures contain writing to stderr, or time that the machine was not given', async () => {
+  test('warns about results affected by stderr output or CPU steal time', async () => {
     const { made, out } = world([honest]);
     await bench(['local'], made);
     expect(out()).not.toContain('WARNING');
@@ -76,7 +76,7 @@ describe('a run', () => {
     expect(out()).toContain('WARNING honest counting: the host of this machine took 38% ');
   });
 
-  test('whose figures could not be written is refused before anything is measured', async () => {
+  test('rejects an unwritable output file before measuring', async () => {
     const { made, out, err } = world([honest]);
     const file = path.join(temporaryFile(), 'missing', 'figures.json');
     expect(await bench(['local', '--json', file], made)).toBe(2);
@@ -84,27 +84,27 @@ describe('a run', () => {
     expect(out()).toBe('');
   });
 
-  test('goes on after a subject that lost a message, reports it, and ends with 1', async () => {
+  test('reports a subject that lost a message, continues and exits with code 1', async () => {
     const { made, out } = world([lossy, honest]);
     expect(await bench(['local', '--quick'], made)).toBe(1);
     expect(out()).toContain('FAILED lossy counting: Expected 500 operations to be handled, got 499');
     expect(out()).toMatch(/honest +1\.00M/);
   });
 
-  test('names a subject that is not on this machine, and counts it as no failure', async () => {
+  test('skips an unavailable subject without failing', async () => {
     const { made, out } = world([absent, honest]);
     expect(await bench(['local'], made)).toBe(0);
     expect(out()).toContain('SKIPPED absent: Expected it here, found none');
   });
 
-  test('with a subject that can not be loaded measures the rest, and ends with 1', async () => {
+  test('measures the other subjects if one cannot be loaded, and exits with code 1', async () => {
     const { made, out, err } = world([honest], [{ name: 'nact', reason: 'Cannot find package' }]);
     expect(await bench(['local'], made)).toBe(1);
-    expect(err()).toContain("FAILED nact: can't be loaded: Cannot find package");
+    expect(err()).toContain('FAILED nact: cannot be loaded: Cannot find package');
     expect(out()).toContain('honest');
   });
 
-  test('with a wrong option measures nothing, shows the usage, and ends with 2', async () => {
+  test('prints the usage for an invalid option and exits with code 2', async () => {
     const { made, err } = world([honest]);
     expect(await bench(['locl'], made)).toBe(2);
     expect(await bench(['--subject', 'akka'], made)).toBe(2);
@@ -159,7 +159,7 @@ describe('the command', () => {
     for (const workload of Object.values(SUITES).flat()) expect(stdout).toContain(`  ${workload.name}: `);
   });
 
-  test('measures a prototype in a process of its own, and writes its figures', async () => {
+  test('measures a prototype in a separate process and writes its results', async () => {
     const file = temporaryFile();
     await run('local', '--quick', '--workload', 'ping-pong', '--subject', 'limit', '--json', file);
     const document = JSON.parse(readFileSync(file, 'utf8')) as Document;
@@ -189,7 +189,7 @@ describe('the command', () => {
 });
 
 describe('the registry', () => {
-  test('every subject can be loaded, has a name of its own, and only workloads that exist', async () => {
+  test('every subject loads, has a unique name and implements only known workloads', async () => {
     const { subjects, broken } = await loadSubjects();
     expect(broken).toEqual([]);
     expect(new Set(subjects.map((it) => it.name)).size).toBe(subjects.length);

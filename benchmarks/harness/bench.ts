@@ -1,6 +1,6 @@
 /**
- * The whole of a run: options, plan, child processes that work one at a time, tables, and the JSON file.
- * A subject that fails is reported and doesn't stop the others, but makes the exit code 1.
+ * Runs the benchmarks: parses options, runs the child processes one at a time, and writes the tables and the JSON file.
+ * A failing subject is reported and sets the exit code to 1, but does not stop the others.
  */
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { loadSubjects } from '../subjects/registry.ts';
@@ -17,7 +17,7 @@ import { type JobResult, runJob } from './runner.ts';
 import { summarize } from './statistics.ts';
 import { Turns } from './turns.ts';
 
-/** What a run takes from the world, so that a test can bring its own. */
+/** The external dependencies of a run, which tests replace. */
 export interface World {
   readonly load: typeof loadSubjects;
   readonly run: (job: Job, effort: Effort, turns: Turns) => Promise<JobResult>;
@@ -26,7 +26,7 @@ export interface World {
 }
 
 const LINE_CHARACTERS_MAX = 160;
-/** Less is within the noise of a shared machine. */
+/** The fraction of steal time above which a warning is printed. Less is normal on a shared machine. */
 const STOLEN_MAX = 0.05;
 
 const WORLD: World = { load: loadSubjects, run: runJob, print: console.log, warn: console.error };
@@ -41,7 +41,7 @@ export async function bench(argv: readonly string[], world: World = WORLD): Prom
   }
   if (options.help) return say(USAGE, world);
   const { subjects, broken } = await world.load();
-  for (const { name, reason } of broken) world.warn(`FAILED ${name}: can't be loaded: ${reason}`);
+  for (const { name, reason } of broken) world.warn(`FAILED ${name}: cannot be loaded: ${reason}`);
   let jobs: readonly Job[];
   try {
     jobs = plan(options, subjects);
@@ -79,7 +79,7 @@ async function measureAll(
       const [job] = heat;
       const done = all.indexOf(job);
       progress.show(`${suite} ${job.workload.name} ${heat.map(({ subject }) => subject.name).join(', ')}`);
-      // The subjects of one workload are compared: they get the same.
+      // Change the effort only between workloads, so that subjects that are compared get the same.
       if (options.quick && job.workload !== all[done - 1]?.workload)
         effort = quickEffort((done + 1) / all.length, performance.now() - started);
       const turns = new Turns();
@@ -88,7 +88,7 @@ async function measureAll(
     progress.clear();
     world.print(`\n${suiteTable(suite, findings.results, subjects, process.stdout.isTTY)}`);
     world.print(notes(suite, findings, subjects));
-    // After each suite: what a long run has measured is not lost where it is broken off.
+    // Write after each suite, so that an interrupted run keeps its results.
     if (options.json !== undefined)
       writeFileSync(options.json, `${JSON.stringify(toDocument(machine, findings.results), null, 2)}\n`);
   }
@@ -118,13 +118,13 @@ async function measureOne(
 function* disturbances({ complaints: { lines, last }, stolen }: Omit<JobResult, 'outcomes'>): Generator<string> {
   if (lines > 0) yield `wrote ${lines} lines to stderr, the last: ${last.slice(0, LINE_CHARACTERS_MAX)}`;
   if (stolen > STOLEN_MAX)
-    yield `the host of this machine took ${Math.round(stolen * 100)}% of its processors' time (steal); measure again`;
+    yield `the host of this machine took ${Math.round(stolen * 100)}% of its CPU time (steal time). Measure again.`;
 }
 
-/** Looked at before anything is measured. */
+/** Returns an error if the file cannot be written. Called before anything is measured. */
 function whyNotWritable(file: string): Error | undefined {
   try {
-    // Neither is it emptied, nor left behind empty.
+    // Do not truncate an existing file or leave a new empty one behind.
     const isNew = !existsSync(file);
     closeSync(openSync(file, 'a'));
     if (isNew) rmSync(file);

@@ -1,6 +1,6 @@
 /**
- * The process of one job: prepares the workload, measures it, reports once, and ends,
- * whatever the subject left running. It ends with whoever waits for the report, too.
+ * The child process of one job. It prepares and measures the workload, sends one report and exits, even if the subject
+ * left something running. It also exits if its parent does.
  */
 import { once } from 'node:events';
 import { loadSubject } from '../subjects/registry.ts';
@@ -17,7 +17,7 @@ async function job(): Promise<Report> {
   const subject = await loadSubject(subjectName);
   const prepare = subject.suites[suite]?.[workloadName];
   if (prepare === undefined)
-    throw new Error(`Expected ${subjectName} to have workload ${suite}/${workloadName}, got none`);
+    throw new Error(`Subject ${subjectName} does not implement the workload ${suite}/${workloadName}`);
   const bench = await prepare();
   const outcomes = await measure(bench, findWorkload(suite, workloadName), JSON.parse(effortText) as Effort, turn);
   await Promise.race([bench.close?.(), new Promise((resolve) => setTimeout(resolve, CLOSE_MILLISECONDS).unref())]);
@@ -39,7 +39,7 @@ function report(result: Report): void {
   process.send?.(result, () => process.exit(0));
 }
 
-/** By this end the peers learn of theirs: etcd and Erlang would go on else. */
+/** Exiting also stops external peers such as etcd and Erlang, which would otherwise keep running. */
 function orphaned(): void {
   process.exit(1);
 }

@@ -1,13 +1,13 @@
 import type { Bench } from './outcome.ts';
 
-/** Bytes of live heap, after collections that leave nothing to collect. Needs `--expose-gc`. */
+/** Returns the heap size in bytes after full garbage collection. Needs `--expose-gc`. */
 export function liveHeapBytes(): number {
-  if (globalThis.gc === undefined) throw new Error('Expected node to run with --expose-gc, got no gc()');
+  if (globalThis.gc === undefined) throw new Error('gc() is not available. Run node with --expose-gc.');
   for (let round = 0; round < 3; round++) globalThis.gc();
   return process.memoryUsage().heapUsed;
 }
 
-/** The workload `idle-actor-bytes`, given how a subject makes an actor, proves that it lives, and stops all of them. */
+/** Builds the `idle-actor-bytes` workload from a subject's functions to create, check and stop actors. */
 export function idleActorBytes<A>(actors: {
   create(index: number): A | Promise<A>;
   alive(actor: A): boolean | Promise<boolean>;

@@ -15,7 +15,7 @@ const EFFORT: Effort = {
 };
 const WORKLOAD: Workload = { name: 'counting', about: '', results: [rate('counting', 'messages/s')], count: 4_000 };
 
-/** Takes a made-up time for each operation, and handles what `handled` says. */
+/** A fake subject that reports a fixed time per operation, and the count that `handled` returns. */
 function subject(millisecondsEach: number, handled = (sent: number) => sent): Bench & { readonly counts: number[] } {
   const counts: number[] = [];
   return {
@@ -27,7 +27,7 @@ function subject(millisecondsEach: number, handled = (sent: number) => sent): Be
   };
 }
 
-test('a quick suite that is late measures for less', () => {
+test('a quick suite that is behind schedule reduces its effort', () => {
   const [inTime, late] = [quickEffort(0.5, 38_000), quickEffort(0.5, 44_000)];
   expect(late.warmupMilliseconds).toBeLessThan(inTime.warmupMilliseconds);
   expect(late.settleMilliseconds).toBeLessThan(inTime.settleMilliseconds);
@@ -35,14 +35,14 @@ test('a quick suite that is late measures for less', () => {
 });
 
 describe('measure', () => {
-  test('takes as many samples as the effort says, of the size of the workload', async () => {
+  test('takes the configured number of samples, each of the workload’s size', async () => {
     const fast = subject(0.001);
     const outcomes = await measure(fast, WORKLOAD, EFFORT);
     expect(outcomes.map((outcome) => outcome.sent)).toEqual([4_000, 4_000, 4_000, 4_000]);
     expect(outcomes.map((outcome) => figure(outcome, WORKLOAD.results[0]!))).toEqual(Array(4).fill(1_000_000));
   });
 
-  test('lets a subject settle before its first run, for as long as the effort says', async () => {
+  test('lets a subject settle for the configured time before its first run', async () => {
     const fast = subject(0.001);
     const settled: unknown[] = [];
     const settle = async (milliseconds: number) => void settled.push({ milliseconds, runs: fast.counts.length });
@@ -60,7 +60,7 @@ describe('measure', () => {
     expect(outcomes.map((outcome) => outcome.sent)).toEqual([1, 1, 1, 1]);
   });
 
-  test('a workload that is warm after so many operations gets them, as far as the longest warm-up goes', async () => {
+  test('warms up for warmsAfter operations, up to the time limit', async () => {
     const warmed = async (millisecondsEach: number) => {
       const slow = subject(millisecondsEach);
       await measure(slow, { ...WORKLOAD, warmsAfter: 2_000 }, { ...EFFORT, slowWarmupMilliseconds: 1_000, samples: 0 });
@@ -70,13 +70,13 @@ describe('measure', () => {
     expect(await warmed(1)).toBe(1_000);
   });
 
-  test('a fixed workload has neither warm-up nor another size', async () => {
+  test('does not warm up or resize a fixed workload', async () => {
     const start = subject(1_000);
     await measure(start, { ...WORKLOAD, fixed: true, count: 8 }, EFFORT);
     expect(start.counts).toEqual([8, 8, 8, 8]);
   });
 
-  test('forces no collection on what it has made warm', async () => {
+  test('does not force garbage collection after a warm-up', async () => {
     const gc = vi.fn();
     vi.stubGlobal('gc', gc);
     onTestFinished(() => void vi.unstubAllGlobals());
@@ -88,13 +88,13 @@ describe('measure', () => {
     expect(gc).toHaveBeenCalledTimes(EFFORT.samples);
   });
 
-  test('a workload of draws has as many samples as the effort has draws', async () => {
+  test('takes effort.draws samples of an isDraw workload', async () => {
     const draw = subject(1_000);
     await measure(draw, { ...WORKLOAD, fixed: true, isDraw: true, count: 1 }, EFFORT);
     expect(draw.counts).toEqual(Array(EFFORT.draws).fill(1));
   });
 
-  test('a subject whose runs are pauses is made warm by what it has for that', async () => {
+  test('warms up with the subject’s warm method if it has one', async () => {
     const paused = subject(1_000);
     const warmed: number[] = [];
     const warm = async (count: number) => {
@@ -106,7 +106,7 @@ describe('measure', () => {
     expect(paused.counts).toEqual([8, 8, 8, 8]);
   });
 
-  test('a lost message is an error that says how many there should have been', async () => {
+  test('a lost message is an error that gives the expected count', async () => {
     const lossy = subject(0.001, (sent) => (sent === 4_000 ? sent - 1 : sent));
     await expect(measure(lossy, WORKLOAD, EFFORT)).rejects.toThrow('Expected 4000 operations to be handled, got 3999');
   });
@@ -125,18 +125,18 @@ describe('measure', () => {
 describe('figure', () => {
   const outcome = { sent: 10, handled: 10, milliseconds: 5, figures: { 'ping-pong-p50': 1.5 } };
 
-  test('what the subject reported goes before the rate', () => {
+  test('prefers a reported figure to the computed rate', () => {
     expect(figure(outcome, cost('ping-pong-p50', 'µs'))).toBe(1.5);
     expect(figure(outcome, rate('ping-pong', 'round trips/s'))).toBe(2_000);
   });
 
-  test('a cost that was not reported is an error, since a rate is none', () => {
+  test('throws if a cost was not reported', () => {
     expect(() => figure(outcome, cost('ping-pong-p99', 'µs'))).toThrow('Expected the subject to report ping-pong-p99');
   });
 });
 
 describe('a tally', () => {
-  test('counts also what arrives after the last message was expected', async () => {
+  test('also counts messages that arrive after the last expected one', async () => {
     const tally = new Tally();
     const outcome = await tally.time(2, () => {
       queueMicrotask(() => {

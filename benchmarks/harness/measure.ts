@@ -5,13 +5,13 @@ import type { Bench, Outcome } from './outcome.ts';
 export interface Effort {
   readonly settleMilliseconds: number;
   readonly warmupMilliseconds: number;
-  /** At most, for a workload that is warm only after so many operations. */
+  /** The maximum warm-up time for a workload with `warmsAfter`. */
   readonly slowWarmupMilliseconds: number;
   readonly sampleMilliseconds: number;
   readonly samples: number;
-  /** Samples of a workload of which each is one draw. */
+  /** The number of samples for a workload with `isDraw`. */
   readonly draws: number;
-  /** A child process that works for longer at a time is ended, and its result is an error. */
+  /** A child process whose turn takes longer than this is killed and reported as failed. */
   readonly timeoutMilliseconds: number;
 }
 
@@ -22,25 +22,27 @@ const QUICK: Effort = {
   sampleMilliseconds: 100,
   samples: 3,
   draws: 3,
-  // An exploration is whole or not at all: four of them take 20 s and more on a slow machine.
+  // An exploration cannot be shortened, and four of them can take over 20 s on a slow machine.
   timeoutMilliseconds: 60_000,
 };
 
-/** Of a quick run that is late, as on a machine with slow days. */
+/** The effort of a quick run that is behind schedule. */
 const HASTY: Effort = {
   ...QUICK,
   settleMilliseconds: 200,
   warmupMilliseconds: 100,
   slowWarmupMilliseconds: 100,
   sampleMilliseconds: 50,
-  // A workload of a fixed size is shorter by nothing else.
+  // Taking fewer samples is the only way to shorten a fixed-size workload.
   samples: 2,
   draws: 2,
 };
-/** Of the 90 seconds that a suite may take; the rest is for its start, its end, and what a slow machine takes besides measuring. */
+/** The measuring budget within a quick suite's 90 seconds. The rest is for startup, shutdown and overhead. */
 const QUICK_SUITE_MILLISECONDS = 78_000;
 
-/** Of the job with which this share of a quick suite is done; it begins after so many milliseconds. */
+/**
+ * Returns the effort for a job that starts `milliseconds` into a quick suite and completes the fraction `share` of it.
+ */
 export const quickEffort = (share: number, milliseconds: number): Effort =>
   milliseconds > share * QUICK_SUITE_MILLISECONDS ? HASTY : QUICK;
 
@@ -56,15 +58,15 @@ export const FULL: Effort = {
 
 const COUNT_FIRST = 500;
 const COUNT_GROWTH = 4;
-/** Operations a round of a warm-up that is no run. */
+/** The maximum number of operations per call to `Bench.warm`. */
 const COUNT_WARM_MAX = 100_000;
 
 /**
- * Runs a prepared workload until it is warm, then takes the samples.
- * A sample is of the workload's own size, or of as many operations as fit into a sample's time where the subject is slow.
+ * Warms up a prepared workload, then takes the samples. A sample has the workload's `count` operations, or for a slow
+ * subject as many as fit into the sample time.
  *
- * @param turn lets other subjects work, and resolves when this one may again
- * @throws Error when a run handled another number of operations than it sent
+ * @param turn Lets other subjects run, and resolves when this one may continue.
+ * @throws Error if a run handled more or fewer operations than it sent.
  */
 export async function measure(
   bench: Bench,
@@ -81,8 +83,8 @@ export async function measure(
       : await warmUp((each) => bench.run(each), workload.count, effort, warmsAfter);
   const outcomes: Outcome[] = [];
   const samples = workload.isDraw === true ? effort.draws : effort.samples;
-  // A collection that is forced drops the hidden classes of which no object lives just then, and with them the optimized code that
-  // knew them; those that come by themselves keep both. What was made warm would be compiled anew within each sample.
+  // A forced collection discards hidden classes that have no live objects, along with the optimized code that uses
+  // them. Ordinary collections keep both. Forcing one after a warm-up would make every sample recompile.
   const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
     if (workload.alternates === true) await turn?.();
@@ -92,7 +94,7 @@ export async function measure(
   return outcomes;
 }
 
-/** The figure of one result in one outcome: what the subject reported under its name, else its rate. */
+/** Returns the figure that the subject reported for `result`, or otherwise the rate of operations. */
 export function figure(outcome: Outcome, result: Result): number {
   const reported = outcome.figures?.[result.name];
   if (reported !== undefined) return reported;

@@ -3,7 +3,7 @@ import { SUITE_NAMES } from '../workloads/suites.ts';
 import { parseOptions, USAGE } from './options.ts';
 
 describe('the options', () => {
-  test('without any, every suite runs in full', () => {
+  test('run every suite in full by default', () => {
     const options = parseOptions([]);
     expect(options).toEqual({
       suites: SUITE_NAMES,
@@ -16,7 +16,7 @@ describe('the options', () => {
     });
   });
 
-  test('named suites run in their own order, each once', () => {
+  test('run named suites once each, in the standard order', () => {
     expect(parseOptions(['threads', 'local', 'threads']).suites).toEqual(['local', 'threads']);
   });
 
@@ -26,15 +26,15 @@ describe('the options', () => {
     expect(options.workloads).toEqual(['ask-1', 'ask-16']);
   });
 
-  test('a suite that does not exist is refused with those that do', () => {
+  test('reject an unknown suite and list the known ones', () => {
     expect(() => parseOptions(['locl'])).toThrow(`Expected a suite of ${SUITE_NAMES.join(', ')}, got "locl"`);
   });
 
-  test('an option that does not exist is refused', () => {
+  test('reject an unknown option', () => {
     expect(() => parseOptions(['--fast'])).toThrow('--fast');
   });
 
-  test('a file without a name is refused', () => {
+  test('reject an empty file name', () => {
     expect(() => parseOptions(['--json', ''])).toThrow('Expected a file name after --json');
   });
 

@@ -14,23 +14,23 @@ export interface Options {
 
 export const USAGE = `Usage: npm run bench -- [suite ...] [options]
 
-Measures Troupe beside its peers and beside prototypes that show the machine's limits.
-Each workload of each subject runs in a process of its own; one works at a time.
+Compares Troupe with its peers and with prototypes that show the machine's limits.
+Each subject runs each workload in a separate process, one at a time.
 
-Suites: ${SUITE_NAMES.join(', ')} (all where none is named)
+Suites: ${SUITE_NAMES.join(', ')} (default: all)
 
 Options:
   --quick            few, short samples: at most 90 seconds a suite
   --subject NAME     only this subject (may be repeated, or separated by commas);
-                     "limit" is every limit, "troupe" also every variant of it
+                     a name also selects its variants, such as "troupe:async" for "troupe"
   --workload NAME    only this workload (may be repeated, or separated by commas)
   --json FILE        also write the figures to FILE
   --list             list suites, workloads and subjects, and measure nothing
   --help             show this text
 
-Exit code: 0 when everything was measured, 1 when a subject failed or lost a message, 2 on a wrong option.`;
+Exit code: 0 when everything was measured, 1 when a subject failed or lost a message, 2 on a usage error.`;
 
-/** @throws Error with the usage's wording when an option is unknown or a suite does not exist */
+/** @throws Error if an option or suite is unknown. */
 export function parseOptions(argv: readonly string[]): Options {
   const { values, positionals } = parseArgs({
     args: [...argv],

@@ -21,7 +21,7 @@ function planned(...argv: string[]): readonly string[] {
 }
 
 describe('the plan', () => {
-  test('goes workload by workload, so that what is compared runs close in time', () => {
+  test('orders jobs by workload, so that compared subjects run close together', () => {
     expect(planned('local')).toEqual([
       'ping-pong troupe',
       'ping-pong troupe:async',
@@ -31,7 +31,7 @@ describe('the plan', () => {
     ]);
   });
 
-  test('a subject stands for its variants too', () => {
+  test('selects a subject’s variants with the subject', () => {
     expect(planned('local', '--subject', 'troupe')).toEqual([
       'ping-pong troupe',
       'ping-pong troupe:async',
@@ -40,13 +40,13 @@ describe('the plan', () => {
     expect(planned('local', '--subject', 'troupe:async')).toEqual(['ping-pong troupe:async']);
   });
 
-  test('a workload is also found by a figure that it gives', () => {
+  test('selects a workload by the name of one of its results', () => {
     const latency: Subject = { ...SUBJECTS[0]!, suites: { threads: { 'ping-pong-latency': prepare } } };
     const jobs = plan(parseOptions(['threads', '--workload', 'ping-pong-p99']), [latency]);
     expect(jobs.map((job) => job.workload.name)).toEqual(['ping-pong-latency']);
   });
 
-  test('a name that fits nothing is refused with those that would', () => {
+  test('rejects an unknown name and lists the known ones', () => {
     expect(() => planned('local', '--subject', 'akka')).toThrow(
       'Expected a subject of troupe, troupe:async, nact, got "akka"',
     );
@@ -55,7 +55,7 @@ describe('the plan', () => {
     );
   });
 
-  test('names that fit something each, but nothing together, are refused', () => {
+  test('rejects valid names whose combination selects nothing', () => {
     const subjects = [subject('troupe', 'ping-pong'), subject('nact', 'counting')];
     const options = parseOptions(['local', '--subject', 'nact', '--workload', 'ping-pong']);
     expect(() => plan(options, subjects)).toThrow('Expected a subject that has the workload ping-pong, got nact');

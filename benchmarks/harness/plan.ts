@@ -11,9 +11,9 @@ export interface Job {
 }
 
 /**
- * What to run, workload by workload, so that the subjects that are compared run close to one another in time.
+ * Lists the jobs, ordered by workload so that compared subjects run close together in time.
  *
- * @throws Error when a named subject or workload fits nothing, so that a typing error is not an empty success
+ * @throws Error if a subject or workload name matches nothing, so that a typo is not an empty success.
  */
 export function plan(options: Options, subjects: readonly Subject[]): readonly Job[] {
   const jobs = options.suites.flatMap((suite) =>
@@ -51,13 +51,13 @@ export function plan(options: Options, subjects: readonly Subject[]): readonly J
   return chosen;
 }
 
-/** The jobs that are alive together: those of a workload whose subjects alternate, and each other by itself. */
+/** Groups the jobs whose processes exist at the same time: all subjects of an alternating workload, otherwise one. */
 export function heats(jobs: readonly Job[]): readonly (readonly [Job, ...Job[]])[] {
   const groups = Map.groupBy(jobs, (job) => (job.workload.alternates === true ? job.workload : job));
   return [...groups.values()] as [Job, ...Job[]][];
 }
 
-/** A name fits itself and its variants: `troupe` fits `troupe:async`, `limit` every limit. */
+/** A name matches itself and its variants: `troupe` matches `troupe:async`, and `limit` matches every limit. */
 function fitsSubject(job: Job, name: string): boolean {
   return job.subject.name === name || job.subject.name.startsWith(`${name}:`);
 }

@@ -1,4 +1,4 @@
-/** One line on a terminal that says what runs now; nothing elsewhere, so that a log stays readable. */
+/** Shows the current job on one terminal line. Prints nothing without a terminal, to keep logs readable. */
 export class Progress {
   readonly #stream = process.stderr;
   readonly #total: number;

@@ -41,7 +41,7 @@ describe('the table of a suite', () => {
     expect(row(table, 'troupe')).toEqual(['troupe', '8.00M', '4.00M–16.0M', '8.00', '0.50', '0.80']);
   });
 
-  test('takes no nested call and no Erlang for the best peer', () => {
+  test('never picks a nested call or Erlang as the best peer', () => {
     expect(row(suiteTable('local', rates, SUBJECTS), 'nact')).toEqual([
       'nact',
       '1.00M',
@@ -52,7 +52,7 @@ describe('the table of a suite', () => {
     ]);
   });
 
-  test('turns the ratios round where less is better, so that more than 1 is always good', () => {
+  test('inverts ratios when lower is better, so that more than 1 is always good', () => {
     const latencies = [
       result('threads', 'ping-pong-p50', 'troupe', 2, 'µs'),
       result('threads', 'ping-pong-p50', 'nact', 60, 'µs'),
@@ -67,7 +67,7 @@ describe('the table of a suite', () => {
     expect(row(table, 'troupe')).toEqual(['big (messages/s)', 'troupe', '5.00', '2.50–10.0']);
   });
 
-  test('is followed by what each subject does, what failed, and what was disturbed', () => {
+  test('is followed by subject notes, failures and warnings', () => {
     const failure = { suite: 'local' as const, workload: 'ask', subject: 'comedy', reason: 'Expected 5, got 4' };
     const warning = { suite: 'local' as const, workload: 'big', subject: 'nact', reason: 'wrote to stderr' };
     const text = notes('local', { results: rates, failures: [failure], warnings: [warning] }, SUBJECTS);

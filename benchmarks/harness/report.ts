@@ -8,8 +8,8 @@ const COLUMNS = ['workload', 'subject', 'median', 'min–max', '× best peer', '
 const ERLANG = 'erlang';
 
 /**
- * The table of one suite. Ratios above 1 are in the subject's favour, whether more is better (a rate) or less (a latency).
- * The best peer is the best from npm or Node that sends messages; Erlang has its own column.
+ * Formats the table of one suite. A ratio above 1 always favours the subject, for rates and latencies alike. The best
+ * peer is the best npm or Node.js peer that really sends messages. Erlang has its own column.
  */
 export function suiteTable(
   suite: SuiteName,
@@ -41,7 +41,7 @@ export function suiteTable(
   return render(suite, rows, color);
 }
 
-/** What each measured subject is, what failed, and which figures were disturbed. */
+/** Formats the subject notes, warnings and failures that follow a table. */
 export function notes(suite: SuiteName, findings: Findings, subjects: readonly Subject[]): string {
   const of = <T extends { readonly suite: SuiteName }>(all: readonly T[]) => all.filter((it) => it.suite === suite);
   const measured = new Set(of(findings.results).map((result) => result.subject));

@@ -2,24 +2,24 @@ import type { SuiteName } from '../workloads/workload.ts';
 import type { Machine } from './machine.ts';
 import type { Summary } from './statistics.ts';
 
-/** Of what something was found. */
+/** Identifies a measurement. */
 interface Measured {
   readonly suite: SuiteName;
   readonly workload: string;
   readonly subject: string;
 }
 
-/** One line of the JSON file. */
+/** One entry of the JSON file's results. */
 export interface Result extends Measured, Summary {
   readonly unit: string;
 }
 
-/** A subject that could not be measured, or that lost or doubled messages. */
+/** A subject that could not be measured, or that lost or duplicated messages. */
 export interface Failure extends Measured {
   readonly reason: string;
 }
 
-/** Figures that contain something else than their subject's work. */
+/** A measurement that was disturbed by something other than the subject's work. */
 export interface Warning extends Measured {
   readonly reason: string;
 }
@@ -31,13 +31,13 @@ export interface Findings {
   readonly warnings: Warning[];
 }
 
-/** The JSON file: these keys and no others. */
+/** The contents of the JSON file. */
 export interface Document {
   readonly machine: Machine;
   readonly results: readonly Result[];
 }
 
-/** Key order is the documented one; three decimals are more than the noise allows. */
+/** Builds the JSON file with keys in the documented order. Rounds to three decimals, which is finer than the noise. */
 export function toDocument(machine: Machine, results: readonly Result[]): Document {
   return {
     machine,

@@ -26,37 +26,37 @@ function job(subject: string, environment: Readonly<Record<string, string>> = {}
 }
 
 describe('a job', () => {
-  test('runs in a process of its own, with gc() and the environment that its subject asks for', async () => {
+  test('runs in a separate process, with gc() and its subject’s environment', async () => {
     const { outcomes, complaints } = await runJob(job('answers', { ANSWER: '42' }), EFFORT, new Turns(), CHILD);
     expect(outcomes).toEqual([{ sent: 42, handled: 42, milliseconds: 1 }]);
     expect(complaints).toEqual({ lines: 0, last: '' });
   });
 
-  test('that writes to stderr is told on', async () => {
+  test('reports output on stderr', async () => {
     const { complaints } = await runJob(job('complains'), EFFORT, new Turns(), CHILD);
     expect(complaints).toEqual({ lines: 2, last: 'what a slow machine' });
   });
 
-  test('whose process crashes is refused with the last line that it wrote', async () => {
+  test('rejects with the last line of output if its process crashes', async () => {
     await expect(runJob(job('crashes'), EFFORT, new Turns(), CHILD)).rejects.toThrow(
-      'got an end with code 3: out of luck',
+      'without a report (code 3): out of luck',
     );
   });
 
-  test('whose process reports a failure is refused with its reason', async () => {
+  test('rejects with the reason that its process reports', async () => {
     await expect(runJob(job('fails'), EFFORT, new Turns(), CHILD)).rejects.toThrow(
       'Expected 2 operations to be handled, got 1',
     );
   });
 
-  test('whose process never ends is ended, and refused', async () => {
+  test('kills its process and rejects after a timeout', async () => {
     const hasty = { ...EFFORT, timeoutMilliseconds: 500 };
     await expect(runJob(job('hangs'), hasty, new Turns(), CHILD)).rejects.toThrow(
-      'Expected an end within 500 ms, got none',
+      'The job did not finish within 500 ms',
     );
   });
 
-  test('ends with whoever started it', async () => {
+  test('exits when its parent does', async () => {
     const patient = JSON.stringify({ ...EFFORT, warmupMilliseconds: 60_000 });
     const orphan = fork(new URL('./child.ts', import.meta.url), ['local', 'ask', 'limit:array-queue', patient]);
     try {
@@ -79,7 +79,7 @@ describe('jobs that share turns', () => {
     expect(times).toEqual(times.toSorted((one, other) => one - other));
   });
 
-  test('go on without one that can not be started', async () => {
+  test('continue if one cannot be started', async () => {
     const turns = new Turns();
     const sound = job('answers');
     const preload = () => {
@@ -92,7 +92,7 @@ describe('jobs that share turns', () => {
     ]);
   });
 
-  test('go on without one that ends while it waits, and one that ends in its turn', async () => {
+  test('continue if one exits while waiting or during its turn', async () => {
     const turns = new Turns();
     const running = ['leaves', 'crashes', 'alternates'].map((name) => runJob(job(name), EFFORT, turns, CHILD));
     expect(await Promise.allSettled(running)).toMatchObject([

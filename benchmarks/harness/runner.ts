@@ -7,32 +7,38 @@ import type { Job } from './plan.ts';
 import { watchSteal } from './steal.ts';
 import type { Turns } from './turns.ts';
 
-/** What a child process sends to its parent: that it waits for its next turn, which any message gives it; and one of the others at its end. */
+/**
+ * A message from a child process. It sends `waiting` to request a turn, which any reply grants, and one of the other
+ * types when it finishes.
+ */
 export type Report =
   | { readonly type: 'waiting' }
   | { readonly type: 'outcomes'; readonly outcomes: readonly Outcome[] }
   | { readonly type: 'failed'; readonly reason: string };
 
-/** What a job gave: its outcomes, and what it wrote to stderr, since writing takes time that the figures then contain. */
+/** A job's outcomes and its stderr output. Writing to stderr takes time and so distorts the figures. */
 export interface JobResult {
   readonly outcomes: readonly Outcome[];
   readonly complaints: { readonly lines: number; readonly last: string };
-  /** Of all processors' time while it ran, from 0 to 1. */
+  /** The fraction of all CPU time that was steal time during the job, from 0 to 1. */
   readonly stolen: number;
 }
 
 const OUTPUT_BYTES_KEPT = 4_096;
-/** Node's own place for it. Without it each job strips the types of all that it imports: a second, and a busy core beside its warm-up. */
+/**
+ * Node's default compile cache directory. Without the cache, every job would strip the types of all its imports, which
+ * is slow and competes with the warm-up.
+ */
 const COMPILED = join(tmpdir(), 'node-compile-cache');
 
 /**
- * Runs one job in a process of its own: a workload that ran before would leave its shapes and its garbage behind,
- * and megamorphic dispatch halves some rates.
+ * Runs one job in a fresh process. An earlier workload would leave garbage and object shapes behind, and megamorphic
+ * dispatch would slow this one down.
  *
- * @throws Error when the child fails, crashes, or takes too long
+ * @throws Error if the child fails, crashes or times out.
  */
 export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL = CHILD): Promise<JobResult> {
-  // It may throw: before a turn is taken that nobody would end.
+  // `preload` may throw, so call it before taking a turn that would then never be released.
   const preload = job.subject.preload === undefined ? [] : ['--import', job.subject.preload()];
   let turn = turns.take();
   await turn;
@@ -52,9 +58,7 @@ export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL 
   });
   const giveUp = (): void => {
     process_.kill('SIGKILL');
-    reject(
-      new Error(`Expected an end within ${effort.timeoutMilliseconds} ms, got none: a message was lost, or it hangs`),
-    );
+    reject(new Error(`The job did not finish within ${effort.timeoutMilliseconds} ms: it lost a message or hangs`));
   };
   let timer = setTimeout(giveUp, effort.timeoutMilliseconds);
   const nextTurn = async (endTurn: () => void): Promise<() => void> => {
@@ -73,7 +77,7 @@ export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL 
   });
   const ended = new Promise<void>((settle) => {
     process_.once('close', (code, signal) => {
-      reject(new Error(`Expected a report, got an end with ${signal ?? `code ${code}`}: ${lastLine(output)}`));
+      reject(new Error(`The job exited without a report (${signal ?? `code ${code}`}): ${lastLine(output)}`));
       settle();
     });
   });
@@ -82,7 +86,7 @@ export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL 
     await ended;
     return { outcomes, complaints: { lines, last: lastLine(output) }, stolen: stolen() };
   } finally {
-    await ended; // So that nothing of it runs beside the next job.
+    await ended; // Do not overlap with the next job.
     const endTurn = await turn;
     clearTimeout(timer);
     endTurn();

@@ -10,13 +10,13 @@ describe('summarize', () => {
     expect(summarize([4, 1, 3, 2])).toEqual({ min: 1, median: 2.5, max: 4, samples: 4 });
   });
 
-  test('the order of the samples given is left alone', () => {
+  test('does not reorder its input', () => {
     const values = [3, 1, 2];
     summarize(values);
     expect(values).toEqual([3, 1, 2]);
   });
 
-  test('no sample, or one that is no number, is refused', () => {
+  test('rejects empty input and NaN', () => {
     expect(() => summarize([])).toThrow('Expected at least one sample');
     expect(() => summarize([1, Number.NaN])).toThrow('Expected finite samples, got NaN');
     expect(() => summarize([Number.POSITIVE_INFINITY])).toThrow('got Infinity');
@@ -24,7 +24,7 @@ describe('summarize', () => {
 });
 
 describe('quantile', () => {
-  test('agrees with counting, for every share of small inputs', () => {
+  test('agrees with counting for every fraction of small inputs', () => {
     for (let length = 1; length <= 12; length++) {
       const values = Array.from({ length }, (_, i) => ((i * 7) % 12) + 1);
       for (const share of [0.01, 0.25, 0.5, 0.75, 0.99, 1]) {
@@ -37,7 +37,7 @@ describe('quantile', () => {
     }
   });
 
-  test('nothing to take it from, or a share outside (0, 1], is refused', () => {
+  test('rejects empty input and fractions outside (0, 1]', () => {
     expect(() => quantile([], 0.5)).toThrow('Expected at least one value');
     expect(() => quantile([1], 0)).toThrow('got 0');
     expect(() => quantile([1], 1.5)).toThrow('got 1.5');

@@ -1,4 +1,4 @@
-/** Summaries of a handful of samples; quantiles by nearest rank, the median by the mean of the middle two. */
+/** A summary of samples. Quantiles use the nearest rank. The median of an even count is the mean of the middle two. */
 export interface Summary {
   readonly min: number;
   readonly median: number;
@@ -17,7 +17,7 @@ export function summarize(values: readonly number[]): Summary {
   return { min: sorted[0] as number, median, max: sorted.at(-1) as number, samples: sorted.length };
 }
 
-/** The smallest value that at least the share `quantile` (above 0, at most 1) of all values does not exceed. */
+/** Returns the smallest value such that at least the fraction `share` of all values, in (0, 1], do not exceed it. */
 export function quantile(values: readonly number[] | Float64Array, share: number): number {
   if (values.length === 0) throw new RangeError('Expected at least one value, got none');
   if (!(share > 0 && share <= 1)) throw new RangeError(`Expected a share above 0 and at most 1, got ${share}`);

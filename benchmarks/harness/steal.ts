@@ -1,10 +1,13 @@
-/** Steal time: a virtual machine wanted a processor, and its host ran something else. Figures of such a time are of a smaller machine. */
+/** Measures steal time, during which a virtual machine was ready to run but its host ran something else. */
 import { readFileSync } from 'node:fs';
 
-/** Of the first line of /proc/stat: user, nice, system, idle, iowait, irq, softirq, steal. Guests' time is among the first two. */
+/**
+ * The columns of /proc/stat to sum: user, nice, system, idle, iowait, irq, softirq, steal. Guest time is already
+ * included in the first two.
+ */
 const COLUMNS = 8;
 
-/** @returns what gives the share of all processors' time that was stolen since, from 0 to 1; 0 where the system does not say */
+/** Returns a function that gives the fraction of CPU time stolen since this call, or 0 if that is not available. */
 export function watchSteal(read: () => string = processorTimes): () => number {
   const before = ticksIn(read());
   return () => {
@@ -21,6 +24,6 @@ function processorTimes(): string {
   try {
     return readFileSync('/proc/stat', 'utf8');
   } catch {
-    return ''; // Linux alone has it.
+    return ''; // Only Linux has /proc/stat.
   }
 }

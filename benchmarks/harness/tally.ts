@@ -1,6 +1,6 @@
 import { type Outcome, timed } from './outcome.ts';
 
-/** Counts what receivers in this thread handle, until one of them says that it was the last. */
+/** Counts the messages that receivers on this thread handle, until one of them calls `end`. */
 export class Tally {
   handled = 0;
   end: () => void = () => {};

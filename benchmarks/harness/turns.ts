@@ -1,8 +1,8 @@
-/** Of jobs that are alive together one works at a time, in the order in which they have asked. */
+/** A FIFO mutex that lets one of several live jobs run at a time. */
 export class Turns {
   #last: Promise<void> = Promise.resolve();
 
-  /** @returns what ends the turn, once it has come */
+  /** Waits for a turn, and returns a function that ends it. */
   async take(): Promise<() => void> {
     const before = this.#last;
     const { promise, resolve } = Promise.withResolvers<void>();

@@ -1,6 +1,6 @@
 /**
- * A log that is a bare file: what waits is appended by one writev and then fdatasync. No checksums, no index, nothing
- * that would find it again.
+ * A log in a plain file. Pending entries are appended with one writev followed by fdatasync. It has no checksums, index
+ * or recovery.
  */
 import { closeSync, fdatasync, openSync, writev } from 'node:fs';
 import { promisify } from 'node:util';
@@ -11,7 +11,7 @@ const sync = promisify(fdatasync);
 export class FdatasyncLog {
   /** Entries on the disk. */
   count = 0;
-  /** For how long the disk was syncing. */
+  /** The total time spent syncing. */
   syncMilliseconds = 0;
   private readonly file: number;
   private entries: Uint8Array[] = [];
@@ -46,7 +46,7 @@ export class FdatasyncLog {
       this.syncMilliseconds += performance.now() - started;
       this.count += entries.length;
       next.resolve();
-      // Those who were told may append for the next.
+      // Let the acknowledged callers add their next entries to the next batch.
       await new Promise(process.nextTick);
     }
     this.isFlushing = false;

@@ -1,4 +1,4 @@
-/** How a limit's ring writes a message into shared memory, and reads it back. */
+/** Codecs that write messages to the prototype ring buffer and read them back. */
 import { Packr, REUSE_BUFFER_MODE } from 'msgpackr';
 import type { Message } from '../messages.ts';
 
@@ -7,7 +7,7 @@ export type RingMessage =
   | { readonly type: 'take' | 'request' | 'reply'; readonly id: number; readonly n: number };
 
 export interface FrameCodec<M> {
-  /** Returns the position behind the last byte. */
+  /** Returns the position after the last byte. */
   encode(message: M, position: number): number;
   decode(start: number, end: number): M;
 }
@@ -64,7 +64,7 @@ type Tuple =
       entries: readonly Entry[],
     ];
 
-/** Objects are written as arrays and made objects again: what code generated for declared shapes would gain. */
+/** Converts objects to arrays and back, to show what code generated from declared types would gain. */
 function tuple(data: SharedArrayBuffer): FrameCodec<RingMessage> {
   const codec = inPlace<Tuple>(data, () => new Packr({ useRecords: false }));
   return {
@@ -88,7 +88,7 @@ function fromTuple(tuple: Tuple): RingMessage {
   return { type: 'append', term, leaderId, prevLogIndex, prevLogTerm, leaderCommit, entries };
 }
 
-/** msgpackr keeps one target for all of its instances: the buffer that the last encoding thread-wide wrote to. */
+/** The buffer that this thread last encoded into. All msgpackr instances of a thread share one target. */
 let target: Buffer | undefined;
 
 function inPlace<M>(data: SharedArrayBuffer, make: () => Packr): FrameCodec<M> {

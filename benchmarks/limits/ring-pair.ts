@@ -1,4 +1,4 @@
-/** A worker thread behind two rings, one each way, and the workloads over it. */
+/** Workloads over a worker thread connected by two ring buffers, one in each direction. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { type Bench, timed } from '../harness/outcome.ts';
@@ -43,7 +43,7 @@ export async function counting(codec: CodecName, message: (n: number) => Message
   };
 }
 
-/** Both sides spin; nothing is awaited. Each round trip is timed where `latencies` is asked for. */
+/** Round trips in which both sides spin and nothing is awaited. With `timeEach`, each round trip is timed. */
 export async function spinning(codec: CodecName, timeEach: boolean): Promise<Bench> {
   const { writer, reader, close } = await startPair(codec, 1);
   return {
@@ -68,7 +68,7 @@ export async function spinning(codec: CodecName, timeEach: boolean): Promise<Ben
   };
 }
 
-/** Asks whose replies are looked for between microtasks, so that each resolved promise goes on at once. */
+/** Polls for replies between microtasks, so that each caller continues as soon as its reply arrives. */
 export async function asking(codec: CodecName): Promise<Echo> {
   const { writer, reader, close } = await startPair(codec, 1);
   const pending = new Map<number, (n: number) => void>();

@@ -15,7 +15,7 @@ function pair(codec: CodecName, batch: number) {
 }
 
 test.each(['structures', 'tuple', 'slot'] as const)(
-  '%s: messages arrive equal and in order, many times round the ring',
+  '%s: messages arrive unchanged and in order across many wraparounds',
   (codec) => {
     const { writer, reader } = pair(codec, 1);
     const make = (n: number): RingMessage => (n % 2 === 0 || codec === 'slot' ? small(n) : realistic(n));
@@ -33,7 +33,7 @@ test.each(['structures', 'tuple', 'slot'] as const)(
   },
 );
 
-test('what is not published yet is not seen', () => {
+test('the reader does not see unpublished frames', () => {
   const { writer, reader } = pair('structures', 4);
   const seen: RingMessage[] = [];
   for (let n = 0; n < 3; n++) writer.write(small(n));

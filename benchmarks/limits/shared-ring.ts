@@ -1,10 +1,10 @@
 /**
- * A single-producer single-consumer ring in shared memory, as fast as plain JavaScript allows and no more:
- * it trusts both sides, so no frame is checked and a dead peer is not noticed. To show a limit, not for use.
+ * A minimal single-producer, single-consumer ring buffer in shared memory. It exists only to show an upper bound: it
+ * does not validate frames or detect a dead peer.
  *
- * Positions count bytes, wrap at 2^32 and are masked by the ring's size. Each control word has cache lines of its own.
- * A frame is its length (int32), four spare bytes and its payload, which msgpackr wants aligned to 8 bytes;
- * a length of -1 skips to the ring's start.
+ * Positions count bytes, wrap at 2^32 and are masked by the ring's size. Each control word has its own cache lines. A
+ * frame is its length (int32), four bytes of padding and its payload, which msgpackr needs aligned to 8 bytes. A length
+ * of -1 skips to the start of the ring.
  */
 import type { FrameCodec } from './frame-codec.ts';
 
@@ -14,7 +14,7 @@ export interface RingMemory {
 }
 
 const RING_BYTES = 1 << 20;
-/** The largest frame, above the 2 KiB that msgpackr wants free behind it. */
+/** The maximum frame size. It exceeds the 2 KiB of free space that msgpackr needs after its position. */
 const FRAME_BYTES_MAX = 4_096;
 const HEADER_BYTES = 8;
 const WORDS_APART = 32;
@@ -23,7 +23,7 @@ const HEAD = WORDS_APART;
 const READER_SLEEPS = 2 * WORDS_APART;
 const WRITER_SLEEPS = 3 * WORDS_APART;
 const SKIP = -1;
-/** Some 100 µs: past any hand-over between two cores, and soon enough where both threads share one. */
+/** Long enough for a handoff between CPU cores, and short enough for two threads that share one. */
 const SPINS_BEFORE_SLEEP = 10_000;
 const SLEEP_MILLISECONDS = 1;
 
@@ -43,7 +43,7 @@ export class RingWriter<M> {
   #headSeen = 0;
   #unpublished = 0;
 
-  /** @param batch frames written before the reader may see them; `flush` shows the rest */
+  /** @param batch How many frames are written before they are published. `flush` publishes the rest. */
   constructor(memory: RingMemory, makeCodec: (data: SharedArrayBuffer) => FrameCodec<M>, batch: number) {
     this.#control = new Int32Array(memory.control);
     this.#words = new Int32Array(memory.data);

@@ -1,6 +1,6 @@
 /**
- * What a journal asks of the disk, and nothing else: what waits goes by one write through a descriptor that syncs each, into
- * a file whose bytes are there already. One thread does it, and waits for it; nothing could be read again.
+ * The minimum disk work of a journal: pending entries go in one synced write to a preallocated file. The calling thread
+ * blocks during the write, and entries cannot be read back.
  */
 import { closeSync, constants, fsyncSync, openSync, writeSync } from 'node:fs';
 
@@ -36,7 +36,7 @@ export class SyncedWrite {
     this.entries = [];
     this.next = Promise.withResolvers();
     const bytes = Buffer.concat(entries);
-    // From the beginning again, over what is there.
+    // Wrap around and overwrite older entries.
     if (this.end + bytes.length > FILE_BYTES) this.end = 0;
     writeSync(this.file, bytes, 0, bytes.length, this.end);
     this.end += bytes.length;

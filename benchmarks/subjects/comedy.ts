@@ -1,6 +1,6 @@
 /**
- * comedy: objects whose methods handle topics. In memory a message passes through two promises;
- * a threaded actor has a worker thread of its own, and its messages go through its MessagePort.
+ * comedy: actors are objects whose methods handle topics. An in-memory message passes through two promises. A threaded
+ * actor has its own worker thread and receives messages through a MessagePort.
  */
 import { type ActorRef, createSystem } from 'comedy';
 import { idleActorBytes } from '../harness/heap.ts';
@@ -17,7 +17,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'comedy',
     kind: 'peer',
-    note: 'in memory: messages by send(), uncopied, two promises each; suite threads: a threaded actor behind a MessagePort',
+    note: 'in-memory send(), which does not copy and uses two promises per message; in the threads suite, a threaded actor behind a MessagePort',
     suites: {
       ...localSuites({ pingPong, counting, threadRing, big, ask, create, idle }),
       threads: {
@@ -49,7 +49,7 @@ async function pingPong(): Promise<Bench> {
   return { run: (count) => tally.time(count, () => void pong.send('ball', { left: count - 1 })) };
 }
 
-/** comedy doesn't keep the order of a send and an ask, so the counters say themselves when they have all. */
+/** comedy does not order a send before a later ask, so the counters report when they have received everything. */
 async function counting(actors: number): Promise<Bench> {
   const root = await start();
   const tally = new Tally();
@@ -105,7 +105,9 @@ async function ask(): Promise<Bench> {
   return askBench({ ask: (n) => echo.sendAndReceive('echo', n) }, 1);
 }
 
-/** Its fastest way: a parent copies the list of its children for each that comes or ends, so all at once take several times as long. */
+/**
+ * The fastest batch size. A parent copies its list of children on every spawn and stop, so larger batches are slower.
+ */
 const CREATED_AT_ONCE = 32;
 
 async function create(): Promise<Bench> {
@@ -143,7 +145,7 @@ async function idle(): Promise<Bench> {
   });
 }
 
-/** Its source is sent to the worker thread, so it captures nothing. */
+/** Its source code is sent to the worker thread, so it must not capture variables. */
 class Threaded {
   count = 0;
   inc(_message: Message): void {

@@ -1,4 +1,4 @@
-/** comlink: calls to an object in a worker, each a promise; it has no message without a reply. */
+/** comlink: promise-based calls to an object in a worker. It has no one-way messages. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { type Remote, releaseProxy, wrap } from 'comlink';

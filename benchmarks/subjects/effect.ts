@@ -1,6 +1,6 @@
 /**
- * effect: it has no actor outside its cluster, so an actor is its idiom for one: a fiber that loops over an unbounded queue,
- * taking all that waits at once, which is its fastest way.
+ * Effect has no actors outside its cluster package, so this uses the idiomatic equivalent: a fiber that loops over an
+ * unbounded queue. `takeAll` is its fastest way to receive.
  */
 import { Effect, Fiber, Queue } from 'effect';
 import { idleActorBytes } from '../harness/heap.ts';
@@ -17,7 +17,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'effect',
     kind: 'peer',
-    note: 'a fiber over an unbounded Queue (takeAll), messages by offerUnsafe, uncopied',
+    note: 'a fiber that reads an unbounded Queue with takeAll; messages are sent with offerUnsafe and not copied',
     suites: localSuites({ pingPong, counting, threadRing, big, ask, create, idle }),
   },
 ];
@@ -27,7 +27,7 @@ interface Actor<M> {
   readonly fiber: Fiber.Fiber<never>;
 }
 
-/** @param yields whether it lets others go on after each turn, though more waits for it: those that do so for ever must */
+/** @param yields Whether to yield after each batch even if more messages are queued. Endless loops must do so. */
 function spawn<M>(receive: (message: M) => void, yields = false): Actor<M> {
   const mailbox = Effect.runSync(Queue.unbounded<M>());
   const turn = Effect.flatMap(Queue.takeAll(mailbox), (messages) =>
@@ -125,7 +125,7 @@ function ask(): Bench {
   return askBench({ ask: (n) => new Promise((reply) => tell(echo, { n, reply })) }, 1);
 }
 
-/** Each fiber ends by itself, with its message. */
+/** Each fiber exits after handling its message. */
 function create(): Bench {
   const tally = new Tally();
   return {

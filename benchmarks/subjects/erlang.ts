@@ -10,9 +10,8 @@ export const subjects: readonly Subject[] = [
   {
     name: 'erlang',
     kind: 'peer',
-    note: 'Erlang/OTP processes: one scheduler for local and spawn, two for threads, each side bound to its own; messages are copied',
-    unavailable: () =>
-      erlangRelease() === undefined ? 'Expected `erl` and `erlc` on the PATH, found none' : undefined,
+    note: 'Erlang/OTP processes, which copy messages; one scheduler for local and spawn, and one per side for threads',
+    unavailable: () => (erlangRelease() === undefined ? '`erl` and `erlc` are not on the PATH' : undefined),
     suites: {
       local: all('local', 1, ''),
       spawn: all('spawn', 1, ''),

@@ -1,6 +1,5 @@
 /**
- * A three-member etcd on loopback. What is counted as handled is what etcd has counted: revisions of its store, and
- * values that came back.
+ * A three-member etcd cluster on loopback. Handled operations are counted from etcd's revisions and returned values.
  */
 import type { Bench } from '../harness/outcome.ts';
 import { type Cluster, etcdVersion, type Member, startCluster } from '../peers/etcd/cluster.ts';
@@ -19,8 +18,8 @@ export const subjects: readonly Subject[] = [
   {
     name: 'etcd',
     kind: 'peer',
-    note: `etcd ${etcdVersion() ?? ''}: a server in three processes, over sockets; puts and gets by gRPC to its leader`,
-    unavailable: () => (etcdVersion() === undefined ? 'Expected `etcd` on the PATH, found none' : undefined),
+    note: `etcd ${etcdVersion() ?? ''}: three server processes on loopback; puts and gets go to the leader over gRPC`,
+    unavailable: () => (etcdVersion() === undefined ? '`etcd` is not on the PATH' : undefined),
     suites: {
       raft: {
         'put-durable-1': () => puts(1),
@@ -44,7 +43,7 @@ async function puts(outstanding: number): Promise<Bench> {
   };
   const asked = askBench({ ask }, outstanding);
   return {
-    // For the client alone: etcd itself is compiled.
+    // Warms up only the client. etcd is compiled ahead of time.
     settle: (milliseconds) => compilePuts((atOnce) => askBench({ ask }, atOnce), milliseconds),
     async run(count) {
       const revision = await cluster.revision(leader);
@@ -72,7 +71,7 @@ async function gets(outstanding: number): Promise<Bench> {
   return { ...read, close: () => closeAll(cluster, [rpc]) };
 }
 
-/** How a leader is taken away, and comes back. */
+/** A way to make the leader unavailable and bring it back. */
 interface Silence {
   begin(leader: Member): void;
   end(leader: Member): Promise<void> | void;
@@ -103,14 +102,14 @@ async function failOvers(name: string, silence: Silence): Promise<Bench> {
       const handled = values.every((value) => value.includes(VALUE)) ? count : 0;
       return { sent: count, handled, milliseconds, figures };
     },
-    // The connections end with the members: puts that were lost still wait on them.
+    // Stopping the members closes the connections, on which lost puts are still waiting.
     close: () => cluster.close(),
   };
 }
 
 const TRY_MILLISECONDS = 2;
 
-/** Puts are tried again and again at the two that survive, since one that was on its way to the dead leader is lost. */
+/** Keeps sending puts to both survivors, because a put that was forwarded to the dead leader is lost. */
 async function nextWrite(silence: () => void, survivors: readonly Rpc[]): Promise<number> {
   const { promise, resolve } = Promise.withResolvers<number>();
   const started = performance.now();
@@ -119,7 +118,7 @@ async function nextWrite(silence: () => void, survivors: readonly Rpc[]): Promis
     for (const rpc of survivors) {
       rpc.call('Put', putRequest(1)).then(
         () => resolve(performance.now() - started),
-        () => {}, // It was lost with the leader; others follow.
+        () => {}, // This put was lost with the leader. More follow.
       );
     }
   };
@@ -136,7 +135,7 @@ async function closeAll(cluster: Cluster, rpcs: readonly Rpc[]): Promise<void> {
 }
 
 const VALUE = Buffer.alloc(VALUE_BYTES, 'x');
-/** Tags of protocol buffers: the key and the value of a PutRequest, the key of a RangeRequest; all are bytes. */
+/** Protobuf tags for the key and value of a PutRequest and the key of a RangeRequest. All are byte fields. */
 const KEY_TAG = 0x0a;
 const VALUE_TAG = 0x12;
 

@@ -11,13 +11,13 @@ const found = ['@troupe/actors', '@troupe/clocks', '@troupe/raft'].map((name) =>
 console.log(JSON.stringify({ answer: await echo.ask.number(7), found }));
 `;
 
-test('with its preload all threads of a program of the workspace run one runtime, the published one', () => {
+test('the preload makes every thread use the same published runtime', () => {
   const printed = execFileSync(process.execPath, ['--import', installedRuntime(), '--input-type=module'], {
     cwd: import.meta.dirname,
     input: PROGRAM,
     encoding: 'utf8',
   });
-  // A node whose thread had the definition in another copy of the runtime would not have found it.
+  // A worker that loaded a second copy of the runtime would not find the actor definition.
   expect(JSON.parse(printed)).toEqual({
     answer: 7,
     found: [

@@ -1,16 +1,19 @@
 /**
- * Troupe is measured as its users install it. What each thread loads is published as a few joined files, which start sooner and
- * which V8 compiles to less (`scripts/pack/`); the workspace runs the sources.
+ * Makes the benchmarks use Troupe as it is published. The runtime is bundled into a few files (see `scripts/pack/`),
+ * which start faster and compile to less code than the workspace sources.
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 const ROOT = join(import.meta.dirname, '../..');
-/** Below the workspace, where all else is found; and always the same, as Node's compile cache knows files by their paths. */
+/**
+ * Inside the workspace, so that other dependencies resolve. The path is fixed because Node's compile cache is keyed by
+ * path.
+ */
 const PROJECT = join(ROOT, 'dist', 'installed');
 
-/** No file: one in TypeScript would have each thread load the stripper of types. */
+/** A data URL, because a TypeScript file would make every thread load the type stripper. */
 const PRELOAD = `data:text/javascript,${encodeURIComponent(`
   import { registerHooks } from 'node:module';
   const parentURL = ${JSON.stringify(`${pathToFileURL(PROJECT)}/`)};
@@ -21,7 +24,7 @@ const PRELOAD = `data:text/javascript,${encodeURIComponent(`
 
 let isInstalled = false;
 
-/** A `Subject.preload`. The first call builds the runtime from the sources as they are, which takes a second. */
+/** A `Subject.preload`. The first call builds the runtime from the current sources. */
 export function installedRuntime(): string {
   if (!isInstalled) execFileSync(process.execPath, [join(ROOT, 'scripts/pack/install-runtime.ts'), PROJECT]);
   isInstalled = true;

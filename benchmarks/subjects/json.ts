@@ -6,7 +6,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'JSON',
     kind: 'peer',
-    note: 'stringify and parse; the string is not yet bytes',
+    note: 'JSON.stringify and JSON.parse, without converting the string to bytes',
     suites: {
       codec: codecSuite(() => ({
         encode: (message) => JSON.stringify(message),

@@ -1,6 +1,6 @@
 /**
- * The limit of one thread: actors are objects with an array for a mailbox, one run queue, and a drain loop that
- * returns to the event loop now and then. No checks, no copies, no names, no supervision: what plain JavaScript allows.
+ * The upper bound for one thread in plain JavaScript: actors with array mailboxes, one run queue, and a loop that
+ * periodically yields to the event loop. It has no checks, copies, names or supervision.
  */
 import { idleActorBytes } from '../harness/heap.ts';
 import { type Bench, timed } from '../harness/outcome.ts';
@@ -16,7 +16,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:array-queue',
     kind: 'limit',
-    note: 'a prototype: array mailboxes and a run queue in plain JavaScript, uncopied, nothing else',
+    note: 'a prototype with only array mailboxes and a run queue; messages are not copied',
     suites: localSuites({ pingPong, counting, threadRing, big, ask, create, idle }),
   },
 ];
@@ -60,7 +60,7 @@ class Queue<T> {
 const MESSAGES_A_TURN = 4_096;
 const MESSAGES_AN_ACTOR = 64;
 
-/** A kernel in forty lines. The first waiting message lies in the actor itself, so that an idle actor has no queue. */
+/** A minimal actor. The first queued message is stored inline, so an idle actor has no queue. */
 class Actor<M> {
   readonly #receive: (message: M, self: Actor<M>) => void;
   #first: M | undefined = undefined;
@@ -117,7 +117,7 @@ const runnable = new Queue<Runnable>(1_024);
 let draining = false;
 let sinceTurn = 0;
 
-/** A microtask while the turn has room, else the next turn: timers and sockets must have theirs. */
+/** Uses a microtask until this turn's budget is spent, then yields so that timers and sockets can run. */
 function schedule(): void {
   draining = true;
   if (sinceTurn < MESSAGES_A_TURN) queueMicrotask(drain);

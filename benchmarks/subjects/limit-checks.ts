@@ -1,6 +1,6 @@
 /**
- * What "a value arrives equal or is refused" costs without hidden classes, before a byte is written: the calls into the engine by
- * which JavaScript tells of a proxy, a symbol key, a property that is not enumerable, and a property added to an array.
+ * The cost of validating a message without access to hidden classes: the engine calls that detect proxies, symbol keys,
+ * non-enumerable properties and extra properties on arrays.
  */
 import { types } from 'node:util';
 import { type Bench, timed } from '../harness/outcome.ts';
@@ -11,7 +11,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:checks',
     kind: 'limit',
-    note: 'a prototype: a sender that looks for what it would have to refuse (proxies, symbol keys, hidden properties), and sends nothing',
+    note: 'a prototype that only checks a message for proxies, symbol keys and non-enumerable properties, and sends nothing',
     suites: {
       threads: {
         'counting-small': () => checking((n) => isBare(small(n), 3)),

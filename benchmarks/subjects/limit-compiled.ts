@@ -1,6 +1,6 @@
 /**
- * The limit of a codec: code written by hand for exactly these two shapes, as a generator could emit it from
- * declared types. It knows the keys, checks nothing, and takes a string from last time when its bytes are the same.
+ * The upper bound for a codec: code specialized for exactly these two shapes, as a generator could emit from declared
+ * types. It checks nothing, and reuses the previous string if the bytes are the same.
  */
 import type { Message, Realistic } from '../messages.ts';
 import { type Codec, codecSuite } from '../workloads/codecs.ts';
@@ -10,7 +10,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:compiled',
     kind: 'limit',
-    note: 'a prototype: hand-written code for these two shapes alone, in place in shared memory, unchecked',
+    note: 'a prototype codec specialized for these two shapes, which writes directly to shared memory without checks',
     suites: { codec: codecSuite(compiled) },
   },
 ];
@@ -43,7 +43,7 @@ class Writer {
     this.position += 5;
   }
 
-  /** Short and ASCII, as these messages' strings are. */
+  /** Writes a short ASCII string, which is all that these messages contain. */
   text(value: string): void {
     this.bytes[this.position++] = value.length;
     for (let i = 0; i < value.length; i++) this.bytes[this.position++] = value.charCodeAt(i);
@@ -72,7 +72,7 @@ class Reader {
     );
   }
 
-  /** @param place which of the message's strings this is: the one seen there last is tried first */
+  /** @param place The index of this string in the message. The previous string at that index is tried first. */
   text(place: number): string {
     const { bytes } = this;
     const length = bytes[this.position++]!;

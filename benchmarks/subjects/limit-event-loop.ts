@@ -1,6 +1,6 @@
 /**
- * The limit of a simulation: a heap of events and a dispatch to one of five nodes, each event planning the next. No faults,
- * no drivers, no protocols, no checks.
+ * The upper bound for a simulator: a heap of events dispatched to five nodes, where each event schedules the next. It
+ * has no faults, drivers, protocols or checks.
  */
 import { type Bench, timed } from '../harness/outcome.ts';
 import { SIMULATED_NODES } from '../workloads/sim.ts';
@@ -10,7 +10,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:event-loop',
     kind: 'limit',
-    note: 'a prototype: a binary heap and a dispatch, each event plans the next; no faults, no protocol',
+    note: 'a prototype with only a binary heap and dispatch, where each event schedules the next; no faults or protocol',
     suites: { sim: { events, 'actors-sync': events, 'actors-async': events } },
   },
 ];
@@ -20,7 +20,7 @@ interface Event {
   readonly node: number;
 }
 
-/** Events under way at once: as many as the protocol beside it has. */
+/** The number of pending events, which matches the protocol that it is compared with. */
 const UNDER_WAY = 200;
 const DELAY_MAX = 20;
 

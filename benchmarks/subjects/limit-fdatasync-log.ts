@@ -11,7 +11,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:fdatasync-log',
     kind: 'limit',
-    note: 'a bare file: writev and fdatasync of all that waits; no checksums, no index, nothing that finds it again',
+    note: 'a plain file with one writev and fdatasync per batch; no checksums, index or recovery',
     suites: {
       storage: {
         ...appendWorkloads((folder) => {
@@ -47,7 +47,7 @@ export const subjects: readonly Subject[] = [
 
 const VALUE = Buffer.alloc(VALUE_BYTES, 'x');
 
-/** Of a put, its value alone; and one copy of it. */
+/** Writes only the value of each put, without replication. */
 function puts(outstanding: number): Bench {
   const { folder, remove } = scratch();
   const log = new FdatasyncLog(join(folder, 'log'));

@@ -10,7 +10,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:msgpackr-ring',
     kind: 'limit',
-    note: 'a prototype: a ring in shared memory, msgpackr with shapes agreed beforehand encoding in place, unchecked',
+    note: 'a prototype shared-memory ring buffer that msgpackr encodes into directly, with predefined shapes and no checks',
     environment,
     suites: {
       threads: {
@@ -23,7 +23,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:msgpackr-ring:tuple',
     kind: 'limit',
-    note: 'the same, each shape turned by hand into an array before msgpackr, and back into an object after',
+    note: 'the msgpackr ring buffer, with specialized code that converts each message to an array and back',
     environment,
     suites: {
       threads: {

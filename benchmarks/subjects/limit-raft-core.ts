@@ -1,6 +1,6 @@
 /**
- * The limit of commands in memory: three cores of Troupe's Raft in this thread, which call one another. No threads, no codec,
- * no mailboxes, no disk: every write is durable at once.
+ * The upper bound for in-memory commands: three Troupe Raft cores that call one another on this thread. There are no
+ * threads, codec, mailboxes or disk, and writes complete immediately.
  */
 import { CoreDriver, type NodeId, nodeId, type RequestId, type Ticks } from 'troupe/protocol';
 import {
@@ -21,7 +21,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:raft-core',
     kind: 'limit',
-    note: "a prototype: three of Troupe's cores in one thread that call one another; no messages, no disk",
+    note: 'a prototype with three Troupe Raft cores that call one another on one thread; no serialization or disk',
     suites: { raft: { 'commit-memory-256': commands } },
   },
 ];
@@ -38,7 +38,7 @@ function commands(): Bench {
 
 type Resolve = (place: number) => void;
 
-/** Whatever happens waits its turn in one queue. */
+/** Runs all events through one queue. */
 class World {
   readonly #drivers = new Map<NodeId, CoreDriver<Raft>>();
   readonly #waiting: { readonly data: unknown; readonly resolve: Resolve }[] = [];
@@ -59,7 +59,7 @@ class World {
     this.#play();
   }
 
-  /** What is proposed in one turn of the loop is one proposal. */
+  /** Batches the commands of one event loop turn into one proposal. */
   propose(data: unknown): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<number>();
     if (this.#waiting.push({ data, resolve }) === 1) queueMicrotask(() => this.#flush());

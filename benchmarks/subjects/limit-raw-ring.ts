@@ -6,7 +6,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:raw-ring',
     kind: 'limit',
-    note: 'a prototype: a ring in shared memory with three integers in slots of 64 bytes, nothing encoded',
+    note: 'a prototype shared-memory ring buffer with three integers per 64-byte slot and no encoding',
     suites: { threads: { 'counting-small': () => counting('slot', small) } },
   },
 ];

@@ -5,7 +5,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:spin-ring',
     kind: 'limit',
-    note: 'a prototype: limit:msgpackr-ring with both threads spinning and doing nothing else, not even promises',
+    note: 'the msgpackr ring buffer with both threads busy-waiting, and no promises',
     environment: { MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' },
     suites: {
       threads: {

@@ -7,7 +7,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:synced-write',
     kind: 'limit',
-    note: 'what a journal asks of the disk, and no more: one synced write into a file that is there; so "× limit" is the share of the time that the disk takes',
+    note: 'one synced write per batch to a preallocated file, so "× limit" is the share of the time that the disk accounts for',
     suites: {
       storage: appendWorkloads((folder) => {
         const log = new SyncedWrite(join(folder, 'log'));

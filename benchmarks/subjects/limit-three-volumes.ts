@@ -1,6 +1,6 @@
 /**
- * The limit of durable puts with Troupe's storage: what a majority of three volumes on one disk can sync, asked by one
- * thread that does nothing else. No consensus, no messages.
+ * The upper bound for durable puts with Troupe's storage: one thread writes to three volumes on one disk and waits for
+ * a majority to sync. There is no consensus or messaging.
  */
 import path from 'node:path';
 import { openVolume } from '@troupe/storage';
@@ -14,7 +14,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'limit:three-volumes',
     kind: 'limit',
-    note: "a prototype: Troupe's three volumes on one disk, each put answered when two have synced it; no consensus",
+    note: 'a prototype with three Troupe volumes on one disk, which acknowledges a put once two have synced it; no consensus',
     suites: {
       raft: {
         'put-durable-1': () => puts(1),
@@ -34,7 +34,7 @@ interface Group {
   left: number;
 }
 
-/** Writes what has gathered, as one group after the other; tells each group when it is synced. */
+/** Writes pending entries one batch at a time, and acknowledges each batch once it is synced. */
 class Follower {
   readonly #store;
   readonly #volume;
@@ -92,7 +92,7 @@ async function puts(outstanding: number): Promise<Bench> {
   };
   const asked = askBench({ ask }, outstanding);
   return {
-    // Of three syncs at once one can't say whose time it was: all of it is the disk's.
+    // The three syncs overlap, so all the time is attributed to the disk.
     run: async (count) => ({ ...(await asked.run(count)), figures: { [`put-durable-${outstanding}-sync`]: 100 } }),
     async close() {
       await Promise.all(followers.map((follower) => follower.close()));

@@ -9,7 +9,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'lmdb',
     kind: 'peer',
-    note: 'as it comes, a record an entry: put() and then flushed, since a put is told before its sync; no checksums, nothing is looked at when it opens',
+    note: 'default options and one record per entry; awaits put() and then flushed, because put() resolves before the sync; no checksums or validation on open',
     suites: {
       storage: {
         ...appendWorkloads((folder) => {

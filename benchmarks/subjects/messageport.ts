@@ -1,4 +1,4 @@
-/** Node's own way: a worker thread and postMessage, which clones each message. */
+/** Plain Node.js: a worker thread and postMessage, which clones each message. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { type Bench, timed } from '../harness/outcome.ts';
@@ -11,7 +11,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'messageport',
     kind: 'peer',
-    note: 'worker.postMessage, one message a call, structured clone; node-start is a bare Worker that posts once',
+    note: 'worker.postMessage with structured clone, one call per message; node-start is a bare Worker that posts once',
     suites: {
       spawn: { 'node-start': nodeStart('node-start'), 'node-start-one': nodeStart('node-start-one') },
       threads: {
@@ -40,7 +40,10 @@ export interface Sleep {
   readonly type: 'sleep';
   readonly count: number;
 }
-/** Messages of a flood between two answers: without them the worker's memory is the bound. */
+/**
+ * Messages sent between acknowledgements during a flood. Without backpressure, the worker's queue would grow without
+ * bound.
+ */
 const FLOOD = 1_000;
 
 async function start(): Promise<Worker> {

@@ -4,7 +4,7 @@ import type { Message } from '../messages.ts';
 import { type Codec, codecSuite } from '../workloads/codecs.ts';
 import type { Subject } from './subject.ts';
 
-/** Behind it lie the 2 KiB that msgpackr wants free. */
+/** Leaves the 2 KiB of free space that msgpackr needs. */
 const IN_PLACE_BYTES = 65_536;
 const IN_PLACE_START = 64;
 
@@ -12,20 +12,20 @@ export const subjects: readonly Subject[] = [
   {
     name: 'msgpackr',
     kind: 'peer',
-    note: 'its default: records in band, into its own buffer; unchecked',
+    note: 'default options: inline record definitions, its own buffer, no value checks',
     suites: { codec: codecSuite(() => fresh(new Packr())) },
   },
   {
     name: 'msgpackr:structures',
     kind: 'peer',
-    note: 'shared structures, into its own buffer; unchecked',
+    note: 'shared structures, its own buffer, no value checks',
     suites: { codec: codecSuite(() => fresh(new Packr({ structures: [] }))) },
   },
-  inPlace('msgpackr:in-place', 'structures', 'shared structures, in place in shared memory; unchecked'),
+  inPlace('msgpackr:in-place', 'structures', 'shared structures, written directly to shared memory, no value checks'),
   inPlace(
     'msgpackr:tuple',
     'tuple',
-    'objects turned by hand into arrays and back, in place in shared memory; unchecked',
+    'objects converted to arrays by specialized code, written directly to shared memory, no value checks',
   ),
 ];
 

@@ -40,7 +40,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'nact',
     kind: 'peer',
-    note: 'messages by dispatch, uncopied; one turn of setImmediate a message',
+    note: 'dispatch(), which does not copy; one setImmediate per message',
     suites: localSuites({ pingPong, counting, threadRing, big, ask, create, idle }),
   },
 ];

@@ -1,4 +1,4 @@
-/** piscina: a pool of stateless tasks; with one thread it can at least count in a module variable. */
+/** piscina: a pool for stateless tasks. With one thread, it can keep a count in a module variable. */
 import { Piscina } from 'piscina';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
@@ -57,7 +57,7 @@ function echo(inFlight: number): Echo {
   return { ask: (n) => tasks.run(n, { name: 'echo' }), close: () => tasks.destroy() };
 }
 
-/** Ready means that each thread has done a task: they meet before they return, so that none does two. */
+/** The pool is ready when every thread has run a task. The tasks wait at a barrier, so that no thread runs two. */
 function nodeStart(name: string) {
   return (): Bench => ({
     async run(count) {

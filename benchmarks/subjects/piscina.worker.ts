@@ -17,7 +17,7 @@ export function echo(n: number): number {
   return n;
 }
 
-/** Waits until `expected` threads are here, and says which one this is. */
+/** Waits until `expected` threads have arrived, and returns this thread's id. */
 export function meet({
   meeting,
   expected,

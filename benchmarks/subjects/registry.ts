@@ -1,6 +1,6 @@
 import type { Subject } from './subject.ts';
 
-/** Each module by the name of its subject; variants (`troupe:async`) live in the module of what stands before the colon. */
+/** The module of each subject. A variant such as `troupe:async` is in the module named before the colon. */
 const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readonly Subject[] }>>> = {
   troupe: () => import('./troupe.ts'),
   nact: () => import('./nact.ts'),
@@ -37,7 +37,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   'limit:fdatasync-log': () => import('./limit-fdatasync-log.ts'),
 };
 
-/** Every subject that can be imported here, and why the others can't: one broken peer must not stop the rest. */
+/** Imports all subjects and collects import errors, so that one broken peer does not stop the others. */
 export async function loadSubjects(): Promise<{
   readonly subjects: readonly Subject[];
   readonly broken: readonly { readonly name: string; readonly reason: string }[];

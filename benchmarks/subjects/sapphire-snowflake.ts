@@ -6,7 +6,7 @@ export const subjects: readonly Subject[] = [
   {
     name: '@sapphire/snowflake',
     kind: 'peer',
-    note: 'generate() as it comes: 12 bits of sequence, which begin anew unasked, so an id may repeat within a millisecond',
+    note: 'generate() with default options; its 12-bit sequence wraps silently, so ids can repeat within a millisecond',
     suites: {
       clocks: {
         snowflake: () => {

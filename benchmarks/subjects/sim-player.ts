@@ -1,4 +1,4 @@
-/** Plays a ball on to the next player, with handlers of both sorts. */
+/** An actor that passes a ball to the next player, with a synchronous and an async handler. */
 import { defineActor, type Ref } from 'troupe';
 
 export interface PlayerProtocol {

@@ -11,7 +11,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'structuredClone',
     kind: 'peer',
-    note: 'what postMessage does to a message; both directions in one call',
+    note: 'the copy that postMessage makes; one call both encodes and decodes',
     suites: { codec: { 'both-small': bothSmall!, 'both-realistic': bothRealistic! } },
   },
 ];

@@ -1,7 +1,7 @@
 import type { Bench } from '../harness/outcome.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 
-/** Makes a workload ready to run. Called in a process of its own. */
+/** Prepares a workload. Called in a separate process for each workload. */
 export type Prepare = () => Bench | Promise<Bench>;
 
 /**
@@ -11,14 +11,14 @@ export type Prepare = () => Bench | Promise<Bench>;
 export interface Subject {
   readonly name: string;
   readonly kind: 'troupe' | 'peer' | 'limit';
-  /** One sentence for the table: what a message is here, and what it is not. */
+  /** A short description of how the subject is used, printed below the table. */
   readonly note: string;
-  /** Sending runs the handler before it returns: no message, so it is left out of the best-peer column. */
+  /** Set if sending calls the handler synchronously. Such a subject is excluded from the best-peer column. */
   readonly nestedCall?: true;
   readonly suites: { readonly [S in SuiteName]?: Readonly<Record<string, Prepare>> };
-  /** Why it can't be measured on this machine; undefined where it can. */
+  /** Returns why the subject cannot run on this machine, or undefined if it can. */
   readonly unavailable?: () => string | undefined;
-  /** Set in its process before anything is imported. */
+  /** Environment variables for the subject's process. */
   readonly environment?: Readonly<Record<string, string>>;
   /** The URL of a module that each thread of its process imports first. Called before that process is started. */
   readonly preload?: () => string;

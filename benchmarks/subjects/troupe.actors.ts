@@ -6,12 +6,12 @@ import type { BigMessage, BigPlayer } from '../workloads/big.ts';
 import { SLICE } from '../workloads/burst.ts';
 import { timeWaits } from '../workloads/waits.ts';
 
-/** Counts, for the workloads of one thread, in that thread. */
+/** Counts handled messages for the single-threaded workloads. */
 export const tally = new Tally();
 
-/** What a player, or a member of a ring, can be told. */
+/** The messages of a ping-pong player or ring member. */
 interface PlayerProtocol {
-  /** Whom to send to. */
+  /** Sets the actor to send to. */
   meet(other: Ref<PlayerProtocol>): void;
   ball(left: number): void;
   ballObject(ball: { readonly left: number }): void;
@@ -77,7 +77,7 @@ interface ProducerProtocol extends ReportProtocol {
   more(): void;
 }
 
-/** Sends a burst in slices, then asks the counters to report to it. Full mailboxes block it between two slices. */
+/** Sends a burst in slices, then asks the counters to report. Waits between slices if their mailboxes are full. */
 export const Producer = defineActor(import.meta, 'Producer', {
   init: (_?: undefined): { burst: Burst | undefined; sent: number; reports: number } => ({
     burst: undefined,
@@ -126,7 +126,7 @@ const SENDERS: Readonly<Record<Flavour, Sender>> = {
   },
 };
 
-/** The round trips being made, in the thread of whoever serves; a latency, in milliseconds, for each if they are asked for. */
+/** The round trips in progress on the server's thread, with each latency in milliseconds if latencies are recorded. */
 export const rally = { started: 0, latencies: undefined as Float64Array | undefined };
 
 interface ServerProtocol {
@@ -134,7 +134,7 @@ interface ServerProtocol {
   returned(left: number): void;
 }
 
-/** Serves, and serves again when the ball is back, until none is left. */
+/** Sends a ball, and sends the next when it returns, until the count is reached. */
 export const Server = defineActor(import.meta, 'Server', {
   init: (returner: Ref<ReturnerProtocol>) => ({ returner }),
   on: {
@@ -173,7 +173,7 @@ export const Returner = defineActor(import.meta, 'Returner', {
   },
 });
 
-/** The players of the game being played, by index: what they do is the same for every subject. */
+/** The players of the current `big` run, by index. All subjects share their logic. */
 export const players: BigPlayer[] = [];
 
 export const Big = defineActor(import.meta, 'Big', {
@@ -199,7 +199,7 @@ interface HoseProtocol {
   more(): void;
 }
 
-/** Floods a counter, for as long as its mailbox and the way there have room. */
+/** Floods a counter, subject to backpressure. */
 export const Hose = defineActor(import.meta, 'Hose', {
   init: (counter: RefOf<typeof Counter>) => ({ counter }),
   hooks: {
@@ -218,7 +218,7 @@ export const Hose = defineActor(import.meta, 'Hose', {
 export const Sleeper = defineActor(import.meta, 'Sleeper', {
   init: (_?: undefined) => ({}),
   on: {
-    /** Milliseconds that each of so many waits of one took. */
+    /** Sleeps for 1 ms `count` times, and returns the actual durations in milliseconds. */
     sleep: (_state, count: number, ctx) => timeWaits(count, () => ctx.sleep(1)),
   },
 });

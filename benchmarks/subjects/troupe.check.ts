@@ -1,4 +1,4 @@
-/** Troupe's checkers. Right verdicts are what is counted as handled. */
+/** Troupe's checkers. Only correct verdicts count as handled. */
 import { casRegister, checkLinearizability, checkListAppend, keyValue, transactionsOf } from 'troupe/check';
 import { type Bench, timed } from '../harness/outcome.ts';
 import {

@@ -1,4 +1,4 @@
-/** Troupe's clocks: stamps that were taken in, each after its cause, are what is counted as handled. */
+/** Troupe's clocks. A merged stamp counts as handled only if it is ordered after its cause. */
 
 import {
   boundedClock,
@@ -36,7 +36,7 @@ export const clocks: Readonly<Record<string, Prepare>> = {
   matrix: () => stamps(matrixClock),
   dotted: versions,
   snowflake: () => {
-    // Two machines would be told apart by as many bits as are left: here it is the rate of making that is asked for.
+    // No machine bits, so that the sequence number does not limit the generation rate.
     const layout = { timeBits: 41, machineBits: 0, sequenceBits: 22, epoch: EPOCH };
     const ids = new Snowflake({ ...layout, machine: 0 });
     return making(
@@ -70,7 +70,7 @@ function stamps<State, Stamp>(clock: Clock<State, Stamp>): Bench {
   });
 }
 
-/** Each writer has read the version before, so that its own alone stands where it is merged. */
+/** Each writer has read the previous version, so only its own version remains after the merge. */
 function versions(): Bench {
   const stores = NODES.map(() => emptyVersions<number>());
   let version = 0;
@@ -85,7 +85,7 @@ function versions(): Bench {
   });
 }
 
-/** From each node to the next, and on from there; `pass` says whether what came was taken in. */
+/** Passes stamps around the nodes in a ring. `pass` returns whether the stamp was merged correctly. */
 function inRounds(pass: (from: number, to: number) => boolean): Bench {
   let at = 0;
   const go = (rounds: number): number => {
@@ -97,7 +97,7 @@ function inRounds(pass: (from: number, to: number) => boolean): Bench {
     }
     return taken;
   };
-  // Every node has heard of every other, so that vectors are full.
+  // Fill the vectors by letting every node learn of every other.
   go(CLOCK_NODES * 2);
   return {
     run(count) {
@@ -107,14 +107,14 @@ function inRounds(pass: (from: number, to: number) => boolean): Bench {
         () => {
           handled = go(Math.ceil(count / 2));
         },
-        // Of an odd count the last is sent alone.
+        // Stamps come in pairs, so an odd count produces one extra.
         () => Math.min(handled, count),
       );
     },
   };
 }
 
-/** Ids that are proper, and not the one before, are counted as handled. */
+/** An id counts as handled if it is valid and differs from the previous one. */
 export function making<Id>(take: () => Id, isProper: (id: Id) => boolean): Bench {
   return {
     run(count) {

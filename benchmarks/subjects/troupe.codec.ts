@@ -1,4 +1,6 @@
-/** Troupe's codec as a ring uses it, and its copy within a thread: a value arrives equal or is refused. */
+/**
+ * Troupe's codec as used between threads, and its copy within a thread. Both reject values that they cannot preserve.
+ */
 import util from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { Copier, Decoder, Encoder, valueInspector } from '@troupe/codec';

@@ -4,9 +4,9 @@ import { type ExplorationReport, explore, exploreModel, twoPhase } from 'troupe/
 import { type Bench, timed } from '../harness/outcome.ts';
 import { RESOURCE_MANAGERS } from '../workloads/sim.ts';
 
-/** What is published for so many resource managers. */
+/** The published state count for this number of resource managers. */
 const PUBLISHED_STATES = 296_448;
-/** Three nodes, one crash at most, every vote; with participants taken for one another. */
+/** The state count for three nodes, at most one crash and all votes, with symmetry reduction. */
 const CORE_STATES = 631_663;
 
 export const explorer = {
@@ -14,7 +14,7 @@ export const explorer = {
   'explore-2pc-core': () => bench(CORE_STATES, () => explore(twoPhaseCommitSimulation, { symmetry: true })),
 };
 
-/** Explores it again and again: each time all of it, and as many states as there must be. */
+/** Repeats the full exploration, and checks the state count each time. */
 function bench(states: number, search: () => ExplorationReport): Bench {
   return {
     async run(count) {

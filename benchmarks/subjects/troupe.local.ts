@@ -1,4 +1,4 @@
-/** Troupe in one thread: `nodes: 'inline'`, every default as it is. */
+/** Troupe on one thread, with `nodes: 'inline'` and default options. */
 import { createSystem, type RefOf } from 'troupe';
 import { idleActorBytes } from '../harness/heap.ts';
 import type { Bench } from '../harness/outcome.ts';
@@ -12,7 +12,7 @@ import { Big, Counter, Echo, type Flavour, Holder, Once, Player, Producer, playe
 
 type LocalFlavour = Exclude<Flavour, 'realistic'>;
 
-/** What each variant sends: a number, an object that is checked and copied, one that is shared; or a number to an async handler. */
+/** The variants send a number, a checked and copied object, a shared object, or a number to an async handler. */
 export const local: Readonly<Record<LocalFlavour, Readonly<Record<string, Prepare>>>> = {
   inc: {
     'ping-pong': () => pingPong('inc'),
@@ -104,7 +104,7 @@ async function ask(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench> {
   return askBench({ ask: ways[flavour], close: () => system[Symbol.asyncDispose]() }, 1);
 }
 
-/** An await lets those run that were told something: so many are made before, as the peers make many before any runs. */
+/** Spawns `atOnce` actors before awaiting, which lets them run. The peers also create many actors before any runs. */
 async function create(atOnce: number): Promise<Bench> {
   const system = await createSystem({ nodes: 'inline' });
   return {

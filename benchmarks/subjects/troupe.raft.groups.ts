@@ -1,4 +1,4 @@
-/** Many groups on the same three nodes: their heartbeats go together. */
+/** Many Raft groups on the same three nodes, with batched heartbeats. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { createSystem, defineActor, defineCore, spawnGroup } from 'troupe';
 import { keyed } from 'troupe/protocol';
@@ -12,7 +12,9 @@ type Machines = Map<string, (command: RaftCommand) => RaftResult>;
 
 const groups = coalesce(keyed(raft, { instancesMax: GROUPS }), { gatherTicks: heartbeatTicks });
 
-/** Messages that the groups of this thread have got. A member's status says so too, but is a copy of them all. */
+/**
+ * Counts the messages that this thread's groups receive. A member's status has this too, but copying it is expensive.
+ */
 let received = 0;
 export const Received = defineActor(import.meta, 'Received', { init: () => ({}), on: { count: () => received } });
 
@@ -36,12 +38,12 @@ export const Groups = defineCore(import.meta, 'Groups', counted, {
 });
 
 const IDLE_MILLISECONDS = 1_000;
-/** A thousand elections at once keep a busy machine busy. */
+/** A long timeout, because a thousand concurrent elections are slow on a busy machine. */
 const PATIENT = { timeout: 20_000 };
 const LOOKS_MAX = 50;
 const keys = Array.from({ length: GROUPS }, (_, n) => `group-${n}`);
 
-/** Counted as handled are the groups that have a leader after the time that is measured. */
+/** A group counts as handled if it has a leader at the end of the measurement. */
 export async function idleGroups(): Promise<Bench> {
   const system = await createSystem({ nodes: 3 });
   const members = await spawnGroup(system, Groups, {
@@ -59,7 +61,7 @@ export async function idleGroups(): Promise<Bench> {
   const counters = await Promise.all([...members.keys()].map((node) => system.spawn(Received, undefined, { node })));
   const sent = async () =>
     (await Promise.all(counters.map((counter) => counter.ask.count()))).reduce((sum, count) => sum + count);
-  // A group begins on a node when it is first asked for there.
+  // A group starts on a node when it receives its first request there.
   for (const ref of refs) {
     await Promise.all(
       keys.map((key) => ref.ask.request({ kind: 'request', key, request: { kind: 'status' } }, PATIENT)),
@@ -74,7 +76,7 @@ export async function idleGroups(): Promise<Bench> {
   };
   await leaderlessAtLast();
   return {
-    // Idle groups do little, so V8 takes its time to compile what they do: in the first seconds it costs up to three times as much.
+    // Idle groups make few calls, so V8 needs several seconds to optimize them.
     settle: (milliseconds) => wait(milliseconds),
     async run(count) {
       const messages = await sent();

@@ -1,4 +1,4 @@
-/** What the members of the benchmark's clusters run, with a clock on their disks. */
+/** The state machines of the benchmark's clusters, with storage that times its syncs. */
 
 import { openVolume } from '@troupe/storage';
 import { defineActor } from 'troupe';
@@ -6,7 +6,7 @@ import { defineRaft, keyValue, type OpenVolume } from 'troupe/raft';
 import { ELECTION_TIMEOUT_MILLISECONDS, HEARTBEAT_MILLISECONDS } from '../workloads/raft.ts';
 import { tallyMachine } from '../workloads/tally-machine.ts';
 
-/** Of this thread's volumes: for how long a sync was under way. */
+/** The total time that this thread's volumes have spent syncing. */
 let syncMilliseconds = 0;
 
 const timedVolume: OpenVolume = async (options) => {
@@ -38,7 +38,7 @@ export const BenchStore = defineRaft(import.meta, 'BenchStore', keyValue(), { ra
 
 export const BenchTally = defineRaft(import.meta, 'BenchTally', tallyMachine, { raft });
 
-/** Keeps its node from doing anything else. */
+/** Blocks its node's thread. */
 export const Hog = defineActor(import.meta, 'Hog', {
   init: () => ({}),
   on: {
@@ -49,7 +49,7 @@ export const Hog = defineActor(import.meta, 'Hog', {
   },
 });
 
-/** Asked on a member's node. */
+/** Reports the sync time of the node that it runs on. */
 export const SyncClock = defineActor(import.meta, 'SyncClock', {
   init: () => ({}),
   on: { milliseconds: () => syncMilliseconds },

@@ -1,4 +1,4 @@
-/** Troupe's Raft on three worker threads; the clients are in the calling thread. Every default as it is. */
+/** Troupe's Raft on three worker threads, with default options. The clients run on the calling thread. */
 import { createSystem, type NodeOptions, type System } from 'troupe';
 import { bootstrap, type KeyValueHandle, start } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
@@ -31,8 +31,8 @@ export const raft: Readonly<Record<string, Prepare>> = {
 
 const NODES = ['n1', 'n2', 'n3'];
 /**
- * So many puts, where there is time: then members' logs have grown to what they keep and been cut back, and the memory that they take
- * is touched no more for the first time; before, a put takes twice the time.
+ * Puts to run before measuring, time permitting. By then the logs have reached their full size and been compacted, so
+ * puts no longer pay for touching new memory.
  */
 const SETTLED_PUTS = 1_200_000;
 const SETTLING_PUTS = 20_000;
@@ -66,14 +66,14 @@ async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}):
   };
 }
 
-/** Fails where the machine has not done it. */
+/** Throws if the state machine did not apply the put. */
 async function put(handle: KeyValueHandle, n: number): Promise<number> {
   const result = await handle.propose({ kind: 'put', key: keys[n % KEYS] as string, value: VALUE });
   if (result.kind !== 'put') throw new Error(`Expected a put, got ${JSON.stringify(result)}`);
   return result.revision;
 }
 
-/** Each put is the next revision of the store: what the machine has counted is what was handled. */
+/** Each put increments the store's revision, which therefore counts the handled puts. */
 function puts({ handle }: Cluster, outstanding: number): Bench {
   let last = 0;
   const ask = async (n: number) => {
@@ -145,7 +145,7 @@ async function reads(outstanding: number): Promise<Bench> {
   return { ...asked, close: running.close };
 }
 
-/** The leader's thread is ended, more often than by default. Its node is then started again, with its member. */
+/** Kills the leader's thread repeatedly, with the restart limit lifted. The node and its member restart each time. */
 async function failOver(): Promise<Bench> {
   const running = await cluster(true, { restarts: Number.MAX_SAFE_INTEGER });
   const { system, handle } = running;
@@ -164,7 +164,7 @@ async function failOverHung(): Promise<Bench> {
   return failOvers('fail-over-hung', running, async (leader) => hogs.get(leader)?.ask.hang(HANG_MILLISECONDS));
 }
 
-/** @param silence takes the leader away; ends when it is back */
+/** @param silence Makes the leader unavailable, and resolves when it is back. */
 function failOvers(
   name: string,
   { handle, close }: Cluster,

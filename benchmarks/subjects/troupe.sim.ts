@@ -1,4 +1,4 @@
-/** Simulated protocols, as small as may be: what is measured is the simulator. */
+/** Minimal protocols, so that the benchmark measures the simulator itself. */
 import { type Core, type NodeId, type Shape, type Ticks, ticks } from 'troupe/protocol';
 import {
   actorRunnable,
@@ -24,7 +24,7 @@ export const sim = {
   heartbeats,
 };
 
-/** Counts the events that are about to happen, whatever the simulator says of them. */
+/** Counts events independently of the simulator's own count. */
 class CountingChooser extends RandomChooser {
   begun = 0;
 
@@ -34,7 +34,7 @@ class CountingChooser extends RandomChooser {
   }
 }
 
-/** Runs seed after seed until there were so many; `measure` says how many a run had. */
+/** Runs seeds until the requested count is reached. `measure` returns the count of one run. */
 function bench(
   runnable: Runnable,
   measure: (run: { events: number; ticks: number; begun: number }) => { told: number; seen: number },
@@ -133,7 +133,7 @@ const heartbeat: Core<Heartbeat> = {
 
 const TICKS_A_SECOND = 1_000;
 
-/** A run counts the seconds that its heartbeats show: 20 to each follower a second, in both directions. */
+/** Derives simulated seconds from the heartbeats: 20 per second to each follower, plus the replies. */
 function heartbeats(): Bench {
   const simulation = defineSimulation<Heartbeat>({
     name: 'heartbeats',
@@ -148,11 +148,11 @@ function heartbeats(): Bench {
   });
 }
 
-/** Hits of a ball, and the balls of a run: one for each player. */
+/** The number of hits per ball. A run has one ball per player. */
 const RALLY = 2_000;
 const LOOK_TICKS = 100;
 
-/** The players count what they were hit; nodes fail in no way that loses a message. */
+/** The players count the hits that they receive. None of the faults loses messages. */
 function actors(kind: 'hit' | 'hitAsync'): Bench {
   const sent = SIMULATED_NODES * (RALLY + 1);
   let handled = 0;
@@ -165,7 +165,7 @@ function actors(kind: 'hit' | 'hitAsync'): Bench {
     run: async (system, world) => {
       const players = await Promise.all(world.nodes.map((node) => system.spawn(SimPlayer, undefined, { node })));
       const after = (index: number) => players[(index + 1) % players.length] as (typeof players)[number];
-      // Each knows its next before any ball comes: between different senders there is no order.
+      // Wait until every player knows its successor, because messages from different senders are not ordered.
       await Promise.all(players.map((player, index) => player.ask.next(after(index))));
       for (const player of players) player.tell[kind](RALLY);
       for (handled = 0; handled < sent; ) {

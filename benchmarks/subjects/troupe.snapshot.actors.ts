@@ -1,4 +1,4 @@
-/** Actors whose system is photographed. Worker threads import this module by its URL. */
+/** The actors of the snapshot benchmarks. Worker threads import this module by its URL. */
 import { defineActor, type Ref } from 'troupe';
 
 interface PlayerProtocol {
@@ -12,11 +12,11 @@ export interface Token {
   readonly hops: number;
 }
 
-/** What a thread has seen since it was asked last. Milliseconds. */
+/** A thread's measurements since the previous read. Times are in milliseconds. */
 export interface Seen {
   readonly hops: number;
   readonly during: number;
-  /** The longest time between two beats of its metronome: in all, and of the thread's own. */
+  /** The longest gap between two metronome beats, in elapsed time and in thread CPU time. */
   readonly pause: number;
   readonly pauseCpu: number;
 }
@@ -28,7 +28,7 @@ function threadCpu(): number {
   return (user + system) / 1_000;
 }
 
-/** Its state is some hundred bytes. */
+/** An actor with a few hundred bytes of state. */
 export const Player = defineActor(import.meta, 'SnapshotPlayer', {
   init: (number: number) => ({
     number,
@@ -46,7 +46,7 @@ export const Player = defineActor(import.meta, 'SnapshotPlayer', {
       state.last[hops & 3] = number;
       state.peers[Math.trunc(ctx.random() * state.peers.length)]!.tell.pass({ number, hops: hops + 1 });
     },
-    /** What comes after it waits. */
+    /** Blocks the actor, so that later messages stay queued. */
     async rest(_state, _payload: undefined, ctx) {
       await ctx.sleep(1_000_000_000);
     },
@@ -63,7 +63,9 @@ export const Large = defineActor(import.meta, 'SnapshotLarge', {
   on: { size: ({ items }) => items.size },
 });
 
-/** One that always had a message would take half of what a thread can do, and be measured in the place of the others. */
+/**
+ * Measures pauses with a 1 ms timer. An actor that was always busy would take half the thread and distort the results.
+ */
 export const Metronome = defineActor(import.meta, 'SnapshotMetronome', {
   init: (_?: undefined) => ({}),
   hooks: {
@@ -90,7 +92,7 @@ export const Metronome = defineActor(import.meta, 'SnapshotMetronome', {
   },
 });
 
-/** Spawns on its own node, tells them whom they know, and forgets them: its own state would be larger than all others. */
+/** Spawns and connects the players on its node, then drops their refs so that its own state stays small. */
 export const Builder = defineActor(import.meta, 'SnapshotBuilder', {
   init: (_?: undefined) => ({ players: [] as PlayerRef[] }),
   on: {

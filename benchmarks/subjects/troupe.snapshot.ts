@@ -1,4 +1,4 @@
-/** `system.snapshot()` beside what runs meanwhile. Counted as handled are the messages that a snapshot has found. */
+/** Measures `system.snapshot()` and its effect on running actors. Messages found in the snapshot count as handled. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { createSystem, type System } from 'troupe';
 import { encodeSnapshot, messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
@@ -29,19 +29,19 @@ export const snapshot: Readonly<Record<string, Prepare>> = {
   ...byName(IN_FLIGHT, 'in-flight', (name, messages) => sized(name, SIZE_NODES, SIZE_ACTORS, messages)),
 };
 
-/** Of each sample, with snapshots and as many without. */
+/** Periods per sample with snapshots. There are as many without. */
 const PERIODS = 2;
 /**
- * The machine’s speed differs from one second to the next by more than a snapshot takes. So there are more of them in less time, and
- * what each takes is told for one a second.
+ * Machine speed varies between seconds by more than a snapshot costs. So periods are short, snapshots are frequent, and
+ * the cost is scaled to one snapshot per second.
  */
 const PERIOD_MILLISECONDS = 300;
 const SNAPSHOTS_A_PERIOD = 2;
-/** As in a system that has taken some for a while: only after so many is what copies compiled for good. */
+/** Warm-up snapshots, enough for V8 to optimize the copying code. */
 const SNAPSHOTS_BEFORE = 40;
-/** Where each copies much: after so many what copies is quick. */
+/** Fewer are needed when each snapshot copies a lot. */
 const FEW_BEFORE = 5;
-/** A system that starts, or that is asked at full load, takes its time. */
+/** A long timeout for a system that is starting or under full load. */
 const PATIENT = { timeout: 60_000 };
 
 function byName(sizes: readonly number[], of: string, prepare: (name: string, size: number) => Promise<Bench>) {
@@ -49,7 +49,7 @@ function byName(sizes: readonly number[], of: string, prepare: (name: string, si
   return Object.fromEntries(named.map(([name, size]) => [name, () => prepare(name, size)]));
 }
 
-/** The players of all nodes, by turns of nodes. */
+/** Spawns the players, and returns them interleaved by node. */
 async function players(system: System, count: number): Promise<PlayerRef[]> {
   const nodes = system.nodes.slice(1);
   const each = count / nodes.length;
@@ -65,7 +65,7 @@ async function players(system: System, count: number): Promise<PlayerRef[]> {
 const tokens = (taken: SystemSnapshot): number =>
   [...messagesNotBegun(taken)].filter(({ kind }) => kind === 'pass').length;
 
-/** What all threads have seen, with snapshots or without. */
+/** The measurements of all threads, either with or without snapshots. */
 class Observed {
   rate = 0;
   private pause = 0;
@@ -103,7 +103,7 @@ async function underLoad(): Promise<Bench> {
       let taken: SystemSnapshot | undefined;
       const started = performance.now();
       await read();
-      // In this order, whatever grows or shrinks with time is the same for both.
+      // This order cancels out any linear drift in speed.
       let during = 0;
       for (const snapshots of [0, SNAPSHOTS_A_PERIOD, SNAPSHOTS_A_PERIOD, 0]) {
         const began = performance.now();
@@ -134,7 +134,7 @@ async function underLoad(): Promise<Bench> {
   };
 }
 
-/** Finds the longest time for which an actor of the only thread was not run while something else was done. */
+/** Returns a function that measures the longest pause of an actor on `n1` while `during` runs. */
 async function pauses(system: System): Promise<(during: () => Promise<unknown>) => Promise<number>> {
   const metronome = await system.spawn(Metronome, undefined, { node: 'n1' });
   for (let before = 0; before < FEW_BEFORE; before++) await system.snapshot(PATIENT);

@@ -1,4 +1,4 @@
-/** The start of nodes; an actor on each proves it. */
+/** Measures node startup. Spawning an actor on each node confirms that it is ready. */
 import { createSystem } from 'troupe';
 import { type Bench, timed } from '../harness/outcome.ts';
 import type { Prepare } from './subject.ts';

@@ -6,7 +6,7 @@ import type { Prepare } from './subject.ts';
 
 const OWNER = 'bench';
 
-/** As Raft uses it: a write, and then its sync. */
+/** Uses storage as Raft does: a write followed by a sync. */
 export const storage: Readonly<Record<string, Prepare>> = {
   ...appendWorkloads(async (folder) => {
     const { volume, store } = await made(join(folder, 'v'));

@@ -1,4 +1,4 @@
-/** Troupe across threads: the calling thread's node, `main`, and one worker's, `n1`; every default as it is. */
+/** Troupe between the calling thread (`main`) and one worker thread (`n1`), with default options. */
 import { type CausalityOptions, createSystem, type System } from 'troupe';
 import type { Bench } from '../harness/outcome.ts';
 import { askWorkloads, asleepBench, type Echo as EchoAsk, latencyFigures } from '../workloads/round-trips.ts';
@@ -31,7 +31,7 @@ export const threads: Readonly<Record<string, Prepare>> = {
   ...askWorkloads(echo),
 };
 
-/** The same where the system has a clock, or records. */
+/** The same workloads with a clock or tracing enabled. */
 export const recorded = (options: CausalityOptions): Readonly<Record<string, Prepare>> => ({
   'counting-small': () => counting('object', options),
   'ping-pong': () => pingPong(false, options),

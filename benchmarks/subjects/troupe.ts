@@ -43,20 +43,20 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe:object',
     ...installed,
-    note: 'the same with an object for a message, checked and copied',
+    note: 'messages are objects, which are checked and copied',
     suites: { local: local.object },
   },
   {
     name: 'troupe:share',
     ...installed,
-    note: 'the same with an object sent by share(), neither checked nor copied',
+    note: 'messages are objects sent with share(), which are neither checked nor copied',
     suites: { local: local.share },
   },
-  { name: 'troupe:async', ...installed, note: 'the same with async handlers', suites: { local: local.async } },
+  { name: 'troupe:async', ...installed, note: 'with async handlers', suites: { local: local.async } },
   {
     name: 'troupe:listing',
     ...installed,
-    note: 'with TROUPE_V8_INTRINSICS=off: the properties of every object are listed, where its hidden class would tell',
+    note: 'with TROUPE_V8_INTRINSICS=off, so every object is checked by listing its properties instead of by its hidden class',
     environment: { TROUPE_V8_INTRINSICS: 'off' },
     suites: { threads: floods },
   },
@@ -81,19 +81,19 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe:one-by-one',
     ...installed,
-    note: 'each actor has stopped before the next is made, and so has a turn of its node to itself',
+    note: 'each actor stops before the next is spawned, so spawns are not batched',
     suites: { spawn: { create: createOneByOne } },
   },
   {
     name: 'troupe:sources',
     kind: 'troupe',
-    note: 'the two hundred modules of this workspace, not the few files that its runtime is published as',
+    note: 'the unbundled workspace sources instead of the published runtime',
     suites: { local: { 'thread-ring': threadRing }, spawn: start },
   },
   {
     name: 'troupe:copy',
     ...installed,
-    note: 'what a send within a thread does to a message',
+    note: 'the check and copy applied to a message sent within a thread',
     suites: { codec: copy },
   },
 ];

@@ -6,7 +6,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'uuid',
     kind: 'peer',
-    note: 'v7() as it comes',
+    note: 'v7() with default options',
     suites: { clocks: { 'uuid-v7': () => making(() => v7(), validate) } },
   },
 ];

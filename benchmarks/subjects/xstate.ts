@@ -1,6 +1,6 @@
 /**
- * xstate: transition actors (reducers), the nearest to an actor's handler and the fastest logic it offers.
- * An event sent to an idle actor is handled inside the call to `send`; only one sent to a busy actor is queued.
+ * XState transition actors (reducers), its fastest logic and the closest to a message handler. An event sent to an idle
+ * actor is handled inside `send`. Only events sent to a busy actor are queued.
  */
 import { type ActorRef, createActor, fromTransition, type Snapshot } from 'xstate';
 import { idleActorBytes } from '../harness/heap.ts';
@@ -24,7 +24,7 @@ export const subjects: readonly Subject[] = [
     name: 'xstate',
     kind: 'peer',
     nestedCall: true,
-    note: 'a nested call, no message: send() runs the reducer before it returns unless that actor is already running; uncopied',
+    note: 'send() calls the reducer synchronously unless the actor is already running; messages are not copied',
     suites: localSuites({ pingPong, counting, threadRing, big, ask, create, idle }),
   },
 ];
@@ -99,7 +99,7 @@ function big(): Bench {
   return game;
 }
 
-/** xstate has no ask; its idiom is an event that carries whom to answer. */
+/** XState has no ask. Its idiom is an event that names the actor to reply to. */
 function ask(): Bench {
   interface Request {
     readonly type: 'request';

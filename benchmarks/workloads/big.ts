@@ -1,6 +1,6 @@
 /**
- * What an actor of the `big` workload does with a message, the same for every subject that runs in one JavaScript thread:
- * it answers pings, and after each pong pings an actor drawn at random, until it has sent its share.
+ * The actor behaviour of the `big` workload, shared by all single-threaded subjects. Each actor answers pings, and
+ * after each pong pings a random actor until it has sent its share.
  */
 import type { Bench } from '../harness/outcome.ts';
 import { Tally } from '../harness/tally.ts';
@@ -38,7 +38,7 @@ export class BigPlayer {
   }
 }
 
-/** The workload's run, given how a subject makes its actors and sends to them by index. */
+/** Runs the workload with a subject's functions for creating actors and sending to them by index. */
 export class BigGame implements Bench {
   readonly tally = new Tally();
   readonly send: (to: number, message: BigMessage) => void;
@@ -76,7 +76,7 @@ function advance(state: number): number {
   return (Math.imul(state, MULTIPLIER) + INCREMENT) & 0x7fff_ffff;
 }
 
-/** From the generator's better, upper bits. */
+/** Uses the generator's upper bits, which are more random. */
 function pick(state: number, bound: number): number {
   return (state >>> 8) % bound;
 }

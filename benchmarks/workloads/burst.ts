@@ -1,6 +1,6 @@
 /**
- * The producer of `counting` and `fork-join`. Erlang's is preempted, so that its counters work meanwhile;
- * the producers of one JavaScript thread let go by themselves, after as many messages each.
+ * The number of messages that the producer of `counting` and `fork-join` sends before it yields to the counters. Erlang
+ * preempts its producer, but single-threaded JavaScript subjects must yield explicitly.
  */
 export const SLICE = 1_024;
 
@@ -18,7 +18,7 @@ export class Burst {
     return this.each * this.counters;
   }
 
-  /** Sends the next slice, in turn to each counter; true while there is more to send. */
+  /** Sends the next slice round-robin to the counters. Returns true if messages remain. */
   slice(send: (counter: number, n: number) => void): boolean {
     const until = Math.min(this.each, this.#sent + Math.ceil(SLICE / this.counters));
     for (let n = this.#sent; n < until; n++) {

@@ -10,25 +10,25 @@ export const LIST_APPEND_TRANSACTIONS = 10_000;
 export const LIST_APPEND_CLIENTS = 20;
 export const LIST_APPEND_KEYS = 100;
 
-/** How long a verdict on recorded histories takes. The first sample is of cold code, as a check by hand is. */
+/** The time to check recorded histories. The first sample runs cold code, as a single real check does. */
 export const CHECK: readonly Workload[] = [
   {
     name: 'cas-register-100',
-    about: `${CAS_HISTORIES} histories of ${CAS_OPERATIONS} operations on a compare-and-set register by ${CAS_CLIENTS} clients, a quarter of them not linearizable, are checked.`,
+    about: `Checks ${CAS_HISTORIES} compare-and-set register histories, each with ${CAS_OPERATIONS} operations by ${CAS_CLIENTS} clients. A quarter of them are not linearizable.`,
     results: [cost('cas-register-100', 'ms')],
     count: CAS_HISTORIES,
     fixed: true,
   },
   {
     name: 'kv-2000',
-    about: `A history of ${KEY_VALUE_OPERATIONS} gets, puts and appends on ${KEY_VALUE_KEYS} keys by ${KEY_VALUE_CLIENTS} clients is checked.`,
+    about: `Checks a history of ${KEY_VALUE_OPERATIONS} gets, puts and appends on ${KEY_VALUE_KEYS} keys by ${KEY_VALUE_CLIENTS} clients.`,
     results: [cost('kv-2000', 'ms')],
     count: KEY_VALUE_OPERATIONS,
     fixed: true,
   },
   {
     name: 'list-append-10k',
-    about: `A history of ${LIST_APPEND_TRANSACTIONS} transactions of appends and reads on ${LIST_APPEND_KEYS} lists by ${LIST_APPEND_CLIENTS} clients is checked for strict serializability.`,
+    about: `Checks ${LIST_APPEND_TRANSACTIONS} transactions for strict serializability. ${LIST_APPEND_CLIENTS} clients append to and read ${LIST_APPEND_KEYS} lists.`,
     results: [cost('list-append-10k', 'ms')],
     count: LIST_APPEND_TRANSACTIONS,
     fixed: true,

@@ -1,6 +1,6 @@
 import { rate, type Workload } from './workload.ts';
 
-/** Nodes whose counts a vector, or a matrix, holds. */
+/** The number of nodes in a vector or matrix clock. */
 export const CLOCK_NODES = 8;
 
 const clock = (name: string, about: string): Workload => ({
@@ -17,18 +17,20 @@ const ids = (name: string, about: string): Workload => ({
   count: 1_000_000,
 });
 
-/** One thread. A clock stamps a send and takes the stamp in at another node, in turn: two stamps a round. */
+/**
+ * Single-threaded. Each round stamps a send at one node and merges the stamp at the next, which counts as two stamps.
+ */
 export const CLOCKS: readonly Workload[] = [
-  clock('lamport', 'Lamport’s clock: a send is stamped, its stamp merged at another node.'),
-  clock('hybrid', 'The same with a hybrid logical clock, which reads a physical one.'),
-  clock('bounded', 'The same with intervals of bounded uncertainty.'),
-  clock('physical', 'The same with the physical clock alone, which merges nothing.'),
-  clock('vector', `The same with a vector of ${CLOCK_NODES} nodes.`),
-  clock('matrix', `The same with a matrix of ${CLOCK_NODES} nodes.`),
+  clock('lamport', 'Stamps a send with a Lamport clock and merges the stamp at another node.'),
+  clock('hybrid', 'Stamps and merges with a hybrid logical clock, which reads the physical clock.'),
+  clock('bounded', 'Stamps and merges with a clock that returns uncertainty intervals.'),
+  clock('physical', 'Stamps with the physical clock only. Nothing is merged.'),
+  clock('vector', `Stamps and merges with a vector clock of ${CLOCK_NODES} nodes.`),
+  clock('matrix', `Stamps and merges with a matrix clock of ${CLOCK_NODES} nodes.`),
   clock(
     'dotted',
-    `A version of one key is written by who has read it at one of ${CLOCK_NODES} servers, and merged at the next.`,
+    `A client reads and updates a key at one of ${CLOCK_NODES} servers, and the next server merges the new version.`,
   ),
-  ids('snowflake', 'Ids of 63 bits, as fast as their sequence of 22 bits a millisecond allows.'),
-  ids('uuid-v7', 'UUIDs of version 7, as text.'),
+  ids('snowflake', 'Generates 63-bit Snowflake ids with a 22-bit sequence number.'),
+  ids('uuid-v7', 'Generates version 7 UUIDs as strings.'),
 ];

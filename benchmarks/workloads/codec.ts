@@ -1,17 +1,17 @@
 import { rate, type Workload } from './workload.ts';
 
 const DIRECTIONS = {
-  encode: 'Encoding the same kind of message again and again.',
-  decode: 'Decoding one encoded message again and again.',
-  both: 'Encoding, then decoding, message by message.',
+  encode: 'Repeatedly encodes messages of one shape.',
+  decode: 'Repeatedly decodes one message.',
+  both: 'Encodes and then decodes each message.',
 } as const;
 
-/** One thread; into a shared buffer where the codec can. */
+/** Single-threaded. Codecs write into a shared buffer if they can. */
 export const CODEC: readonly Workload[] = [
   ...Object.entries(DIRECTIONS).flatMap(([direction, about]) =>
     ['small', 'realistic'].map((size) => workload(`${direction}-${size}`, about)),
   ),
-  workload('both-mixed', 'Encoding, then decoding, a small message and a realistic one in turn.'),
+  workload('both-mixed', 'Encodes and then decodes small and realistic messages alternately.'),
 ];
 
 function workload(name: string, about: string): Workload {

@@ -1,4 +1,4 @@
-/** The codec workloads, given how a subject encodes a message and decodes what came of it. */
+/** Builds the codec workloads from a subject's encode and decode functions. */
 import { isDeepStrictEqual } from 'node:util';
 import { type Bench, type Outcome, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
@@ -12,7 +12,7 @@ export interface Codec<E> {
 type Make = (n: number) => Message;
 type Direction = <E>(codec: Codec<E>, make: Make, count: number) => Promise<Outcome>;
 
-/** A message that is encoded first announces its shape; what is measured comes after. */
+/** The first messages include a description of their shape, so they are encoded before measuring starts. */
 const ANNOUNCEMENTS = 3;
 const SAMPLE = 123_456;
 
@@ -34,7 +34,7 @@ function bench<E>(codec: Codec<E>, make: Make, direction: Direction): Bench {
   return { run: (count) => direction(codec, make, count) };
 }
 
-/** Encodings are counted as good only if the last one still decodes to what was encoded. */
+/** The run counts only if the last encoding decodes to the original message. */
 async function encode<E>(codec: Codec<E>, make: Make, count: number): Promise<Outcome> {
   let done = 0;
   const work = () => {

@@ -2,7 +2,7 @@ import { casRegister, checkLinearizability, checkListAppend, keyValue, transacti
 import { expect, test } from 'vitest';
 import { casRegisterHistory, keyValueHistory, listAppendHistory } from './histories.ts';
 
-test('histories are the same for a seed, overlap, and are as legal as they say', () => {
+test('histories are deterministic, have overlapping operations and get their expected verdict', () => {
   expect(casRegisterHistory(7, 100, 5, true)).toEqual(casRegisterHistory(7, 100, 5, true));
   for (let seed = 0; seed < 20; seed++) {
     const isLegal = seed % 2 === 0;
@@ -14,7 +14,7 @@ test('histories are the same for a seed, overlap, and are as legal as they say',
   }
 });
 
-test('a key-value history is legal, and about all its keys', () => {
+test('a key-value history is linearizable and uses all its keys', () => {
   const { history } = keyValueHistory(3, 500, 20, 10);
   const { verdict, partitions } = checkLinearizability(history, keyValue({ initial: '' }));
   expect(verdict).toBe('ok');

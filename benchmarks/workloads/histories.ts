@@ -1,7 +1,7 @@
 /**
- * Histories by seed: clients take turns at an object that is correct, each operation in three steps (invoked, in effect,
- * returned), so that they overlap as those of a real system do. A history that is to be illegal has one read of a value
- * that nobody wrote, late enough that all orders before it have to be tried.
+ * Generates histories from a seed. Clients use a correct object in three interleaved steps (invoke, take effect,
+ * return), so operations overlap as in a real system. An illegal history has one read of a value that was never
+ * written. That read comes late, so the checker must try all orders before it.
  */
 import { type Call, type History, HistoryRecorder } from 'troupe/check';
 
@@ -19,11 +19,11 @@ interface Running {
 
 type Draw = (n: number) => number;
 
-/** Values of the register: few, so that a compare-and-set often succeeds. */
+/** The number of distinct register values. It is small so that compare-and-set often succeeds. */
 const VALUES = 5;
 const TRIPLES_MAX = 4;
 const NEVER_WRITTEN = VALUES;
-/** Of a thousand operations, so many stay pending; their client goes on as another process. */
+/** Operations per thousand that never return. Their client continues as a new process. */
 const PENDING_PER_MILLE = 40;
 
 export function casRegisterHistory(seed: number, operations: number, clients: number, isLegal: boolean): Generated {
@@ -69,7 +69,7 @@ export function keyValueHistory(seed: number, operations: number, clients: numbe
   return { history: played(draw, { operations, clients, calls, apply, spoilt: operations }), isLegal: true };
 }
 
-/** Transactions on lists, as triples; the store does each at once, so that it is strictly serializable. */
+/** Generates list-append transactions. The store applies each atomically, so the history is strictly serializable. */
 export function listAppendHistory(seed: number, transactions: number, clients: number, keys: number): Generated {
   const draw = generator(seed);
   const lists = Array.from({ length: keys }, (): readonly number[] => []);
@@ -98,7 +98,7 @@ interface Play {
   readonly clients: number;
   readonly calls: () => Call;
   readonly apply: (call: Call) => unknown;
-  /** From this operation on, the first read is wrong. */
+  /** The first read at or after this operation returns a wrong value. */
   readonly spoilt: number;
 }
 
@@ -134,7 +134,7 @@ function played(draw: Draw, { operations, clients, calls, apply, spoilt }: Play)
   return recorder.history();
 }
 
-/** Mulberry32: small, and the same everywhere. */
+/** Mulberry32, a small and portable generator. */
 function generator(seed: number): Draw {
   let state = seed | 0;
   return (n) => {

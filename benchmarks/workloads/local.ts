@@ -2,7 +2,7 @@ import type { Bench } from '../harness/outcome.ts';
 import type { Prepare, Subject } from '../subjects/subject.ts';
 import { rate, type Workload } from './workload.ts';
 
-/** The actors of the ring, the fork-join and the big workload: Savina's numbers. */
+/** Actor counts for the ring, fork-join and big workloads, as in the Savina benchmark suite. */
 export const RING_ACTORS = 100;
 export const FORK_JOIN_ACTORS = 60;
 export const BIG_ACTORS = 120;
@@ -13,42 +13,42 @@ const limit = 'limit:array-queue';
 export const LOCAL: readonly Workload[] = [
   {
     name: 'ping-pong',
-    about: 'Two actors send one message to and fro; both directions count.',
+    about: 'Two actors send one message back and forth. Both directions count.',
     results: [rate('ping-pong', 'messages/s')],
     count: 2_000_000,
     limit,
   },
   {
     name: 'counting',
-    about: 'A producer sends to one counter, slice by slice, then asks it for its count.',
+    about: 'A producer sends messages to one counter in batches, then asks for the count.',
     results: [rate('counting', 'messages/s')],
     count: 1_000_000,
     limit,
   },
   {
     name: 'thread-ring',
-    about: `A token goes round ${RING_ACTORS} actors.`,
+    about: `A token travels around a ring of ${RING_ACTORS} actors.`,
     results: [rate('thread-ring', 'hops/s')],
     count: 1_000_000,
     limit,
   },
   {
     name: 'fork-join',
-    about: `A producer sends to ${FORK_JOIN_ACTORS} counters in turn, slice by slice; then they report their counts.`,
+    about: `A producer sends messages round-robin to ${FORK_JOIN_ACTORS} counters in batches, then collects their counts.`,
     results: [rate('fork-join', 'messages/s')],
     count: 1_200_000,
     limit,
   },
   {
     name: 'big',
-    about: `${BIG_ACTORS} actors ping actors drawn at random, each with one ping outstanding; pings and pongs count.`,
+    about: `${BIG_ACTORS} actors ping random actors, each with one ping in flight. Both pings and pongs count.`,
     results: [rate('big', 'messages/s')],
     count: 1_200_000,
     limit,
   },
   {
     name: 'ask',
-    about: 'A request and its reply, one at a time, awaited.',
+    about: 'Sends one request at a time and awaits its reply.',
     results: [rate('ask', 'asks/s')],
     count: 500_000,
     limit,
@@ -57,7 +57,7 @@ export const LOCAL: readonly Workload[] = [
 
 type Named = 'pingPong' | 'threadRing' | 'big' | 'ask' | 'create' | 'idle';
 
-/** What a subject that has actors in one thread is measured by; `counting` has so many counters. */
+/** Builds the suites of a single-threaded actor subject. `counting` takes the number of counters. */
 export function localSuites(
   has: Readonly<Record<Named, Prepare>> & { readonly counting: (counters: number) => Bench | Promise<Bench> },
 ): Pick<Subject['suites'], 'local' | 'spawn'> {

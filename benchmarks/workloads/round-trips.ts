@@ -1,18 +1,22 @@
 /**
- * Requests and their replies, given how a subject makes one: asks with some in flight, and round trips,
- * one at a time, counted, timed, or after a pause in which the receiver's loop has gone to sleep.
+ * Request-reply workloads built from a subject's `ask`: concurrent asks, and sequential round trips that are counted,
+ * timed individually, or sent after the receiver has gone to sleep.
  */
 import { type Bench, type Outcome, timed } from '../harness/outcome.ts';
 import { quantile } from '../harness/statistics.ts';
 import { ASLEEP_PAUSE_MILLISECONDS } from './threads.ts';
 
 export interface Echo {
-  /** Sends `n` to whoever answers, and resolves with what came back. */
+  /** Sends `n` to the echo receiver and resolves with its reply. */
   ask(n: number): PromiseLike<number>;
   close?(): Promise<void> | void;
 }
 
-/** Every workload of requests between threads. @param echo makes one that is ready for so many in flight */
+/**
+ * Builds all request-reply workloads between threads.
+ *
+ * @param echo Creates an echo receiver for the given number of requests in flight.
+ */
 export function roundTripWorkloads(echo: (inFlight: number) => Echo | Promise<Echo>) {
   return {
     'ping-pong': async () => askBench(await echo(1), 1),
@@ -30,7 +34,7 @@ export function askWorkloads(echo: (inFlight: number) => Echo | Promise<Echo>) {
   };
 }
 
-/** A right answer is one that carries the number it was asked with. */
+/** A reply counts only if it contains the number that was sent. */
 export function askBench(echo: Echo, inFlight: number): Bench {
   return closing(echo, async (count) => {
     let asked = 0;
@@ -65,10 +69,10 @@ function latencyBench(echo: Echo): Bench {
   });
 }
 
-/** Longer than anybody polls before it sleeps; a timer's would be too long for thousands of them. */
+/** Longer than any subject polls before sleeping. A timer would be too slow for thousands of pauses. */
 const WARMING_PAUSE_MILLISECONDS = 0.25;
 
-/** What is measured is waking up, not compiling: so the round trips that make it warm find the receiver asleep, too. */
+/** Measures wake-up latency. The warm-up also lets the receiver sleep, so that the wake-up path is compiled. */
 export function asleepBench(echo: Echo): Bench {
   const bench = closing(echo, async (count) => {
     const latencies = new Float64Array(count);
@@ -89,12 +93,12 @@ export function asleepBench(echo: Echo): Bench {
   return { ...bench, warm: askBench({ ask: askAfterPause }, 1).run };
 }
 
-/** p50 and p99 in microseconds, of latencies in milliseconds. */
+/** Converts latencies in milliseconds to p50 and p99 in microseconds. */
 export function latencyFigures(name: string, latencies: Float64Array): Readonly<Record<string, number>> {
   return { [`${name}-p50`]: quantile(latencies, 0.5) * 1_000, [`${name}-p99`]: quantile(latencies, 0.99) * 1_000 };
 }
 
-/** The pauses are no part of the time. */
+/** Excludes the pauses from the measured time. */
 function asleepOutcome(sent: number, handled: number, latencies: Float64Array): Outcome {
   const milliseconds = latencies.reduce((sum, latency) => sum + latency, 0);
   return { sent, handled, milliseconds, figures: latencyFigures('ping-pong-asleep', latencies) };

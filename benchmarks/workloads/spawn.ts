@@ -2,18 +2,18 @@ import { cost, rate, type Workload } from './workload.ts';
 
 export const NODES_STARTED = 8;
 
-/** What it costs to have an actor, and to have a node. */
+/** The cost of an actor and of a node. */
 export const SPAWN: readonly Workload[] = [
   {
     name: 'create',
-    about: 'Actors are made, handle one message each, and stop.',
+    about: 'Spawns actors that each handle one message and stop.',
     results: [rate('create', 'actors/s')],
     count: 200_000,
     limit: 'limit:array-queue',
   },
   {
     name: 'idle-actor-bytes',
-    about: 'Heap that an actor with a one-number state holds while nothing is sent to it.',
+    about: 'The heap used by an idle actor whose state is one number.',
     results: [cost('idle-actor-bytes', 'bytes')],
     count: 10_000,
     fixed: true,
@@ -21,14 +21,14 @@ export const SPAWN: readonly Workload[] = [
   },
   {
     name: 'node-start',
-    about: `Start of ${NODES_STARTED} nodes (threads), until each is ready.`,
+    about: `The time to start ${NODES_STARTED} nodes (threads) until all are ready.`,
     results: [cost('node-start', 'ms')],
     count: NODES_STARTED,
     fixed: true,
   },
   {
     name: 'node-start-one',
-    about: 'Start of one node (thread), until it is ready.',
+    about: 'The time to start one node (thread) until it is ready.',
     results: [cost('node-start-one', 'ms')],
     count: 1,
     fixed: true,

@@ -4,21 +4,21 @@ import { type Bench, timed } from '../harness/outcome.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
 export const ENTRY_BYTES = 64;
-/** Entries that a read asks for at once, as a replica sends them to one that lags. */
+/** Entries per read, as when a leader catches up a lagging follower. */
 export const READ_ENTRIES = 256;
-/** Of the log that is read, and opened. */
+/** The size of the log in the read and open workloads. */
 export const LOG_ENTRIES = 1_000_000;
-/** Entries that become durable together while that log is made. */
+/** Entries per flush while that log is written. */
 export const LOG_FLUSH_ENTRIES = 1_000;
 
 function append(outstanding: number, count: number): Workload {
   const name = `append-${outstanding}`;
   return {
     name,
-    about: `Entries of ${ENTRY_BYTES} bytes are appended, ${outstanding} outstanding, each told when it is on the disk.`,
+    about: `Appends entries of ${ENTRY_BYTES} bytes with ${outstanding} in flight, each acknowledged once it is on disk.`,
     results: [rate(name, 'entries/s')],
     count,
-    // How near one comes to it is the share of the time that the disk takes.
+    // The ratio to this limit is the share of the time that the disk accounts for.
     limit: 'limit:synced-write',
   };
 }
@@ -30,14 +30,14 @@ export const STORAGE: readonly Workload[] = [
   append(256, 500_000),
   {
     name: 'read',
-    about: `A log of ${LOG_ENTRIES} entries is read from its beginning, ${READ_ENTRIES} at a time; the page cache has it.`,
+    about: `Reads a log of ${LOG_ENTRIES} entries from the page cache sequentially, ${READ_ENTRIES} entries at a time.`,
     results: [rate('read', 'entries/s')],
     count: LOG_ENTRIES,
     limit: 'limit:fdatasync-log',
   },
   {
     name: 'open-1m',
-    about: `A log of ${LOG_ENTRIES} entries is opened; the page cache has it.`,
+    about: `Opens a log of ${LOG_ENTRIES} entries that is in the page cache.`,
     results: [cost('open-1m', 'ms')],
     count: 1,
     fixed: true,
@@ -45,7 +45,7 @@ export const STORAGE: readonly Workload[] = [
 ];
 
 export interface DurableLog {
-  /** Entries that it says it has. */
+  /** Returns the number of entries that the log reports. */
   count(): number;
   append(entry: Uint8Array): Promise<unknown>;
   close(): Promise<void> | void;
@@ -53,14 +53,14 @@ export interface DurableLog {
 
 const FOLDER = path.join(import.meta.dirname, '../../tmp');
 
-/** A new directory on the disk of the repository: the system's own may be in memory. */
+/** Creates a directory on the repository's disk, because the system's temporary directory may be in memory. */
 export function scratch(): { readonly folder: string; remove(): void } {
   mkdirSync(FOLDER, { recursive: true });
   const folder = mkdtempSync(path.join(FOLDER, 'storage-'));
   return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
 }
 
-/** Each of the workloads that append, given how a subject makes an empty log in a folder. */
+/** Builds the append workloads from a subject's function for creating an empty log. */
 export function appendWorkloads(open: (folder: string) => DurableLog | Promise<DurableLog>) {
   return Object.fromEntries(
     [1, 64, 256].map((outstanding) => [
@@ -101,7 +101,11 @@ export function entryAt(index: number): Buffer {
   return entry;
 }
 
-/** Reads a log in turn from its beginning. @param read entries from an index on, counted from 0; those that are right are counted */
+/**
+ * Reads a log sequentially and counts the correct entries.
+ *
+ * @param read Returns `count` entries, starting at the zero-based index `from`.
+ */
 export function readRun(read: (from: number, count: number) => readonly Uint8Array[]): Bench['run'] {
   return (count) => {
     let right = 0;

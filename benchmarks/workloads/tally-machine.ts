@@ -1,4 +1,4 @@
-/** Counts commands, and keeps nothing else of them: what is measured with it is consensus, and no store. */
+/** A state machine that only counts commands, so that the benchmark measures consensus and not a store. */
 import type { StateMachine } from 'troupe/raft';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { VALUE_BYTES } from './raft.ts';
@@ -20,8 +20,8 @@ export const tallyMachine: TallyMachine = {
 };
 
 /**
- * Proposes with so many outstanding. Each command is answered with its place among all that the machine has counted, so the answers
- * of a run are right where they add up to the places that follow those of the run before.
+ * Proposes commands with `outstanding` in flight. Each reply is the command's sequence number, so a run is verified by
+ * comparing the sum of its replies with the expected sum.
  */
 export function tallyBench(propose: (command: string) => Promise<number>, outstanding: number): Bench {
   let counted = 0;

@@ -1,13 +1,13 @@
 import { cost, rate, type Workload } from './workload.ts';
 
-/** Pause before a round trip to a sleeping receiver: far above any spin, far below a timer's batch. */
+/** The pause before a round trip to a sleeping receiver. It is much longer than any subject spins. */
 export const ASLEEP_PAUSE_MILLISECONDS = 2;
 
 function asks(inFlight: number): Workload {
   const name = `ask-${inFlight}`;
   return {
     name,
-    about: `Requests to an actor on the other thread, ${inFlight} in flight, each awaited.`,
+    about: `Awaited requests to an actor on another thread, with ${inFlight} in flight.`,
     results: [rate(name, 'asks/s')],
     count: 1_000_000,
     limit: 'limit:msgpackr-ring',
@@ -18,35 +18,35 @@ function asks(inFlight: number): Workload {
 export const THREADS: readonly Workload[] = [
   {
     name: 'counting-small',
-    about: 'A producer sends { type, id, n } to a counter on the other thread, then asks it for its count.',
+    about: 'A producer sends { type, id, n } messages to a counter on another thread, then asks for the count.',
     results: [rate('counting-small', 'messages/s')],
     count: 2_000_000,
     limit: 'limit:msgpackr-ring',
   },
   {
     name: 'counting-realistic',
-    about: 'The same with an AppendEntries of two entries.',
+    about: 'A producer sends AppendEntries messages with two entries to a counter on another thread.',
     results: [rate('counting-realistic', 'messages/s')],
     count: 1_000_000,
     limit: 'limit:msgpackr-ring',
   },
   {
     name: 'ping-pong',
-    about: 'A message to the other thread and back, one at a time, without pause.',
+    about: 'Sends one message at a time to another thread and back, without pausing.',
     results: [rate('ping-pong', 'round trips/s')],
     count: 500_000,
     limit: 'limit:spin-ring',
   },
   {
     name: 'ping-pong-latency',
-    about: 'The same, each round trip timed.',
+    about: 'The latency of individual round trips to another thread, without pausing.',
     results: [cost('ping-pong-p50', 'µs'), cost('ping-pong-p99', 'µs')],
     count: 100_000,
     limit: 'limit:spin-ring',
   },
   {
     name: 'ping-pong-asleep',
-    about: `Round trips that each find the receiver's loop asleep, ${ASLEEP_PAUSE_MILLISECONDS} ms after the last; pauses don't count. Before, as many with shorter pauses as make every subject's code warm.`,
+    about: `The latency of round trips to a sleeping receiver, ${ASLEEP_PAUSE_MILLISECONDS} ms apart. The pauses are not counted. The warm-up uses shorter pauses.`,
     results: [
       rate('ping-pong-asleep', 'round trips/s'),
       cost('ping-pong-asleep-p50', 'µs'),
@@ -59,7 +59,7 @@ export const THREADS: readonly Workload[] = [
   },
   {
     name: 'timer-under-flood',
-    about: 'How long a wait of 1 ms takes on the other thread, while this one floods it with small messages.',
+    about: 'The actual duration of a 1 ms timer on a thread that is flooded with small messages.',
     results: [cost('timer-under-flood-p50', 'µs'), cost('timer-under-flood-p99', 'µs')],
     count: 200,
     fixed: true,

@@ -1,8 +1,8 @@
-/** Waits of a millisecond on a thread that is flooded. */
+/** Measures 1 ms timers on a thread that is flooded with messages. */
 import type { Outcome } from '../harness/outcome.ts';
 import { latencyFigures } from './round-trips.ts';
 
-/** @returns how long each took. Milliseconds */
+/** Returns the duration of each wait in milliseconds. */
 export async function timeWaits(count: number, wait: () => Promise<unknown>): Promise<Float64Array> {
   const took = new Float64Array(count);
   for (let i = 0; i < count; i++) {
@@ -13,7 +13,7 @@ export async function timeWaits(count: number, wait: () => Promise<unknown>): Pr
   return took;
 }
 
-/** @param isFlooded whether messages came all along */
+/** @param isFlooded Whether messages kept arriving throughout. */
 export function waitsOutcome(count: number, took: Float64Array, isFlooded: boolean): Outcome {
   const milliseconds = took.reduce((sum, one) => sum + one, 0);
   const figures = latencyFigures('timer-under-flood', took);

@@ -1,26 +1,26 @@
-/** One row group of a table: what is done, how often, and which figures come of it. */
+/** A benchmark: what it does, how many operations it runs, and which results it produces. */
 export interface Workload {
   readonly name: string;
   readonly about: string;
-  /** The figures a run gives; the first is the workload's own. */
+  /** The figures that a run produces. The first is the main one. */
   readonly results: readonly Result[];
-  /** The most operations a sample has. */
+  /** The maximum number of operations per sample. */
   readonly count: number;
-  /** Every subject does exactly `count`, without runs before it: for sizes and for starts, where the first time is the one that matters. */
+  /** Whether every subject runs exactly `count` operations, with no warm-up runs. Used for sizes and startup times. */
   readonly fixed?: boolean;
   /**
-   * Operations after which it is warm, where that takes longer than the usual time: it does little in a second, or much of what it
-   * goes through runs once for many operations. V8 compiles by the count of calls, so on a slow machine it takes longer.
+   * The number of operations needed to warm up, if the usual warm-up time is too short. V8 optimizes by call count, so
+   * slow operations and code that runs once per batch need longer.
    */
   readonly warmsAfter?: number;
-  /** A sample is one draw of what differs from time to time: more of them are taken, for its distribution. */
+  /** Whether each sample is a single random observation. More samples are then taken, to show the distribution. */
   readonly isDraw?: boolean;
   /**
-   * Its subjects take their samples in turn, so that a machine whose speed swings is the same for all. Only where they have nothing
-   * to do between two samples: it would be done in another's.
+   * Whether subjects take their samples in turn, so that changes in machine speed affect all equally. Only suitable if
+   * subjects are idle between samples, or their background work would disturb the others.
    */
   readonly alternates?: boolean;
-  /** The subject that shows how fast it could be. */
+  /** The subject that gives the upper bound for this workload. */
   readonly limit?: string;
 }
 

@@ -50,7 +50,7 @@ simTest('mended', { seeds: 100 }, new URL('./mended.js', import.meta.url));
 const TOLD = [
   /100 seeds of lock to hold/,
   /Seed \d+ breaks 'nobody shares it'/,
-  /Made small: \d+ events/,
+  /Shrunk to \d+ events/,
   /n2 ← n1: granted/,
   /npx troupe sim wrong\.js --seed \d+/,
   /1 failed.*1 passed/,

@@ -11,7 +11,7 @@ it('fails with the seed, the violation, the diagram and the replay command', asy
   const failing = runSeeds({ seeds: 200, bug: 'wrong-tie', workers: 1 }, MUTEX);
   await expect(failing).rejects.toThrow(/Seed \d+ breaks 'at most one is inside'/);
   await expect(failing).rejects.toThrow(
-    /Made small: \d+ events[\s\S]*●[\s\S]*npx troupe sim \S+simulation.ts --bug wrong-tie --seed \d+/,
+    /Shrunk to \d+ events[\s\S]*●[\s\S]*npx troupe sim \S+simulation.ts --bug wrong-tie --seed \d+/,
   );
 });
 

@@ -1,6 +1,6 @@
 /**
- * Runs the Erlang peer in an emulator of its own: a line in, a line out. It ends when its input is closed,
- * also when this process is killed.
+ * Runs the Erlang peer in its own VM, with a line-based protocol on stdin and stdout. The VM exits when its stdin
+ * closes, which also happens if this process is killed.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -35,7 +35,7 @@ export async function startEmulator(schedulers: number): Promise<Emulator> {
   const lines = createInterface({ input: emulator.stdout })[Symbol.asyncIterator]();
   const next = async (): Promise<string> => {
     const { value, done } = await lines.next();
-    if (done === true) throw new Error('Expected an answer from the Erlang peer, got its end');
+    if (done === true) throw new Error('The Erlang peer exited without answering');
     return value;
   };
   await next();

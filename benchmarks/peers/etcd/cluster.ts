@@ -1,6 +1,6 @@
 /**
- * Three members of etcd on loopback, with their data on the disk of this repository. Each runs under a guard that ends it
- * when this process ends, however it does.
+ * A three-member etcd cluster on loopback, with its data on the repository's disk. Each member runs under a guard
+ * process that stops it when this process exits for any reason.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync } from 'node:fs';
@@ -14,9 +14,9 @@ export interface Member {
   readonly index: number;
   /** Where clients connect. */
   readonly port: number;
-  /** As `kill -9` would; it can be started again. */
+  /** Kills the member with SIGKILL. It can be restarted. */
   kill(): void;
-  /** It does nothing, and keeps its connections, until it is resumed. */
+  /** Suspends the member until `resume`. Its connections stay open. */
   pause(): void;
   resume(): void;
   start(): Promise<void>;
@@ -26,7 +26,7 @@ export interface Cluster {
   readonly members: readonly Member[];
   /** Waits until every member is up, up to date, and knows the same leader. */
   leader(): Promise<Member>;
-  /** How many writes this member has applied: each is one revision. It has applied what it has answered. */
+  /** Returns the member's revision, which counts its applied writes and includes all that it has acknowledged. */
   revision(member: Member): Promise<number>;
   /** Seconds that this member has spent waiting for the sync of its log, since it started. */
   syncSeconds(member: Member): Promise<number>;
@@ -49,7 +49,7 @@ export function etcdVersion(): string | undefined {
   }
 }
 
-/** @param options more of etcd's own, such as its timeouts */
+/** @param options Extra command-line options for etcd, such as timeouts. */
 export async function startCluster(options: readonly string[] = []): Promise<Cluster> {
   mkdirSync(FOLDER, { recursive: true });
   const folder = mkdtempSync(path.join(FOLDER, 'etcd-'));
@@ -107,7 +107,7 @@ function guarded(index: number, port: number, folder: string, options: readonly 
       if (pid !== undefined) process.kill(pid, 'SIGCONT');
     },
     async close() {
-      // The latest first: an earlier one has no member any more, but removes the folder.
+      // Stop the newest guards first. Older ones no longer have a member, but would remove the data directory.
       for (const guard of guards.toReversed()) {
         const ended = new Promise((resolve) => guard.once('close', resolve));
         guard.stdin?.end();
@@ -138,7 +138,7 @@ async function agreedLeader(members: readonly Member[]): Promise<Member> {
     });
     if (leader !== undefined) return leader;
     if (performance.now() > deadline) {
-      throw new Error(`Expected ${members.length} members of etcd to agree on a leader, got ${JSON.stringify(all)}`);
+      throw new Error(`The ${members.length} etcd members did not agree on a leader: ${JSON.stringify(all)}`);
     }
     await new Promise((resolve) => setTimeout(resolve, POLL_MILLISECONDS));
   }
@@ -147,11 +147,11 @@ async function agreedLeader(members: readonly Member[]): Promise<Member> {
 async function syncSeconds(member: Member): Promise<number> {
   const metrics = await (await fetch(`http://127.0.0.1:${member.port}/metrics`)).text();
   const seconds = /^etcd_disk_wal_fsync_duration_seconds_sum (\S+)$/m.exec(metrics)?.[1];
-  if (seconds === undefined) throw new Error('Expected etcd to report the time of its syncs, got none');
+  if (seconds === undefined) throw new Error('etcd did not report its sync time');
   return Number(seconds);
 }
 
-/** All are held at once, so that they differ. */
+/** Binds all ports at the same time, so that they are distinct. */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const servers = await Promise.all(
     Array.from({ length: count }, async () => {

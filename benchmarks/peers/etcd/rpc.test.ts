@@ -9,7 +9,7 @@ afterEach(() => {
   for (const each of open.splice(0).reverse()) each.close();
 });
 
-/** A gRPC server that answers each message as `answer` says; undefined: with an error status and no message. */
+/** Connects to a gRPC server that replies with `answer`, or with an error status if that returns undefined. */
 async function connected(answer: (path: string, message: Buffer) => Buffer | undefined): Promise<Rpc> {
   const server = createServer();
   server.on('stream', (stream: ServerHttp2Stream, headers) => {
@@ -37,7 +37,7 @@ test('each call gets its own reply, many outstanding', async () => {
   expect(replies.map(String)).toEqual(Array.from({ length: 200 }, (_, n) => `/etcdserverpb.KV/Put ${n}`));
 });
 
-test('a reply of many frames arrives whole, and what is received is granted anew', async () => {
+test('reassembles a multi-frame reply and replenishes the flow-control window', async () => {
   const large = Buffer.alloc(50_000, 'large ');
   const rpc = await connected(() => large);
   for (let n = 0; n < 30; n++) expect((await rpc.call('Range', Buffer.from('key'))).equals(large)).toBe(true);
@@ -45,20 +45,20 @@ test('a reply of many frames arrives whole, and what is received is granted anew
 
 test('an error status is an error', async () => {
   const rpc = await connected((_, message) => (message.includes('bad') ? undefined : message));
-  await expect(rpc.call('Put', Buffer.from('bad'))).rejects.toThrow('Expected a reply of etcd, got an error');
+  await expect(rpc.call('Put', Buffer.from('bad'))).rejects.toThrow('etcd returned an error');
   expect(String(await rpc.call('Put', Buffer.from('good')))).toBe('good');
 });
 
-test('calls fail when the connection is lost, those outstanding and those after', async () => {
+test('pending and later calls fail when the connection is lost', async () => {
   const rpc = await connected(() => {
     rpc.close();
     return undefined;
   });
-  await expect(rpc.call('Put', Buffer.from('x'))).rejects.toThrow('Expected a connection to etcd, got its end');
-  await expect(rpc.call('Put', Buffer.from('x'))).rejects.toThrow('Expected a connection to etcd, got its end');
+  await expect(rpc.call('Put', Buffer.from('x'))).rejects.toThrow('The connection to etcd was closed');
+  await expect(rpc.call('Put', Buffer.from('x'))).rejects.toThrow('The connection to etcd was closed');
 });
 
-test('a patient call is repeated where it is refused, but not for ever', async () => {
+test('callPatiently retries a rejected call a limited number of times', async () => {
   const refusing = (refusals: number) => ({
     call: async (_method: string, message: Buffer) => {
       if (refusals-- > 0) throw new Error('leader changed');

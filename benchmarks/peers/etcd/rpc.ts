@@ -1,8 +1,8 @@
 /**
- * Unary gRPC calls over one HTTP/2 connection, and no more of either than etcd's KV service needs. Client and etcd share
- * the machine: of the ways to call etcd from Node, this one leaves etcd the most of it.
+ * A minimal client for unary gRPC calls to etcd's KV service over one HTTP/2 connection. The client shares the machine
+ * with etcd, so it uses as little CPU as possible.
  *
- * Requests stay small: what is outstanding has to fit into the 64 KiB that HTTP/2 grants from the start.
+ * All outstanding requests must fit into HTTP/2's initial 64 KiB flow-control window.
  */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 export type Method = 'Put' | 'Range';
 
 export interface Rpc {
-  /** Resolves with the reply's message. Rejects where etcd refuses, or where the connection is lost. */
+  /** Resolves with the reply message. Rejects if etcd returns an error or the connection is lost. */
   call(method: Method, message: Buffer): Promise<Buffer>;
   close(): void;
 }
@@ -33,11 +33,11 @@ const END_STREAM = 1;
 const END_HEADERS = 4;
 
 const FRAME_HEADER_BYTES = 9;
-/** Before each gRPC message: whether it is compressed, and its length. */
+/** The size of a gRPC message's prefix: a compression flag and the length. */
 const PREFIX_BYTES = 5;
 const HOST = '127.0.0.1';
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-/** A table of headers of size 0: replies then need no memory of earlier ones. */
+/** Sets the header table size to 0, so that replies can be decoded without state. */
 const NO_HEADER_TABLE = Buffer.from([0, 1, 0, 0, 0, 0]);
 const WINDOW_BYTES = 1 << 20;
 
@@ -57,7 +57,7 @@ export async function connectRpc(port: number): Promise<Rpc> {
   let rest: Buffer | undefined;
   let lost: Error | undefined;
 
-  /** What is written within one turn of the loop goes in one write. */
+  /** Combines the frames of one tick into one write. */
   function write(...frames: readonly Buffer[]): void {
     if (out.length === 0) process.nextTick(flush);
     out.push(...frames);
@@ -107,11 +107,11 @@ export async function connectRpc(port: number): Promise<Rpc> {
     } else if (type === PING && flags !== ACKNOWLEDGED) {
       write(frame(PING, ACKNOWLEDGED, 0, payload));
     } else if (type === GO_AWAY) {
-      lose(new Error(`Expected etcd to go on, got ${payload.subarray(8).toString() || 'the end of the connection'}`));
+      lose(new Error(`etcd is closing the connection: ${payload.subarray(8).toString() || 'no reason given'}`));
     }
   }
 
-  /** A server sends its message before the status, and none where the call failed. */
+  /** The server sends the message before the status, and no message if the call failed. */
   function settle(stream: number): void {
     const call = calls.get(stream);
     if (call === undefined) return;
@@ -119,12 +119,12 @@ export async function connectRpc(port: number): Promise<Rpc> {
     const { body } = call;
     if (body !== undefined && body.length === PREFIX_BYTES + body.readUInt32BE(1))
       call.resolve(body.subarray(PREFIX_BYTES));
-    else call.reject(new Error('Expected a reply of etcd, got an error'));
+    else call.reject(new Error('etcd returned an error'));
   }
 
   socket.on('data', onData);
   socket.on('error', lose);
-  socket.on('close', () => lose(new Error('Expected a connection to etcd, got its end')));
+  socket.on('close', () => lose(new Error('The connection to etcd was closed')));
   flush();
   return {
     call(method, message) {
@@ -141,7 +141,10 @@ export async function connectRpc(port: number): Promise<Rpc> {
 const ATTEMPTS_MAX = 5;
 const RETRY_MILLISECONDS = 100;
 
-/** For what is not timed, and may be repeated: etcd refuses calls during which its leader changes. Rejects as the last attempt did. */
+/**
+ * Retries an untimed, idempotent call, because etcd rejects calls during a leader change. Rejects with the error of the
+ * last attempt.
+ */
 export async function callPatiently(rpc: Rpc, method: Method, message: Buffer): Promise<Buffer> {
   for (let attempt = 1; attempt < ATTEMPTS_MAX; attempt++) {
     try {
@@ -180,7 +183,7 @@ function prefixed(message: Buffer): Buffer {
 
 const blocks = new Map<Method, Buffer>();
 
-/** HPACK by the static table alone (RFC 7541, appendix A), nothing indexed. */
+/** Encodes the headers with only the static HPACK table (RFC 7541, appendix A). */
 function headers(method: Method): Buffer {
   let block = blocks.get(method);
   if (block === undefined) {

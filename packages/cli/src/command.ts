@@ -1,47 +1,63 @@
-/** What the command line is made of. */
+/** The interface of a subcommand, and helpers for parsing its arguments. */
 
 import { type ParseArgsConfig, parseArgs } from 'node:util';
 
 export interface Command {
   readonly name: string;
-  /** One line. */
+  /** A one-line description for `troupe --help`. */
   readonly summary: string;
   readonly help: string;
-  /** @returns the exit code @throws UsageError */
+  /**
+   * Runs the command and returns its exit code.
+   *
+   * @throws UsageError
+   */
   run(args: readonly string[]): Promise<number>;
 }
 
-/** The words of a call are off: exit code 2. */
+/** Invalid command-line arguments. The process exits with code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
-  /** Whose words they are; empty: those before any command. */
+  /** The subcommand that was given the arguments, or '' if there is none. */
   readonly command: string;
 
-  /** `message` is one or more sentences. */
+  /** `message` must consist of complete sentences, because a hint is appended to it. */
   constructor(command: string, message: string) {
     super(message);
     this.command = command;
   }
 }
 
-/** The words after a command, by its options. @throws UsageError */
+/**
+ * Parses a subcommand's arguments with `util.parseArgs`.
+ *
+ * @throws UsageError
+ */
 export function parseWords<T extends ParseArgsConfig>(command: string, config: T) {
   try {
     return parseArgs(config);
   } catch (error) {
     const why = (error as Error).message.replace(/\.$/, '');
-    throw new UsageError(command, `Expected the options of ${command}, got others: ${why}.`);
+    throw new UsageError(command, `Invalid arguments for ${command}: ${why}.`);
   }
 }
 
-/** An option that is one of a few words. @throws UsageError */
+/**
+ * Checks that an option has one of the `known` values.
+ *
+ * @throws UsageError
+ */
 export function oneOf<const T extends string>(command: string, option: string, value: string, known: readonly T[]): T {
   const found = known.find((one) => one === value);
   if (found !== undefined) return found;
   throw new UsageError(command, `Expected ${option} to be one of ${known.join(', ')}, got '${value}'.`);
 }
 
-/** An option that is a whole number; undefined where it was not given. @throws UsageError */
+/**
+ * Parses an integer option. Returns undefined if the option was not given.
+ *
+ * @throws UsageError
+ */
 export function wholeNumber(
   command: string,
   option: string,
@@ -52,5 +68,5 @@ export function wholeNumber(
   if (text === undefined) return undefined;
   const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (value >= least && value <= most) return value;
-  throw new UsageError(command, `Expected ${option} to be a whole number from ${least} to ${most}, got '${text}'.`);
+  throw new UsageError(command, `Expected ${option} to be an integer from ${least} to ${most}, got '${text}'.`);
 }

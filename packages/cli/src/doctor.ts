@@ -1,4 +1,4 @@
-/** `troupe doctor`: does Troupe work on this machine, and how does it do there? Starts a system and uses it, for about a second. */
+/** `troupe doctor`: starts a system and exercises it briefly, to check that Troupe works on this machine. */
 
 import { availableParallelism } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
@@ -9,11 +9,11 @@ import { Echo } from './echo.ts';
 
 const HELP = `Usage: troupe doctor [--nodes N] [--json]
 
-Starts a system with worker threads and uses it: values there and back, round trips, messages one way, a node killed
-and restarted. Says what it saw; exit code 1 when something is wrong.
+Starts a system with worker threads. Checks serialization, round-trip latency, one-way throughput, and recovery after
+a node is killed. Exits with code 1 if a check fails.
 
-  --nodes N  Worker threads. Default 2.
-  --json     One JSON object on standard output.
+  --nodes N  The number of worker threads. Default: 2.
+  --json     Prints one JSON object.
 `;
 
 interface Finding {
@@ -23,11 +23,11 @@ interface Finding {
   readonly unit?: string;
 }
 
-/** Round trips one at a time, and messages one way, that are timed. */
+/** How many sequential round trips and one-way messages are timed. */
 const ROUND_TRIPS = 5_000;
 const MESSAGES = 200_000;
 
-/** One of each sort that must arrive equal. */
+/** One value of each kind that must survive serialization unchanged. */
 const VALUES = [
   -0,
   Number.NaN,
@@ -43,7 +43,7 @@ const VALUES = [
 
 export const doctor: Command = {
   name: 'doctor',
-  summary: 'Tries Troupe on this machine, and says what it saw.',
+  summary: 'Checks that Troupe works on this machine.',
   help: HELP,
   async run(args) {
     const { nodes, json } = options(args);
@@ -53,7 +53,7 @@ export const doctor: Command = {
       findings.push(finding);
       if (!json)
         process.stdout.write(
-          `${ok ? 'ok   ' : 'WRONG'} ${what}: ${typeof value === 'number' ? round(value) : value}${unit === undefined ? '' : ` ${unit}`}\n`,
+          `${ok ? 'ok   ' : 'FAIL '} ${what}: ${typeof value === 'number' ? round(value) : value}${unit === undefined ? '' : ` ${unit}`}\n`,
         );
     };
     note('Node', true, process.versions.node);

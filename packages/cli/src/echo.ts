@@ -1,8 +1,8 @@
-/** What `troupe doctor` spawns on every node. */
+/** The actor that `troupe doctor` spawns on every worker node. */
 
 import { defineActor } from '@troupe/actors';
 
-/** Anything that can be sent. */
+/** Any value that can be sent in a message. */
 type Value = object | string | number | bigint | boolean | undefined;
 
 export const Echo = defineActor(import.meta, 'Echo', {

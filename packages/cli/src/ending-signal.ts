@@ -1,13 +1,16 @@
-/** What ends a command from outside: it stops where it is, tells what it has, and says in its exit code that it was ended. */
+/** Handles SIGINT and SIGTERM, so that an interrupted command can stop and print its partial results. */
 
-/** 128 and the signal's number, as shells have it. */
+/** 128 plus the signal number, following the shell convention. */
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const;
-/** A terminal sends its signal to `npx` and to this process, and `npx` passes it on: that is one, and not somebody in a hurry. */
+/** Signals within this interval count as one. On Ctrl+C, both the terminal and `npx` signal this process. */
 const SAME_MILLISECONDS = 500;
 
 type Name = keyof typeof EXIT_CODES;
 
-/** Aborts at the first of these signals, with its name as the reason. One that comes later ends the process at once. */
+/**
+ * Returns an AbortSignal that aborts on the first SIGINT or SIGTERM, with the signal's name as its reason. A later
+ * signal exits the process immediately.
+ */
 export function endingSignal(): AbortSignal {
   const ending = new AbortController();
   let since: number | undefined;
@@ -20,7 +23,7 @@ export function endingSignal(): AbortSignal {
   return ending.signal;
 }
 
-/** Undefined where none has come. */
+/** Returns the name of the signal that interrupted the command, if any. */
 export function endedBy({ aborted, reason }: AbortSignal): Name | undefined {
   return aborted ? (reason as Name) : undefined;
 }

@@ -2,7 +2,7 @@ import { defineModel, exploreModel } from '@troupe/sim';
 import { expect, it } from 'vitest';
 import { coresText } from './explore-text.ts';
 
-it('says never of what no state of a whole search is, and not of what one that ended early may have missed', () => {
+it('reports a condition as never reached only after an exhaustive search', () => {
   const count = defineModel<number, string>({
     name: 'count',
     init: () => [0],
@@ -12,7 +12,7 @@ it('says never of what no state of a whole search is, and not of what one that e
     sometimes: { 'at 10': (at) => at === 10 },
   });
   const early = { ...count, always: { 'below 3': (at: number) => at < 3 } };
-  expect(coresText(exploreModel(count))).toContain('\nnever: at 10\n');
+  expect(coresText(exploreModel(count))).toContain('\nnever reached: at 10\n');
   for (const text of [coresText(exploreModel(early)), coresText(exploreModel(count, { maxStates: 3 }))])
-    expect(text).toContain('\nnot before the search ended: at 10\n');
+    expect(text).toContain('\nnot reached before the search stopped: at 10\n');
 });

@@ -1,4 +1,4 @@
-/** What an exploration came to, for a terminal. */
+/** Formats the results of `troupe explore` as text. */
 import {
   type ActorExplorationReport,
   drawForTerminal,
@@ -7,20 +7,20 @@ import {
   type StepWords,
 } from '@troupe/sim';
 
-/** While it goes on. */
+/** Formats the progress line. */
 export function progressText(progress: Parameters<ExploreWatch['onProgress']>[0]): string {
-  if ('runs' in progress) return `${count(progress.runs)} runs, ${count(progress.states)} situations`;
+  if ('runs' in progress) return `${count(progress.runs)} runs, ${count(progress.states)} states`;
   const { states, depth, waiting, seconds } = progress;
   const rate = count(Math.round(states / seconds));
-  return `${count(states)} states, depth ${depth}, ${count(waiting)} waiting, ${rate} a second`;
+  return `${count(states)} states, depth ${depth}, ${count(waiting)} queued, ${rate} states/s`;
 }
 
-/** Of the exploration of a core. */
+/** Formats the report for a protocol core. */
 export function coresText(report: ExplorationReport): string {
   const { name, states, transitions, depth, terminals, seconds, statesPerSecond, violation } = report;
   const lines = [
-    `${name}: ${count(states)} states, ${count(transitions)} transitions, depth ${depth}, ${count(terminals)} ends`,
-    `${seconds.toFixed(2)} s, ${count(statesPerSecond)} states a second`,
+    `${name}: ${count(states)} states, ${count(transitions)} transitions, depth ${depth}, ${count(terminals)} terminal states`,
+    `${seconds.toFixed(2)} s, ${count(statesPerSecond)} states/s`,
     ...Object.entries(report.reached).map(([label, steps]) => `reached after ${steps} steps: ${label}`),
     ...report.neverHeld.map((label) => `${neverIn(report.verdict)}: ${label}`),
     ...Object.entries(report.undecided).map(([property, why]) => `not decided: ${property} (${why})`),
@@ -30,7 +30,8 @@ export function coresText(report: ExplorationReport): string {
   const { kind, property, why, trace, loop } = violation;
   lines.push('', `${kind} '${property}': ${why}`, '', `     ${trace.start}`);
   lines.push(...trace.steps.flatMap((step, index) => showStep(step, String(index + 1))));
-  if (loop.length > 0) lines.push('', '     and from there, for ever:', ...loop.flatMap((step) => showStep(step, '·')));
+  if (loop.length > 0)
+    lines.push('', '     then this loop repeats forever:', ...loop.flatMap((step) => showStep(step, '·')));
   return `${lines.join('\n')}\n`;
 }
 
@@ -39,9 +40,9 @@ function verdictOf({ verdict, bound, violation }: ExplorationReport): string {
     case 'holds':
       return 'holds: in every state';
     case 'vacuous':
-      return 'VACUOUS: no state is wrong, but not all happens that should sometimes';
+      return 'VACUOUS: no violation, but a "sometimes" condition was never reached';
     case 'not exhaustive':
-      return `NOT EXHAUSTIVE: nothing is wrong in what was searched; it ended at ${endedAt(bound)}`;
+      return `NOT EXHAUSTIVE: no violation found before the search was stopped by ${stoppedBy(bound)}`;
     case 'violated':
       return `VIOLATED: after ${violation?.trace.steps.length} steps`;
   }
@@ -56,11 +57,11 @@ const count = (value: number): string => value.toLocaleString('en');
 const ACTOR_VERDICTS: Readonly<Record<ActorExplorationReport['verdict'], string>> = {
   holds: 'holds: in every run',
   violated: 'VIOLATED',
-  vacuous: 'VACUOUS: what is to hold sometimes never did',
-  'not exhaustive': 'NOT EXHAUSTIVE: nothing is wrong in what was run; it ended at',
+  vacuous: 'VACUOUS: no violation, but a "sometimes" condition was never reached',
+  'not exhaustive': 'NOT EXHAUSTIVE: no violation found before the search was stopped by',
 };
 
-/** Of the exploration of a system of actors. */
+/** Formats the report for a system of actors. */
 export function actorsText({
   name,
   runs,
@@ -74,19 +75,19 @@ export function actorsText({
   trace,
 }: ActorExplorationReport): string {
   const lines = [
-    `${name}: ${runs} runs, ${states} situations, up to ${depth} choices, ${seconds.toFixed(2)} s`,
+    `${name}: ${runs} runs, ${states} states, up to ${depth} choices, ${seconds.toFixed(2)} s`,
     ...neverHeld.map((condition) => `${neverIn(verdict)}: ${condition}`),
-    verdict === 'not exhaustive' ? `${ACTOR_VERDICTS[verdict]} ${endedAt(bound)}` : ACTOR_VERDICTS[verdict],
+    verdict === 'not exhaustive' ? `${ACTOR_VERDICTS[verdict]} ${stoppedBy(bound)}` : ACTOR_VERDICTS[verdict],
   ];
   const diagram =
     violation === undefined ? '' : `\n${drawForTerminal({ title: name, events: trace, verdict: violation })}`;
   return `${lines.join('\n')}\n${diagram}`;
 }
 
-/** A search that ended early says nothing of what might have come. */
+/** A search that stopped early cannot show that a condition is unreachable. */
 const neverIn = (verdict: ExplorationReport['verdict']): string =>
-  verdict === 'vacuous' ? 'never' : 'not before the search ended';
+  verdict === 'vacuous' ? 'never reached' : 'not reached before the search stopped';
 
-function endedAt(bound: string | undefined): string | undefined {
+function stoppedBy(bound: string | undefined): string | undefined {
   return bound === 'cut' ? 'a signal' : bound;
 }

@@ -20,7 +20,7 @@ const write = (name: string, text: string): string => {
 };
 
 describe('troupe explore', () => {
-  it('tells states, and that a bound ended it', async () => {
+  it('reports the number of states and the limit that stopped the search', async () => {
     const { code, stdout } = await explore('commit', '--max-states', '1000', '--json');
     const report = JSON.parse(stdout) as ExplorationReport;
     expect(report).toMatchObject({ verdict: 'not exhaustive', bound: 'maxStates', violations: 0 });
@@ -31,7 +31,7 @@ describe('troupe explore', () => {
   it.each([
     ['SIGINT', 130],
     ['SIGTERM', 143],
-  ] as const)('ended by %s tells what there was by then: exit code %i', async (signal, code) => {
+  ] as const)('prints partial results on %s and exits with code %i', async (signal, code) => {
     const path = write(
       'endless.mjs',
       `console.log('begun');
@@ -55,12 +55,12 @@ describe('troupe explore', () => {
       expect(ended).toMatchObject({ code, stderr: 'begun\n' });
       if (more.length > 0)
         expect(JSON.parse(ended.stdout)).toMatchObject({ verdict: 'not exhaustive', bound: 'cut', endedBy: signal });
-      else expect(ended.stdout).toMatch(/^endless: [\d,]+ states[\s\S]*it ended at a signal/);
+      else expect(ended.stdout).toMatch(/^endless: [\d,]+ states[\s\S]*stopped by a signal/);
     };
     await Promise.all([end(), end('--json')]);
   });
 
-  it('finds an injected bug, prints the shortest way there, and ends with 1', async () => {
+  it('finds an injected bug, prints the shortest trace and exits with code 1', async () => {
     const { code, stdout } = await explore('commit', '--bug', 'commit-4');
     expect(stdout).toContain("always 'agreement'");
     expect(stdout).toMatch(/ 1 n1 receives request begin\n +sends prepare to n2, n3/);
@@ -68,7 +68,7 @@ describe('troupe explore', () => {
     expect(code).toBe(1);
   });
 
-  it('explores a module of the user’s', async () => {
+  it('explores a user’s module', async () => {
     const path = write(
       'idle.mjs',
       `export default {
@@ -81,11 +81,11 @@ describe('troupe explore', () => {
       };`,
     );
     const { code, stdout } = await explore(path);
-    expect(stdout).toMatch(/^idle: 4 states, 4 transitions, depth 2, 1 ends/);
+    expect(stdout).toMatch(/^idle: 4 states, 4 transitions, depth 2, 1 terminal states/);
     expect(code).toBe(0);
   });
 
-  it('names what there is where a protocol, a bug or an option is unknown: exit code 2', async () => {
+  it('explains an invalid protocol, bug or option and exits with code 2', async () => {
     const wrong: [string[], string][] = [
       [['paxus'], ") or the path of a module, got 'paxus'"],
       [['commit', '--bug', 'commit-9'], 'commit-1, commit-2'],
@@ -105,7 +105,7 @@ describe('troupe explore', () => {
     }
   });
 
-  it('names a property that throws: exit code 2', async () => {
+  it('reports a property that throws and exits with code 2', async () => {
     const path = write(
       'throwing.mjs',
       `export default {

@@ -1,4 +1,7 @@
-/** `troupe explore`: goes through every state of a small configuration of a protocol, and shows the shortest way to what is wrong. */
+/**
+ * `troupe explore`: checks every reachable state of a small configuration, and prints the shortest trace to a
+ * violation.
+ */
 
 import { isTroupeError } from '@troupe/protocol';
 import { EXPLORE_SANDBOX_DEFAULTS, type ExploreWatch, exploreInSandbox } from '@troupe/sim';
@@ -10,34 +13,37 @@ import { actorsText, coresText, progressText } from './explore-text.ts';
 
 const HELP = `Usage: troupe explore PROTOCOL|MODULE [--bug ID] [--symmetry|--reduction] [--max-states N] [--max-depth N] [--json]
 
-Goes through every state of a small configuration, breadth first: every order of deliveries, timeouts and writes, and
-every place for the faults that its exploration allows. Says how many states there are, and whether its properties hold
-in all of them; where one does not, prints the shortest trace there. A step that does not end within ${EXPLORE_SANDBOX_DEFAULTS.stallMilliseconds / 1_000} s, or takes
-more than ${EXPLORE_SANDBOX_DEFAULTS.heapMegabytes} MB, is ended and named.
+Model-checks a small configuration by breadth-first search. Tries every order of deliveries, timeouts and writes, and
+every fault that the simulation's "exploration" settings allow. Prints the number of states and, if a property is
+violated, the shortest trace to the violation. A step that runs for more than ${EXPLORE_SANDBOX_DEFAULTS.stallMilliseconds / 1_000} s or needs more than
+${EXPLORE_SANDBOX_DEFAULTS.heapMegabytes} MB of heap is stopped and reported.
 
-Actors can't be cloned: of a system of actors it takes every run from the start: messages in every order, timers, crashes
-and losses as often as its exploration allows, every draw. Of orders that differ by what commutes it runs one, unasked:
---symmetry and --reduction are for cores alone.
+Actors cannot be cloned, so a system of actors is rerun from the start for each combination of message order, timers,
+faults and random choices. Orders that differ only in independent steps are always run once. --symmetry and
+--reduction apply only to protocol cores.
 
-PROTOCOL is one of: ${SIMULATION_NAMES.join(', ')}. MODULE is the path of a module whose default export is a simulation.
+PROTOCOL is one of: ${SIMULATION_NAMES.join(', ')}.
+MODULE is the path of a module whose default export is a simulation.
 
-  --bug ID        Puts a known defect in first, to see it found. Those of PROTOCOLs are in Troupe's repository alone.
-  --symmetry      Takes states for one that differ by the names of nodes alone, where the simulation says which.
-                  Properties that must come to hold eventually are not decided then.
-  --reduction     Leaves out messages that can change nothing any more, and orders of steps that commute. What is not
-                  decided then is listed. Not with --symmetry.
-  --max-states N  Ends the search there; the verdict says so. Of actors: so many runs.
-  --max-depth N   The same for steps from the start. Of actors: so many choices of a run are varied.
-  --json          One JSON object on standard output.
+  --bug ID        Injects a known bug. Bugs for the built-in protocols are available only in Troupe's repository.
+  --symmetry      Merges states that differ only in the names of nodes that the simulation declares interchangeable.
+                  "eventually" properties are then not checked.
+  --reduction     Applies partial-order reduction: skips messages with no effect and reorderings of independent steps.
+                  Lists the properties that it cannot check. Cannot be combined with --symmetry.
+  --max-states N  Stops after N states (for actors, N runs). The result is then reported as not exhaustive.
+  --max-depth N   Stops N steps from the start (for actors, varies only the first N choices of a run).
+  --json          Prints one JSON object.
 
-Exit code 0: nothing is wrong, or nothing was found up to a bound; 1: a property is violated, a step does not end, or
-something that should happen sometimes never does; 2: usage, or the simulation's own code (a property, a machine) threw.
-Ended by SIGINT or SIGTERM it tells what there was by then: exit code 130 or 143.
+Exit codes:
+  0         No violation was found, possibly within a limit.
+  1         A property was violated, a step hung, or a "sometimes" condition was never reached.
+  2         Usage error, or the simulation's own code (such as a property) threw.
+  130, 143  Interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
 
 export const explore: Command = {
   name: 'explore',
-  summary: 'Goes through every state of a small configuration of a protocol.',
+  summary: 'Checks every reachable state of a small configuration of a protocol.',
   help: HELP,
   async run(args) {
     const options = parse(args);
@@ -51,7 +57,7 @@ export const explore: Command = {
       ...(maxDepth === undefined ? {} : { maxDepth }),
     };
     const signal = endingSignal();
-    /** What a step that never ends leaves to tell. */
+    /** The last reported count, which is all that remains if a step hangs. */
     let states = 0;
     const onProgress: ExploreWatch['onProgress'] = (progress) => {
       states = progress.states;
@@ -84,7 +90,7 @@ interface Options {
   readonly json: boolean;
 }
 
-/** What a step did that never ended, took all memory, or did something else the second time: a finding. */
+/** Errors that count as violations: a step hung, ran out of memory, ended its thread or was nondeterministic. */
 const FATAL: ReadonlySet<string> = new Set([
   'TROUPE_SIM_ENDLESS',
   'TROUPE_SIM_MEMORY',
@@ -92,7 +98,7 @@ const FATAL: ReadonlySet<string> = new Set([
   'TROUPE_SIM_NONDETERMINISTIC',
 ]);
 
-/** What is wrong with what was asked for, or with the user's own definition, is no finding: exit code 2. */
+/** Describes an error that counts as a violation. Other simulator errors become usage errors (exit code 2). */
 function explain(error: unknown): string {
   if (isTroupeError(error) && FATAL.has(error.code)) return `${error.code}: ${error.message}`;
   if (isTroupeError(error) && /^TROUPE_SIM_/.test(error.code)) throw new UsageError('explore', error.message);

@@ -1,10 +1,14 @@
-/** The command line: `npx troupe COMMAND`. Exit code 0: well, 1: the command found something wrong, 2: usage. */
+/**
+ * The command line, `npx troupe COMMAND`. Exit codes: 0 for success, 1 if the command found a problem, 2 for a usage
+ * error.
+ */
 
 import { readFileSync } from 'node:fs';
 import * as module from 'node:module';
 import { type Command, UsageError } from './command.ts';
 
-// Half of a short command would be compiling what it needs. A Node that is too old has none, and is to be told so below.
+// Compiling modules takes much of a short command's time. Old Node.js versions lack this function, and must still reach
+// the version check below.
 module.enableCompileCache?.();
 
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
@@ -22,12 +26,12 @@ async function help(): Promise<string> {
 
 ${commands.map(({ name, summary }) => `  ${name.padEnd(10)} ${summary}`).join('\n')}
 
-  --help     This text, or with a command, that command's.
-  --version  The version.
+  --help     Prints this help. Use "troupe COMMAND --help" for a command's options.
+  --version  Prints the version.
 `;
 }
 
-/** From the package's manifest: one folder up from here in the sources, as in what is shipped. */
+/** Reads package.json, which is one directory up both in the sources and in the published package. */
 function version(): string {
   const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
   return (JSON.parse(manifest) as { version: string }).version;
@@ -57,8 +61,8 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 /** Runs the command line with the given arguments, and sets `process.exitCode`. */
-export async function runCli(words: readonly string[]): Promise<void> {
-  // Whoever reads has had enough, as with `| head`.
+export async function runCli(args: readonly string[]): Promise<void> {
+  // Exit quietly if the reader closes the pipe, as `| head` does.
   for (const stream of [process.stdout, process.stderr])
     stream.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EPIPE') throw error;
@@ -66,9 +70,9 @@ export async function runCli(words: readonly string[]): Promise<void> {
     });
 
   try {
-    process.exitCode = await main(words);
+    process.exitCode = await main(args);
   } catch (error) {
-    if (words.includes('--json')) tellAsData(error);
+    if (args.includes('--json')) printErrorAsJson(error);
     else if (!(error instanceof UsageError)) throw error;
     else {
       process.stderr.write(
@@ -79,10 +83,10 @@ export async function runCli(words: readonly string[]): Promise<void> {
   }
 }
 
-function tellAsData(error: unknown): void {
+function printErrorAsJson(error: unknown): void {
   const { name, message } = error instanceof Error ? error : { name: 'Error', message: String(error) };
-  // Undefined is left out.
-  const told = { name, code: (error as { code?: unknown } | null)?.code, message };
-  process.stdout.write(`${JSON.stringify({ ok: false, error: told })}\n`);
+  // JSON.stringify omits `code` if it is undefined.
+  const fields = { name, code: (error as { code?: unknown } | null)?.code, message };
+  process.stdout.write(`${JSON.stringify({ ok: false, error: fields })}\n`);
   process.exitCode = error instanceof UsageError ? 2 : 1;
 }

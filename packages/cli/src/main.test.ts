@@ -5,13 +5,13 @@ import { MAIN, troupe } from './troupe.fixture.ts';
 
 const run = promisify(execFile);
 
-test('--help tells the commands, and ends well', async () => {
+test('--help lists the commands and exits with code 0', async () => {
   const { code, stdout } = await troupe(['--help']);
   expect(code).toBe(0);
   expect(stdout).toContain('doctor');
 });
 
-test('an unknown command, and a wrong option, are usage: exit code 2 and what was expected', async () => {
+test('an unknown command or invalid option is explained, with exit code 2', async () => {
   expect(await troupe(['dance'])).toMatchObject({ code: 2, stderr: expect.stringContaining("got 'dance'") });
   expect(await troupe(['doctor', '--nodes', 'many'])).toMatchObject({
     code: 2,
@@ -19,12 +19,12 @@ test('an unknown command, and a wrong option, are usage: exit code 2 and what wa
   });
   expect(await troupe(['doctor', '--fast'])).toMatchObject({
     code: 2,
-    stderr: "troupe: Expected the options of doctor, got others: Unknown option '--fast'. Try: troupe doctor --help\n",
+    stderr: "troupe: Invalid arguments for doctor: Unknown option '--fast'. Try: troupe doctor --help\n",
   });
 });
 
-test('a Node that is too old gets help, and is told so by every command', async () => {
-  // What Node 20 has not, and what it says of itself.
+test('on an unsupported Node.js version, --help works and commands report the version', async () => {
+  // Imitate Node.js 20.
   const old = `import module from 'node:module';
     delete module.enableCompileCache;
     module.syncBuiltinESMExports();
@@ -36,7 +36,7 @@ test('a Node that is too old gets help, and is told so by every command', async 
   });
 });
 
-test('an error is one JSON object too, where that is asked for', async () => {
+test('--json prints an error as one JSON object', async () => {
   const { code, stdout, stderr } = await troupe(['doctor', '--json', '--nodes', 'many']);
   expect(JSON.parse(stdout)).toMatchObject({
     ok: false,
@@ -45,7 +45,7 @@ test('an error is one JSON object too, where that is asked for', async () => {
   expect({ code, stderr }).toEqual({ code: 2, stderr: '' });
 });
 
-test('a reader that goes before the end, as head does, ends it in silence', async () => {
+test('exits quietly if the reader closes the pipe early', async () => {
   const { code, stderr } = await troupe(['doctor', '--nodes', '1'], ({ stdout }) =>
     stdout?.once('data', () => stdout.destroy()),
   );
@@ -54,7 +54,7 @@ test('a reader that goes before the end, as head does, ends it in silence', asyn
   expect(await troupe(['dance'], (child) => child.stderr?.destroy())).toMatchObject({ code: 2 });
 });
 
-test('doctor finds a working machine, says so in JSON, and ends by itself', async () => {
+test('doctor reports a working machine as JSON and exits', async () => {
   const { code, stdout } = await troupe(['doctor', '--nodes', '1', '--json']);
   const report = JSON.parse(stdout) as { ok: boolean; findings: { what: string; ok: boolean }[] };
   expect(report.findings.filter(({ ok }) => !ok)).toEqual([]);

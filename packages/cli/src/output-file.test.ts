@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { assertWritable } from './output-file.ts';
 
-test('a link may name a file that is yet to be written', () => {
+test('accepts a symbolic link to a file that does not exist yet', () => {
   const root = mkdtempSync(join(tmpdir(), 'troupe-output-'));
   const link = join(root, 'latest.html');
   symlinkSync('today.html', link);

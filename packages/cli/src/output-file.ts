@@ -1,7 +1,11 @@
 import { accessSync, closeSync, constants, openSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { UsageError } from './command.ts';
 
-/** Refuses a file that can't be written before the work, whose result would be lost. @throws UsageError */
+/**
+ * Checks that an output file is writable before the work starts, so that its result is not lost.
+ *
+ * @throws UsageError
+ */
 export function assertWritable(command: string, option: string, file: string | undefined): void {
   if (file === undefined) return;
   try {
@@ -9,9 +13,9 @@ export function assertWritable(command: string, option: string, file: string | u
     if (status?.isDirectory() === true) throw new Error('it is a folder');
     if (status !== undefined) accessSync(file, constants.W_OK);
     else {
-      // Whether there can be one is known when there was one: the rights of its folder don't say it.
+      // Directory permissions do not show whether the file can be created, so try it.
       closeSync(openSync(file, 'a'));
-      // What a link names, and not the link.
+      // If `file` is a symbolic link, remove the new target and keep the link.
       rmSync(realpathSync(file));
     }
   } catch (error) {

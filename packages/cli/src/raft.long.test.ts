@@ -16,25 +16,27 @@ const recover = ['recover', directory, '--cluster', 'c', '--node', 'a', '--new-c
 
 const raft = (...args: readonly string[]) => troupe(['raft', ...args]);
 
-test('an option that there is none of is named', async () => {
+test('reports an unknown option', async () => {
   await expect(command.run(['show', directory, '--fast'])).rejects.toThrow(
-    "Expected the options of raft, got others: Unknown option '--fast'",
+    "Invalid arguments for raft: Unknown option '--fast'",
   );
 });
 
-test('an option of another action is refused: a bootstrap by a backup would make an empty cluster', async () => {
+test('rejects another action’s option, so that bootstrap --backup cannot create an empty cluster', async () => {
   const target = join(folder, 'never');
   const words = ['bootstrap', target, '--cluster', 'c', '--nodes', 'a', '--backup', join(folder, 'backup')];
-  await expect(command.run(words)).rejects.toThrow('Expected of bootstrap --cluster, --nodes, got --backup.');
+  await expect(command.run(words)).rejects.toThrow(
+    'bootstrap does not accept --backup. Its options are --cluster, --nodes.',
+  );
   expect(existsSync(target)).toBe(false);
 });
 
-test('an option that is given twice is refused', async () => {
+test('rejects a repeated option', async () => {
   const words = ['bootstrap', join(folder, 'never'), '--cluster', 'c', '--nodes', 'a', '--nodes', 'b'];
-  await expect(command.run(words)).rejects.toThrow('Expected --nodes once');
+  await expect(command.run(words)).rejects.toThrow('--nodes was given more than once');
 });
 
-test('the stores of a cluster are made once, and shown', async () => {
+test('bootstraps a cluster only once, and shows its stores', async () => {
   expect(await raft(...bootstrap)).toMatchObject({ code: 0, stdout: expect.stringContaining('bootstrapped c') });
   expect(await raft(...bootstrap)).toMatchObject({
     code: 1,
@@ -53,17 +55,17 @@ test('the stores of a cluster are made once, and shown', async () => {
   });
 });
 
-test('recovery is done where the loss is accepted, and says loudly what it was', async () => {
+test('recovers only with --accept-loss, and warns of the data loss', async () => {
   const target = ['--new-directory', join(folder, 'new')];
   expect(await raft(...recover, ...target)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('TROUPE_RAFT_LOSS_NOT_ACCEPTED'),
   });
   const done = await raft(...recover, ...target, '--accept-loss');
-  expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining('RECOVERED d from what a of c had') });
+  expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining('RECOVERED d from member a of c') });
 });
 
-test('of many groups each is shown, and recovered by its name', async () => {
+test('shows every group, and recovers groups by name', async () => {
   const [many, anew] = [join(folder, 'many'), join(folder, 'many-anew')];
   await raft('bootstrap', many, '--cluster', 'c', '--nodes', 'a');
   const self = nodeId('a');
@@ -101,7 +103,7 @@ test('of many groups each is shown, and recovered by its name', async () => {
   expect(recovered.groups).toMatchObject({ one: { term: 1, lastIndex: 1 }, two: { term: 2, lastIndex: 1 } });
 });
 
-test('wrong usage says what was expected', async () => {
+test('invalid arguments exit with code 2 and point to --help', async () => {
   for (const args of [
     [],
     ['bootstrap'],

@@ -1,4 +1,4 @@
-/** `troupe raft`: what is done to the stores of a cluster while it does not run. */
+/** `troupe raft`: offline operations on the stores of a Raft cluster. */
 
 import { isTroupeError } from '@troupe/protocol';
 import type { StoreSummary } from '@troupe/services/raft';
@@ -8,24 +8,25 @@ const NAME = 'raft';
 
 const HELP = `Usage: troupe raft ACTION DIRECTORY [OPTION …]
 
-Acts on the stores of a cluster below DIRECTORY, while it does not run.
+Operates on the stores of a Raft cluster in DIRECTORY. The cluster must be stopped.
 
   bootstrap DIRECTORY --cluster NAME --nodes a,b,c
-      Makes the stores of a new cluster. Once; a start then finds them.
+      Creates the stores of a new cluster. Run it once, before the cluster's first start.
   show DIRECTORY --cluster NAME --node a [--group KEY]
-      What a member's store holds: term, last entry, log snapshot. Of many groups, of each, or of one.
+      Prints a member's term, last log entry and snapshot index. If the store holds several groups, prints all of
+      them, or only the one named by --group.
   restore DIRECTORY --cluster NAME --nodes a,b,c --backup FILE
-      Makes the stores of a new cluster, with a name of its own, out of a backup (handle.backup).
+      Creates the stores of a new cluster from a backup written by handle.backup(). Use a new cluster name.
   recover DIRECTORY --cluster NAME --node a --new-cluster NAME --new-directory DIRECTORY --accept-loss
-      When the disks of a majority are gone FOR GOOD: makes the store of a new cluster of one member out of a
-      survivor's. Acknowledged writes may be lost. Of several survivors take the one whose last term, then last
-      entry, is highest (see show). The old store stays as it is; never run it again beside the new cluster.
-      Many groups are recovered one by one, with --group KEY, into the same new directory.
+      Creates a new one-member cluster from a surviving member's store. Use it only if a majority of the disks are
+      PERMANENTLY lost: acknowledged writes may be lost. Choose the survivor with the highest last term, then the
+      highest last index (see show). The old store is not changed. Never run it alongside the new cluster.
+      To recover several groups, run this once per group with --group KEY and the same new directory.
 
-  --json   One JSON object on standard output.
+  --json   Prints one JSON object.
 `;
 
-/** Of each action, beside --json. */
+/** The options of each action, in addition to --json. */
 const OPTIONS = {
   bootstrap: ['cluster', 'nodes'],
   show: ['cluster', 'node', 'group'],
@@ -41,8 +42,8 @@ export const raft: Command = {
   async run(args) {
     const { action, directory, text, group, isLossAccepted, isJson } = readArguments(args);
     try {
-      const told = await act(action, directory, text, group, isLossAccepted);
-      process.stdout.write(isJson ? `${JSON.stringify({ ok: true, ...told })}\n` : said(told));
+      const result = await act(action, directory, text, group, isLossAccepted);
+      process.stdout.write(isJson ? `${JSON.stringify({ ok: true, ...result })}\n` : asText(result));
       return 0;
     } catch (error) {
       if (!isTroupeError(error) || isJson) throw error;
@@ -59,7 +60,7 @@ async function act(
   group: string | undefined,
   isLossAccepted: boolean,
 ): Promise<Readonly<Record<string, unknown>>> {
-  // Only here, since it brings LMDB's binary along: other commands do without.
+  // Imported here because it loads LMDB, which other commands do not need.
   const { bootstrap, inspectGroups, inspectStore, recover, restore } = await import('@troupe/services/raft');
   const cluster = text('cluster');
   const nodes = (): readonly string[] =>
@@ -94,26 +95,26 @@ async function act(
         acceptLoss: isLossAccepted,
       });
       return {
-        did: `RECOVERED ${newCluster} from what ${survivor} of ${cluster} had. What the lost majority had acknowledged beyond it is gone.`,
+        did: `RECOVERED ${newCluster} from member ${survivor} of ${cluster}. Acknowledged writes that had not reached ${survivor} are lost.`,
         directory: newDirectory,
         ...found,
-        next: `start it with ${survivor} alone, join others, and never run the old members again`,
+        next: `start the new cluster with only ${survivor}, then add members. Never start the old members again.`,
       };
     }
   }
 }
 
-/** Whose it is, is said once for all of them. */
+/** Omits the cluster and member names, which are printed once for all groups. */
 function ofGroup({ cluster: _cluster, self: _self, ...found }: StoreSummary): Readonly<Record<string, unknown>> {
   return found;
 }
 
-function said(told: Readonly<Record<string, unknown>>, indent = ''): string {
-  return Object.entries(told)
+function asText(result: Readonly<Record<string, unknown>>, indent = ''): string {
+  return Object.entries(result)
     .map(([name, value]) => {
       if (Array.isArray(value)) return `${indent}${name}: ${value.join(', ')}\n`;
       if (typeof value !== 'object' || value === null) return `${indent}${name}: ${String(value)}\n`;
-      return `${indent}${name}:\n${said(value as Readonly<Record<string, unknown>>, `${indent}  `)}`;
+      return `${indent}${name}:\n${asText(value as Readonly<Record<string, unknown>>, `${indent}  `)}`;
     })
     .join('');
 }
@@ -136,17 +137,18 @@ function readArguments(args: readonly string[]) {
       json: { type: 'boolean' },
     },
   });
-  // The last would hold: by `--nodes a --nodes b`, a cluster of one.
+  // Otherwise the last value would win, and `--nodes a --nodes b` would create a one-member cluster.
   const names = tokens.flatMap((token) => (token.kind === 'option' ? [token.name] : []));
   const repeated = names.find((name, at) => names.indexOf(name) !== at);
-  if (repeated !== undefined) throw new UsageError(NAME, `Expected --${repeated} once, got it again.`);
+  if (repeated !== undefined) throw new UsageError(NAME, `--${repeated} was given more than once.`);
   const [action, directory, ...others] = positionals;
   if (action === undefined || directory === undefined || others.length > 0)
     throw new UsageError(NAME, `Expected an ACTION and a DIRECTORY, got '${positionals.join(' ')}'.`);
   const named = oneOf(NAME, 'ACTION', action, Object.keys(OPTIONS) as Action[]);
   const known: readonly string[] = OPTIONS[named];
   const foreign = Object.keys(values).filter((name) => name !== 'json' && !known.includes(name));
-  if (foreign.length > 0) throw new UsageError(NAME, `Expected of ${named} ${dashed(known)}, got ${dashed(foreign)}.`);
+  if (foreign.length > 0)
+    throw new UsageError(NAME, `${named} does not accept ${dashed(foreign)}. Its options are ${dashed(known)}.`);
   return {
     action: named,
     directory,
@@ -156,7 +158,7 @@ function readArguments(args: readonly string[]) {
     text(name: string): string {
       const value = (values as Readonly<Record<string, unknown>>)[name];
       if (typeof value === 'string' && value !== '') return value;
-      throw new UsageError(NAME, `Expected --${name}, got none.`);
+      throw new UsageError(NAME, `${named} needs --${name}.`);
     },
   };
 }

@@ -20,7 +20,7 @@ afterAll(() => rm(folder, { recursive: true }));
 
 const sim = (...args: string[]) => troupe(['sim', ...args]);
 
-/** A module of the user's: a counter that must never reach 3, and does. */
+/** Writes a simulation module with a counter that violates its property by reaching 3. */
 async function module(name: string, body: string): Promise<string> {
   const path = join(folder, name);
   await writeFile(
@@ -37,7 +37,7 @@ async function module(name: string, body: string): Promise<string> {
 }
 
 describe('troupe sim', () => {
-  test('runs seeds that break nothing: exit code 0, and in JSON what they amounted to', async () => {
+  test('exits with code 0 and prints totals as JSON if no seed fails', async () => {
     const { code, stdout } = await sim(protocol, '--seeds', '60', '--from', '40', '--workers', '2', '--json');
     expect(code).toBe(0);
     const report = JSON.parse(stdout) as Record<string, unknown>;
@@ -48,13 +48,13 @@ describe('troupe sim', () => {
     expect(faults?.['crash']).toBeGreaterThan(0);
   });
 
-  test('tells on the way how many seeds, simulated hours an hour, and violations there are', () => {
+  test('shows seeds, speed and violations in the progress line', () => {
     const tally = { seeds: 40, events: 900, ticks: 30_000, sometimes: {}, faults: {} };
-    expect(progressText(tally, 1_000, 1, 2)).toBe('40 of 1000 seeds, 15 simulated hours an hour, 1 violation found');
+    expect(progressText(tally, 1_000, 1, 2)).toBe('40 of 1000 seeds, 15× real time, 1 violation found');
     expect(progressText(tally, 1_000, 0, 2)).toContain(', 0 violations found');
   });
 
-  test('says in words what it did, and names what was never reached', async () => {
+  test('prints a summary that names conditions that were never reached', async () => {
     const path = await module(
       'calm.mjs',
       "export default { ...simulation, always: {}, sometimes: { 'n is 99': () => false } };",
@@ -69,7 +69,7 @@ describe('troupe sim', () => {
   test.each([
     ['SIGINT', 130],
     ['SIGTERM', 143],
-  ] as const)('ended by %s tells what there was by then: exit code %i', async (signal, code) => {
+  ] as const)('prints partial results on %s and exits with code %i', async (signal, code) => {
     const path = await module(
       'long.mjs',
       "console.log('begun'); export default { ...simulation, always: {}, safetyTicks: 100_000 };",
@@ -79,12 +79,12 @@ describe('troupe sim', () => {
       expect(ended).toMatchObject({ code, stderr: 'begun\n' });
       if (more.length > 0)
         expect(JSON.parse(ended.stdout)).toMatchObject({ simulation: 'counter', violations: 0, endedBy: signal });
-      else expect(ended.stdout).toMatch(/^counter: \d+ seeds[\s\S]*ended before it was through/);
+      else expect(ended.stdout).toMatch(/^counter: \d+ seeds[\s\S]*Interrupted/);
     };
     await Promise.all([end(), end('--json')]);
   });
 
-  test('shows a failure, writes its schedule, and replays it: exit code 1', async () => {
+  test('shows a failure, writes its schedule and replays it, with exit code 1', async () => {
     const path = await module('wrong.mjs', 'export default simulation;');
     const file = join(folder, 'failure.json');
     const { code, stdout } = await sim(path, '--seeds', '20', '--schedule', file);
@@ -109,7 +109,7 @@ describe('troupe sim', () => {
     });
   });
 
-  test('gives the command that runs it again, with all that it was run with', () => {
+  test('includes all non-default options in the replay command', () => {
     const asked = { simulation: "./my lock's.ts", strategy: 'mixed', ...SANDBOX_DEFAULTS } as const;
     expect(commandAgain(asked, '--seed 3')).toBe(`npx troupe sim './my lock'\\''s.ts' --seed 3`);
     const more = { bug: 'lock-1', strategy: 'random', stallMilliseconds: 60_000, heapMegabytes: 64 } as const;
@@ -121,7 +121,7 @@ describe('troupe sim', () => {
     );
   });
 
-  test('tells what simulated code logs apart from the report: of the run as it was found, and made small', async () => {
+  test('sends the logs of the original and the shrunk run to stderr', async () => {
     const path = await module(
       'logging.mjs',
       `const step = (state, event, out) => { console.log(event.kind); core.step(state, event, out); };
@@ -134,7 +134,7 @@ describe('troupe sim', () => {
     expect(found).toContain(small);
   });
 
-  test('puts in a bug by its id, and finds it by one seed again', async () => {
+  test('injects a bug by id and reproduces it with one seed', async () => {
     const path = await module(
       'bug.mjs',
       `export default { ...simulation, always: {} };
@@ -169,7 +169,7 @@ describe('troupe sim', () => {
     [['a', 'b'], 'got 2'],
     [['no-such-protocol'], "got 'no-such-protocol'"],
     [['./no-such.mjs'], 'Expected a module that exists'],
-    [[protocol, '--seeds', '0'], "Expected --seeds to be a whole number from 1 to 2147483648, got '0'"],
+    [[protocol, '--seeds', '0'], "Expected --seeds to be an integer from 1 to 2147483648, got '0'"],
     [[protocol, '--seeds', '1e3'], "got '1e3'"],
     [[protocol, '--seed', '-1'], '--seed'],
     [[protocol, '--seed', '1', '--seeds', '2'], 'got both'],
@@ -177,7 +177,7 @@ describe('troupe sim', () => {
     [[protocol, '--workers', '0'], '--workers'],
     [[protocol, '--workers', '1000'], 'from 1 to 256'],
     [[protocol, '--memory', '1'], '--memory'],
-    [[protocol, '--replay', '/no/such/file'], 'Expected a file with a schedule'],
+    [[protocol, '--replay', '/no/such/file'], 'Cannot read the schedule'],
     [[protocol, '--replay', '/no/such/file', '--seed', '1'], 'got both: --seed.'],
     [[protocol, '--html', '/no/such/page.html'], 'Expected --html to name a file that can be written'],
     [[protocol, '--html', ''], "got ''"],
@@ -186,15 +186,15 @@ describe('troupe sim', () => {
     [[protocol, '--schedule', tmpdir()], 'it is a folder'],
     [[protocol, '--schedule', './both', '--html', 'both'], "to name two files, got 'both' twice"],
     [[protocol, '--replay', './both', '--html', 'both'], "Expected --replay and --html to name two files, got 'both'"],
-    [[protocol, '--fast'], "Expected the options of sim, got others: Unknown option '--fast'"],
-    [[protocol, '--seeds', '-5'], "Expected the options of sim, got others: Option '--seeds' argument is ambiguous"],
-  ])('refuses %j, and says what was expected', async (args, text) => {
+    [[protocol, '--fast'], "Invalid arguments for sim: Unknown option '--fast'"],
+    [[protocol, '--seeds', '-5'], "Invalid arguments for sim: Option '--seeds' argument is ambiguous"],
+  ])('rejects %j with an explanation', async (args, text) => {
     const refused = command.run(args);
     await expect(refused).rejects.toBeInstanceOf(UsageError);
     await expect(refused).rejects.toThrow(text);
   });
 
-  test('refuses modules and schedules that are wrong', async () => {
+  test('rejects invalid modules and schedules', async () => {
     const file = join(folder, 'old.json');
     await writeFile(file, JSON.stringify({ version: 0 }));
     const { stderr } = await sim('--fast');
@@ -215,7 +215,7 @@ describe('troupe sim', () => {
     });
   });
 
-  test('shows where a property throws, by an error of its own: exit code 2', async () => {
+  test('reports a property that throws and exits with code 2', async () => {
     const bad = "({ nodes }) => { if (nodes[0].state.n > 1) throw new Error('not today'); return true; }";
     const path = await module('throwing.mjs', `export default { ...simulation, always: { bad: ${bad} } };`);
     const { code, stdout } = await sim(path, '--seeds', '1');
@@ -224,7 +224,7 @@ describe('troupe sim', () => {
     expect(code).toBe(2);
   });
 
-  test('shows what throws before a run has begun, with the seed that replays it: exit code 2', async () => {
+  test('reports an error during setup, with its seed, and exits with code 2', async () => {
     const bad = "(self, nodes, choose) => { if (choose('size', 2) === 1) throw new Error('too large'); }";
     const path = await module('unbegun.mjs', `export default { ...simulation, always: {}, options: ${bad} };`);
     const { code, stdout } = await sim(path, '--seeds', '20', '--workers', '1');
@@ -234,7 +234,7 @@ describe('troupe sim', () => {
     expect(await sim(path, '--seed', seed)).toMatchObject({ code: 2 });
   });
 
-  test('names a handler that never ends, and says that it has no schedule to write', async () => {
+  test('reports a handler that hangs, and that no schedule was written', async () => {
     const path = await module(
       'endless.mjs',
       'export default { ...simulation, always: { small: ({ nodes }) => { while (nodes[0].state.n > 1); return true; } } };',
@@ -244,7 +244,7 @@ describe('troupe sim', () => {
     expect(code).toBe(1);
     expect(stdout).toMatch(/TROUPE_SIM_ENDLESS.*within 1000 ms: n1 timeout tick/);
     expect(stdout).toContain('--stall 1 --seed 0\n');
-    expect(stderr).toContain('nothing is written');
+    expect(stderr).toContain('no files were written');
     await expect(access(file)).rejects.toMatchObject({ code: 'ENOENT' });
   });
 });

@@ -1,4 +1,4 @@
-/** `troupe sim`: runs a protocol, or a module of the user's, in the simulator, seed after seed. */
+/** `troupe sim`: runs a built-in protocol or a user's module in the simulator, once per seed. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isTroupeError } from '@troupe/protocol';
@@ -37,7 +37,7 @@ import { endedBy, endingSignal, exitCodeOf } from './ending-signal.ts';
 import { assertWritable } from './output-file.ts';
 
 const SEEDS_DEFAULT = 1_000;
-/** Seeds and what is added to them stay below 2^32. */
+/** Keeps --from plus --seeds within the 32-bit range of seeds. */
 const COUNT_MAX = 2 ** 31;
 /** Below the longest delay of a Node.js timer. */
 const SECONDS_MAX = 2_000_000;
@@ -45,37 +45,41 @@ const SECONDS_MAX = 2_000_000;
 const HELP = `Usage: troupe sim PROTOCOL|MODULE [--seeds N | --seed N | --replay FILE] [OPTION …]
        troupe sim --list [--json]
 
-Runs a simulation under faults, once for each seed, until one breaks a property: then its schedule is made small, for a
-minute at most, and shown, with the command that replays it. What the simulated code logs goes to standard error.
+Runs a simulation under faults, once per seed, until a property is violated. Then shrinks the failing schedule for up
+to a minute and prints it, with a command that replays it. Logs from the simulated code go to standard error.
 
-  --seeds N       How many seeds. Default ${SEEDS_DEFAULT}.
+  --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}.
   --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
-  --from N        The first of them. Default 0.
-  --seed N        That seed alone.
-  --bug ID        With this defect put in: to see that it is found. Those of PROTOCOLs are in Troupe's repository alone.
-  --strategy S    ${STRATEGIES.join(', ')}. Default mixed: every fourth seed by priorities (PCT), the others evenly.
-  --replay FILE   Runs a schedule that --schedule has written, in the place of seeds.
-  --schedule FILE Writes the failure's schedule, made small, there.
-  --html FILE     Writes its space-time diagram there, as one page that needs nothing else.
-  --workers N     Threads. Default: one a core.
-  --stall S       Seconds after which an event is taken for one that never ends. Default ${SANDBOX_DEFAULTS.stallMilliseconds / 1_000}.
-  --memory MB     What a thread may use of the heap. Default ${SANDBOX_DEFAULTS.heapMegabytes}.
-  --list          The protocols that there are, and their bugs.
-  --json          One JSON object on standard output.
+  --from N        The first seed. Default: 0.
+  --seed N        Runs only this seed.
+  --bug ID        Injects a known bug. Bugs for the built-in protocols are available only in Troupe's repository.
+  --strategy S    The scheduling strategy: ${STRATEGIES.join(', ')}. The default, mixed, schedules every fourth seed by
+                  priorities (PCT) and the others uniformly at random.
+  --replay FILE   Replays a schedule written by --schedule instead of running seeds.
+  --schedule FILE Writes the shrunk schedule of a failure to FILE.
+  --html FILE     Writes the space-time diagram of a failure to FILE, as a self-contained page.
+  --workers N     The number of worker threads. Default: one per CPU core.
+  --stall S       Reports an event as hung after this many seconds. Default: ${SANDBOX_DEFAULTS.stallMilliseconds / 1_000}.
+  --memory MB     The heap limit of each worker thread. Default: ${SANDBOX_DEFAULTS.heapMegabytes}.
+  --list          Lists the built-in protocols and their bugs.
+  --json          Prints one JSON object.
 
-Exit code 0: no seed breaks a property; 1: one does; 2: usage, or the simulation's own code (a property, a client) threw.
-Ended by SIGINT or SIGTERM it tells what there was by then: exit code 130 or 143.
+Exit codes:
+  0         No violation was found.
+  1         A property was violated.
+  2         Usage error, or the simulation's own code (such as a property or a client) threw.
+  130, 143  Interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
 
 export const sim: Command = {
   name: 'sim',
-  summary: 'Simulates a protocol under faults, seed after seed.',
+  summary: 'Simulates a protocol under faults, once per seed.',
   help: HELP,
   async run(args) {
-    const words = parse(args);
-    if (words.list) return await list(words.json);
+    const parsed = parse(args);
+    if (parsed.list) return await list(parsed.json);
     try {
-      return words.replay === undefined ? await runSeeds(words) : await replay(words, words.replay);
+      return parsed.replay === undefined ? await runSeeds(parsed) : await replay(parsed, parsed.replay);
     } catch (error) {
       if (isTroupeError(error) && (error.code === 'TROUPE_SIM_DEFINITION' || error.code === 'TROUPE_SIM_SCHEDULE'))
         throw new UsageError('sim', error.message);
@@ -84,7 +88,7 @@ export const sim: Command = {
   },
 };
 
-interface Words extends SimulationName {
+interface Arguments extends SimulationName {
   readonly list: boolean;
   readonly json: boolean;
   readonly from: number;
@@ -99,54 +103,54 @@ interface Words extends SimulationName {
   readonly heapMegabytes: number;
 }
 
-async function runSeeds(words: Words): Promise<number> {
+async function runSeeds(parsed: Arguments): Promise<number> {
   const begun = performance.now();
   const elapsed = (): number => (performance.now() - begun) / 1_000;
-  /** Until the last seed: what a failure takes to be made small is no part of the rate. */
+  /** The duration of the search. It excludes shrinking, which would distort the reported rate. */
   let searched: number | undefined;
   const signal = endingSignal();
   const timeLimit = new AbortController();
-  const timer = words.seconds === undefined ? undefined : setTimeout(() => timeLimit.abort(), words.seconds * 1_000);
-  const live = !words.json && process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
+  const timer = parsed.seconds === undefined ? undefined : setTimeout(() => timeLimit.abort(), parsed.seconds * 1_000);
+  const live = !parsed.json && process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
   const options: SimulateOptions = {
-    ...inSandbox(words),
-    from: words.from,
-    seeds: words.seeds,
+    ...inSandbox(parsed),
+    from: parsed.from,
+    seeds: parsed.seeds,
     signal: AbortSignal.any([signal, timeLimit.signal]),
-    ...(words.workers === undefined ? {} : { workers: words.workers }),
+    ...(parsed.workers === undefined ? {} : { workers: parsed.workers }),
     onProgress(tally, found) {
       searched = elapsed();
       // The time limit applies to the search. A failure is still shrunk.
       if (found !== undefined) clearTimeout(timer);
-      live?.(progressText(tally, words.seeds, found === undefined ? 0 : 1, searched));
+      live?.(progressText(tally, parsed.seeds, found === undefined ? 0 : 1, searched));
     },
-    onShrink: (tries, events) => live?.(`A failure is made small: ${events} events left, after ${tries} runs`),
+    onShrink: (tries, events) => live?.(`Shrinking the failure: ${events} events left after ${tries} runs`),
   };
   const outcome = await simulate(options).finally(() => clearTimeout(timer));
   const report = { ...outcome, isCut: outcome.isCut && signal.aborted };
   live?.clear();
   const seconds = elapsed();
-  writeFiles(words, report);
+  writeFiles(parsed, report);
   const ended = report.isCut ? endedBy(signal) : undefined;
-  if (words.json)
-    process.stdout.write(`${JSON.stringify({ ...reportJson(words, report, seconds), endedBy: ended })}\n`);
-  else process.stdout.write(reportText(words, report, searched ?? seconds, terminal()));
+  if (parsed.json)
+    process.stdout.write(`${JSON.stringify({ ...reportJson(parsed, report, seconds), endedBy: ended })}\n`);
+  else process.stdout.write(reportText(parsed, report, searched ?? seconds, terminal()));
   return ended === undefined ? exitCode(report.found?.violation) : exitCodeOf(ended);
 }
 
-async function replay(words: Words, file: string): Promise<number> {
+async function replay(parsed: Arguments, file: string): Promise<number> {
   const schedule = readSchedule(read(file));
-  const bug = words.bug ?? schedule.bug;
-  const { outcome, trace } = await replayInSandbox(inSandbox({ ...words, bug }), schedule);
+  const bug = parsed.bug ?? schedule.bug;
+  const { outcome, trace } = await replayInSandbox(inSandbox({ ...parsed, bug }), schedule);
   const { violation } = outcome;
   const story = {
     title: schedule.simulation,
     events: trace,
-    command: commandAgain(words, `--replay ${inShell(file)}`),
+    command: commandAgain(parsed, `--replay ${inShell(file)}`),
     ...(violation === undefined ? {} : { verdict: violation }),
   };
-  if (words.html !== undefined) writeFileSync(words.html, drawAsHtml(story));
-  if (words.json)
+  if (parsed.html !== undefined) writeFileSync(parsed.html, drawAsHtml(story));
+  if (parsed.json)
     process.stdout.write(
       `${JSON.stringify({ simulation: schedule.simulation, violations: violation === undefined ? 0 : 1, violation, trace })}\n`,
     );
@@ -159,23 +163,25 @@ async function replay(words: Words, file: string): Promise<number> {
   return exitCode(violation);
 }
 
-/** Code of the test that threw says nothing of what it tests. */
+/** An exception in the simulation's own code is not a protocol violation, so it gives exit code 2. */
 function exitCode(violation: BrokenPromise | undefined): number {
   if (violation === undefined) return 0;
   return violation.property.startsWith('TROUPE_SIM_THREW') ? 2 : 1;
 }
 
-function writeFiles(words: Words, { name, found, shrunk }: SimulateReport): void {
+function writeFiles(parsed: Arguments, { name, found, shrunk }: SimulateReport): void {
   if (found === undefined) return;
   if (shrunk === undefined) {
-    if (words.schedule !== undefined || words.html !== undefined)
-      process.stderr.write(`troupe: The failure of seed ${found.seed} could not be made small: nothing is written.\n`);
+    if (parsed.schedule !== undefined || parsed.html !== undefined)
+      process.stderr.write(
+        `troupe: The failure of seed ${found.seed} could not be shrunk, so no files were written.\n`,
+      );
     return;
   }
-  const bug = words.bug === undefined ? {} : { bug: words.bug };
-  if (words.schedule !== undefined)
-    writeFileSync(words.schedule, writeSchedule({ simulation: name, ...bug, spans: shrunk.spans }));
-  if (words.html !== undefined) writeFileSync(words.html, drawAsHtml(storyOf(words, name, found.seed, shrunk)));
+  const bug = parsed.bug === undefined ? {} : { bug: parsed.bug };
+  if (parsed.schedule !== undefined)
+    writeFileSync(parsed.schedule, writeSchedule({ simulation: name, ...bug, spans: shrunk.spans }));
+  if (parsed.html !== undefined) writeFileSync(parsed.html, drawAsHtml(storyOf(parsed, name, found.seed, shrunk)));
 }
 
 async function list(json: boolean): Promise<number> {
@@ -198,10 +204,10 @@ async function list(json: boolean): Promise<number> {
   return 0;
 }
 
-function reportJson(words: Words, { name, tally, found, shrunk }: SimulateReport, seconds: number): object {
+function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateReport, seconds: number): object {
   return {
     simulation: name,
-    ...(words.bug === undefined ? {} : { bug: words.bug }),
+    ...(parsed.bug === undefined ? {} : { bug: parsed.bug }),
     seeds: tally.seeds,
     violations: found === undefined ? 0 : 1,
     events: tally.events,
@@ -219,7 +225,7 @@ function reportJson(words: Words, { name, tally, found, shrunk }: SimulateReport
             stepsBefore: found.violation.events,
             tries: shrunk?.tries,
             trace: shrunk?.trace,
-            replay: commandAgain(words, `--seed ${found.seed}`),
+            replay: commandAgain(parsed, `--seed ${found.seed}`),
           },
         }),
   };
@@ -234,11 +240,11 @@ function read(file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
-    throw new UsageError('sim', `Expected a file with a schedule, got: ${(error as Error).message}.`);
+    throw new UsageError('sim', `Cannot read the schedule: ${(error as Error).message}.`);
   }
 }
 
-function parse(args: readonly string[]): Words {
+function parse(args: readonly string[]): Arguments {
   const text = { type: 'string' } as const;
   const flag = { type: 'boolean' } as const;
   const { values, positionals } = parseWords('sim', {

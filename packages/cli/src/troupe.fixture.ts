@@ -1,4 +1,4 @@
-/** The command line as its users have it: a process of its own. */
+/** Runs the command line in a child process. */
 
 import { type ChildProcess, execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -6,13 +6,13 @@ import { fileURLToPath } from 'node:url';
 export const MAIN: string = fileURLToPath(new URL('./main.fixture.ts', import.meta.url));
 
 export interface Ran {
-  /** Null where a signal ended it. */
+  /** Null if the process was killed by a signal. */
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** `use` is given the process when it has begun. */
+/** Runs `troupe` with `args`. Calls `use` with the child process once it is spawned. */
 export function troupe(args: readonly string[], use: (child: ChildProcess) => void = () => {}): Promise<Ran> {
   return new Promise((resolve) => {
     const child = execFile(process.execPath, [MAIN, ...args], (error, stdout, stderr) =>
@@ -22,7 +22,7 @@ export function troupe(args: readonly string[], use: (child: ChildProcess) => vo
   });
 }
 
-/** Sends it the signal as soon as it writes to standard error, where what a module logs that is loaded goes. */
+/** Runs `troupe` and sends it `signal` on its first write to stderr, which is where a loaded module's logs go. */
 export function troupeEndedBy(signal: NodeJS.Signals, args: readonly string[]): Promise<Ran> {
   return troupe(args, (child) => child.stderr?.once('data', () => child.kill(signal)));
 }

@@ -1,16 +1,16 @@
-/** Defects of total-order broadcast and of the links below it: what the simulator must find. */
+/** Injected bugs in total-order broadcast and its links, which the simulator must find. */
 import { type Batch, consensus, type Envelope, perfectLink, reliable, totalOrderBroadcast } from '@troupe/broadcast';
 import { beside, type Core, linked, stack } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import type { BroadcastObserved, Tower } from './broadcast.ts';
+import type { BroadcastObserved, BroadcastStack } from './broadcast.ts';
 
 type ShapeOf<C> = C extends Core<infer S> ? S : never;
 
 const total = totalOrderBroadcast<string>();
 const link = perfectLink<ShapeOf<ReturnType<typeof layers>>['Message']>();
 
-export const bugs: readonly InjectedBug<Tower, BroadcastObserved>[] = [
+export const bugs: readonly InjectedBug<BroadcastStack, BroadcastObserved>[] = [
   bug('broadcast-1', 'a round whose decision is late is skipped', () =>
     withTotal({
       event: (event, state) => {
@@ -20,7 +20,7 @@ export const bugs: readonly InjectedBug<Tower, BroadcastObserved>[] = [
       },
     }),
   ),
-  bug('broadcast-2', 'a node delivers what it proposed in the place of what was decided', () =>
+  bug('broadcast-2', 'a node delivers what it proposed instead of what was decided', () =>
     withTotal({
       event: (event, { unordered }) => {
         if (event.kind !== 'indication' || event.indication.side !== 'right' || unordered.length === 0) return event;
@@ -30,7 +30,7 @@ export const bugs: readonly InjectedBug<Tower, BroadcastObserved>[] = [
       },
     }),
   ),
-  bug('broadcast-3', 'a link sends nothing again', () =>
+  bug('broadcast-3', 'a link never retransmits', () =>
     linked(layers(), mutate(link, { event: (event) => (event.kind === 'timeout' ? undefined : event) })),
   ),
 ];
@@ -43,7 +43,7 @@ function withTotal(mutation: Mutation<ShapeOf<typeof total>>) {
   return linked(layers(mutate(total, mutation)), perfectLink());
 }
 
-/** What differs in the shapes is the states alone, and no property looks into them. */
-function bug(id: string, what: string, make: () => unknown): InjectedBug<Tower, BroadcastObserved> {
-  return { id, what, inject: (simulation) => ({ ...simulation, core: make() as Core<Tower> }) };
+/** The cast is safe: the cores differ only in their state types, which no property inspects. */
+function bug(id: string, what: string, make: () => unknown): InjectedBug<BroadcastStack, BroadcastObserved> {
+  return { id, what, inject: (simulation) => ({ ...simulation, core: make() as Core<BroadcastStack> }) };
 }

@@ -9,11 +9,11 @@ import { injectBug, loadSimulation } from './load.ts';
 const loaded = await loadSimulation('broadcast');
 
 describe('total-order broadcast', () => {
-  it.each(bugs.map(({ id, what }) => [id, what] as const))('is found wrong by 100 seeds with %s: %s', async (id) => {
+  it.each(bugs.map(({ id, what }) => [id, what] as const))('finds %s within 100 seeds: %s', async (id) => {
     expect(await firstViolation(injectBug(loaded, id), 100)).toBeDefined();
   });
 
-  // Both at once are 462,898 states: `npx troupe explore broadcast`.
+  // Explores one broadcast. Both together take 462,898 states (`npx troupe explore broadcast`).
   it('reaches all nodes in every interleaving of one broadcast', () => {
     const { exploration } = simulation;
     const one = {

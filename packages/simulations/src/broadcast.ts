@@ -1,34 +1,35 @@
 /**
- * Total-order broadcast, the tower that stands on most layers of the textbook: perfect links, best-effort and reliable
- * broadcast, failure and leader detection, epochs, consensus. A node that comes back takes no part: so progress hangs on a
- * majority that never crashed. The one order hangs on nothing.
+ * Simulates total-order broadcast with its whole protocol stack: perfect links, best-effort and reliable broadcast,
+ * failure and leader detection, epochs and consensus. A restarted node does not participate, so progress needs a
+ * majority that never crashed. The total order must hold under any faults.
  */
 import { perfectLink, totalOrder } from '@troupe/broadcast';
 import { type Core, linked, type NodeId, ticks } from '@troupe/protocol';
 import { type ClientWorld, defineSimulation, type View } from '@troupe/sim';
 
-export const tower = linked(totalOrder<string>(), perfectLink({ crashStop: true }));
+export const broadcastStack = linked(totalOrder<string>(), perfectLink({ crashStop: true }));
 
-export type Tower = typeof tower extends Core<infer S> ? S : never;
+export type BroadcastStack = typeof broadcastStack extends Core<infer S> ? S : never;
 
 export interface BroadcastObserved {
+  /** The messages that clients have broadcast. */
   readonly said: string[];
-  /** What the node that is furthest has delivered. */
+  /** The longest delivery sequence of any node. */
   readonly order: string[];
-  /** How many of these each node has delivered. */
+  /** How many messages of `order` each node has delivered. */
   readonly delivered: Record<NodeId, number>;
-  /** The first delivery that broke a promise. */
+  /** Describes the first delivery that violated the property. */
   wrong: string | null;
 }
 
 const MESSAGES = 3;
 const PAUSE_TICKS_MAX = 100;
-/** Shorter than some messages take: nodes that are up are suspected too. */
+/** Shorter than some message delays, so that live nodes are sometimes suspected. */
 const PERIOD_TICKS = ticks(15);
 
-export default defineSimulation<Tower, BroadcastObserved>({
+export default defineSimulation<BroadcastStack, BroadcastObserved>({
   name: 'broadcast',
-  core: tower,
+  core: broadcastStack,
   nodes: [2, 5],
   options: (self, nodes) => ({ self, nodes, periodTicks: PERIOD_TICKS }),
   safetyTicks: 500,
@@ -53,7 +54,7 @@ export default defineSimulation<Tower, BroadcastObserved>({
   eventually: {
     'correct nodes deliver what any has delivered, and what correct ones have said': haveAgreed,
   },
-  // As on threads: links lose nothing and keep their order, so that no timer is needed.
+  // Links are lossless and FIFO, as between threads, so no timers are needed.
   exploration: {
     nodes: 2,
     requests: (nodes) => nodes.map((node) => ({ node, request: { kind: 'broadcast', message: `${node}/0` } })),
@@ -70,7 +71,7 @@ export default defineSimulation<Tower, BroadcastObserved>({
   },
 });
 
-function speak(world: ClientWorld<Tower>): void {
+function speak(world: ClientWorld<BroadcastStack>): void {
   for (const node of world.nodes) {
     const say = (number: number): void => {
       if (number === MESSAGES) return;
@@ -91,7 +92,7 @@ function deliver(observed: BroadcastObserved, node: NodeId, message: string): vo
     if (order[place] !== message) observed.wrong ??= `${node} delivers ${message} where another had ${order[place]}`;
     return;
   }
-  if (!said.includes(message)) observed.wrong ??= `${node} delivers ${message}, which nobody has said`;
+  if (!said.includes(message)) observed.wrong ??= `${node} delivers ${message}, which was never broadcast`;
   if (order.includes(message)) observed.wrong ??= `${node} delivers ${message} twice`;
   order.push(message);
 }
@@ -102,7 +103,7 @@ function isAhead(id: NodeId, of: NodeId | undefined, { delivered }: BroadcastObs
   return of !== undefined && (delivered[id] ?? 0) > (delivered[of] ?? 0);
 }
 
-function haveAgreed({ nodes, observed }: View<Tower, BroadcastObserved>): boolean {
+function haveAgreed({ nodes, observed }: View<BroadcastStack, BroadcastObserved>): boolean {
   const correct = nodes.filter(({ isCorrect }) => isCorrect).map(({ id }) => id);
   if (2 * correct.length <= nodes.length) return true;
   const isDue = (message: string): boolean => correct.some((id) => message.startsWith(`${id}/`));

@@ -15,7 +15,7 @@ type Register = Shape<{
   Reply: { readonly value: number };
 }>;
 
-/** The first node keeps the value, and copies it to the others. `reads` of copies are as old as these. */
+/** A register whose first node holds the value and replicates it asynchronously. Reads of copies can be stale. */
 const replicated = (reads: 'of the first' | 'of copies'): Core<Register> => ({
   name: 'replicated-register',
   init: ({ nodes }) => ({ nodes, value: 0, waiting: new Map(), asked: 0 }),
@@ -80,18 +80,18 @@ const simulated = (reads: 'of the first' | 'of copies') =>
     },
   });
 
-describe('the history of clients', () => {
-  it('is linearizable where reads go to where writes are, in every order of a small system', () => {
+describe('client histories', () => {
+  it('are linearizable in every interleaving if reads go to the primary', () => {
     expect(explore(simulated('of the first'))).toMatchObject({ verdict: 'holds' });
   });
 
-  it('is not where reads are of copies: the explorer says which read', () => {
+  it('are not linearizable if reads go to copies, and the explorer names the read', () => {
     const { verdict, violation } = explore(simulated('of copies'));
     expect(verdict).toBe('violated');
     expect(violation?.why).toContain('read');
   });
 
-  it('is neither right nor wrong where it is too much to judge', () => {
+  it('throw TROUPE_CHECK_UNDECIDED if the check runs out of memory', () => {
     const events = ['a', 'b'].map((process) => ({ type: 'invoke', process, input: { f: 'write', value: 1 } }) as const);
     const history = { ...newHistory(), events: [...events, { type: 'ok', process: 'a', output: null } as const] };
     expect(isLinearizable(history, register())).toBe(true);
@@ -100,7 +100,7 @@ describe('the history of clients', () => {
     );
   });
 
-  it('is found wrong by seed', async () => {
+  it('reveal stale reads in seeded runs', async () => {
     const [right, wrong] = [coreRunnable(simulated('of the first')), coreRunnable(simulated('of copies'))];
     const found: (string | undefined)[] = [];
     for (let seed = 0; seed < 50; seed++) {
@@ -110,7 +110,7 @@ describe('the history of clients', () => {
     expect(found).toContain('linearizable');
   });
 
-  it('is judged by a model of one’s own, with inputs and outputs of its own types', () => {
+  it('can be checked against a custom model with its own input and output types', () => {
     type Input = { readonly f: 'write'; readonly value: number } | { readonly f: 'read' };
     const cell = defineModel<number, Input, number>({
       name: 'cell',

@@ -1,10 +1,9 @@
 /**
- * What clients asked of a simulated core and what they were told, as a history that `troupe/check` judges. Each request is
- * an operation: it begins when it reaches its node and ends with the reply; one that is never answered may have happened.
- * That is no longer than its client sees it run, so what is linearizable here was so for clients.
+ * Records the requests and replies of a simulated core as a history for `troupe/check`.
  *
- * It is a history variable, of plain data: an observer by itself, or a part of one's own by `noteCall`. Runs and the
- * explorer know it alike.
+ * An operation begins when its request reaches the node and ends with the reply. An unanswered operation may or may not
+ * have taken effect. This interval lies within the one that the client sees, so a history that is linearizable here is
+ * also linearizable for clients.
  */
 import {
   type Call,
@@ -19,26 +18,33 @@ import {
 import { type CoreShape, labelOf, type RequestId, TroupeError } from '@troupe/protocol';
 import type { Observer, Occurrence } from '@troupe/sim';
 
+/** The recorded operations of a run. It is plain data, so both the simulator and the explorer can use it. */
 export interface ClientHistory {
+  /** Invocations and completions, in order. */
   readonly events: HistoryEvent<Call, unknown>[];
-  /** Operations that have begun and not ended. */
+  /** Operations that are still in progress. */
   readonly running: Set<Process>;
 }
 
+/** Maps a core's requests and replies to the operations of a history. */
 export interface CallsOf<S extends CoreShape> {
-  /** The operation that a request asks for; undefined for what is none. */
+  /** Returns the operation for a request, or undefined to leave the request out of the history. */
   readonly call: (request: S['Request']) => Call | undefined;
-  /** What its client learns: it happened, and this came of it; it did not happen, for certain; or nobody knows. */
+  /**
+   * Returns the outcome for a reply: `ok` with its output, `fail` if it had no effect, or `info` if that is unknown.
+   */
   readonly answer: (
     reply: S['Reply'],
   ) => { readonly type: 'ok'; readonly output: unknown } | { readonly type: 'fail' | 'info' };
 }
 
-/** Bytes that the judgement of one history may take. */
-const JUDGE_BYTES = 2 ** 28;
+/** The default memory limit for checking one history. */
+const CHECK_BYTES = 2 ** 28;
 
+/** Creates an empty history. */
 export const newHistory = (): ClientHistory => ({ events: [], running: new Set() });
 
+/** Adds a request or reply to a history, and ignores other occurrences. Call it from a custom observer. */
 export function noteCall<S extends CoreShape>(
   { events, running }: ClientHistory,
   occurrence: Occurrence<S>,
@@ -52,20 +58,23 @@ export function noteCall<S extends CoreShape>(
     running.add(process);
   } else if (occurrence.kind === 'reply') {
     const process = processOf(occurrence.id);
-    // Only the first answer counts; what is no operation has none.
+    // Record only the first reply, and only for a recorded request.
     if (running.delete(process)) events.push({ ...answer(occurrence.reply), process });
   }
 }
 
+/** Creates an observer that records the client history of a simulation. */
 export function clientHistory<S extends CoreShape>(calls: CallsOf<S>): Observer<S, ClientHistory> {
   return { init: newHistory, on: (history, occurrence) => noteCall(history, occurrence, calls) };
 }
 
 /**
- * For `finally`: true, or what no order of the operations explains. A model may have types of its own for inputs and outputs:
- * `call` and `answer` are to give these.
+ * Checks a history for linearizability, for use in a `finally` property. If the model has its own input and output
+ * types, `call` and `answer` must produce them.
  *
- * @throws TROUPE_CHECK_UNDECIDED where `bytes` were not enough to tell
+ * @param bytes The memory limit of the check. The default is 256 MiB.
+ * @returns `true`, or an explanation of the violation.
+ * @throws TROUPE_CHECK_UNDECIDED if the check exceeds the memory limit.
  */
 export function isLinearizable<State, Input extends Call, Output>(
   { events }: ClientHistory,
@@ -75,18 +84,18 @@ export function isLinearizable<State, Input extends Call, Output>(
   return explained(historyOf(events) as History<Input, Output>, model, bytes);
 }
 
-/** The same of a history that is one already. */
+/** Like `isLinearizable`, but takes a `History`. */
 export function explained<State, Input, Output>(
   history: History<Input, Output>,
   model: Model<State, Input, Output>,
-  bytes = JUDGE_BYTES,
+  bytes = CHECK_BYTES,
 ): true | string {
   const result = checkLinearizability(history, model, { bytes });
   if (result.verdict === 'ok') return true;
   if (result.verdict === 'illegal') return reportLinearizability(history, model, result).lines.join('\n');
   throw new TroupeError(
     'TROUPE_CHECK_UNDECIDED',
-    `Expected a history that ${bytes} bytes are enough to judge, got one of ${history.operations.length} operations. Let fewer of them run at once, or on more keys.`,
+    `Cannot check a history of ${history.operations.length} operations within ${bytes} bytes. Run fewer operations concurrently, or spread them over more keys.`,
   );
 }
 

@@ -6,7 +6,7 @@ import { injectBug, type LoadedSimulation, loadSimulation } from './load.ts';
 
 const loaded: LoadedSimulation = await loadSimulation('commit');
 
-/** With one participant, which is enough for most of what can go wrong. */
+/** Reduces the exploration to one participant, which is enough to find most bugs. */
 const small = (given: LoadedSimulation['simulation']): LoadedSimulation['simulation'] => {
   const { exploration } = given;
   if (exploration === undefined) throw new Error('Expected an exploration.');
@@ -16,20 +16,20 @@ const small = (given: LoadedSimulation['simulation']): LoadedSimulation['simulat
 const explored = ({ verdict, states, depth }: ExplorationReport) => ({ verdict, states, depth });
 
 describe('two-phase commit, explored', () => {
-  it('agrees, and leaves nobody in doubt, in every state of two nodes with a crash', () => {
+  it('agrees and leaves no participant in doubt in every state of two nodes with a crash', () => {
     const report = explore(small(loaded.simulation));
     expect(report.undecided).toEqual({});
     expect(report.neverHeld).toEqual([]);
     expect(explored(report)).toEqual({ verdict: 'holds', states: 1_706, depth: 14 });
   });
 
-  it('agrees where one write fails, whether or not its record is durable all the same', () => {
+  it('agrees if one write fails, whether or not its record became durable', () => {
     const { exploration, ...rest } = small(loaded.simulation);
     const report = explore({ ...rest, exploration: { ...exploration, nodes: 2, persistFailures: 1 } });
     expect(explored(report)).toEqual({ verdict: 'holds', states: 5_430, depth: 16 });
   });
 
-  // Steps of the shortest trace, by which a longer one elsewhere can be judged.
+  // The violated property and the length of the shortest trace for each bug.
   const expected = {
     'commit-1': { property: 'nobody is in doubt', steps: 8 },
     'commit-2': { property: 'validity', steps: 7 },

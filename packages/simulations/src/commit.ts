@@ -1,15 +1,18 @@
 /**
- * Two-phase commit under crashes with recovery, loss, and slow disks: one transaction, whose coordinator is the first
- * node. Each participant votes once, now and then no.
+ * Simulates one two-phase commit transaction under crashes, restarts, message loss and slow disks. The first node is
+ * the coordinator. Each participant votes once, occasionally no.
  */
 import { COMMIT_DEFAULTS, type TwoPhaseCommit, twoPhaseCommit, type Vote } from '@troupe/commit';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { type ClientWorld, defineSimulation, type NodeView } from '@troupe/sim';
 
-/** What nodes have told, ever, those who asked as well: what is told can't be taken back by a crash. */
+/** The decisions and votes that nodes have reported during a run. A crash must not undo them. */
 export interface CommitObserved {
+  /** Whether any node has reported a commit. */
   commit: boolean;
+  /** Whether any node has reported an abort. */
   abort: boolean;
+  /** The vote that each participant has acknowledged. */
   readonly voted: Record<NodeId, Vote>;
 }
 
@@ -18,13 +21,14 @@ const VOTE_TICKS_MAX = 100;
 const RETRY_TICKS = 20;
 const DISK_TICKS_MAX = 60;
 
+/** The simulation of two-phase commit that `troupe sim commit` runs. */
 export default defineSimulation<TwoPhaseCommit, CommitObserved>({
   name: 'commit',
   core: twoPhaseCommit,
   nodes: [2, 5],
   options: (self, nodes) => ({ self, nodes, coordinator: nodes[0] as NodeId }),
-  // Every node may be down at once: what it promised is on its disk. Slow disks widen the gap that a promise must not cross,
-  // and nodes go down in it.
+  // All nodes may be down together, because their promises are on disk. Slow disks make a crash during a write more
+  // likely.
   faults: {
     processes: { crashes: (nodes) => nodes, crashesInWrites: true },
     disks: { delayMax: DISK_TICKS_MAX as Ticks },
@@ -39,18 +43,17 @@ export default defineSimulation<TwoPhaseCommit, CommitObserved>({
       if (occurrence.kind !== 'reply') return;
       const { node, reply } = occurrence;
       if (reply.kind === 'outcome') observed[reply.decision] = true;
-      // Not in the explorer, where no time passes: it would have a third more states.
+      // Skipped in the explorer, where `now` stays 0, because it would add a third more states.
       if (reply.kind === 'voted' && now > 0) observed.voted[node] = reply.vote;
     },
   },
   always: {
-    agreement: ({ observed }) =>
-      !(observed.commit && observed.abort) || 'one node has told that it committed, and one that it aborted',
+    agreement: ({ observed }) => !(observed.commit && observed.abort) || 'both a commit and an abort were reported',
     validity: ({ nodes, observed }) => {
       const without = nodes.find(({ state }) => state.role === 'participant' && state.vote !== 'yes');
-      return !observed.commit || without === undefined || `committed without a yes of ${without.id}`;
+      return !observed.commit || without === undefined || `committed without a yes vote from ${without.id}`;
     },
-    // Demanded before any time for votes can be over; in the explorer not at all.
+    // Checked only before the vote timeout can have expired, and not in the explorer.
     'no abort without a reason': ({ now, nodes, observed }) =>
       !observed.abort || now === 0 || now >= COMMIT_DEFAULTS.voteTicks || nodes.some(isReasonToAbort),
     'a vote that is told is durable': ({ nodes, observed: { voted } }) =>
@@ -61,7 +64,7 @@ export default defineSimulation<TwoPhaseCommit, CommitObserved>({
     'a transaction aborts': ({ observed }) => observed.abort,
   },
   eventually: {
-    // Without its coordinator two-phase commit may block: nothing is demanded then.
+    // Two-phase commit may block while the coordinator is down.
     'nobody is in doubt': ({ nodes }) => nodes[0]?.isUp === false || nodes.every(isOutOfDoubt),
   },
   exploration: {
@@ -81,7 +84,7 @@ function isReasonToAbort({ state, isCorrect }: NodeView<TwoPhaseCommit>): boolea
   return !isCorrect || (state.role === 'participant' && state.vote === 'no');
 }
 
-/** A participant that has not voted may stay so, and a coordinator that has not begun since it came back. */
+/** A participant that has not voted is not in doubt. Nor is a coordinator that is idle after a restart. */
 function isOutOfDoubt({ state, isUp }: NodeView<TwoPhaseCommit>): boolean {
   return !isUp || state.phase === 'idle' || state.phase === 'working' || state.phase === 'decided';
 }

@@ -3,16 +3,16 @@ import { describe, expect, it } from 'vitest';
 import { loadSimulation } from './load.ts';
 import { SIMULATION_NAMES } from './registry.ts';
 
-/** Seeds of each protocol: the first of every fifty are run twice, and compared. */
+/** Seeds per protocol. Every fiftieth seed is run twice to check determinism. */
 const SEEDS = Number(process.env['TROUPE_SIM_SEEDS'] ?? 101);
 
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
-  it('is defined well', async () => {
+  it('has a valid definition', async () => {
     const { simulation } = await loadSimulation(name);
     expect(coreRunnable(simulation).name).toBe(name);
   });
 
-  it('does the same for the same seed, breaks nothing, and reaches all that it should', async () => {
+  it('is deterministic, violates no property and reaches every "sometimes" condition', async () => {
     const loader = new URL('./runnable.ts', import.meta.url).href;
     const argument = { simulation: name };
     const { found, tally } = await simulate({

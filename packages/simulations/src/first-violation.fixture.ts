@@ -2,8 +2,8 @@ import { coreRunnable, RandomChooser } from '@troupe/sim';
 import type { AnySimulation } from './registry.ts';
 
 /**
- * The first seed that breaks a property, and which one: in this thread, and not made small. All are tried, round from
- * `first` on: a seed that is known to find it spares those before it.
+ * Returns the first failing seed and the property it violates. Runs on this thread, without shrinking. Starts at seed
+ * `first` and wraps around, so passing a known failing seed skips the search.
  */
 export async function firstViolation(simulation: AnySimulation, seedsMax: number, first = 0) {
   const runnable = coreRunnable(simulation);

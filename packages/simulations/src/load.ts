@@ -1,7 +1,7 @@
 /**
- * Finds what is to be simulated or explored: a packaged protocol by its name, or a module of the user's by its path. A
- * module's default export is the simulation; `bugs`, where it exports them, are defects to try the checks with. Bugs of
- * packaged protocols stand beside their simulations in the workspace, and are not shipped.
+ * Loads a built-in simulation by name, or a user's module by path. A module's default export is the simulation, and its
+ * optional `bugs` export lists injectable bugs. The bugs of built-in simulations exist only in the repository and are
+ * not published.
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -23,9 +23,9 @@ export function isOfActors(loaded: LoadedSimulation | LoadedActorSimulation): lo
 }
 
 /**
- * The simulation of that name, or of the module at that path: of a core.
+ * Loads the simulation of a protocol core by name or path.
  *
- * @throws TROUPE_SIM_DEFINITION that says what there is instead, or what is wrong with the module
+ * @throws TROUPE_SIM_DEFINITION if the name is unknown or the module is invalid.
  */
 export async function loadSimulation(nameOrFile: string): Promise<LoadedSimulation> {
   const loaded = await loadAnySimulation(nameOrFile);
@@ -35,7 +35,7 @@ export async function loadSimulation(nameOrFile: string): Promise<LoadedSimulati
 }
 
 /**
- * The same, of a core or of actors.
+ * Like `loadSimulation`, but also accepts a simulation of actors.
  *
  * @throws TROUPE_SIM_DEFINITION
  */
@@ -53,7 +53,7 @@ export async function loadAnySimulation(nameOrFile: string): Promise<LoadedSimul
   return loadedOf(checked(module.default, path), checkedBugs(module.bugs, path));
 }
 
-/** Bugs are of the sort of their simulation: a module is believed there. */
+/** Assumes, without checking, that the bugs match the kind of simulation. */
 function loadedOf(
   simulation: AnySimulation | AnyActorSimulation,
   bugs: AnyBugs,
@@ -62,9 +62,9 @@ function loadedOf(
 }
 
 /**
- * The simulation with one of its bugs put in.
+ * Returns the simulation with one of its bugs injected.
  *
- * @throws TROUPE_SIM_DEFINITION that names those there are
+ * @throws TROUPE_SIM_DEFINITION if the id is unknown. The message lists the known ids.
  */
 export function injectBug<S extends { readonly name: string }>({ simulation, bugs }: Loaded<S>, id: string): S {
   const bug = bugs.find((candidate) => candidate.id === id);

@@ -1,11 +1,11 @@
-/** The simulations of the packaged protocols, by name: each is loaded when it is asked for. */
+/** The built-in simulations by name. Each is loaded on demand. */
 import type { AnyShape } from '@troupe/protocol';
 import type { ActorSimulation, Simulation } from '@troupe/sim';
 
-/** Of a protocol that is known at run time alone. */
+/** The simulation of a core whose types are known only at run time. */
 export type AnySimulation = Simulation<AnyShape, unknown>;
 
-/** A system of actors. */
+/** The simulation of any system of actors. */
 export type AnyActorSimulation = ActorSimulation<unknown>;
 
 interface SimulationModule {
@@ -22,4 +22,5 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   snapshot: () => import('./snapshot.ts'),
 };
 
+/** The names of the built-in simulations. */
 export const SIMULATION_NAMES = Object.keys(SIMULATIONS) as readonly string[];

@@ -2,7 +2,7 @@
 import { actorRunnable, coreRunnable, type Runnable } from '@troupe/sim';
 import { injectBug, isOfActors, loadAnySimulation } from './load.ts';
 
-/** What to load: a protocol or a module, and perhaps a bug to be put in. */
+/** Identifies a built-in simulation or a module, and optionally a bug to inject. */
 export interface SimulationName {
   readonly simulation: string;
   readonly bug?: string | undefined;

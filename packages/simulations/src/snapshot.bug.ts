@@ -1,50 +1,50 @@
-/** Defects of global snapshots, by the numbers of the known traps: what the simulator must find. */
+/** Injected bugs in global snapshots, which the simulator must find. */
 import type { Effects, NodeId } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
 import { type SnapshotState, withSnapshots } from '@troupe/snapshot';
 import { RULES, type SnapshotRules } from '@troupe/snapshot/testing';
 import { transfers } from './snapshot/transfers.ts';
-import type { PhotographedTransfers, SnapshotObserved } from './snapshot.ts';
+import type { SnapshotObserved, TransfersWithSnapshots } from './snapshot.ts';
 
-type Bug = InjectedBug<PhotographedTransfers, SnapshotObserved>;
-type Out = Effects<PhotographedTransfers>;
+type Bug = InjectedBug<TransfersWithSnapshots, SnapshotObserved>;
+type Out = Effects<TransfersWithSnapshots>;
 
 export const bugs: readonly Bug[] = [
   {
     id: 'snapshot-1',
-    what: 'channels on which messages overtake one another are taken for FIFO',
+    what: 'channels that reorder messages are treated as FIFO',
     inject: (simulation) => ({
       ...simulation,
       faults: { ...simulation.faults, links: { ...simulation.faults?.links, fifo: false } },
     }),
   },
-  mutated('snapshot-2', 'a marker leaves after a later message of its channel', lateMarkers('after the next message')),
-  ruled('snapshot-3', 'the channel of the first marker is recorded as if another marker came', {
+  mutated('snapshot-2', 'a marker is sent after a later message on its channel', lateMarkers('after the next message')),
+  ruled('snapshot-3', 'the channel of the first marker keeps being recorded, as if another marker were due', {
     isFirstChannelClosed: () => false,
   }),
-  ruled('snapshot-4', 'all snapshots are recorded in one place', { keyOf: () => 'the one' }),
-  ruled('snapshot-5', 'a node that records one snapshot gives its state to another that begins meanwhile', {
+  ruled('snapshot-4', 'all snapshots share one recording', { keyOf: () => 'the one' }),
+  ruled('snapshot-5', 'a node reuses the state recorded for one snapshot in a concurrent snapshot', {
     recordsAgain: ({ recordings }) => recordings.size === 0,
   }),
-  ruled('snapshot-6', 'an initiator gives all its snapshots one id', { nextId: ({ self }) => `${self}/0/0` }),
-  ruled('snapshot-7', 'a node without inbound channels waits for a marker to say that it is done', {
+  ruled('snapshot-6', 'an initiator gives all its snapshots the same id', { nextId: ({ self }) => `${self}/0/0` }),
+  ruled('snapshot-7', 'a node without inbound channels waits for a marker before it finishes', {
     isDoneAtOnce: () => false,
   }),
-  ruled('snapshot-8', 'a snapshot ends where the initiator’s markers end', {
+  ruled('snapshot-8', 'a snapshot omits nodes that the initiator’s markers cannot reach', {
     toBeBegun: () => [],
     expectedParts: ({ topology: { nodes, unreachable } }) => nodes.filter((node) => !unreachable.includes(node)),
   }),
   mutated(
     'snapshot-9',
-    'a node goes on between recording its state and sending its markers',
+    'a node handles an event between recording its state and sending its markers',
     lateMarkers('after the next event'),
   ),
-  ruled('snapshot-10', 'the recorded state is the one that goes on changing', { copy: (state) => state }),
-  ruled('snapshot-11', 'what a node sent to itself, its timers and what waits for its disk are left out', {
+  ruled('snapshot-10', 'the recorded state is not copied and keeps changing', { copy: (state) => state }),
+  ruled('snapshot-11', 'a node’s messages to itself, its timers and effects waiting for its disk are omitted', {
     recordsItself: () => false,
   }),
-  ruled('snapshot-12', 'a snapshot goes on though a node came back in the middle of it', {
+  ruled('snapshot-12', 'a snapshot continues although a node restarted during it', {
     mindsRestarts: () => false,
   }),
 ];
@@ -54,19 +54,19 @@ function ruled(id: string, what: string, wrong: Partial<SnapshotRules>): Bug {
   return { id, what, inject: (simulation) => ({ ...simulation, core }) };
 }
 
-function mutated(id: string, what: string, mutation: Mutation<PhotographedTransfers>): Bug {
+function mutated(id: string, what: string, mutation: Mutation<TransfersWithSnapshots>): Bug {
   return { id, what, inject: (simulation) => ({ ...simulation, core: mutate(simulation.core, mutation) }) };
 }
 
 interface HeldMarker {
   readonly to: NodeId;
-  readonly marker: PhotographedTransfers['Message'];
-  /** The event at which it was to leave is over. */
+  readonly marker: TransfersWithSnapshots['Message'];
+  /** Whether the event that produced the marker has finished. */
   isDue: boolean;
 }
 
-/** Markers are held back: at the latest until the end of the event that follows. */
-function lateMarkers(until: 'after the next message' | 'after the next event'): Mutation<PhotographedTransfers> {
+/** Delays markers, at most until the end of the next event. */
+function lateMarkers(until: 'after the next message' | 'after the next event'): Mutation<TransfersWithSnapshots> {
   const held = new WeakMap<SnapshotState, HeldMarker[]>();
   const of = (state: SnapshotState): HeldMarker[] => {
     const markers = held.get(state) ?? [];

@@ -8,9 +8,9 @@ const loaded = await loadSimulation('snapshot');
 
 describe('global snapshots, simulated', () => {
   it.each([
-    ['messages overtake one another', unordered],
-    ['all that there is is one token', token],
-  ])('are states that the system could have been in also where %s', async (_, simulation) => {
+    ['messages are reordered', unordered],
+    ['there is only one token', token],
+  ])('are consistent when %s', async (_, simulation) => {
     const runnable = coreRunnable(simulation);
     const reached = new Set<string>();
     for (let seed = 0; seed < 1_000; seed++) {
@@ -23,7 +23,7 @@ describe('global snapshots, simulated', () => {
 });
 
 describe('global snapshots, explored', () => {
-  it('are right in every state of two nodes that pay one another and take one each', () => {
+  it('are consistent in every state of two nodes that each make a payment and take a snapshot', () => {
     const { verdict, states, neverHeld } = explore(loaded.simulation);
     expect({ verdict, states, neverHeld }).toEqual({ verdict: 'holds', states: 215_708, neverHeld: [] });
   });

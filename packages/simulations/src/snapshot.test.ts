@@ -8,7 +8,7 @@ import ordered from './snapshot.ts';
 const loaded = await loadSimulation('snapshot');
 
 describe('global snapshots, simulated', () => {
-  it('has a defect for each of the known traps', () => {
+  it('has twelve consecutively numbered bugs', () => {
     expect(bugs.map(({ id }) => id)).toEqual(Array.from({ length: 12 }, (_, index) => `snapshot-${index + 1}`));
   });
 
@@ -16,7 +16,7 @@ describe('global snapshots, simulated', () => {
     expect(await firstViolation(injectBug(loaded, id), 200)).toBeDefined();
   });
 
-  it('finds what is lost between two nodes that are up, also once another has crashed', async () => {
+  it('detects messages lost between two live nodes after another node has crashed', async () => {
     const { core, observer } = ordered;
     const forgetful: typeof ordered = {
       ...ordered,
@@ -33,7 +33,7 @@ describe('global snapshots, simulated', () => {
         ...(observer as NonNullable<typeof observer>),
         on(observed, ...rest) {
           observer?.on(observed, ...rest);
-          // What is wrong before a crash is not the point here.
+          // Ignore violations that occur before the first crash.
           if (observed.crashed.size === 0) observed.wrong = undefined;
         },
       },

@@ -1,6 +1,6 @@
 /**
- * Global snapshots of nodes that pay one another, over graphs of every kind, by several initiators at once, while nodes crash
- * and come back. Channels lose nothing but what is sent to a node that is down; in some runs they are not FIFO.
+ * Simulates global snapshots of nodes that pay one another, with varied topologies, concurrent initiators, crashes and
+ * restarts. Channels are FIFO and lose only messages sent to a node that is down.
  */
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { type ClientWorld, defineSimulation } from '@troupe/sim';
@@ -8,34 +8,44 @@ import { type GlobalSnapshot, type SnapshotReply, type WithSnapshots, withSnapsh
 import { channelsOf, TOPOLOGIES } from './snapshot/topologies.ts';
 import { INITIAL, type TransferState, type Transfers, transfers } from './snapshot/transfers.ts';
 
-export type PhotographedTransfers = WithSnapshots<Transfers>;
+export type TransfersWithSnapshots = WithSnapshots<Transfers>;
 type Snapshot = GlobalSnapshot<TransferState, Transfers['Message']>;
 
-/** What clients were told, and what they must be told of it. */
+/** What the snapshot simulation has observed during a run. */
 export interface SnapshotObserved {
+  /** The number of nodes. */
   nodes: number;
-  /** All the money that there is. */
+  /** The total amount of money in the system. */
   whole: number;
-  /** Nodes that ever crashed. */
+  /** Nodes that have crashed at least once. */
   readonly crashed: Set<NodeId>;
-  /** By initiator: snapshots that it was asked for in this life, and has not answered. */
+  /** Per initiator, the unanswered snapshot requests of its current incarnation. */
   readonly open: Map<NodeId, number>;
+  /** The number of completed snapshots. */
   taken: number;
+  /** The number of aborted snapshots. */
   aborted: number;
+  /** Whether a snapshot contained money in flight. */
   inFlight: boolean;
+  /** Whether a snapshot contained money that a node sent to itself. */
   toItself: boolean;
+  /** Whether a snapshot contained an effect waiting for a disk write. */
   held: boolean;
+  /** Whether a snapshot contained money set aside until a timer fires. */
   resting: boolean;
+  /** Whether two snapshots were in progress concurrently. */
   together: boolean;
+  /** The ids of completed snapshots. */
   ids: Set<string>;
-  /** Of the first snapshot that no run could have been in: why. */
+  /** Describes the first inconsistent snapshot. */
   wrong: string | undefined;
 }
 
 const SNAPSHOTS = 4;
 const AFTER_MAX = 400;
 
-export default defineSimulation<PhotographedTransfers, SnapshotObserved>({
+/** The simulation of global snapshots that `troupe sim snapshot` runs. */
+export default defineSimulation<TransfersWithSnapshots, SnapshotObserved>({
   name: 'snapshot',
   core: withSnapshots(transfers),
   nodes: [2, 5],
@@ -83,7 +93,7 @@ export default defineSimulation<PhotographedTransfers, SnapshotObserved>({
           break;
         case 'reply':
           observed.open.set(node, open - 1);
-          look(observed, occurrence.reply);
+          observeReply(observed, occurrence.reply);
           break;
       }
     },
@@ -102,12 +112,12 @@ export default defineSimulation<PhotographedTransfers, SnapshotObserved>({
     'a snapshot is taken after a crash': ({ observed }) => observed.crashed.size > 0 && observed.taken > 0,
   },
   eventually: {
-    // One that waits for a node that stays down is answered when its time is over.
+    // A snapshot that waits for a node that stays down is answered only when it times out.
     'whoever asked for a snapshot is answered': ({ nodes, observed }) =>
       nodes.some(({ isUp }) => !isUp) || [...observed.open.values()].every((count) => count === 0),
     'without crashes no snapshot is given up': ({ observed }) => observed.crashed.size > 0 || observed.aborted === 0,
   },
-  // Two nodes pay one another once, and each takes a snapshot meanwhile: in every order.
+  // Two nodes each make one payment and take one snapshot, in every order.
   exploration: {
     nodes: 2,
     instead: {
@@ -129,14 +139,14 @@ export default defineSimulation<PhotographedTransfers, SnapshotObserved>({
   },
 });
 
-function takeSnapshots(world: ClientWorld<PhotographedTransfers>): void {
+function takeSnapshots(world: ClientWorld<TransfersWithSnapshots>): void {
   for (let i = 0; i < SNAPSHOTS; i++) {
     const node = world.nodes[world.choose('initiator', world.nodes.length)] as NodeId;
     world.after(world.choose('snapshot after', AFTER_MAX), () => world.request(node, { kind: 'take-global-snapshot' }));
   }
 }
 
-function look(observed: SnapshotObserved, reply: SnapshotReply<TransferState, Transfers['Message']>): void {
+function observeReply(observed: SnapshotObserved, reply: SnapshotReply<TransferState, Transfers['Message']>): void {
   if (reply.kind === 'global-snapshot-aborted') {
     observed.aborted++;
     return;
@@ -155,32 +165,33 @@ function look(observed: SnapshotObserved, reply: SnapshotReply<TransferState, Tr
   observed.wrong ??= flawOf(snapshot, observed);
 }
 
-/** Why no run could have been in this state; undefined where one could. */
+/** Returns why the snapshot is inconsistent, or undefined if it is consistent. */
 function flawOf(snapshot: Snapshot, { nodes, whole, crashed, ids }: SnapshotObserved): string | undefined {
-  if (ids.has(snapshot.id)) return `two snapshots have one id, ${snapshot.id}`;
+  if (ids.has(snapshot.id)) return `two snapshots have the id ${snapshot.id}`;
   ids.add(snapshot.id);
-  if (snapshot.parts.length !== nodes) return `of ${nodes} nodes ${snapshot.parts.length} are in ${snapshot.id}`;
+  if (snapshot.parts.length !== nodes) return `${snapshot.id} contains ${snapshot.parts.length} of ${nodes} nodes`;
   const accounts = new Map(snapshot.parts.map(({ node, core }) => [node, core.state.account]));
   let total = 0;
   for (const { node, core, channels } of snapshot.parts) {
     const { account, resting } = core.state;
     total += account.balance + resting;
     if (resting > 0 && !core.timers.some(({ timer }) => timer === 'rest'))
-      return `money rests at ${node} without a timer that would give it back`;
+      return `${node} has set money aside but has no timer to return it`;
     for (const { to, message } of core.held) total += to === undefined ? 0 : message.amount;
     for (const { from, messages } of channels) {
-      const underWay = messages.reduce((sum, { amount }) => sum + amount, 0);
-      total += underWay;
+      const inFlight = messages.reduce((sum, { amount }) => sum + amount, 0);
+      total += inFlight;
       const waiting = (snapshot.parts.find((part) => part.node === from)?.core.held ?? [])
         .filter(({ to }) => to === node)
         .reduce((sum, { message }) => sum + message.amount, 0);
       const sent = (accounts.get(from)?.sent.get(node) ?? 0) - waiting;
-      const seen = (account.received.get(from) ?? 0) + underWay;
-      if (seen > sent) return `${node} has ${seen} of ${from}, with what is under way, which had sent it ${sent}`;
+      const seen = (account.received.get(from) ?? 0) + inFlight;
+      if (seen > sent) return `${seen} was received or in flight from ${from} to ${node}, but only ${sent} was sent`;
       const isLossless = !crashed.has(from) && !crashed.has(node);
-      if (isLossless && seen < sent) return `of ${sent} sent by ${from} to ${node} only ${seen} are to be found`;
+      if (isLossless && seen < sent)
+        return `${from} sent ${sent} to ${node}, but only ${seen} was received or in flight`;
     }
   }
-  if (crashed.size === 0 && total !== whole) return `${total} of ${whole} are to be found in ${snapshot.id}`;
+  if (crashed.size === 0 && total !== whole) return `the money in ${snapshot.id} totals ${total} instead of ${whole}`;
   return undefined;
 }

@@ -1,42 +1,56 @@
-/** Simulations as tests: for vitest, which has to be installed. */
+/** Runs simulations as Vitest tests. */
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { SANDBOX_DEFAULTS, simulate, type Tally } from '@troupe/sim';
 import { type Asked, inSandbox, type Watch } from './in-sandbox.ts';
 import { reportText } from './sim-text.ts';
 
-// Whoever has no vitest can import this all the same, and is told so when it is used.
+// Vitest is optional. If it is missing, only `simTest` throws.
 const vitest = await import('vitest').catch((error: Error) => error);
 
+/** Options of `simTest` and `runSeeds`. */
 export interface SimTestOptions extends Partial<Watch> {
-  /** How many seeds. */
+  /** The number of seeds to run. */
   readonly seeds: number;
-  /** The first of them. Default 0. */
+  /**
+   * The first seed.
+   *
+   * @default 0
+   */
   readonly from?: number;
-  /** With this defect put in, of those that the module exports as `bugs`. */
+  /** The id of a bug to inject, from the module's `bugs` export. */
   readonly bug?: string;
-  /** Threads. Default: one a core. */
+  /** The number of worker threads. By default, one per CPU core. */
   readonly workers?: number;
-  /** How long the test may take. Milliseconds, default 120,000. */
+  /**
+   * The test's timeout in milliseconds. `runSeeds` ignores it.
+   *
+   * @default 120000
+   */
   readonly timeout?: number;
 }
 
 const TIMEOUT_MILLISECONDS = 120_000;
 
 /**
- * A test that runs so many seeds of a simulation, in watched worker threads. It fails with what `troupe sim` prints: the seed,
- * what broke, the schedule made small as a diagram, and the command that replays it. It fails too where something that must
- * hold sometimes never did.
+ * Registers a Vitest test that runs a simulation in worker threads. If a property is violated, the test fails with the
+ * output of `troupe sim`: the seed, the violation, a diagram of the shrunk schedule and a replay command. It also fails
+ * if a `sometimes` condition is never reached.
  *
- * `simulation`: a module whose default export it is, as `new URL('./lock-simulation.ts', import.meta.url)` or by its path; or
- * the name of a packaged protocol.
+ * @param simulation The URL or path of a module whose default export is a simulation, or the name of a built-in one.
+ * @example
+ * ```ts
+ * import { simTest } from 'troupe/vitest';
+ *
+ * simTest('the lock is exclusive', { seeds: 100 }, new URL('./lock-simulation.ts', import.meta.url));
+ * ```
  */
 export function simTest(name: string, options: SimTestOptions, simulation: URL | string): void {
   if (vitest instanceof Error) throw vitest;
   vitest.test(name, { timeout: options.timeout ?? TIMEOUT_MILLISECONDS }, () => runSeeds(options, simulation));
 }
 
-/** What such a test does, for other runners. Rejects with what is wrong. */
+/** Runs the same check as `simTest`, for other test runners. Rejects with the report if the check fails. */
 export async function runSeeds(options: SimTestOptions, simulation: URL | string): Promise<void> {
   const { seeds, from = 0, bug, workers, timeout: _ofTheTest, ...watch } = options;
   const asked: Asked = { strategy: 'mixed', ...SANDBOX_DEFAULTS, ...watch, simulation: pathOf(simulation), bug };
@@ -47,7 +61,7 @@ export async function runSeeds(options: SimTestOptions, simulation: URL | string
 
 const neverReachesSome = ({ sometimes }: Tally): boolean => Object.values(sometimes).includes(0);
 
-/** As one would write it on the command line. */
+/** Converts a file URL to a relative path, for the replay command. */
 function pathOf(simulation: URL | string): string {
   const isUrl = simulation instanceof URL || simulation.startsWith('file:');
   return isUrl ? relative(process.cwd(), fileURLToPath(simulation)) : simulation;

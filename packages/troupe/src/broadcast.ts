@@ -1,3 +1,3 @@
-/** The textbook's broadcast layers, as cores. */
+/** Links, failure detectors, broadcast and consensus, as composable protocol cores. */
 
 export * from '@troupe/broadcast';

@@ -1,4 +1,4 @@
-/** Clocks that order what happened, and ids made of time. */
+/** Logical and hybrid clocks, and time-based ids. */
 
 export * from '@troupe/clocks';
 export {

@@ -1,3 +1,3 @@
-/** The vocabulary of protocol cores, and the operators that compose them. */
+/** Types and combinators for protocol cores (sans-I/O state machines). */
 
 export * from '@troupe/protocol';

@@ -1,4 +1,4 @@
-/** The simulator and the explorer: run cores and actors of one's own under virtual time and faults. */
+/** The deterministic simulator and the model checker, which run cores and actors under virtual time and faults. */
 
 export * from '@troupe/sim';
 export {

@@ -1,4 +1,4 @@
-/** Consistent global snapshots of protocols and of systems of actors, and the simulation that they are tried with. */
+/** Consistent global snapshots of protocols and actor systems, and their simulation. */
 
 export {
   ActorAddress,

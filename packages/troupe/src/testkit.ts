@@ -1,3 +1,3 @@
-/** A system under virtual time, and probes: for tests of your own actors. */
+/** Tools for testing actors: a system with virtual time, and probes. */
 
 export * from '@troupe/actors/testkit';

@@ -21,7 +21,7 @@ class Sink extends Writable {
 const stream = (sink: Sink) => sink as NonNullable<LiveViewOptions['stream']>;
 
 describe('a live view', () => {
-  it('shows a line for each node on a terminal, below the heading, and renews them in place', async () => {
+  it('on a terminal, shows one line per node below the heading and redraws it in place', async () => {
     await using system = await createSystem({ nodes: 1 });
     const sink = new Sink(true);
     using view = new LiveView(system, { stream: stream(sink), heading: () => ['the heading', 'more'] });
@@ -31,7 +31,7 @@ describe('a live view', () => {
     expect(sink.text).toContain('a line that stays');
   });
 
-  it('writes one plain line elsewhere', async () => {
+  it('writes one plain line if the stream is not a terminal', async () => {
     await using system = await createSystem({ nodes: 1 });
     const sink = new Sink(false);
     using view = new LiveView(system, { stream: stream(sink), heading: () => ['the heading', 'more'] });
@@ -39,7 +39,7 @@ describe('a live view', () => {
     expect(sink.text).toMatch(/^the heading · main \d+\/s, 0 waiting · n1 \d+\/s, 0 waiting\n$/);
   });
 
-  it('says when a node is down', () => {
+  it('shows that a node is down', () => {
     expect(nodeLine({ node: 'n1', isUp: false, messagesPerSecond: 0, depth: 1_234, restarts: 1 })).toBe(
       'n1              0 messages/s ·   1,234 waiting · 1 restart · down',
     );

@@ -2,7 +2,7 @@ import type { Counters, SystemEvent } from '@troupe/actors';
 import { describe, expect, it } from 'vitest';
 import { NodeMeter } from './node-meter.ts';
 
-/** A system by what a meter reads of it. */
+/** A fake system with only the members that a meter reads. */
 class Readable {
   nodes: readonly string[] = ['main', 'n1'];
   private readonly counted = new Map<string, Pick<Counters, 'enqueued' | 'begun' | 'ended'>>();
@@ -32,8 +32,8 @@ class Readable {
 
 const reading = (meter: NodeMeter, node: string) => meter.read().find((one) => one.node === node);
 
-describe('a meter of nodes', () => {
-  it('says how many messages a second were handled since the last reading, and how many wait', () => {
+describe('NodeMeter', () => {
+  it('reports throughput since the last reading and the number of queued messages', () => {
     const system = new Readable();
     system.set('n1', 100, 90, 80);
     const meter = new NodeMeter(system, () => system.time);
@@ -44,7 +44,7 @@ describe('a meter of nodes', () => {
     expect(reading(meter, 'n1')?.messagesPerSecond).toBe(0);
   });
 
-  it('counts restarts of a node, and does not take what died with its thread for waiting', () => {
+  it('counts node restarts and excludes messages lost in a crash from the queue depth', () => {
     const system = new Readable();
     system.set('n1', 50, 20, 20);
     const meter = new NodeMeter(system, () => system.time);
@@ -57,7 +57,7 @@ describe('a meter of nodes', () => {
     expect(reading(meter, 'n1')).toMatchObject({ isUp: true, depth: 5, restarts: 1 });
   });
 
-  it('listens no more once it is disposed', () => {
+  it('unsubscribes when it is disposed', () => {
     const system = new Readable();
     const meter = new NodeMeter(system, () => system.time);
     expect(system.isWatched).toBe(true);

@@ -1,34 +1,39 @@
-/** What each node of a system does, as rates: the difference of two readings of its counters. */
+/** Computes per-node rates from successive readings of a system's counters. */
 
 import type { Counters, System, SystemEvent } from '@troupe/actors';
 
+/** The state of one node, as returned by `NodeMeter.read`. */
 export interface NodeReading {
+  /** The node's name. */
   readonly node: string;
+  /** Whether the node is running. */
   readonly isUp: boolean;
-  /** Handled since the last reading. */
+  /** Messages handled per second since the previous reading. */
   readonly messagesPerSecond: number;
-  /** Messages that wait in mailboxes. */
+  /** The number of messages queued in the node's mailboxes. */
   readonly depth: number;
-  /** Of the node's thread, since the meter was made. */
+  /** How often the node has restarted since the meter was created. */
   readonly restarts: number;
 }
 
-/** What a meter needs of a system. */
+/** The part of `System` that `NodeMeter` uses. */
 export interface Metered extends Pick<System, 'nodes' | 'counters'> {
+  /** Subscribes to system events. Returns a function that unsubscribes. */
   onEvent(listener: (event: SystemEvent) => void): () => void;
 }
 
+/** Measures the throughput, queue depth and restarts of each node of a system. */
 export class NodeMeter implements Disposable {
   private readonly system: Metered;
   private readonly now: () => number;
   private readonly unsubscribe: () => void;
   private readonly restarts = new Map<string, number>();
-  /** Messages that were in mailboxes of threads that ended: they were enqueued, and will never begin. */
+  /** Per node, the messages that were queued when its thread exited. They will never be handled. */
   private readonly lost = new Map<string, number>();
   private last: ReadonlyMap<string, Counters>;
   private lastAt: number;
 
-  /** @param now milliseconds, on a clock that does not go back */
+  /** @param now A monotonic clock, in milliseconds. */
   constructor(system: Metered, now: () => number = () => performance.now()) {
     this.system = system;
     this.now = now;
@@ -40,6 +45,7 @@ export class NodeMeter implements Disposable {
     });
   }
 
+  /** Returns one reading per node. Rates cover the time since the previous call, or since the meter was created. */
   read(): NodeReading[] {
     const at = this.now();
     const seconds = Math.max(at - this.lastAt, 1) / 1_000;
@@ -49,7 +55,7 @@ export class NodeMeter implements Disposable {
       node,
       isUp: up.has(node),
       messagesPerSecond: Math.max(0, counted.ended - (this.last.get(node)?.ended ?? 0)) / seconds,
-      // Another thread writes them one after the other: for a moment they may disagree.
+      // Another thread updates the counters one at a time, so they can briefly disagree.
       depth: Math.max(0, waiting(counted) - (this.lost.get(node) ?? 0)),
       restarts: this.restarts.get(node) ?? 0,
     }));
@@ -58,6 +64,7 @@ export class NodeMeter implements Disposable {
     return readings;
   }
 
+  /** Unsubscribes from the system's events. */
   [Symbol.dispose](): void {
     this.unsubscribe();
   }

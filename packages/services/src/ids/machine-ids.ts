@@ -1,67 +1,85 @@
-/**
- * Hands out machine numbers for ids, each to one holder at a time: an actor of the system, spawned once, and found by its name.
- * A number comes back when its holder stops, its node ends, or it asks again, as after a restart; then it rests, and those that
- * have rested longest go first: a new generator knows nothing of the ids that another has made in the same millisecond.
- *
- * Who holds what stands in its memory alone. So it belongs on 'main', whose end is the program's: elsewhere it leases nothing.
- *
- * It lives in one system. Where several processes make ids, give each a part of the numbers by `first` and `count`.
- */
+/** Leases machine numbers to Snowflake id generators. */
 import { type Down, defineActor, type Ref, Refusal } from '@troupe/actors';
 
+/** Options of the `MachineIds` actor. */
 export interface MachineIdOptions {
-  /** The least number to hand out. Default 0. */
+  /**
+   * The lowest machine number.
+   *
+   * @default 0
+   */
   readonly first?: number;
-  /** How many there are. Default 1,024: ten bits. */
+  /**
+   * How many numbers are available. The default fills 10 bits.
+   *
+   * @default 1024
+   */
   readonly count?: number;
-  /** How long a number rests. Default 1,000. @units milliseconds */
+  /**
+   * How long a released number stays unavailable.
+   *
+   * @default 1000
+   * @units milliseconds
+   */
   readonly rest?: number;
 }
 
+/** The default options of `MachineIds`. */
 export const MACHINE_ID_DEFAULTS = { first: 0, count: 1_024, rest: 1_000 } as const satisfies MachineIdOptions;
 
 interface MachineIdState {
   readonly rest: number;
-  /** Those that nobody has, longest at rest first. */
+  /** Numbers that are not leased, in order of release. Each becomes available at the time `from`. */
   readonly free: { readonly machine: number; readonly from: number }[];
   readonly held: Map<Ref<unknown>, number>;
-  /** Numbers that an earlier incarnation has leased may still be in use. */
+  /** Set after a restart. Numbers leased by an earlier incarnation may still be in use. */
   hasForgotten: boolean;
 }
 
+/**
+ * An actor that leases each machine number to one actor at a time. Spawn it once per system and pass its ref to
+ * `SnowflakeIds`.
+ *
+ * A number is released when its holder stops, its holder's node goes down, or its holder requests another lease (as
+ * after a restart). It is then unavailable for `rest` milliseconds, so that the next holder cannot repeat ids from the
+ * same millisecond. The number released longest ago is leased first.
+ *
+ * Leases are kept only in memory, so the actor must run on `main`, which lives as long as the process. On other nodes
+ * it rejects every request. If several processes generate ids, give each its own range with `first` and `count`.
+ */
 export const MachineIds = defineActor(import.meta, 'MachineIds', {
   init(options: MachineIdOptions = {}): MachineIdState {
     const { first, count, rest } = { ...MACHINE_ID_DEFAULTS, ...options };
     for (const [name, value] of Object.entries({ first, count, rest }))
       if (!Number.isSafeInteger(value) || value < 0)
-        throw new RangeError(`Expected ${name} of MachineIds to be a whole number from 0 up, got ${value}.`);
+        throw new RangeError(`Expected ${name} of MachineIds to be a non-negative integer, got ${value}.`);
     const free = Array.from({ length: count }, (_, index) => ({ machine: first + index, from: 0 }));
     return { rest, free, held: new Map(), hasForgotten: false };
   },
   on: {
-    /** A number for the actor that asks. What it had before is given back, also where it is refused. */
+    /** Leases a number to the calling actor. Its previous number is released, even if no number is available. */
     lease(state, _nothing: undefined, ctx): number {
       const holder = ctx.sender;
       if (ctx.node !== 'main' || holder === undefined)
         throw new Refusal(
-          `Expected an actor that asks MachineIds on 'main', got ${holder ?? 'somebody else'} asking on '${ctx.node}'. Spawn MachineIds with { node: 'main' }, and lease within a handler.`,
+          `Cannot lease a machine number to ${holder ?? 'a caller that is not an actor'} from MachineIds on '${ctx.node}'. Spawn MachineIds with { node: 'main' }, and lease within a handler.`,
         );
       if (state.hasForgotten)
         throw new Refusal(
-          'Expected MachineIds that knows who has which number, got one that was started again. Spawn another, with numbers that this one never had.',
+          'MachineIds was restarted and has lost track of its leases. Spawn another with a different range of numbers.',
         );
       giveBack(state, holder, ctx.now());
       const [next] = state.free;
       if (next === undefined || next.from > ctx.now())
         throw new Refusal(
-          `Expected a machine number that nobody has, got ${state.held.size} held and ${state.free.length} at rest. Give MachineIds a larger count, or ask again later.`,
+          `No machine number is available: ${state.held.size} leased, ${state.free.length} recently released. Give MachineIds a larger count, or try again later.`,
         );
       state.free.shift();
       state.held.set(holder, next.machine);
       ctx.monitor(holder);
       return next.machine;
     },
-    /** Before the holder, who says so, stops. */
+    /** Releases the calling actor's number without waiting for that actor to stop. */
     release(state, _nothing: undefined, ctx): void {
       const holder = ctx.sender;
       if (holder === undefined) return;

@@ -1,7 +1,4 @@
-/**
- * Snowflake ids for who can wait: for the next millisecond where a sequence is spent, and for a clock that went back a little.
- * `Snowflake` itself knows no time, and only says until when.
- */
+/** An asynchronous wrapper around `Snowflake`, which does not read a clock or wait by itself. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RefOf } from '@troupe/actors';
@@ -9,19 +6,28 @@ import { SNOWFLAKE_DEFAULTS, Snowflake, type SnowflakeOptions } from '@troupe/cl
 import { assertOption, TroupeError } from '@troupe/protocol';
 import type { MachineIds } from './machine-ids.ts';
 
+/** Options of `SnowflakeIds`. */
 export interface SnowflakeIdsOptions extends Partial<Omit<SnowflakeOptions, 'machine'>> {
   /**
-   * This generator's own number; or who leases one to the actor that makes ids, at its first. All generators of one layout are then
-   * one in that actor, and wait as long for its clock as the first (`backwardMax`).
+   * A fixed machine number, or a `MachineIds` ref that leases one to the calling actor on first use.
+   *
+   * With a lease, all of an actor's generators with the same layout share their state, and use the `backwardMax` of the
+   * first.
    */
   readonly machine: number | RefOf<typeof MachineIds>;
 }
 
-/** Where time is read and waited for: the `ctx` of a handler is one. @units milliseconds since 1970 */
+/** The clock that `SnowflakeIds` uses. A handler's `ctx` implements it. */
 export interface IdTime {
+  /**
+   * Returns the current time.
+   *
+   * @units milliseconds since 1970
+   */
   now(): number;
+  /** Resolves after the given delay. */
   sleep(milliseconds: number): Promise<unknown>;
-  /** The actor has ended, though its handler goes on: what it had leased may be another's by now. */
+  /** True if the actor has stopped while its handler is still running. Another actor may now hold its number. */
   readonly revoked?: boolean;
 }
 
@@ -30,12 +36,12 @@ const WALL: IdTime = { now: () => Date.now(), sleep: (milliseconds) => delay(mil
 type Registry = RefOf<typeof MachineIds>;
 
 /**
- * What an incarnation of an actor has leased: one number, which ends with it, for all of its generators. Another lease would take
- * the first number back while ids are still made under it.
+ * The machine number of one actor incarnation, shared by all its generators. A second lease would release the first
+ * number while it is still in use.
  */
 class Lease {
   readonly machine: Promise<number>;
-  /** By layout: two of one layout would make the same ids. */
+  /** One generator per layout. Two with the same layout would produce duplicate ids. */
   readonly generators = new Map<string, Snowflake>();
 
   private constructor(machine: Promise<number>) {
@@ -51,13 +57,25 @@ class Lease {
     if (lease === undefined) {
       lease = new Lease(registry.ask.lease());
       leases.set(registry, lease);
-      // Another time there may be a number.
+      // Forget a failed lease, so that the next call tries again.
       lease.machine.catch(() => leases.delete(registry));
     }
     return lease;
   }
 }
 
+/**
+ * Generates Snowflake ids. Waits if a millisecond's sequence numbers are used up, or if the clock has moved back
+ * slightly.
+ *
+ * @example
+ * ```ts
+ * import { SnowflakeIds } from 'troupe/clocks';
+ *
+ * const ids = new SnowflakeIds({ machine: 7 });
+ * console.log(await ids.next());
+ * ```
+ */
 export class SnowflakeIds {
   readonly #machine: number | Registry;
   readonly #layout: Partial<Omit<SnowflakeOptions, 'machine'>>;
@@ -72,17 +90,18 @@ export class SnowflakeIds {
   }
 
   /**
-   * The next id. Each is greater than those that were given out before under its number.
+   * Returns the next id, which is greater than all earlier ids from this generator with the same machine number.
    *
-   * @param time default: the clock on the wall. Where numbers are leased it must be the `ctx` of the actor that makes the id
-   * @throws (rejects) TROUPE_CLOCK_BACKWARD, TROUPE_CLOCK_RANGE, TROUPE_CORE_OPTIONS; TROUPE_REFUSED where no number is free;
-   * TROUPE_REVOKED where the actor has ended
+   * @param time The clock, by default the system clock. With leased numbers, it must be the calling actor's `ctx`.
+   * @throws (rejects) TROUPE_CLOCK_BACKWARD, TROUPE_CLOCK_RANGE, TROUPE_CORE_OPTIONS
+   * @throws (rejects) TROUPE_REFUSED if no machine number is available.
+   * @throws (rejects) TROUPE_REVOKED if the actor has stopped.
    */
   async next(time: IdTime = WALL): Promise<bigint> {
     const ids = await this.#generator(time);
     for (;;) {
       if (time.revoked === true)
-        throw new TroupeError('TROUPE_REVOKED', 'Expected an actor that makes ids, got one that has ended.');
+        throw new TroupeError('TROUPE_REVOKED', 'Cannot generate an id: the calling actor has stopped or restarted.');
       const now = time.now();
       const id = ids.take(now);
       if (id !== undefined) return id;

@@ -1,12 +1,12 @@
-/** The same with a single coin, which is passed on: a token, over graphs of every kind and through crashes. */
+/** The snapshot simulation with a single coin, which acts as a token. */
 
 import { defineSimulation, type Observer } from '@troupe/sim';
-import type { PhotographedTransfers, SnapshotObserved } from '../snapshot.ts';
+import type { SnapshotObserved, TransfersWithSnapshots } from '../snapshot.ts';
 import ordered from '../snapshot.ts';
 
-const observer = ordered.observer as Observer<PhotographedTransfers, SnapshotObserved>;
+const observer = ordered.observer as Observer<TransfersWithSnapshots, SnapshotObserved>;
 
-export default defineSimulation<PhotographedTransfers, SnapshotObserved>({
+export default defineSimulation<TransfersWithSnapshots, SnapshotObserved>({
   ...ordered,
   name: 'snapshot-token',
   options: (self, nodes, draw) => ({

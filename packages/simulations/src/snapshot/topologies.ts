@@ -1,8 +1,8 @@
-/** Graphs of channels, of the kinds that snapshots have been got wrong on. */
+/** Channel topologies that expose common bugs in snapshot algorithms. */
 import type { NodeId } from '@troupe/protocol';
 import type { ChannelEnds } from '@troupe/snapshot';
 
-/** From 0 up, the first of them tame. */
+/** Indexed by the simulator's choice. The first is the default. */
 export const TOPOLOGIES = [
   'all to all',
   'a ring, one way',

@@ -1,7 +1,7 @@
 /**
- * Nodes that send one another money, of which the whole must stay the same: the textbook's example for snapshots. What a node
- * has is durable, and is written before money leaves, so a payment may wait for the disk; a coin that a node sends to itself is
- * under way like any other. One in a while rests: it is with nobody until a timer gives it back.
+ * Nodes that transfer money, whose total must stay constant. Balances are written to disk before money is sent, so a
+ * payment may be waiting for a write. A node can also pay itself, or set money aside until a timer fires. A snapshot
+ * must account for all of these.
  */
 import { type Core, type NodeId, type Shape, sortedIds, type Ticks } from '@troupe/protocol';
 
@@ -10,13 +10,13 @@ export const INITIAL = 100;
 export interface TransferOptions {
   readonly self: NodeId;
   readonly nodes: readonly NodeId[];
-  /** Whom this node pays. */
+  /** The nodes that this node pays. */
   readonly payees: readonly NodeId[];
-  /** The longest time between two payments; 0: only where it is asked for. */
+  /** The maximum time between payments. With 0, the node pays only on request. */
   readonly payTicks: Ticks;
-  /** What this node begins with. Default: `INITIAL`. */
+  /** The initial balance. Default: `INITIAL`. */
   readonly balance?: number;
-  /** The most that it pays at once. Default: 10. */
+  /** The maximum amount of one payment. Default: 10. */
   readonly amountMax?: number;
 }
 
@@ -25,13 +25,13 @@ export interface TransferState {
   readonly payTicks: Ticks;
   readonly amountMax: number;
   account: Account;
-  /** With nobody until its timer ends. */
+  /** Money set aside until the `rest` timer fires. */
   resting: number;
 }
 
 export interface Account {
   balance: number;
-  /** By node: money sent there, and received from there, ever. */
+  /** The total amounts sent to and received from each node. */
   readonly sent: Map<NodeId, number>;
   readonly received: Map<NodeId, number>;
 }

@@ -1,10 +1,10 @@
-/** The same over channels on which messages overtake one another (Lai and Yang), without crashes. */
+/** The snapshot simulation with channels that reorder messages (Lai and Yang), and without crashes. */
 
 import { defineSimulation } from '@troupe/sim';
-import type { PhotographedTransfers, SnapshotObserved } from '../snapshot.ts';
+import type { SnapshotObserved, TransfersWithSnapshots } from '../snapshot.ts';
 import ordered from '../snapshot.ts';
 
-export default defineSimulation<PhotographedTransfers, SnapshotObserved>({
+export default defineSimulation<TransfersWithSnapshots, SnapshotObserved>({
   ...ordered,
   name: 'snapshot-unordered',
   options: (self, nodes, draw) => ({ ...ordered.options(self, nodes, draw), order: 'any' }),
