@@ -1,4 +1,4 @@
-/** What a check found wrong, and what to do about it. */
+/** A problem that a check found. */
 export interface Finding {
   readonly path: string;
   readonly line?: number;

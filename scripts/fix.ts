@@ -1,4 +1,4 @@
-/** `npm run fix`: writes what a machine can mend: formatting, safe lint fixes, and the documents made from sources. */
+/** `npm run fix`: applies formatting and safe lint fixes, and regenerates the generated documents. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { currentErrorDocs } from './checks.ts';

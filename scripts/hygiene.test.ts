@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { checkHygiene } from './hygiene.ts';
 
-/** Made of its parts, so that no file of the repository holds such a path. */
+/** Builds the path from parts, so that this file does not contain a forbidden path. */
 const absolute = (...parts: readonly string[]) => `/${parts.join('/')}`;
 const problems = (text: string, path = 'packages/a/src/a.ts') => checkHygiene([{ path, text }]);
 
@@ -13,7 +13,7 @@ describe('hygiene', () => {
     'troupe-0.1.0.tgz',
     'packages/codec/.tsbuildinfo',
     '.env',
-  ])('refuses the file %s', (path) => {
+  ])('rejects the file %s', (path) => {
     expect(problems('', path)).not.toEqual([]);
   });
 
@@ -31,21 +31,21 @@ describe('hygiene', () => {
     [`token: ghp_${'a1'.repeat(18)}`, 'a secret'],
     [`github_pat_${'a1'.repeat(41)}`, 'a secret'],
     [`npm_${'a1'.repeat(18)}`, 'a secret'],
-    ['a\n<<<<<<< HEAD\nb', 'a conflict'],
-    ['a\r\nb', 'line ends'],
-  ])('refuses the text %j', (text, what) => {
+    ['a\n<<<<<<< HEAD\nb', 'a merge conflict'],
+    ['a\r\nb', 'CRLF line endings'],
+  ])('rejects the text %j', (text, what) => {
     expect(problems(text).map((finding) => finding.problem)).toEqual([expect.stringContaining(what)]);
   });
 
-  it('gives the line', () => {
+  it('reports the line number', () => {
     expect(problems(`a\nb\n${absolute('home', 'ada', 'c')}`)).toEqual([expect.objectContaining({ line: 3 })]);
   });
 
-  it('refuses a big file', () => {
+  it('rejects a big file', () => {
     expect(problems('a'.repeat(600_000))).toHaveLength(1);
   });
 
-  it('leaves relative paths, addresses and ignore rules alone', () => {
+  it('accepts relative paths, URLs and ignore rules', () => {
     const texts = [
       './tmp/a',
       '../home/b',

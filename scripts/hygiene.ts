@@ -1,7 +1,4 @@
-/**
- * Keeps out of the repository what belongs to a build, to one machine or to one network. The patterns are generic: a
- * folder of some user, a registry that some lock file was resolved from, a secret that some file holds.
- */
+/** Rejects build output, machine-specific paths, registry addresses and secrets in the repository. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,13 +20,13 @@ const FORBIDDEN_TEXT: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/"resolved": "(https?|git\+ssh):/, 'the address of a registry: install with --omit-lockfile-registry-resolved'],
   [/^\s*(@[\w-]+:)?registry\s*=\s*\S/m, 'the address of a registry'],
   [/_authToken\s*=|-----BEGIN [A-Z ]*PRIVATE KEY-----/, 'a secret'],
-  // As the large hosts give them out.
+  // The token formats of AWS, GitHub and npm.
   [/\b(AKIA|ASIA)[0-9A-Z]{16}\b|\bgh[oprsu]_\w{36}|\bgithub_pat_\w{40}|\bnpm_[0-9A-Za-z]{36}/, 'a secret'],
-  [/^(<{7}|>{7}) /m, 'a conflict that is not merged'],
-  [/\r\n/, 'line ends of another system: expected LF'],
+  [/^(<{7}|>{7}) /m, 'a merge conflict marker'],
+  [/\r\n/, 'CRLF line endings instead of LF'],
 ];
 
-/** The two files that must name what they forbid. */
+/** These two files must contain the forbidden patterns. */
 const EXEMPT = /^scripts\/hygiene(\.test)?\.ts$/;
 
 export function checkHygiene(files: readonly SourceFile[]): Finding[] {
@@ -42,7 +39,7 @@ export function checkHygiene(files: readonly SourceFile[]): Finding[] {
   ]);
 }
 
-/** What is committed, or would be by `git add`. */
+/** Reads the files that are tracked, or that `git add` would add. */
 export function readCommitted(root: string = ROOT): SourceFile[] {
   const options = { cwd: root, encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 } as const;
   const listed = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], options);
@@ -56,5 +53,5 @@ function findText(path: string, text: string, [pattern, why]: readonly [RegExp, 
   const match = pattern.exec(text);
   if (match === null) return [];
   const line = text.slice(0, match.index).split('\n').length;
-  return [{ path, line, problem: `holds ${why}: ${match[0].trim()}` }];
+  return [{ path, line, problem: `contains ${why}: ${match[0].trim()}` }];
 }

@@ -33,7 +33,7 @@ const member = (folder: string, text: string): Member => ({
   sources: [{ path: `${folder}/a/main.ts`, text }],
 });
 
-/** All modules are reached, unless a test is about that. */
+/** Makes every module an entry point, so that none is reported as unreachable. */
 function reach(one: Package): Package {
   const shipped = one.sources.filter((source) => !/(test|fixture)\.ts$/.test(source.path));
   const entries = shipped.map((source) => [source.path, source.path.replace(`packages/${one.id}/`, './')]);
@@ -46,24 +46,24 @@ function check(packages: Package[], members: Member[] = [], architecture = readA
 }
 
 describe('layering', () => {
-  it('accepts a package that imports from below what it declares', () => {
+  it('accepts declared imports from lower layers', () => {
     const codec = pack('codec', { 'index.ts': "import { a } from '@troupe/protocol';" }, on('@troupe/protocol'));
     expect(check([PROTOCOL, codec])).toEqual([]);
   });
 
-  it('refuses an import that goes up', () => {
+  it('rejects an import that goes up', () => {
     const codec = pack('codec', { 'index.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
     expect(check([codec, pack('actors', {})])).toEqual([
       'packages/codec/src/index.ts:1  may not import @troupe/actors: imports go down only: codec is on L1, actors on L2',
     ]);
   });
 
-  it('refuses an import on the same layer, of a type too', () => {
+  it('rejects an import within a layer, even of a type', () => {
     const raft = pack('raft', { 'raft.ts': "import type { Lock } from '@troupe/lock';" }, on('@troupe/lock'));
     expect(check([raft, pack('lock', {})])).toEqual([expect.stringContaining('raft is on L3, lock on L3')]);
   });
 
-  it('holds tests to the layers', () => {
+  it('applies the layers to tests', () => {
     const codec = pack(
       'codec',
       { 'a.test.ts': "import '@troupe/actors';" },
@@ -72,12 +72,12 @@ describe('layering', () => {
     expect(check([codec, pack('actors', {})])).toEqual([expect.stringContaining('imports go down only')]);
   });
 
-  it('refuses a pure package that imports one that is not, from below too', () => {
+  it('rejects a pure package that imports an impure one, even from a lower layer', () => {
     const raft = pack('raft', { 'raft.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
     expect(check([raft, pack('actors', {})])).toEqual([expect.stringContaining('L3 is pure, and actors is not')]);
   });
 
-  it('refuses a host that imports a protocol, and check importing what it judges', () => {
+  it('rejects a host that imports a protocol, and check importing the protocols it checks', () => {
     const threads = pack('threads', { 'a.ts': "import '@troupe/raft';" }, on('@troupe/raft'));
     const checker = pack('check', { 'a.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
     expect(check([threads, checker, pack('raft', {}), pack('actors', {})])).toEqual([
@@ -86,36 +86,36 @@ describe('layering', () => {
     ]);
   });
 
-  it('keeps a package to the few siblings that it is allowed', () => {
+  it('limits a package to its allowed siblings', () => {
     const broadcast = pack('broadcast', { 'a.ts': "import '@troupe/codec';" }, on('@troupe/codec'));
     expect(check([broadcast, pack('codec', {})])).toEqual([expect.stringContaining('broadcast imports protocol only')]);
   });
 
-  it('refuses a package without a layer', () => {
+  it('rejects a package without a layer', () => {
     expect(check([pack('novel', {})])).toEqual(['scripts/layers.json  gives novel no layer: add it to one']);
   });
 
-  it('refuses a relative import that leaves the package', () => {
+  it('rejects a relative import that leaves the package', () => {
     const codec = pack('codec', { 'deep/a.ts': "import '../../../protocol/src/index.ts'; import '../b.ts';" });
     expect(check([codec])).toEqual([expect.stringContaining('leaves the package')]);
   });
 
-  it('refuses a relative import without .ts', () => {
+  it('rejects a relative import without .ts', () => {
     expect(check([pack('codec', { 'a.ts': "import './b.js';" })])).toEqual([
       expect.stringContaining('ends in .ts, got ./b.js'),
     ]);
   });
 
-  it('refuses to reach into a package past its exports', () => {
+  it('rejects an import that bypasses a package’s exports', () => {
     const inside = "import '@troupe/protocol/internal/a.ts'; import '@troupe/protocol/src/error.ts';";
     const codec = pack('codec', { 'index.ts': inside }, on('@troupe/protocol'));
     expect(check([PROTOCOL, codec])).toEqual([
-      expect.stringContaining('@troupe/protocol/internal/a.ts is no entry of @troupe/protocol, which has .'),
-      expect.stringContaining('@troupe/protocol/src/error.ts is no entry'),
+      expect.stringContaining('@troupe/protocol/internal/a.ts is not an entry point of @troupe/protocol, which has .'),
+      expect.stringContaining('@troupe/protocol/src/error.ts is not an entry point'),
     ]);
   });
 
-  it('refuses a shipped module that imports test material', () => {
+  it('rejects a shipped module that imports test material', () => {
     const codec = pack('codec', { 'index.ts': "import './a.fixture.ts';", 'a.test.ts': "import './a.fixture.ts';" });
     expect(check([codec])).toEqual([expect.stringContaining('ships, and imports ./a.fixture.ts')]);
   });
@@ -128,7 +128,9 @@ describe('layering', () => {
   });
 
   it.each(['process.hrtime()', 'crypto.randomUUID()', 'queueMicrotask(a)'])('keeps %s out of the kernel', (text) => {
-    expect(check([pack('actors', { 'a.ts': text })])).toEqual([expect.stringContaining('L2 has only its host')]);
+    expect(check([pack('actors', { 'a.ts': text })])).toEqual([
+      expect.stringContaining('L2 gets all I/O from its host'),
+    ]);
   });
 
   it.each(['Date.now()', 'Math.random()', 'performance.now()', 'setTimeout(a, 1)'])('keeps %s off L0 to L3', (text) => {
@@ -147,13 +149,13 @@ describe('layering', () => {
     expect(found.filter((problem) => problem.includes('takes time and randomness'))).toHaveLength(2);
   });
 
-  it('lets a core look for the globals of a host that its list allows', () => {
+  it('lets a core use the host globals on its allowlist', () => {
     const text = 'const { Buffer: B } = globalThis;';
     expect(check([pack('codec', { 'a.ts': text })])).toEqual([]);
     expect(check([pack('protocol', { 'a.ts': text })])).toEqual([expect.stringContaining('may not use Buffer')]);
   });
 
-  it('keeps asynchronous functions out of cores, and out of nothing else', () => {
+  it('rejects async functions only in cores', () => {
     const text = 'export const a = async () => b();';
     for (const id of ['protocol', 'codec', 'broadcast'])
       expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
@@ -164,12 +166,12 @@ describe('layering', () => {
 
   it('keeps the process and computed imports out of cores', () => {
     expect(check([pack('codec', { 'a.ts': 'process.exit();\nvoid import(name);' })])).toEqual([
-      expect.stringContaining('may not import what it computes'),
+      expect.stringContaining('may not use a computed import'),
       expect.stringContaining('may not use process'),
     ]);
   });
 
-  it('lets a core import from npm only what its list allows', () => {
+  it('lets a core import only the npm packages on its allowlist', () => {
     const dependencies = { dependencies: { msgpackr: '*' } };
     const text = "import 'msgpackr';";
     const architecture = { ...readArchitecture(), externals: { codec: ['msgpackr'] } };
@@ -180,7 +182,7 @@ describe('layering', () => {
     ]);
   });
 
-  it('refuses what is imported and not declared; tests may use the tools of the root', () => {
+  it('rejects undeclared imports, but lets tests use the root’s dev dependencies', () => {
     const threads = pack('threads', { 'a.ts': "import 'piscina';", 'a.test.ts': "import 'vitest'; import 'nact';" });
     expect(check([threads])).toEqual([
       expect.stringContaining('imports piscina, which its package.json does not declare'),
@@ -188,26 +190,26 @@ describe('layering', () => {
     ]);
   });
 
-  it('refuses what is declared and not imported', () => {
+  it('rejects unused dependencies', () => {
     expect(check([pack('threads', { 'a.test.ts': "import 'piscina';" }, { dependencies: { piscina: '*' } })])).toEqual([
       'packages/threads/package.json  declares piscina, which no shipped source imports',
     ]);
   });
 
-  it('refuses references that differ from the dependencies', () => {
+  it('rejects references that differ from the dependencies', () => {
     const codec = pack('codec', { 'a.ts': "import '@troupe/protocol';" }, on('@troupe/protocol'), []);
     expect(check([PROTOCOL, codec])).toEqual([
       'packages/codec/tsconfig.json  expected references to its dependencies (protocol), got ()',
     ]);
   });
 
-  it('refuses builtins without node:, and a package that imports itself', () => {
+  it('rejects builtins without node:, and a package that imports itself', () => {
     const threads = pack('threads', { 'a.ts': "import 'fs'; import '@troupe/threads';" }, on('@troupe/threads'), []);
     expect(check([threads])).toEqual(expect.arrayContaining([expect.stringContaining('expected node:fs, got fs')]));
     expect(check([threads])).toEqual(expect.arrayContaining([expect.stringContaining('imports itself by name')]));
   });
 
-  it('refuses a module that ships and that no entry reaches', () => {
+  it('rejects a published module that no entry point imports', () => {
     const files = {
       'index.ts': "export * from './a.ts'; new URL('./worker.ts', import.meta.url);",
       'a.ts': "import './b.ts';",
@@ -218,7 +220,7 @@ describe('layering', () => {
       'lost.test.ts': "import './lost.ts';",
     };
     const input = { architecture: readArchitecture(), packages: [pack('threads', files)], members: [], tools: [] };
-    const why = 'ships, and no entry reaches it: import it, or name it as a .fixture.ts';
+    const why = 'is published, but no entry point imports it: import it, or rename it to *.fixture.ts';
     expect(checkLayering(input).map(show)).toEqual([
       `packages/threads/src/lost.ts  ${why}`,
       `packages/threads/src/lost-too.ts  ${why}`,
@@ -230,11 +232,11 @@ describe('layering', () => {
     const test = member('test', "import '@troupe/protocol/internal/a.ts'; import '@troupe/protocol';");
     expect(check([PROTOCOL], [examples, test])).toEqual([
       expect.stringContaining('leaves examples'),
-      expect.stringContaining('is no entry of @troupe/protocol'),
+      expect.stringContaining('is not an entry point of @troupe/protocol'),
     ]);
   });
 
-  it('has examples, benchmarks and tests declare what they import, save Node’s modules and the tools of the root', () => {
+  it('requires examples, benchmarks and tests to declare their imports, except builtins and root tools', () => {
     const text = "import 'node:fs'; import 'vitest'; import '@troupe/protocol'; import 'xstate/a'; void import(name);";
     expect(check([PROTOCOL], [member('benchmarks', text)])).toEqual([
       expect.stringContaining('imports xstate, which benchmarks/package.json does not declare'),

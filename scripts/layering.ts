@@ -1,6 +1,6 @@
 /**
- * Checks the architecture of ARCHITECTURE.md: imports go down only, cores are pure, nobody reaches into another package, and
- * what a manifest and a tsconfig.json declare is what the sources import.
+ * Enforces ARCHITECTURE.md: packages import only lower layers, cores are pure, packages use only each other's exports,
+ * and each package.json and tsconfig.json matches the imports.
  */
 import { builtinModules } from 'node:module';
 import { posix } from 'node:path';
@@ -12,9 +12,9 @@ import { isTestMaterial, type Member, type Package, type SourceFile } from './wo
 export interface LayeringInput {
   readonly architecture: Architecture;
   readonly packages: readonly Package[];
-  /** The private workspace members: examples, benchmarks and tests of the whole. */
+  /** The private workspace members: examples, benchmarks and integration tests. */
   readonly members: readonly Member[];
-  /** What tests, and members, may import besides: the root's development dependencies. */
+  /** The root's dev dependencies, which tests and members may also import. */
   readonly tools: readonly string[];
 }
 
@@ -34,7 +34,7 @@ class PackageCheck {
   /** Names of npm packages and siblings that shipped sources import. */
   readonly #imported = new Set<string>();
 
-  /** Which modules of the package each of its modules names. */
+  /** The import graph within the package. */
   readonly #edges = new Map<string, string[]>();
 
   constructor(pack: Package, input: LayeringInput) {
@@ -122,13 +122,16 @@ class PackageCheck {
     const { globals, hosts } = this.#input.architecture;
     if (layer === undefined || !(layer.pure || layer.timeless) || hosts.some((path) => source.path.startsWith(path)))
       return;
-    const is = `${layer.layer} ${layer.pure ? 'is pure' : 'has only its host'} and may not`;
+    const is = `${layer.layer} ${layer.pure ? 'is pure' : 'gets all I/O from its host'} and may not`;
     const builtins = facts.imports.filter((use) => use.what.startsWith('node:'));
     const computed = facts.imports.filter((use) => use.what === '');
     each(builtins, (what) => `${is} import ${what}: take it through an interface`);
-    each(computed, () => `${is} import what it computes`);
+    each(computed, () => `${is} use a computed import`);
     if (layer.pure)
-      each(facts.async, (what) => `${layer.layer} is synchronous and may not use ${what}: a host does what takes time`);
+      each(
+        facts.async,
+        (what) => `${layer.layer} is synchronous and may not use ${what}: leave asynchronous work to the host`,
+      );
     const world = facts.world.filter((use) => globals[this.#pack.id]?.includes(use.what) !== true);
     each(world, (what) => `${is} use ${what}: take it through an interface`);
   }
@@ -139,7 +142,7 @@ class PackageCheck {
     return isTest && (name in devDependencies || this.#input.tools.includes(name));
   }
 
-  /** What no entry reaches would ship for nothing, and is test material by mistake more often than not. */
+  /** Reports modules that no entry point imports. They are usually misnamed test fixtures. */
   #checkReach(): void {
     const { id, manifest, sources } = this.#pack;
     const entries = [...Object.values(manifest.exports ?? {}), ...Object.values(manifest.bin ?? {})];
@@ -148,9 +151,13 @@ class PackageCheck {
       for (const target of this.#edges.get(path) ?? []) reached.add(target);
     }
     for (const { path } of sources) {
-      // A declaration of another's module is for the compiler alone.
+      // Declaration files are used only by the compiler.
       if (isTestMaterial(path) || path.endsWith('.d.ts') || reached.has(path)) continue;
-      this.#found(path, undefined, 'ships, and no entry reaches it: import it, or name it as a .fixture.ts');
+      this.#found(
+        path,
+        undefined,
+        'is published, but no entry point imports it: import it, or rename it to *.fixture.ts',
+      );
     }
   }
 
@@ -175,7 +182,7 @@ class PackageCheck {
   }
 }
 
-/** Private members are on no layer, but declare packages and reach them by their public names only, as users do. */
+/** Private members have no layer, but must declare their dependencies and import them by public name. */
 function checkMember({ folder, manifest }: Member, source: SourceFile, { packages, tools }: LayeringInput): Finding[] {
   const problemOf = (what: string): string | undefined => {
     if (isRelative(what)) {
@@ -183,7 +190,7 @@ function checkMember({ folder, manifest }: Member, source: SourceFile, { package
       return isWithin ? undefined : `${what} leaves ${folder}: import packages by name`;
     }
     const name = packageOf(what);
-    // What is computed has no name.
+    // A computed import has an empty name.
     if (name === '' || name.startsWith('node:')) return undefined;
     if (!(name in (manifest.dependencies ?? {}) || tools.includes(name)))
       return `imports ${name}, which ${folder}/package.json does not declare`;
@@ -198,14 +205,14 @@ function checkMember({ folder, manifest }: Member, source: SourceFile, { package
   });
 }
 
-/** Another package is entered through its exports alone. */
+/** Checks that an import uses one of the package's exports. */
 function checkEntry(pack: Package | undefined, specifier: string): string | undefined {
   if (pack === undefined) return undefined;
   const entry = `.${specifier.slice(pack.manifest.name.length)}`;
   const target = pack.manifest.exports?.[entry];
   if (target !== undefined && target !== null) return undefined;
   const entries = Object.entries(pack.manifest.exports ?? {}).filter(([, path]) => path !== null);
-  return `${specifier} is no entry of ${pack.manifest.name}, which has ${entries.map(([name]) => name).join(', ')}`;
+  return `${specifier} is not an entry point of ${pack.manifest.name}, which has ${entries.map(([name]) => name).join(', ')}`;
 }
 
 function isRelative(specifier: string): boolean {

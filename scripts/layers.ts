@@ -5,25 +5,25 @@ export const LAYERS_PATH = 'scripts/layers.json';
 
 export interface Layer {
   readonly layer: string;
-  /** Imports no `node:*`, no host's globals, and no package from outside that is not listed in `externals`. */
+  /** Whether the layer may not use `node:*`, host globals, or npm packages other than those in `externals`. */
   readonly pure: boolean;
-  /** Takes time, randomness and all else of the world from its host alone. */
+  /** Whether the layer must get time, randomness and all I/O from its host. */
   readonly timeless: boolean;
   readonly packages: readonly string[];
 }
 
-/** The architecture as data, from the ground up: imports go down only. */
+/** The layering rules. Layers are listed from the bottom up, and may import only lower layers. */
 export interface Architecture {
   readonly layers: readonly Layer[];
-  /** Layers that lie below, and may not be imported nevertheless. */
+  /** Lower layers that certain packages still may not import. */
   readonly refusals: readonly { readonly importers: readonly string[]; readonly layer: string; readonly why: string }[];
-  /** Packages that may import these siblings and no other, even if it lies below. */
+  /** Packages that may import only the listed siblings. */
   readonly only: Readonly<Record<string, readonly string[]>>;
-  /** What a pure package may import from npm. */
+  /** The npm packages that each pure package may import. */
   readonly externals: Readonly<Record<string, readonly string[]>>;
-  /** Paths on a timeless layer that are hosts, or for hosts alone: they may use Node. */
+  /** Paths in a `timeless` layer that are host code, and so may use Node.js APIs. */
   readonly hosts: readonly string[];
-  /** Globals of a host that such a package may use; a pure one does without where there are none. */
+  /** The host globals that each package may use. A pure package must also work without them. */
   readonly globals: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -35,7 +35,7 @@ export function layerOf(architecture: Architecture, id: string): Layer | undefin
   return architecture.layers.find((layer) => layer.packages.includes(id));
 }
 
-/** Why `importer` may not import `imported`, or undefined where it may. */
+/** Returns why `importer` may not import `imported`, or undefined if it may. */
 export function refusal(architecture: Architecture, importer: string, imported: string): string | undefined {
   const from = layerOf(architecture, importer);
   const to = layerOf(architecture, imported);

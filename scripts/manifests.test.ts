@@ -25,7 +25,7 @@ function check(manifest: Partial<Manifest>, members: Manifest[] = [], references
 }
 
 describe('manifests', () => {
-  it('accepts one that is like the others', () => {
+  it('accepts a standard manifest', () => {
     expect(check({})).toEqual([]);
   });
 
@@ -41,25 +41,25 @@ describe('manifests', () => {
     ['a description', { description: '' }],
     ['a package that is published', { private: true }],
     ['an entry below ./src/', { bin: { troupe: './src/absent.ts' } }],
-  ])('refuses a wrong %s', (field, manifest) => {
+  ])('rejects a wrong %s', (field, manifest) => {
     expect(check(manifest)).toEqual(expect.arrayContaining([expect.stringContaining(`expected ${field}`)]));
   });
 
-  it('refuses a package without a README', () => {
+  it('rejects a package without a README', () => {
     const packages = [pack({})];
     const exists = (path: string) => path !== 'packages/protocol/README.md';
     const findings = checkManifests({ packages, references: ['protocol'], members: [], exists });
     expect(findings.map(show)).toEqual(['packages/protocol  has no README.md']);
   });
 
-  it('refuses two ranges of one dependency', () => {
+  it('rejects two ranges of one dependency', () => {
     const bench = { name: 'bench', version: '0.0.0', dependencies: { comlink: '^3.0.0' } };
     expect(check({ dependencies: { comlink: '^4.4.2' } }, [bench])).toEqual([
       '@troupe/protocol  wants comlink ^4.4.2, but bench wants ^3.0.0',
     ]);
   });
 
-  it('refuses a sibling at another version', () => {
+  it('rejects a sibling at another version', () => {
     const sibling: Package = { ...pack({ name: '@troupe/codec' }), id: 'codec' };
     const user = pack({ dependencies: { '@troupe/codec': '*' } });
     const findings = checkManifests({
@@ -71,7 +71,7 @@ describe('manifests', () => {
     expect(findings.map(show)).toEqual([expect.stringContaining('the range of @troupe/codec to be "^0.1.0", got "*"')]);
   });
 
-  it('refuses a package that the root does not refer to', () => {
+  it('rejects a package that the root does not refer to', () => {
     expect(check({}, [], [])).toEqual(['tsconfig.json  expected references to protocol']);
   });
 });

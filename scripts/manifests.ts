@@ -1,9 +1,9 @@
-/** Checks that all packages are declared alike, so that they can be packed and installed alike. */
+/** Checks that all package manifests are consistent, so that they can be packed and installed in the same way. */
 import { posix } from 'node:path';
 import type { Finding } from './finding.ts';
 import type { Manifest, Package } from './workspace.ts';
 
-/** Every package of the workspace has these; only descriptions, entries and dependencies differ. */
+/** The fields that are the same in every package. */
 export const SHARED = {
   license: 'MIT',
   type: 'module',
@@ -67,7 +67,7 @@ function checkOne(
   return findings;
 }
 
-/** One range a dependency, whoever asks for it. */
+/** Checks that all manifests use the same version range for each dependency. */
 function checkRanges(manifests: readonly Manifest[]): Finding[] {
   const seen = new Map<string, { readonly range: string; readonly by: string }>();
   return manifests.flatMap((manifest) =>

@@ -22,11 +22,11 @@ describe('the facts of a module', () => {
     expect(names(read(text).imports)).toEqual([specifier]);
   });
 
-  it('a computed import counts, without a name', () => {
+  it('reports a computed import with an empty name', () => {
     expect(read('await import(`./a` + name);').imports).toEqual([{ what: '', line: 1 }]);
   });
 
-  it('words in comments and strings import nothing', () => {
+  it('ignores imports in comments and strings', () => {
     expect(read("// import 'a';\nconst text = `import 'b'`; const { url } = import.meta;").imports).toEqual([]);
   });
 
@@ -47,17 +47,17 @@ describe('the facts of a module', () => {
     ['const D = Date; D.now();', 'Date under another name'],
     ['const M = Math as Chance;', 'Math under another name'],
     ['const { setTimeout: later } = globalThis;', 'setTimeout'],
-  ])('%s touches time or chance as %s', (text, what) => {
+  ])('%s uses time or randomness through %s', (text, what) => {
     expect(names(read(text).timing)).toEqual([what]);
   });
 
-  it('a member of the same name, a given date and arithmetic are pure', () => {
+  it('treats same-named members, fixed dates and arithmetic as pure', () => {
     const text = `ctx.setTimeout(1); const a = { setTimeout: 1 }; new Date(0); Math.max(1); x instanceof Date;
       interface Clock { setTimeout(): void; performance: number } class C { setInterval() {} }`;
     expect(read(text).timing).toEqual([]);
   });
 
-  it('the process and its like are the world', () => {
+  it('reports process and similar host globals', () => {
     expect(names(read('process.exit(1); new Worker(url); ctx.process.id; globalThis.fetch(url);').world)).toEqual([
       'process',
       'Worker',
@@ -65,7 +65,7 @@ describe('the facts of a module', () => {
     ]);
   });
 
-  it('so are copies, microtasks, code from text, and the main object under another name', () => {
+  it('reports structuredClone, microtasks, eval and aliases of globalThis', () => {
     const text =
       "structuredClone(a); queueMicrotask(run); eval('1'); const g = globalThis; ctx.eval(1); new Function('a'); let f: Function;";
     expect(names(read(text).world)).toEqual([
@@ -87,15 +87,15 @@ describe('the facts of a module', () => {
     expect(names(read(text).async)).toEqual([what]);
   });
 
-  it('an asynchronous function without a body, of which only the prototype can be meant, is none', () => {
+  it('ignores an empty async function, which is only used for its prototype', () => {
     expect(read('Object.getPrototypeOf(async function* () {});').async).toEqual([]);
   });
 
-  it('gives the line', () => {
+  it('reports the line number', () => {
     expect(read("\n\nimport 'a';\n\n  Date.now();").timing).toEqual([{ what: 'Date.now', line: 5 }]);
   });
 
-  it('refuses a module that does not parse', () => {
+  it('rejects a module that does not parse', () => {
     expect(() => read('const = 1;')).toThrow(/Expected a module that parses, got module\.ts/);
   });
 });

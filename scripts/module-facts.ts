@@ -1,7 +1,6 @@
 /**
- * What a module takes from outside: the modules it names, and the parts of the world (time, randomness, timers, the
- * process) that it touches. Read from the syntax tree, so that comments and strings don't count; by name, without
- * scopes, so that a local variable called `setTimeout` counts too and had better be called otherwise.
+ * Finds a module's imports and its uses of time, randomness, timers and host globals. It reads the syntax tree, so
+ * comments and strings are ignored. It does not resolve scopes, so a local variable named `setTimeout` is reported too.
  */
 import { parseSync, Visitor } from 'rolldown/utils';
 import { asNode, importMetaMember, lineOf, literalOf, memberOf, type Node, nameOf } from './syntax.ts';
@@ -18,7 +17,7 @@ export interface ModuleFacts {
   readonly timing: readonly Use[];
   /** Globals that only a host may touch. */
   readonly world: readonly Use[];
-  /** What does not end before its caller goes on. */
+  /** Uses of asynchronous syntax. */
   readonly async: readonly Use[];
 }
 
@@ -47,7 +46,7 @@ const WORLD = new Set([
   'eval',
 ]);
 const FUNCTIONS = ['FunctionDeclaration', 'FunctionExpression', 'ArrowFunctionExpression'];
-/** Under another name they would be seen no more. */
+/** Aliasing these would hide later uses from the check. */
 const MAIN_OBJECTS = ['globalThis', 'global'];
 /** The one impure member of an otherwise pure global. */
 const IMPURE_MEMBER = new Map([
@@ -63,7 +62,7 @@ class ModuleReader implements ModuleFacts {
   readonly world: Use[] = [];
   readonly async: Use[] = [];
   readonly #text: string;
-  /** Where identifiers stand that name a member, and so refer to no variable. */
+  /** The positions of identifiers that are property names rather than variable references. */
   readonly #labels = new Set<number>();
 
   constructor(text: string) {
@@ -143,7 +142,7 @@ class ModuleReader implements ModuleFacts {
   }
 
   #onFunction(node: Node): void {
-    // One without a body does nothing: only its prototype can be meant.
+    // An empty async function is only used to get its prototype.
     const body = asNode(node['body'])?.['body'];
     const isEmpty = Array.isArray(body) && body.length === 0;
     if (node['async'] === true && !isEmpty) this.async.push({ what: 'async', line: lineOf(this.#text, node.start) });

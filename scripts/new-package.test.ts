@@ -20,7 +20,7 @@ beforeEach(() => {
 afterEach(() => rmSync(root, { recursive: true }));
 
 describe('a new package', () => {
-  it('is one page, that passes the checks at once', () => {
+  it('passes the checks as generated', () => {
     newPackage({ id: 'raft', description: 'Consensus.' }, root);
     const packages = readPackages(root);
     expect(packages.map((pack) => pack.manifest.name)).toEqual(['@troupe/raft']);
@@ -40,7 +40,7 @@ describe('a new package', () => {
     ]);
   });
 
-  it('without types of Node where its layer is pure', () => {
+  it('has no Node.js types if its layer is pure', () => {
     newPackage({ id: 'raft' }, root);
     newPackage({ id: 'storage' }, root);
     const options = (id: string) => readJson<{ compilerOptions: object }>(join(root, `packages/${id}/tsconfig.json`));
@@ -48,7 +48,7 @@ describe('a new package', () => {
     expect(options('storage').compilerOptions).not.toHaveProperty('types');
   });
 
-  it('gets the layer that is asked for, or that of the protocols, where the architecture has none for it', () => {
+  it('is added to the requested layer, or by default to the protocol layer', () => {
     expect(() => newPackage({ id: 'a-host', layer: 'L99' }, root)).toThrow(
       /Expected --layer to be one of L0, .* got L99/,
     );
@@ -57,9 +57,9 @@ describe('a new package', () => {
     expect(['a-host', 'a-protocol'].map((id) => layerOf(readArchitecture(root), id)?.layer)).toEqual(['L4', 'L3']);
   });
 
-  it('refuses a name that is taken or no name', () => {
+  it('cannot have an existing or invalid name', () => {
     newPackage({ id: 'raft' }, root);
-    expect(() => newPackage({ id: 'raft' }, root)).toThrow(/Expected a new name/);
+    expect(() => newPackage({ id: 'raft' }, root)).toThrow(/already exists/);
     expect(() => newPackage({ id: '../raft' }, root)).toThrow(/Expected a name such as/);
   });
 });

@@ -1,4 +1,4 @@
-/** `npm run new-package NAME [-- --layer L3] [--description TEXT]`: makes a package of one page, on its layer. */
+/** `npm run new-package NAME [-- --layer L3] [--description TEXT]`: creates a minimal package in a layer. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -9,7 +9,7 @@ import { ROOT, readPackages } from './workspace.ts';
 
 export interface NewPackage {
   readonly id: string;
-  /** Counts only where the architecture gives the package no layer yet. Default: that of the protocols. */
+  /** The layer, if the architecture does not list the package yet. Default: L3, the protocol layer. */
   readonly layer?: string | undefined;
   readonly description?: string | undefined;
 }
@@ -17,7 +17,7 @@ export interface NewPackage {
 /** Writes the package, and returns the paths that it wrote or changed. */
 export function newPackage({ id, layer: wanted = 'L3', description }: NewPackage, root: string = ROOT): string[] {
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(id)) throw new Error(`Expected a name such as hash-ring, got "${id}".`);
-  if (existsSync(join(root, 'packages', id))) throw new Error(`Expected a new name, got ${id}, which packages/ has.`);
+  if (existsSync(join(root, 'packages', id))) throw new Error(`packages/${id} already exists. Choose another name.`);
   const written: string[] = [];
   const write = (path: string, text: string) => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -27,7 +27,7 @@ export function newPackage({ id, layer: wanted = 'L3', description }: NewPackage
   const architecture = readArchitecture(root);
   const known = layerOf(architecture, id);
   const layer = known ?? chooseLayer(architecture, id, wanted);
-  // On one line: the formatter then breaks it as it was, and the change is the name.
+  // Write one line. The formatter restores the layout, so the diff shows only the new name.
   if (known === undefined) write(LAYERS_PATH, JSON.stringify(withPackage(architecture, layer, id)));
   const version = readPackages(root)[0]?.manifest.version ?? '0.1.0';
   const page = pageOf(id, layer, description ?? `What ${id} is for, in one sentence.`, version);
@@ -52,7 +52,7 @@ function withPackage(architecture: Architecture, layer: Layer, id: string): Arch
   return { ...architecture, layers };
 }
 
-/** The whole package: what it is, how it is built, and its first name with its test. */
+/** Returns the files of the new package by path. */
 function pageOf(id: string, layer: Layer, description: string, version: string): Record<string, string> {
   const name = nameOfPackage(id);
   const manifest = {
@@ -84,13 +84,13 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
     'package.json': toJson(manifest),
     'tsconfig.json': toJson(tsconfig),
     'src/index.ts': `export { IDENTITY } from './identity.ts';\n`,
-    'src/identity.ts': `/** Who speaks, in logs and in the errors of this package. */\nexport const IDENTITY = '${name}';\n`,
+    'src/identity.ts': `/** The name of this package, for logs and errors. */\nexport const IDENTITY = '${name}';\n`,
     'src/identity.test.ts': [
       "import { expect, it } from 'vitest';",
       "import manifest from '../package.json' with { type: 'json' };",
       "import { IDENTITY } from './index.ts';",
       '',
-      "it('speaks under the name that it is installed by', () => {",
+      "it('matches the name in package.json', () => {",
       '  expect(IDENTITY).toBe(manifest.name);',
       '});',
       '',

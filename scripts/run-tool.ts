@@ -4,10 +4,10 @@ import { ROOT } from './workspace.ts';
 
 const BIN = join(ROOT, 'node_modules', '.bin');
 
-/** The environment in which the workspace's own tools, its Node among them, come first. */
+/** An environment whose PATH starts with the workspace's tools, including its Node.js. */
 export const TOOL_ENV = { ...process.env, PATH: `${BIN}${delimiter}${process.env['PATH'] ?? ''}` };
 
-/** Runs a program of the workspace, with its output on ours; whether it succeeded. */
+/** Runs a workspace tool with inherited output, and returns whether it succeeded. */
 export function runTool([program, ...args]: readonly [string, ...string[]], cwd: string = ROOT): Promise<boolean> {
   const child = spawn(program, args, { cwd, env: TOOL_ENV, stdio: ['ignore', 'inherit', 'inherit'] });
   return new Promise((resolve, reject) => {

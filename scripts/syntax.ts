@@ -1,4 +1,4 @@
-/** The few questions that the checks ask a syntax tree (ESTree, with TypeScript's nodes). */
+/** Helpers for reading syntax trees (ESTree with TypeScript nodes). */
 
 export interface Node {
   readonly type: string;
@@ -19,7 +19,7 @@ const WRAPPERS = [
   'ParenthesizedExpression',
 ];
 
-/** The name of a variable, whatever type it is said to have. */
+/** Returns the name of an identifier, ignoring type assertions around it. */
 export function nameOf(value: unknown): string | undefined {
   let node = asNode(value);
   while (node !== undefined && WRAPPERS.includes(node.type)) node = asNode(node['expression']);
@@ -32,14 +32,14 @@ export function literalOf(value: unknown): string | undefined {
   return literal?.type === 'Literal' && typeof literal['value'] === 'string' ? literal['value'] : undefined;
 }
 
-/** The name of the member that `a.b` or `a['b']` takes. */
+/** Returns `b` for `a.b` or `a['b']`. */
 export function memberOf(value: unknown): string | undefined {
   const node = asNode(value);
   if (node?.type !== 'MemberExpression') return undefined;
   return node['computed'] === true ? literalOf(node['property']) : nameOf(node['property']);
 }
 
-/** What an `import.meta.…` expression takes, such as `url`. */
+/** Returns the property name of an `import.meta` expression, such as `url`. */
 export function importMetaMember(value: unknown): string | undefined {
   return asNode(asNode(value)?.['object'])?.type === 'MetaProperty' ? memberOf(value) : undefined;
 }

@@ -1,4 +1,4 @@
-/** `npm run verify [-- CHECK …]`: runs every check, or those named, and goes on after one that fails. */
+/** `npm run verify [-- CHECK …]`: runs all checks, or the named ones, and continues after a failure. */
 import { CHECKS, type Check } from './checks.ts';
 import { show } from './finding.ts';
 import { runTool } from './run-tool.ts';
@@ -19,7 +19,9 @@ for (const check of CHECKS) {
   if (!passed) failed.push(check.name);
 }
 if (failed.length > 0) {
-  console.error(`Failed: ${failed.join(', ')}. \`npm run fix\` mends what a machine can.`);
+  console.error(
+    `Failed: ${failed.join(', ')}. \`npm run fix\` fixes formatting, some lint errors and generated documents.`,
+  );
   process.exitCode = 1;
 }
 

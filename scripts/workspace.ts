@@ -28,7 +28,7 @@ export interface SourceFile {
 }
 
 export interface Package {
-  /** The folder's name below `packages/`, which is also the name in its layer. */
+  /** The directory name in `packages/`, which is also the package's name in the layer list. */
   readonly id: string;
   readonly manifest: Manifest;
   /** Names of the folders that its tsconfig.json refers to. */
@@ -36,7 +36,7 @@ export interface Package {
   readonly sources: readonly SourceFile[];
 }
 
-/** A folder of the workspace that is no package: it uses them, and ships nothing. */
+/** A private workspace directory that uses the packages and is not published. */
 export interface Member {
   readonly folder: string;
   readonly manifest: Manifest;
@@ -63,7 +63,7 @@ export function readSources(folder: string, root: string = ROOT): SourceFile[] {
     .map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }));
 }
 
-/** What tests and injected bugs are made of: it may do anything, and never ships. */
+/** Whether a file is a test, fixture or injected bug. These are exempt from purity rules and are never published. */
 export function isTestMaterial(path: string): boolean {
   return /\.(test|bench|fixture|bug)\.[^/]*$/.test(path) || /(^|\/)(fixtures|bugs|__snapshots__)\//.test(path);
 }

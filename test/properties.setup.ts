@@ -1,6 +1,6 @@
 /**
- * Runs before every test file. A property runs in one turn of the event loop, where vitest's time limit can't end it, and to shrink
- * a large counterexample may take hours: so it has a limit of its own, after which it fails with the smallest one so far.
+ * Runs before every test file. A synchronous property test cannot be interrupted by Vitest's timeout, and shrinking can
+ * take hours. This time limit makes it fail with the smallest counterexample found so far.
  */
 
 import fc from 'fast-check';

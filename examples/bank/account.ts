@@ -1,13 +1,13 @@
 /**
- * An account. A request that it can't grant is refused, and it goes on; a request that makes no sense is a defect: it
- * fails, and starts again with the balance that the journal knows.
+ * A bank account. It rejects an overdraft with a `Refusal` and keeps running. An invalid amount is treated as a bug:
+ * the account fails, and restarts with the balance from the journal.
  */
 
 import { defineActor, type Ref, Refusal } from 'troupe';
 import type { JournalProtocol } from './journal.ts';
 
 export interface AccountProtocol {
-  /** Answers with the new balance. */
+  /** Returns the new balance. */
   change(amount: number): number;
   balance(): number;
 }
@@ -28,7 +28,7 @@ export const Account = defineActor(import.meta, 'Account', {
     async change(state, amount: number) {
       if (!Number.isSafeInteger(amount)) throw new TypeError(`Expected an amount in whole cents, got ${amount}.`);
       if (state.balance + amount < 0)
-        throw new Refusal(`Expected at least ${-amount} cents on ${state.account}, got ${state.balance}.`);
+        throw new Refusal(`Cannot withdraw ${-amount} cents from ${state.account}: the balance is ${state.balance}.`);
       state.balance = await state.journal.ask.record({ account: state.account, amount });
       return state.balance;
     },

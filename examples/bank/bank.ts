@@ -1,6 +1,6 @@
 /**
- * The bank opens the accounts as its children, and so supervises them: an account that fails starts again; when that
- * happens too often, the bank fails itself, and its own supervisor starts it again, with all accounts.
+ * The bank spawns the accounts as its children and supervises them. A failed account is restarted. If that happens too
+ * often, the bank itself fails, and its own supervisor restarts it with all its accounts.
  */
 
 import { defineActor, isTroupeError, type Ref, Refusal } from 'troupe';
@@ -30,8 +30,8 @@ export const Bank = defineActor(import.meta, 'Bank', {
   },
   on: {
     /**
-     * Takes, then gives; where giving fails, gives back. If the bank itself dies in between, nobody gives back: what
-     * must survive that is a saga, which writes down where it is.
+     * Withdraws, then deposits, and refunds the payer if the deposit fails. If the bank crashes in between, the money
+     * is lost. Surviving that would need a saga that records its progress.
      */
     async transfer({ accounts }, { from, to, amount }: Transfer) {
       const [payer, payee] = [find(accounts, from), find(accounts, to)];
@@ -40,10 +40,12 @@ export const Bank = defineActor(import.meta, 'Bank', {
         await payee.ask.change(amount);
       } catch (error) {
         await payer.ask.change(amount);
-        throw new Refusal(`${to} could not take ${amount}, and ${from} has it back: ${(error as Error).message}`);
+        throw new Refusal(
+          `The transfer of ${amount} cents to ${to} failed and ${from} was refunded: ${(error as Error).message}`,
+        );
       }
     },
-    /** An order from outside that nobody has checked. */
+    /** Applies an unvalidated adjustment. */
     async correct({ accounts }, { account, amount }: { readonly account: string; readonly amount: number }) {
       return await refuseOnFailure(find(accounts, account).ask.change(amount));
     },
@@ -53,11 +55,12 @@ export const Bank = defineActor(import.meta, 'Bank', {
 
 function find(accounts: ReadonlyMap<string, Ref<AccountProtocol>>, name: string): Ref<AccountProtocol> {
   const account = accounts.get(name);
-  if (account === undefined) throw new Refusal(`Expected one of ${[...accounts.keys()].join(', ')}, got ${name}.`);
+  if (account === undefined)
+    throw new Refusal(`Unknown account ${name}. The accounts are ${[...accounts.keys()].join(', ')}.`);
   return account;
 }
 
-/** That an account fails is no failure of the bank: who asked is told, and the bank goes on. */
+/** Turns an account's failure into a `Refusal`, so that the caller gets an error and the bank keeps running. */
 async function refuseOnFailure<T>(answer: Promise<T>): Promise<T> {
   try {
     return await answer;

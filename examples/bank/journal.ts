@@ -1,9 +1,11 @@
-/** What happened to accounts, in order. It outlives them, and knows what they forget when they fail. */
+/**
+ * An ordered log of balance changes. It outlives the accounts, which recover their balances from it after a restart.
+ */
 
 import { defineActor } from 'troupe';
 
 export interface JournalProtocol {
-  /** Answers with the new balance. */
+  /** Returns the new balance. */
   record(change: Change): number;
   balanceOf(account: string): number;
 }

@@ -1,7 +1,6 @@
 /**
- * The bank in the simulator, its actors as they are: nodes pause, are slow and crash, virtual time passes, and no cent may
- * be made. Where nobody died in the middle of a transfer, none may be lost either: what a bank's death leaves half done is
- * for a saga.
+ * Runs the bank's unchanged actors in the simulator while nodes pause, slow down and crash. Money must never be
+ * created. It must not be lost either, unless a crash interrupts a transfer.
  *
  * `npx troupe sim examples/bank/simulation.ts`
  */
@@ -18,7 +17,7 @@ const TRANSFERS = 10;
 interface Observed {
   refused: number;
   done: number;
-  /** A transfer got no answer. */
+  /** The number of transfers whose outcome is unknown. */
   unknown: number;
 }
 
@@ -28,7 +27,7 @@ export default defineActorSimulation<Observed>({
   faults: { processes: { crashes: () => 1 } },
   observed: () => ({ refused: 0, done: 0, unknown: 0 }),
   run: async (system, world) => {
-    // The journal stands for a database: its node does not fail.
+    // The journal represents a database, so it runs on a node that never fails.
     const journal = await system.spawn(Journal, undefined, { node: 'main' });
     await journal.ask.record({ account: 'ann', amount: TOTAL });
     const bank = await open(system, { journal, accounts: ACCOUNTS });
@@ -48,7 +47,7 @@ export default defineActorSimulation<Observed>({
   },
 });
 
-/** Its node may end meanwhile: then again, once it is up. */
+/** Spawns the bank, and retries if its node crashes meanwhile. */
 async function open(system: System, charter: Charter): Promise<RefOf<typeof Bank>> {
   for (;;) {
     try {

@@ -1,6 +1,6 @@
 /**
- * Accounts that pay one another without end, and pass a baton on. Nobody keeps books: what is here and what is under way is
- * all that there is, so a checkpoint must have it, once.
+ * Accounts that endlessly pay one another and pass a baton around. There is no central ledger, so a checkpoint must
+ * capture every balance and every message in flight exactly once.
  */
 
 import { defineActor, type Ref } from 'troupe';
@@ -28,7 +28,10 @@ export const Account = defineActor(import.meta, 'Account', {
       state.others = others;
       if (others.length > 0) ctx.self.tell.pay();
     },
-    /** Some of it to one of the others, and the baton where it is here; again in a while. */
+    /**
+     * Sends a random amount, and the baton if this account has it, to a random account. Then schedules the next
+     * payment.
+     */
     pay(state, _: undefined, ctx) {
       const other = state.others[ctx.choose('other', state.others.length)] as Ref<AccountProtocol>;
       const amount = ctx.choose('amount', state.balance + 1);

@@ -1,4 +1,4 @@
-/** Takes checkpoints of the system that it lives in, from whichever node it is on. */
+/** Takes checkpoints of its own system, from any node. */
 
 import { defineActor } from 'troupe';
 import { encodeSnapshot } from 'troupe/snapshot';

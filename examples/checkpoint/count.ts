@@ -1,4 +1,4 @@
-/** What is in a snapshot: in states, and in messages that nobody has begun to handle. */
+/** Counts the money and batons in a snapshot's actor states and unhandled messages. */
 
 import { messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
 import type { AccountState } from './account.ts';
@@ -19,7 +19,7 @@ export const count: Count = (snapshot) => {
   return { money, batons };
 };
 
-/** Wrong: it forgets what is under way. */
+/** Deliberately wrong: ignores messages in flight. */
 export const countStates: Count = ({ actors }) => {
   const accounts = actors.filter(({ definition }) => definition.endsWith('#Account'));
   const states = accounts.map(({ state }) => state as AccountState);

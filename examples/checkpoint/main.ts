@@ -1,6 +1,6 @@
 /**
- * A system on four threads writes a checkpoint of itself to a file while it works. Then it is gone, with all it did since; and a
- * fresh one goes on from the file. `simulation.ts` tries the same under faults.
+ * A system on four threads writes checkpoints to a file while it runs. It is then shut down, and a new system is
+ * restored from the file. `simulation.ts` tests checkpoints under faults.
  */
 
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import { count } from './count.ts';
 
 const ACCOUNTS = 200;
 const BALANCE = 100;
-/** How many others each knows. */
+/** The number of other accounts that each account pays. */
 const ACQUAINTANCES = 8;
 const TOTAL = { money: ACCOUNTS * BALANCE, batons: 1 };
 const CHECKPOINTS = 10;
@@ -39,7 +39,7 @@ async function open(system: System): Promise<void> {
     );
 }
 
-/** Whoever looks at the file finds a whole checkpoint, this one or the one before. */
+/** Replaces the file atomically, so that it always holds a complete checkpoint. */
 async function checkpoint(system: System): Promise<number> {
   const bytes = encodeSnapshot(await system.snapshot());
   await writeFile(`${file}.new`, bytes, { flush: true });
@@ -58,11 +58,11 @@ let bytes = 0;
 }
 const saved = decodeSnapshot(await readFile(file));
 assert.deepEqual(count(saved), TOTAL);
-const underWay = saved.channels.reduce((sum, { messages }) => sum + messages.length, 0);
-console.log(`${CHECKPOINTS} checkpoints, the last of ${saved.actors.length} accounts and ${bytes} bytes`);
-console.log(`money ${TOTAL.money}, batons 1; ${underWay} messages were under way between threads`);
+const inFlight = saved.channels.reduce((sum, { messages }) => sum + messages.length, 0);
+console.log(`Took ${CHECKPOINTS} checkpoints. The last has ${saved.actors.length} accounts in ${bytes} bytes.`);
+console.log(`It holds ${TOTAL.money} coins and 1 baton, with ${inFlight} messages in flight between threads.`);
 
 await using system = await createSystem({ nodes: 4, restore: saved });
 await wait(50);
 assert.deepEqual(count(await system.snapshot()), TOTAL);
-console.log('a fresh system went on from it, and has as much');
+console.log('A new system restored from it has the same totals.');

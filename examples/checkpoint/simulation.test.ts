@@ -1,9 +1,9 @@
-/** The simulation can fail: a count that forgets what is under way is found to be wrong. */
+/** Shows that the simulation can fail: it detects a count that ignores messages in flight. */
 import { RandomChooser, runActors } from 'troupe/sim';
 import { expect, test } from 'vitest';
 import { bugs } from './simulation.ts';
 
-test.each(bugs)('its wrong version $id is found within 20 seeds', async ({ inject }) => {
+test.each(bugs)('finds the bug $id within 20 seeds', async ({ inject }) => {
   let violation: string | undefined;
   for (let seed = 0; seed < 20 && violation === undefined; seed++) {
     const outcome = await runActors(inject(), new RandomChooser(seed));

@@ -1,8 +1,9 @@
 /**
- * Checkpoints in the simulator: of as many accounts and nodes as a seed draws, who know whom it draws, several at once, each begun
- * by the program or on a node that is drawn, while nodes are slow, pause and end. None may have a coin or a baton more than there
- * is, nor less where no node has ended; a checkpoint that a node's end has ended says so, and everyone that is asked for comes
- * to an end.
+ * Takes concurrent checkpoints in the simulator while nodes slow down, pause and crash. The seed chooses the nodes, the
+ * accounts and each checkpoint's initiator.
+ *
+ * A checkpoint must never contain extra coins or batons, and must contain all of them unless a node has crashed. Every
+ * checkpoint must complete, or be aborted because of a crash.
  *
  * `npx troupe sim examples/checkpoint/simulation.ts`
  */
@@ -23,7 +24,7 @@ interface Observed {
   nodesEnded: number;
   taken: number;
   underWay: boolean;
-  /** Begun elsewhere than by the program. */
+  /** Whether a checkpoint started on a worker node has completed. */
   fromElsewhere: boolean;
   givenUp: boolean;
   afterAnEnd: boolean;
@@ -35,7 +36,7 @@ export default defineActorSimulation(simulationOf(count));
 export const bugs = [
   {
     id: 'states-alone',
-    what: 'what is under way is forgotten, and taken for lost',
+    what: 'the count ignores messages in flight',
     inject: (): ActorSimulation<Observed> => simulationOf(countStates),
   },
 ];
@@ -79,13 +80,13 @@ function simulationOf(counted: Count): ActorSimulation<Observed> {
   };
 }
 
-/** @returns whether all are there: a node may end before */
+/** Spawns the accounts. Returns false if a node crashed before all were spawned. */
 async function open(system: System, { observed, nodes, choose }: ActorWorld<Observed>): Promise<boolean> {
   const places = ['main', ...nodes];
   observed.accounts = 2 + choose('accounts', ACCOUNTS_MAX - 1);
   const accounts: Ref<AccountProtocol>[] = [];
   for (let number = 0; number < observed.accounts; number++) {
-    // One that began anew would make money.
+    // A restarted account would create money, so accounts are temporary.
     const options = { node: places[choose('place', places.length)] as string, restart: 'temporary' } as const;
     try {
       accounts.push(await system.spawn(Account, { balance: BALANCE, hasBaton: number === 0 }, options));
@@ -94,13 +95,13 @@ async function open(system: System, { observed, nodes, choose }: ActorWorld<Obse
       throw error;
     }
   }
-  // Not everyone knows everyone, and some are known by nobody.
+  // The graph is random, and some accounts receive no payments.
   for (const account of accounts)
     account.tell.meet(accounts.filter((other) => other !== account && choose('do they know each other', 3) > 0));
   return true;
 }
 
-/** Of the program, or of an actor on a node that is drawn. */
+/** Takes a snapshot from the main program or from an actor on a random node. */
 async function take(system: System, { nodes, choose }: ActorWorld<Observed>): Promise<SystemSnapshot> {
   const node = [undefined, ...nodes][choose('initiator', nodes.length + 1)];
   if (node === undefined) return await system.snapshot({ timeout: 3_000 });
@@ -126,7 +127,7 @@ async function checkpoint(system: System, world: ActorWorld<Observed>, counted: 
   observed.afterAnEnd ||= before > 0;
   const { money, batons } = counted(snapshot);
   const all = observed.accounts * BALANCE;
-  // What a node has ends with it.
+  // A crash loses the node's coins and baton.
   if (money > all || batons > 1 || (observed.nodesEnded === 0 && (money < all || batons < 1)))
     observed.wrong ??= `${money} of ${all} coins and ${batons} batons are in ${snapshot.id}`;
 }

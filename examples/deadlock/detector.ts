@@ -1,26 +1,26 @@
 /**
- * Who waits for whom, and is there a circle? Each waits for one at a time, so a circle is a deadlock; and it is stable, since
- * none of those in it does anything.
+ * Finds a cycle in the wait-for graph. Each philosopher waits for at most one other, so a cycle is a deadlock. Deadlock
+ * is a stable property: once it holds, it holds forever.
  */
 import type { NodeId } from 'troupe/protocol';
 import { type GlobalSnapshot, messagesInFlight } from 'troupe/snapshot';
 import type { ForkMessage, PhilosopherState } from './philosophers.ts';
 
 export type Snapshot = GlobalSnapshot<PhilosopherState, ForkMessage>;
-/** Those in a circle of the wait-for graph, in its order; none where there is no circle. */
+/** Returns the nodes of a cycle in order, or an empty array if there is none. */
 export type Detector = (snapshot: Snapshot) => readonly NodeId[];
 
-/** Who waits for a fork waits for its holder, unless the fork is on its way from there. */
+/** A philosopher that needs a fork waits for its holder, unless the fork is already in flight. */
 export const deadlocked: Detector = (snapshot) => {
-  const isUnderWay = (from: NodeId, to: NodeId, kind: ForkMessage['kind']): boolean =>
+  const isInFlight = (from: NodeId, to: NodeId, kind: ForkMessage['kind']): boolean =>
     messagesInFlight(snapshot).some((each) => each.from === from && each.to === to && each.message.kind === kind);
-  return circleIn(snapshot, (node, holder, awaited) => !isUnderWay(holder, node, awaited));
+  return cycleIn(snapshot, (node, holder, awaited) => !isInFlight(holder, node, awaited));
 };
 
-/** Wrong: who waits may be about to be given the fork. */
-export const statesAlone: Detector = (snapshot) => circleIn(snapshot, () => true);
+/** Deliberately wrong: ignores forks in flight. */
+export const statesAlone: Detector = (snapshot) => cycleIn(snapshot, () => true);
 
-function circleIn(
+function cycleIn(
   { parts }: Snapshot,
   isWaiting: (node: NodeId, holder: NodeId, awaited: 'lend' | 'return') => boolean,
 ): NodeId[] {
@@ -31,10 +31,10 @@ function circleIn(
     if (phase === 'waits for the right one' && isWaiting(node, right, 'lend')) waitsFor.set(node, right);
   }
   for (const start of waitsFor.keys()) {
-    const way = [start];
+    const path = [start];
     for (let next = waitsFor.get(start); next !== undefined; next = waitsFor.get(next)) {
-      if (way.includes(next)) return way.slice(way.indexOf(next));
-      way.push(next);
+      if (path.includes(next)) return path.slice(path.indexOf(next));
+      path.push(next);
     }
   }
   return [];

@@ -1,4 +1,4 @@
-/** What each thread of the simulator loads: the simulation as it is, or with one of its bugs. */
+/** Loads the simulation in a simulator thread, optionally with an injected bug. */
 import { coreRunnable, type Runnable } from 'troupe/sim';
 import simulation, { bugs } from './simulation.ts';
 

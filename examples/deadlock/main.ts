@@ -1,6 +1,6 @@
 /**
- * Three philosophers on threads of their own, who will come to a standstill sooner or later. Global snapshots are taken while
- * they eat, until one has a circle of those who wait. `simulation.ts` tries the same in the simulator.
+ * Three dining philosophers on separate threads, who eventually deadlock. The program takes global snapshots until one
+ * shows a cycle in the wait-for graph. `simulation.ts` runs the same protocol in the simulator.
  */
 import assert from 'node:assert/strict';
 import { createSystem, spawnGroup } from 'troupe';
@@ -20,17 +20,17 @@ let taken = 0;
 let phantoms = 0;
 for await (const snapshot of snapshotsBy<PhilosopherState, ForkMessage>(group.values())) {
   taken++;
-  const circle = deadlocked(snapshot);
-  if (circle.length === 0) {
+  const cycle = deadlocked(snapshot);
+  if (cycle.length === 0) {
     if (statesAlone(snapshot).length > 0) phantoms++;
     continue;
   }
   const meals = snapshot.parts.map(({ core }) => core.state.meals);
   console.log(
-    `deadlock: ${[...circle, circle[0]].join(' waits for ')}, as snapshot ${taken} shows, after ${meals.join(', ')} meals`,
+    `deadlock: ${[...cycle, cycle[0]].join(' waits for ')}, as snapshot ${taken} shows, after ${meals.join(', ')} meals`,
   );
-  console.log(`the states alone looked like one ${phantoms} times before`);
-  // It is stable: nobody has eaten since.
+  console.log(`ignoring messages in flight would have reported ${phantoms} false deadlocks`);
+  // Deadlock is stable, so no philosopher has eaten since the snapshot.
   const after = await Promise.all([...group.values()].map((member) => member.ask.status()));
   assert.deepEqual(
     after.map(({ state }) => state?.core.meals),

@@ -1,7 +1,7 @@
 /**
- * Philosophers round a table (Dijkstra, "Hierarchical ordering of sequential processes", 1971): each lays a fork of its own
- * between itself and its left neighbour, and eats with that and with the one of its right neighbour. Whoever is hungry takes
- * its own first, and then asks for the other. So all may hold one and wait for the next, for ever: it is what the example wants.
+ * The dining philosophers (Dijkstra, "Hierarchical ordering of sequential processes", 1971). Each owns the fork on its
+ * left and also needs the fork of its right neighbour. A hungry philosopher takes its own fork first and then asks for
+ * the other. All can therefore hold one fork and wait forever, which is the deadlock that this example detects.
  */
 import { type Core, type Effects, type NodeId, type Shape, sortedIds, type Ticks, ticks } from 'troupe/protocol';
 
@@ -17,17 +17,17 @@ export type Philosophers = Shape<{
 export interface PhilosopherState {
   readonly left: NodeId;
   readonly right: NodeId;
-  /** The longest that thinking, or a meal, takes. */
+  /** The maximum duration of thinking or eating. */
   readonly thinkTicks: Ticks;
   phase: 'away' | 'thinks' | 'waits for its fork' | 'waits for the right one' | 'eats';
-  /** Its own. */
+  /** The state of this philosopher's own fork. */
   fork: 'on the table' | 'in hand' | 'lent';
-  /** The left neighbour waits for it. */
+  /** Whether the left neighbour is waiting for the fork. */
   isAsked: boolean;
   meals: number;
 }
 
-/** `ask` goes to the right; `lend` answers it, to the left; `return` goes to the right again. */
+/** `ask` and `return` are sent to the right neighbour. `lend` answers an `ask` and is sent to the left. */
 export interface ForkMessage {
   readonly kind: 'ask' | 'lend' | 'return';
 }

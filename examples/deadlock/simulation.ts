@@ -1,4 +1,4 @@
-/** Philosophers at a table, and somebody who looks whether they have come to a standstill. */
+/** Simulates the dining philosophers with a client that detects deadlock from snapshots. */
 import { type NodeId, ticks } from 'troupe/protocol';
 import { defineSimulation, type InjectedBug, type Simulation } from 'troupe/sim';
 import { type WithSnapshots, withSnapshots } from 'troupe/snapshot';
@@ -6,13 +6,13 @@ import { snapshotIn, watch } from '../textbook/snapshots.ts';
 import { type Detector, deadlocked, statesAlone } from './detector.ts';
 import { type ForkMessage, type PhilosopherState, type Philosophers, philosophers } from './philosophers.ts';
 
-type Photographed = WithSnapshots<Philosophers>;
+type Snapshotted = WithSnapshots<Philosophers>;
 
-/** What was seen in snapshots. */
+/** What the snapshots have shown. */
 export interface Seen {
-  /** Of each that was seen in a deadlock: the meals it had had. */
+  /** The meal count of each philosopher that was reported as deadlocked. */
   readonly starving: Map<NodeId, number>;
-  /** A snapshot whose states alone look like a deadlock. */
+  /** Whether a snapshot looked like a deadlock only when messages in flight were ignored. */
   phantom: boolean;
 }
 
@@ -20,21 +20,21 @@ const SIT_DOWN_MAX = 20;
 
 export default defineSimulation(simulationOf(deadlocked));
 
-export const bugs: readonly InjectedBug<Photographed, Seen>[] = [
+export const bugs: readonly InjectedBug<Snapshotted, Seen>[] = [
   {
     id: 'states-alone',
-    what: 'what is under way is forgotten: a fork that comes to one who waits for it',
+    what: 'the detector ignores forks in flight',
     inject: () => simulationOf(statesAlone),
   },
 ];
 
-function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
+function simulationOf(detect: Detector): Simulation<Snapshotted, Seen> {
   return {
     name: 'deadlock',
     core: withSnapshots(philosophers),
     nodes: 3,
     options: (self, nodes) => ({ self, nodes, thinkTicks: ticks(12) }),
-    // What snapshots of this kind assume: what is sent arrives, once, in order, after any time; nobody crashes.
+    // The snapshot algorithm assumes reliable FIFO channels and no crashes.
     faults: {
       links: { lossPerMille: 0, duplicatePerMille: 0, partitions: false, fifo: true },
       processes: { crashes: () => 0, omission: false },
@@ -69,7 +69,7 @@ function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
       },
     },
     eventually: {
-      // Each has its own fork in hand then, so none can be under way.
+      // In a deadlock every philosopher holds its own fork, so none is in flight.
       'a deadlock is seen': ({ nodes, observed }) =>
         observed.starving.size > 0 || nodes.some(({ state: { core } }) => core.phase !== 'waits for the right one'),
     },
@@ -78,7 +78,7 @@ function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
       'a snapshot whose states alone look like one': ({ observed }) => observed.phantom,
       'somebody eats': ({ nodes }) => nodes.some(({ state }) => state.core.phase === 'eats'),
     },
-    // Two at a table, and a snapshot: in every order of so many timers.
+    // Two philosophers and one snapshot, in every order, with up to four timeouts.
     exploration: {
       nodes: 2,
       instead: { options: (self, nodes) => ({ self, nodes, thinkTicks: ticks(1) }), eventually: {} },

@@ -1,4 +1,4 @@
-/** An actor on another thread: asked, told, and asked again. Its state stays there. */
+/** Spawns an actor on another thread and sends it messages with `ask` and `tell`. Its state stays on that thread. */
 
 import assert from 'node:assert/strict';
 import { createSystem } from 'troupe';

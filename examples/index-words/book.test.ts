@@ -16,7 +16,7 @@ function bookOf(pieces: number, readers = 2): Book {
   return book;
 }
 
-/** The order is carried out by shards of these incarnations. */
+/** Reports the order as delivered to shards with the given incarnations. */
 function report(book: Book, reader: number, order: Order, incarnations = incarnationsOf(book), isRepeat = false): void {
   const acks = new Map(order.shards.map((shard) => [shard, { incarnation: incarnations[shard] ?? 0, isRepeat }]));
   take(book, { reader, piece: order.piece.id, acks, skipped: [], retries: 0 });
@@ -49,7 +49,7 @@ describe('the book of the index', () => {
     expect(progressOf(book).isComplete).toBe(false);
   });
 
-  it('gives a reader no more than two orders at once', () => {
+  it('gives a reader at most two orders at a time', () => {
     const book = bookOf(5);
     const first = mustTake(book, 0);
     mustTake(book, 0);
@@ -58,7 +58,7 @@ describe('the book of the index', () => {
     expect(mustTake(book, 0).piece.id).toBe(2);
   });
 
-  it('orders all pieces again for a shard that starts again, and for that shard alone', () => {
+  it('reorders all pieces for a restarted shard only', () => {
     const book = bookOf(4);
     finish(book);
     expect(startShard(book, 1)).toBe(2);
@@ -69,7 +69,7 @@ describe('the book of the index', () => {
     expect(progressOf(book)).toMatchObject({ confirmed: 12, isComplete: true });
   });
 
-  it('takes a confirmation by an earlier incarnation for nothing', () => {
+  it('ignores a confirmation from an earlier incarnation', () => {
     const book = bookOf(1);
     const order = mustTake(book, 0);
     const before = incarnationsOf(book);
@@ -79,7 +79,7 @@ describe('the book of the index', () => {
     expect(mustTake(book, 0)).toMatchObject({ piece: { id: 0 }, shards: [2] });
   });
 
-  it('gives the orders of a reader that starts again to whoever is free; a late report still counts', () => {
+  it('reassigns the orders of a restarted reader, and still accepts its late report', () => {
     const book = bookOf(1);
     const order = mustTake(book, 0);
     startReader(book, 0);
@@ -91,7 +91,7 @@ describe('the book of the index', () => {
     expect(progressOf(book)).toMatchObject({ isComplete: true, confirmed: 3, repeats: 3 });
   });
 
-  it('counts what was skipped once, however often it was read', () => {
+  it('counts a skipped file once, however often it is read', () => {
     const book = bookOf(1);
     for (const shard of [0, 1]) {
       const { piece, shards } = mustTake(book, 0);
@@ -104,7 +104,7 @@ describe('the book of the index', () => {
     }
   });
 
-  it('completes whatever starts again, in any order', () => {
+  it('completes after any sequence of restarts', () => {
     for (let seed = 1; seed <= 200; seed++) {
       let state = seed;
       const draw = (n: number): number => {

@@ -1,10 +1,10 @@
 /**
- * The book of the index: which shard holds which piece, which reader works on which. Plain data and plain functions; the
- * ledger is the actor around it.
+ * The bookkeeping of the index: which shards hold each piece, and which reader is working on it. This module has only
+ * plain data and functions. The `Ledger` actor wraps it.
  *
- * A piece is settled when every shard, in its present incarnation, has confirmed its batch of the piece. When a shard
- * starts again it holds nothing, and all settled pieces are ordered again, for that shard alone. Nothing counts twice: a
- * shard tells repeats by the piece's id, and a confirmation by an earlier incarnation counts for nothing.
+ * A piece is settled once the current incarnation of every shard has confirmed its batch. A restarted shard is empty,
+ * so all settled pieces are read again for that shard only. Nothing is counted twice: shards deduplicate batches by
+ * piece id, and confirmations from earlier incarnations are ignored.
  */
 
 import type { Piece, Skip } from './piece.ts';
@@ -13,7 +13,7 @@ import type { Order, Report } from './protocol.ts';
 interface Entry {
   readonly piece: Piece;
   state: 'waiting' | 'ordered' | 'settled';
-  /** As it was read last. */
+  /** The files skipped in the most recent read. */
   skipped: readonly Skip[];
 }
 
@@ -21,41 +21,43 @@ export interface Book {
   readonly entries: Entry[];
   isListed: boolean;
   settled: number;
-  /** Ids of pieces that wait for a reader, from `next` on; some may have been settled meanwhile. */
+  /**
+   * From index `next` on, the ids of pieces waiting for a reader. Some may have been settled since they were queued.
+   */
   readonly queue: number[];
   next: number;
   readonly shards: { incarnation: number; held: Set<number> }[];
-  /** The pieces that each reader has been told to read. */
+  /** The pieces assigned to each reader. */
   readonly readers: { starts: number; orders: Set<number> }[];
-  /** Files that add nothing. */
+  /** The number of skipped files, by reason. */
   readonly skipped: Record<Skip, number>;
   retries: number;
   repeats: number;
-  /** Confirmations that were lost with a shard's state, and had to be won again. */
+  /** The number of confirmed batches that were lost in shard restarts. */
   lost: number;
 }
 
 export interface Progress {
   readonly pieces: number;
-  /** Batches that shards hold, of those that they must. */
+  /** The number of batches that the shards hold, out of `batches`. */
   readonly confirmed: number;
   readonly batches: number;
   readonly isListed: boolean;
   readonly isComplete: boolean;
-  /** Of each shard. */
+  /** The current incarnation of each shard. */
   readonly incarnations: readonly number[];
-  /** Of each reader. */
+  /** How often each reader has started. */
   readonly readerStarts: readonly number[];
-  /** Files, by reason. */
+  /** The number of skipped files, by reason. */
   readonly skipped: Readonly<Record<Skip, number>>;
   readonly retries: number;
   readonly repeats: number;
   readonly lost: number;
 }
 
-/** Orders that a reader may have at once: one under way, and one so that it need not wait for the next. */
+/** The maximum orders per reader: one in progress, and one queued so that the reader is never idle. */
 const ORDERS_MAX = 2;
-/** A queue of which so much is done is cut. */
+/** The queue is compacted after this many entries have been consumed. */
 const QUEUE_DONE_MAX = 4_096;
 
 export function newBook(shards: number, readers: number): Book {
@@ -74,7 +76,7 @@ export function newBook(shards: number, readers: number): Book {
   };
 }
 
-/** Pieces come in the order of their ids, from 0. */
+/** Adds pieces, which must arrive in id order starting at 0. */
 export function list(book: Book, pieces: readonly Piece[]): void {
   for (const piece of pieces) {
     book.entries.push({ piece, state: 'waiting', skipped: [] });
@@ -82,7 +84,7 @@ export function list(book: Book, pieces: readonly Piece[]): void {
   }
 }
 
-/** What the shard held is lost. @returns its new incarnation */
+/** Records that a shard has started empty, and returns its new incarnation. */
 export function startShard(book: Book, shard: number): number {
   const started = at(book.shards, shard);
   book.lost += started.held.size;
@@ -96,7 +98,7 @@ export function startShard(book: Book, shard: number): number {
   return started.incarnation;
 }
 
-/** What the reader was told to read is read by whoever is free. */
+/** Records that a reader has started, and requeues the orders of its previous incarnation. */
 export function startReader(book: Book, reader: number): void {
   const started = at(book.readers, reader);
   started.starts++;
@@ -107,7 +109,7 @@ export function startReader(book: Book, reader: number): void {
   started.orders.clear();
 }
 
-/** The next order for this reader, if it may have one. */
+/** Returns the next order for a reader, unless it is at its limit or no work is left. */
 export function takeOrder(book: Book, reader: number): Order | undefined {
   const { orders } = at(book.readers, reader);
   while (orders.size < ORDERS_MAX && book.next < book.queue.length) {

@@ -24,7 +24,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const never = new AbortController().signal;
 
 describe('the index of a folder', () => {
-  it('equals the plain count although a node dies half-way', async () => {
+  it('equals the plain count although a node is killed halfway', async () => {
     await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     let done = 0;
     let doneAtDeath = 0;
@@ -52,7 +52,7 @@ describe('the index of a folder', () => {
     expect(done).toBe(1);
   });
 
-  it('ends when it is interrupted, with the reason', async () => {
+  it('rejects with the abort reason when it is interrupted', async () => {
     await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const interruption = new AbortController();
     const onProgress = () => interruption.abort(new Error('enough'));
@@ -61,14 +61,11 @@ describe('the index of a folder', () => {
     ).rejects.toThrow(/enough|aborted/);
   });
 
-  it.runIf(process.platform === 'linux')(
-    'takes files without a size for empty, whatever can be read of them',
-    async () => {
-      const { counts, files } = await plainCount('/proc/sys/kernel/random', 0, never, () => {});
-      expect(counts.size).toBe(0);
-      expect(files).toBeGreaterThan(0);
-    },
-  );
+  it.runIf(process.platform === 'linux')('treats files of size 0 as empty, even if they have content', async () => {
+    const { counts, files } = await plainCount('/proc/sys/kernel/random', 0, never, () => {});
+    expect(counts.size).toBe(0);
+    expect(files).toBeGreaterThan(0);
+  });
 
   it('finds a plain count that differs', () => {
     const index = new Map([

@@ -1,6 +1,6 @@
 /**
- * The index of a folder, over the nodes of a system: a ledger on main, a reader and some shards on every worker node.
- * Half-way a node's thread is ended; what is lost with it is read again.
+ * Indexes a folder with a ledger on `main`, and one reader and several shards on each worker node. One node is killed
+ * halfway, and the data that it loses is read again.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,7 @@ import { type Passed, walk } from './walk.ts';
 
 export interface IndexingOptions {
   readonly folder: string;
-  /** The node whose thread is ended half-way. */
+  /** The node to kill halfway. */
   readonly kill: string | undefined;
   readonly signal: AbortSignal;
   readonly onProgress: (progress: Progress) => void;
@@ -35,19 +35,19 @@ interface Crew {
 }
 
 export const SHARDS_PER_NODE = 2;
-/** Pieces a message to the ledger. */
+/** The number of pieces per message to the ledger. */
 const LISTED_AT_ONCE = 16;
-/** Their list is held in memory. */
+/** The piece list is kept in memory, so its size is limited. */
 const PIECES_MAX = 250_000;
-/** Milliseconds between two looks at the ledger. */
-const LOOK = 50;
+/** How often the ledger is polled, in milliseconds. */
+const POLL_INTERVAL = 50;
 /**
- * Looks without progress: then something is wrong that no supervisor mends. Half a minute, but no time, since that goes on
- * while the process is stopped (Ctrl-Z) or its machine sleeps.
+ * Give up after this many polls without progress, about 30 seconds. Polls are counted instead of time, because time
+ * also passes while the process is suspended.
  */
-const IDLE_LOOKS_MAX = 600;
+const IDLE_POLLS_MAX = 600;
 
-/** @throws (rejects) where the signal aborts, or nothing goes on any more */
+/** @throws (rejects) if the signal aborts or progress stops. */
 export async function buildIndex(system: System, options: IndexingOptions): Promise<Index> {
   const crew = await spawnCrew(system);
   const ending = new AbortController();
@@ -64,7 +64,7 @@ export async function buildIndex(system: System, options: IndexingOptions): Prom
   }
 }
 
-/** Whom the system supervises: every actor is started again where it was, and keeps its name and its refs. */
+/** Spawns the actors. The system restarts each on the same node, and its name and refs stay valid. */
 async function spawnCrew(system: System): Promise<Crew> {
   const workers = system.nodes.filter((node) => node !== 'main');
   const size = { shards: workers.length * SHARDS_PER_NODE, readers: workers.length };
@@ -87,7 +87,7 @@ async function listFiles({ ledger }: Crew, folder: string, passed: Passed, signa
   for await (const piece of cut(walk(folder, passed))) {
     signal.throwIfAborted();
     if (piece.id >= PIECES_MAX)
-      throw new RangeError(`Expected at most ${PIECES_MAX} pieces below ${folder}, got more. Index a part of it.`);
+      throw new RangeError(`${folder} has more than ${PIECES_MAX} pieces of work. Index a smaller folder.`);
     files += piece.slices.filter(({ from }) => from === 0).length;
     listed.push(piece);
     if (listed.length < LISTED_AT_ONCE) continue;
@@ -110,7 +110,7 @@ async function watch(
 ): Promise<Pick<Index, 'counts' | 'progress'>> {
   let isKillDue = kill !== undefined;
   let last = '';
-  let idleLooks = 0;
+  let idlePolls = 0;
   for (;;) {
     signal.throwIfAborted();
     const progress = await ledger.ask.progress();
@@ -123,15 +123,14 @@ async function watch(
       if (counts !== undefined) return { counts, progress };
     }
     const state = JSON.stringify(progress);
-    idleLooks = state === last ? idleLooks + 1 : 0;
-    if (idleLooks > IDLE_LOOKS_MAX)
-      throw new Error(`Expected some progress within ${IDLE_LOOKS_MAX} looks, got none: ${state}`);
+    idlePolls = state === last ? idlePolls + 1 : 0;
+    if (idlePolls > IDLE_POLLS_MAX) throw new Error(`Indexing made no progress in ${IDLE_POLLS_MAX} polls: ${state}`);
     last = state;
-    await sleep(LOOK, undefined, { signal });
+    await sleep(POLL_INTERVAL, undefined, { signal });
   }
 }
 
-/** The shards' words together; nothing where a shard has lost its own since the ledger found all complete. */
+/** Merges the counts of all shards. Returns undefined if a shard has restarted since the ledger reported completion. */
 async function collect(
   shards: readonly Ref<ShardProtocol>[],
   { incarnations }: Progress,

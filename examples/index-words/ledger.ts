@@ -1,4 +1,4 @@
-/** The actor that keeps the book: it gives readers their orders, and hears from shards that they start. */
+/** The actor that owns the book. It assigns work to readers and tracks shard restarts. */
 
 import { defineActor, type Ref } from 'troupe';
 import { type Book, list, newBook, progressOf, startReader, startShard, take, takeOrder } from './book.ts';
@@ -41,7 +41,7 @@ export const Ledger = defineActor(import.meta, 'Ledger', {
   },
 });
 
-/** One a reader in turn, so that all have work before any has two. */
+/** Assigns orders round-robin, so that every reader has one before any has two. */
 function giveOrders({ book, readers }: State): void {
   for (let given = true; given; ) {
     given = false;

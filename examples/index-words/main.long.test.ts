@@ -24,7 +24,7 @@ function start(args: readonly string[]) {
   });
 }
 
-/** @param interrupt is sent when the program first writes to stderr */
+/** @param interrupt A signal to send when the program first writes to stderr. */
 async function run(args: readonly string[], interrupt?: NodeJS.Signals): Promise<Outcome> {
   const child = start(args);
   let stdout = '';
@@ -40,8 +40,8 @@ async function run(args: readonly string[], interrupt?: NodeJS.Signals): Promise
   return { code, stdout, stderr };
 }
 
-describe('the main job as a program', () => {
-  it('prints one JSON object, and ends with 0 when the counts are equal', async () => {
+describe('npm start', () => {
+  it('prints one JSON object and exits with code 0 if the counts are equal', async () => {
     const { code, stdout } = await run([folder, '--nodes', '2', '--json']);
     const report = JSON.parse(stdout);
     expect(report).toMatchObject({
@@ -57,30 +57,30 @@ describe('the main job as a program', () => {
     expect(code).toBe(0);
   });
 
-  it('says in words what it found, what the supervisor did, and that the proof holds', async () => {
+  it('prints the results, the supervisor’s actions and the proof', async () => {
     const { code, stdout, stderr } = await run([folder, '--nodes', '2']);
     expect(stdout).toMatch(/Indexed 1 text files/);
-    expect(stdout).toMatch(/n2 ended: it was killed by order/);
-    expect(stdout).toMatch(/started again, with nothing in memory: shard-1/);
+    expect(stdout).toMatch(/n2 went down: it was killed/);
+    expect(stdout).toMatch(/Restarted with empty state: shard-1/);
     expect(stdout).toMatch(/Proof: equal/);
     expect(stderr).toMatch(/n2 is up again/);
     expect(code).toBe(0);
   });
 
-  it('ends with the code of its result although nobody reads to the end', async () => {
+  it('keeps its exit code if the reader closes the pipe', async () => {
     const child = start([folder, '--nodes', '2']);
     child.stdout.destroy();
     child.stderr.once('data', () => child.stderr.destroy());
     expect(await once(child, 'exit')).toEqual([0, null]);
   });
 
-  it('ends with 2 and the usage where an option is wrong', async () => {
+  it('prints the usage and exits with code 2 for an invalid option', async () => {
     const { code, stdout, stderr } = await run(['--nodes', 'many']);
     expect(stderr).toMatch(/Expected --nodes to be an integer from 1 to 64, got 'many'\.\n\nUsage/);
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
   });
 
-  it('tells errors as one JSON object too, where that is asked for', async () => {
+  it('prints errors as one JSON object with --json', async () => {
     const { code, stdout, stderr } = await run(['--nodes', 'many', '--json']);
     expect(JSON.parse(stdout)).toEqual({
       error: { name: 'UsageError', message: "Expected --nodes to be an integer from 1 to 64, got 'many'." },
@@ -91,9 +91,9 @@ describe('the main job as a program', () => {
   it.each([
     ['SIGINT', 130],
     ['SIGTERM', 143],
-  ] as const)('ends in order when it gets %s', async (signal, expected) => {
+  ] as const)('shuts down cleanly on %s', async (signal, expected) => {
     const { code, stdout, stderr } = await run([], signal);
-    expect(stderr).toMatch(new RegExp(`Stopped in order: interrupted by ${signal}\\.\n$`));
+    expect(stderr).toMatch(new RegExp(`Stopped cleanly: interrupted by ${signal}\\.\n$`));
     expect({ code, stdout }).toEqual({ code: expected, stdout: '' });
   });
 });

@@ -1,6 +1,6 @@
 /**
- * The main job: an index of the identifiers below a folder, made by actors on several threads, one of which dies half-way;
- * then the proof that nothing was lost and nothing counted twice. `npm start -- --help` says more.
+ * The `npm start` demo. Actors on several threads count the identifiers in a folder, and one thread is killed halfway.
+ * A single-threaded count then verifies that nothing was lost or counted twice. See `npm start -- --help`.
  */
 
 import { createSystem } from 'troupe';
@@ -21,7 +21,7 @@ async function main(args: readonly string[]): Promise<number> {
   const interruption = new AbortController();
   let interruptedBy: 'SIGINT' | 'SIGTERM' | undefined;
   const interrupt = (signal: NodeJS.Signals): void => {
-    // Asked twice: the user does not want to wait for an orderly end.
+    // On a second signal, exit without waiting for a clean shutdown.
     if (interruptedBy !== undefined) process.exit(EXIT[interruptedBy]);
     interruptedBy = signal as 'SIGINT' | 'SIGTERM';
     interruption.abort(new Error(`interrupted by ${signal}`));
@@ -39,7 +39,7 @@ async function main(args: readonly string[]): Promise<number> {
   } catch (error) {
     if (args.includes('--json')) process.stdout.write(`${JSON.stringify({ error: errorData(error) })}\n`);
     else if (error instanceof UsageError) process.stderr.write(`${error.message}\n\n${USAGE}`);
-    else if (interruptedBy !== undefined) process.stderr.write(`Stopped in order: interrupted by ${interruptedBy}.\n`);
+    else if (interruptedBy !== undefined) process.stderr.write(`Stopped cleanly: interrupted by ${interruptedBy}.\n`);
     else console.error(error);
     if (interruptedBy !== undefined) return EXIT[interruptedBy];
     return error instanceof UsageError ? EXIT.usage : EXIT.failed;
@@ -50,12 +50,12 @@ async function main(args: readonly string[]): Promise<number> {
 
 function errorData(error: unknown): Readonly<Record<string, unknown>> {
   if (!(error instanceof Error)) return { message: String(error) };
-  // Undefined is left out.
+  // JSON.stringify omits `code` if it is undefined.
   return { name: error.name, code: (error as { code?: unknown }).code, message: error.message };
 }
 
 async function run(options: Options, signal: AbortSignal): Promise<Report> {
-  // What supervisors do is shown as it happens, so that the log has nothing to add; signals are taken above.
+  // The timeline shows supervision events, so logging is off. Signals are handled in `main`.
   await using system = await createSystem({ nodes: options.nodes, logLevel: 'fatal', handleSigterm: false });
   let heading = 'starting';
   using view = new LiveView(system, { heading: () => [heading] });
@@ -73,7 +73,7 @@ async function run(options: Options, signal: AbortSignal): Promise<Report> {
     },
   });
   const indexedAt = performance.now();
-  view.log(`indexed ${index.files} files; counting again in one plain loop`);
+  view.log(`indexed ${index.files} files; verifying with a single-threaded count`);
   const plain = await plainCount(options.folder, since, signal, (files) => {
     heading = progressLine('counting', files, index.files, 'files');
   });

@@ -1,4 +1,4 @@
-/** The command line of the main job. */
+/** The command-line options of `npm start`. */
 
 import { opendirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 export interface Options {
   readonly folder: string;
   readonly nodes: number;
-  /** The node whose thread is ended half-way, if any. */
+  /** The node to kill halfway, if any. */
   readonly kill: string | undefined;
   readonly top: number;
   readonly isJson: boolean;
@@ -15,17 +15,18 @@ export interface Options {
 
 export const USAGE = `Usage: npm start [-- FOLDER] [--nodes N] [--kill NODE|none] [--top N] [--json] [--help]
 
-Counts the identifiers of every text file below FOLDER (default: this project's node_modules) over N nodes (default 4),
-each a thread. Half-way it ends the thread of NODE (default n2, or n1 of one) as a crash would, and goes on. Then it counts
-again in one plain loop, and proves that both counts are equal.
+Counts the identifiers in every text file under FOLDER (default: this project's node_modules), using actors on several
+threads. Kills one thread halfway and recovers. Then checks the result against a single-threaded count.
 
-  --top N   how many of the most frequent identifiers to show (default 10)
-  --json    one JSON object on stdout instead of text; \`npm start --silent\` keeps npm's own lines out of it
+  --nodes N    The number of worker threads. Default: 4.
+  --kill NODE  The node to kill, or none. Default: n2, or n1 if there is only one node.
+  --top N      How many of the most frequent identifiers to show. Default: 10.
+  --json       Prints one JSON object. Use \`npm start --silent\` to suppress npm's own output.
 
-Exit code: 0 when the counts are equal, 1 when they are not or something failed, 2 for wrong options, 130 for Ctrl-C.
+Exit code: 0 if the counts are equal, 1 if they differ or an error occurs, 2 for a usage error, 130 after Ctrl+C.
 `;
 
-/** Each pair of nodes has rings in shared memory. */
+/** Limited because every pair of nodes needs ring buffers in shared memory. */
 const NODES_MAX = 64;
 const TOP_MAX = 1_000;
 
@@ -33,7 +34,11 @@ export class UsageError extends Error {
   override readonly name = 'UsageError';
 }
 
-/** @returns nothing where only help was asked for @throws UsageError */
+/**
+ * Returns undefined for `--help`.
+ *
+ * @throws UsageError
+ */
 export function readOptions(args: readonly string[]): Options | undefined {
   const { values, positionals } = parse(args);
   if (values.help) return undefined;
@@ -42,7 +47,7 @@ export function readOptions(args: readonly string[]): Options | undefined {
   const folder =
     positionals[0] === undefined
       ? join(import.meta.dirname, '..', '..', 'node_modules')
-      : resolve(whereUserStands(), positionals[0]);
+      : resolve(callerDirectory(), positionals[0]);
   mustBeFolder(folder);
   const nodes = integer('--nodes', values.nodes, NODES_MAX);
   const kill = values.kill ?? (nodes === 1 ? 'n1' : 'n2');
@@ -58,8 +63,8 @@ export function readOptions(args: readonly string[]): Options | undefined {
   };
 }
 
-/** `npm start` runs at the project's root, wherever it is called. */
-function whereUserStands(): string {
+/** Returns the directory that the user ran the command in. npm runs scripts in the project root. */
+function callerDirectory(): string {
   const { npm_lifecycle_event: script, INIT_CWD: calledAt } = process.env;
   return (script === 'start' ? calledAt : undefined) ?? process.cwd();
 }
@@ -69,7 +74,8 @@ function mustBeFolder(folder: string): void {
     opendirSync(folder).closeSync();
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    const why = code === 'ENOENT' ? 'does not exist' : code === 'ENOTDIR' ? 'is none' : `cannot be read (${code})`;
+    const why =
+      code === 'ENOENT' ? 'does not exist' : code === 'ENOTDIR' ? 'is not a folder' : `cannot be read (${code})`;
     throw new UsageError(`Expected a folder, got ${folder}, which ${why}.`);
   }
 }
@@ -88,9 +94,9 @@ function parse(args: readonly string[]) {
       },
     });
   } catch (error) {
-    // What Node adds to its first sentence is about arguments that begin with a dash.
+    // Keep only the first sentence. The rest is advice about arguments that start with a dash.
     const [why] = String((error as Error).message).split('. ');
-    throw new UsageError(`Expected the options below, got others: ${why}.`);
+    throw new UsageError(`Invalid arguments: ${why}.`);
   }
 }
 

@@ -65,7 +65,7 @@ describe('pieces', () => {
     }
   });
 
-  it('take many small files together, and a large one apart', async () => {
+  it('combine small files and split large ones', async () => {
     const files = ['aa', 'bb', 'c'.repeat(10)].map((text, at) => write(`size-${at}.txt`, text));
     const all = await pieces(files, 6);
     expect(all.map(({ slices }) => slices.map(({ from, to }) => [from, to]))).toEqual([
@@ -79,7 +79,7 @@ describe('pieces', () => {
     ]);
   });
 
-  it('skip what is binary, changed or gone, and count it once', async () => {
+  it('skip binary, changed and deleted files, and report each once', async () => {
     const binary = write('binary', `text ${'x '.repeat(50)}\0`);
     const changed = write('changed', 'text');
     utimesSync(changed.path, 1, 1);

@@ -1,14 +1,16 @@
 /**
- * Files are read in pieces of about the same size: many small files make one, a large file makes several, so that memory
- * stays bounded and work is shared out evenly. An identifier belongs to the piece in which it begins: a slice is read with
- * the byte before it, and with as many after it as an identifier may have.
+ * Divides files into pieces of similar size, which bounds memory and balances the work. Small files are combined and
+ * large files are split.
+ *
+ * An identifier belongs to the piece in which it starts. Each slice is therefore read with one byte before it, and
+ * enough bytes after it for the longest identifier.
  */
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { BINARY_PREFIX, IDENTIFIER_MAX, IDENTIFIERS, isBinary } from './identifiers.ts';
 import type { File } from './walk.ts';
 
-/** A part of a file, in bytes: from this one, up to and without `to`. */
+/** The byte range of a file from `from` up to, but excluding, `to`. */
 export interface Slice {
   readonly file: File;
   readonly from: number;
@@ -20,20 +22,20 @@ export interface Piece {
   readonly slices: readonly Slice[];
 }
 
-/** Why a file adds nothing to the index. */
+/** Why a file was skipped. */
 export type Skip = 'binary' | 'unreadable' | 'changed';
 
 export interface Counted {
   readonly counts: Map<string, number>;
-  /** One for each file that begins in the piece and adds nothing. */
+  /** One entry for each skipped file that starts in this piece. */
   readonly skipped: readonly Skip[];
 }
 
 export const PIECE_BYTES = 2 ** 17;
-/** Slices a piece: empty files have no bytes. */
+/** The maximum slices per piece. Empty files would otherwise never fill one. */
 const SLICES_MAX = 256;
 
-/** Pieces with ids from 0. */
+/** Yields pieces with consecutive ids starting at 0. */
 export async function* cut(files: AsyncIterable<File>, bytes: number = PIECE_BYTES): AsyncGenerator<Piece> {
   let id = 0;
   let slices: Slice[] = [];
@@ -55,8 +57,8 @@ export async function* cut(files: AsyncIterable<File>, bytes: number = PIECE_BYT
 }
 
 /**
- * How often each identifier begins in a piece. Reads without waiting: for small files that takes a tenth of the time, and
- * a node's thread is there to be busy.
+ * Counts the identifiers that start in a piece. Reads synchronously, which is much faster for small files and blocks
+ * only a worker thread.
  */
 export function countPiece({ slices }: Piece): Counted {
   const counts = new Map<string, number>();

@@ -1,4 +1,4 @@
-/** The same count as a plain loop in one thread: what the index must equal. */
+/** Counts the identifiers in a single-threaded loop, as a reference for the index. */
 
 import { open } from 'node:fs/promises';
 import { IDENTIFIERS, isBinary } from './identifiers.ts';
@@ -11,13 +11,13 @@ export interface PlainCount {
   /** Text files, which were counted. */
   readonly files: number;
   readonly binary: number;
-  /** Files that were written to since then: nothing can be proven of a folder that changes. */
+  /** The number of files modified after `since`. If there are any, the counts may differ. */
   readonly changed: number;
 }
 
 /**
- * @param since milliseconds since 1970
- * @param onFile is told how many files have been found
+ * @param since When indexing started, in milliseconds since 1970.
+ * @param onFile Called with the number of files found so far.
  */
 export async function plainCount(
   folder: string,
@@ -42,7 +42,7 @@ export async function plainCount(
     }
     for (const [word] of bytes.toString('latin1').matchAll(IDENTIFIERS)) {
       const count = counts.get(word);
-      // A match is a window on its text, and as a key would hold all of it in memory: a new word is copied out.
+      // Copy each new word. A match is a slice of the file's text, and as a key it would keep all that text in memory.
       if (count === undefined) counts.set(Buffer.from(word, 'latin1').toString('latin1'), 1);
       else counts.set(word, count + 1);
     }
@@ -51,14 +51,14 @@ export async function plainCount(
   return { counts, found, files, binary, changed };
 }
 
-/** As much as was listed: what `/proc` has is without a size, and some of it without an end. */
+/** Reads at most the listed size. Files in `/proc` report size 0, and some never end. */
 async function read(path: string, size: number): Promise<Buffer> {
   await using file = await open(path);
   const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(size), 0, size, 0);
   return buffer.subarray(0, bytesRead);
 }
 
-/** Words whose counts differ, at most `most` of them. */
+/** Returns up to `most` words whose counts differ. */
 export function differences(
   index: ReadonlyMap<string, number>,
   plain: ReadonlyMap<string, number>,

@@ -1,4 +1,4 @@
-/** What the actors of the index say to one another. Those that know each other write their protocols as interfaces. */
+/** The messages of the index's actors. Protocols are written as interfaces because the actors refer to each other. */
 
 import type { Ref } from 'troupe';
 import type { Piece, Skip } from './piece.ts';
@@ -9,31 +9,31 @@ export interface Order {
   readonly shards: readonly number[];
 }
 
-/** One piece's identifiers that belong to one shard. Delivered again until confirmed: the piece's id tells repeats. */
+/** The identifiers of one piece that belong to one shard. Resent until confirmed, and deduplicated by piece id. */
 export interface Batch {
   readonly piece: number;
   readonly words: readonly string[];
   readonly counts: readonly number[];
 }
 
-/** The shard of this incarnation holds the batch; if it is a repeat, it did already. */
+/** Confirms that this incarnation of the shard holds the batch. `isRepeat` means that it already had it. */
 export interface Ack {
   readonly incarnation: number;
   readonly isRepeat: boolean;
 }
 
-/** What became of an order. */
+/** The result of an order. */
 export interface Report {
   readonly reader: number;
   readonly piece: number;
   /** By shard. */
   readonly acks: ReadonlyMap<number, Ack>;
   readonly skipped: readonly Skip[];
-  /** Deliveries that had to be made again. */
+  /** The number of retried deliveries. */
   readonly retries: number;
 }
 
-/** A shard's words, a few at a time. */
+/** A chunk of a shard's counts. */
 export interface Entries {
   readonly incarnation: number;
   readonly words: readonly string[];
@@ -42,11 +42,11 @@ export interface Entries {
 
 export interface LedgerProtocol {
   list(pieces: readonly Piece[]): void;
-  /** There are no more. */
+  /** All pieces have been listed. */
   listed(): void;
-  /** A shard starts, and so holds nothing. Answers with its incarnation. */
+  /** A shard has started empty. Returns its incarnation. */
   shardStarts(shard: number): number;
-  /** A reader starts, and so has no orders. */
+  /** A reader has started, with no orders. */
   readerStarts(start: { readonly reader: number; readonly ref: Ref<ReaderProtocol> }): void;
   report(report: Report): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Reads pieces, and delivers each shard's part of their identifiers until it is confirmed. One piece at a time: what is
- * unconfirmed is bounded by one batch a shard.
+ * Reads pieces and sends each shard its batch, retrying until the shard confirms it. A reader handles one piece at a
+ * time, so it has at most one unconfirmed batch per shard.
  */
 
 import { type Context, defineActor, isTroupeError, type Ref } from 'troupe';
@@ -8,11 +8,11 @@ import { shardOf } from './identifiers.ts';
 import { countPiece } from './piece.ts';
 import type { Ack, Batch, LedgerProtocol, Order, ShardProtocol } from './protocol.ts';
 
-/** Milliseconds. A shard that needs longer is asked again; it tells repeats. */
+/** Milliseconds before a batch is resent. The shard ignores duplicates. */
 const ACK_TIMEOUT = 2_000;
-/** Milliseconds before the first repetition; each next one waits twice as long. */
+/** Milliseconds before the first retry. The delay doubles each time. */
 const RETRY_DELAY = 10;
-/** Then the reader fails, and its supervisor decides. */
+/** After this many retries the reader fails, and its supervisor restarts it. */
 const ATTEMPTS_MAX = 10;
 
 export interface ReaderPlace {
@@ -66,7 +66,7 @@ async function deliver(shard: Ref<ShardProtocol>, batch: Batch, ctx: Context): P
     try {
       return { ack: await shard.ask.add(batch, { timeout: ACK_TIMEOUT }), retries };
     } catch (error) {
-      // Its node, or it alone, is being restarted; or the answer was lost with it.
+      // A TroupeError means that the shard or its node is restarting, or that the reply timed out.
       if (!isTroupeError(error) || retries === ATTEMPTS_MAX) throw error;
       await ctx.sleep(RETRY_DELAY * 2 ** retries);
     }

@@ -3,7 +3,7 @@ import { newBook, progressOf } from './book.ts';
 import { makeReport, renderReport } from './report.ts';
 import { Timeline } from './timeline.ts';
 
-it('a report says that files vanished, where the counts differ', () => {
+it('the report mentions deleted files if the counts differ', () => {
   const index = {
     counts: new Map([['word', 2]]),
     progress: progressOf(newBook(1, 1)),
@@ -14,5 +14,5 @@ it('a report says that files vanished, where the counts differ', () => {
   const options = { folder: 'folder', nodes: 1, kill: undefined, top: 1, isJson: false };
   const report = makeReport(options, index, plain, { index: 1, plain: 1 }, new Timeline(() => {}));
   expect(report.proof.isEqual).toBe(false);
-  expect(renderReport(report)).toContain('of 2 there are 1 now: nothing can be proven of a folder that changes');
+  expect(renderReport(report)).toContain('0 files were modified, and the file count went from 2 to 1');
 });

@@ -1,11 +1,11 @@
-/** What the main job found out, as data and as text. */
+/** The results of `npm start`, as data and as text. */
 
 import type { Index } from './indexing.ts';
 import type { Options } from './options.ts';
 import { differences, type PlainCount } from './plain-count.ts';
 import type { Timeline } from './timeline.ts';
 
-/** Differences that are shown. */
+/** The maximum number of differences to show. */
 const DIFFERENCES_MAX = 5;
 
 export type Report = ReturnType<typeof makeReport>;
@@ -59,23 +59,23 @@ export function makeReport(options: Options, index: Index, plain: PlainCount, se
 export function renderReport({ folder, nodes, files, identifiers, top, seconds, batches, supervision, proof }: Report) {
   const width = Math.max(...top.map(({ word }) => word.length), 0);
   const lines = [
-    `Indexed ${n(files.indexed)} text files below ${folder}: ${n(identifiers.total)} identifiers, ${n(identifiers.different)} different.`,
-    `Passed over: ${n(files.binary)} binary, ${n(files.links)} symbolic links, ${n(files.tooLarge)} too large, ${n(files.unreadable)} unreadable, ${n(files.changed)} changed meanwhile.`,
-    `On ${nodes} ${nodes === 1 ? 'node' : 'nodes'} in ${seconds.index.toFixed(2)} s, all of it; in one plain loop in ${seconds.plain.toFixed(2)} s.`,
+    `Indexed ${n(files.indexed)} text files in ${folder}: ${n(identifiers.total)} identifiers, ${n(identifiers.different)} distinct.`,
+    `Skipped: ${n(files.binary)} binary, ${n(files.links)} symbolic links, ${n(files.tooLarge)} too large, ${n(files.unreadable)} unreadable, ${n(files.changed)} changed during the run.`,
+    `Took ${seconds.index.toFixed(2)} s on ${nodes} ${nodes === 1 ? 'node' : 'nodes'}, including any recovery. The single-threaded count took ${seconds.plain.toFixed(2)} s.`,
     '',
     'Most frequent',
     ...top.map(
       ({ word, count }, at) => `${String(at + 1).padStart(4)}  ${word.padEnd(width)}  ${n(count).padStart(12)}`,
     ),
-    ...(top.length === 0 ? ['  nothing: no file held an identifier'] : []),
+    ...(top.length === 0 ? ['  No identifiers were found.'] : []),
     '',
     'What the supervisor did',
     ...supervision.happenings.map(({ at, what }) => `  ${at.toFixed(2).padStart(6)} s  ${what}`),
     ...restarts('shard', supervision.shardIncarnations),
     ...restarts('reader', supervision.readerStarts),
-    ...(supervision.happenings.length === 0 ? ['  nothing: no thread ended and no actor failed'] : []),
-    `  ${n(batches.lost)} of ${n(batches.confirmed)} confirmed batches were lost with their shards, and read again;`,
-    `  ${n(batches.deliveredAgain)} deliveries were tried again; ${n(batches.repeatsNotCounted)} batches came a second time, and were not counted twice.`,
+    ...(supervision.happenings.length === 0 ? ['  Nothing: no node went down and no actor failed.'] : []),
+    `  ${n(batches.lost)} of ${n(batches.confirmed)} batches were lost with their shards and read again.`,
+    `  ${n(batches.deliveredAgain)} deliveries were retried, and ${n(batches.repeatsNotCounted)} duplicate batches were ignored.`,
     '',
     ...renderProof(proof, identifiers),
   ];
@@ -85,24 +85,24 @@ export function renderReport({ folder, nodes, files, identifiers, top, seconds, 
 function renderProof(proof: Report['proof'], identifiers: Report['identifiers']): string[] {
   if (proof.isEqual)
     return [
-      `Proof: equal. The plain count has the same ${n(identifiers.different)} identifiers, each as often: ${n(proof.plainTotal)} in all.`,
+      `Proof: equal. A single-threaded count found the same ${n(identifiers.different)} identifiers with the same counts (${n(proof.plainTotal)} in total).`,
     ];
   return [
-    `Proof: NOT equal. The plain count has ${n(proof.plainFiles)} files, ${n(proof.plainDifferent)} different identifiers, ${n(proof.plainTotal)} in all.`,
+    `Proof: NOT equal. A single-threaded count found ${n(proof.plainFiles)} files and ${n(proof.plainTotal)} identifiers, ${n(proof.plainDifferent)} distinct.`,
     ...proof.differences.map(
-      ({ word, index, plain }) => `  ${word}: ${n(index)} in the index, ${n(plain)} in the plain count`,
+      ({ word, index, plain }) => `  ${word}: ${n(index)} in the index, ${n(plain)} in the single-threaded count`,
     ),
     ...(proof.changedSinceStart > 0 || proof.filesAtFirst !== proof.filesInTheEnd
       ? [
-          `  ${n(proof.changedSinceStart)} files were written to meanwhile, and of ${n(proof.filesAtFirst)} there are ${n(proof.filesInTheEnd)} now: nothing can be proven of a folder that changes.`,
+          `  The folder changed during the run: ${n(proof.changedSinceStart)} files were modified, and the file count went from ${n(proof.filesAtFirst)} to ${n(proof.filesInTheEnd)}.`,
         ]
       : []),
   ];
 }
 
 function restarts(what: string, starts: readonly number[]): string[] {
-  const again = starts.flatMap((times, at) => (times > 1 ? [`${what}-${at} (start ${times})`] : []));
-  return again.length === 0 ? [] : [`  started again, with nothing in memory: ${again.join(', ')}`];
+  const again = starts.flatMap((times, at) => (times > 1 ? [`${what}-${at} (incarnation ${times})`] : []));
+  return again.length === 0 ? [] : [`  Restarted with empty state: ${again.join(', ')}`];
 }
 
 function sum(counts: ReadonlyMap<string, number>): number {

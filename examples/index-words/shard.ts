@@ -1,12 +1,12 @@
 /**
- * A part of the index. It lives in memory alone: a shard that starts again holds nothing, and says so to the ledger before
- * it takes its first batch.
+ * One partition of the index, kept only in memory. A shard starts empty, and notifies the ledger before it accepts
+ * batches.
  */
 
 import { defineActor, type Ref } from 'troupe';
 import type { Ack, Batch, Entries, LedgerProtocol } from './protocol.ts';
 
-/** Words a chunk of `entries`. */
+/** The number of words per chunk of `entries`. */
 const CHUNK = 2_048;
 
 export interface ShardPlace {

@@ -1,4 +1,4 @@
-/** What supervisors did, as it happened. */
+/** Records supervision events with their times. */
 
 import type { SystemEvent } from 'troupe';
 
@@ -8,7 +8,7 @@ export interface Happening {
   readonly what: string;
 }
 
-/** What the timeline keeps; later ones are only counted. */
+/** The maximum number of events to keep. Later ones are only counted. */
 const HAPPENINGS_MAX = 100;
 
 export class Timeline {
@@ -34,13 +34,13 @@ export class Timeline {
 function describe(event: SystemEvent): string | undefined {
   switch (event.type) {
     case 'node-down':
-      return `${event.node} ended: ${event.reason}; messages lost with it: ${event.lost}`;
+      return `${event.node} went down: ${event.reason} (messages lost: ${event.lost})`;
     case 'node-up':
       return `${event.node} is up again`;
     case 'failed':
       return `${event.actor} failed in ${event.in}: ${messageOf(event.error)}`;
     case 'restarted':
-      return `${event.actor} was started again`;
+      return `${event.actor} restarted`;
     case 'revoked':
       return `${event.actor} did not stop in time`;
     default:

@@ -1,4 +1,4 @@
-/** The files below a folder, in the same order every time. Symbolic links are not followed. */
+/** Lists the files under a folder in a deterministic order, without following symbolic links. */
 
 import { type Dirent, lstatSync, type Stats } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -14,15 +14,15 @@ export interface File {
 
 export interface Passed {
   links: number;
-  /** Files and folders that may not be read, or that vanished meanwhile. */
+  /** Files and folders that could not be read or were deleted during the walk. */
   unreadable: number;
   tooLarge: number;
 }
 
-/** Larger files are passed over: nobody writes them, and no string holds them. Bytes. */
+/** Files larger than this many bytes are skipped, to stay below the maximum string length. */
 export const FILE_MAX = 2 ** 28;
 
-/** @param passed counts what is passed over */
+/** @param passed Receives the counts of skipped entries. */
 export async function* walk(folder: string, passed: Passed): AsyncGenerator<File> {
   let entries: Dirent[];
   try {
@@ -45,7 +45,7 @@ export async function* walk(folder: string, passed: Passed): AsyncGenerator<File
   }
 }
 
-/** Undefined where it is gone, or its folder may be listed but not entered, or its path is too long. */
+/** Returns undefined if the file was deleted, its folder cannot be entered, or its path is too long. */
 function statsOf(path: string): Stats | undefined {
   try {
     return lstatSync(path);

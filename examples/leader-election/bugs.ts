@@ -1,4 +1,4 @@
-/** How Chang and Roberts's algorithm is got wrong, each version by one decision. */
+/** Injected bugs in the Chang-Roberts algorithm. Each changes one decision. */
 import type { InjectedBug } from 'troupe/sim';
 import { CHANG_ROBERTS, type Decisions, type Election, leaderElection } from './chang-roberts.ts';
 import type { Elections } from './simulation.ts';
@@ -6,23 +6,23 @@ import type { Elections } from './simulation.ts';
 type Bug = InjectedBug<Election, Elections>;
 
 export const bugs: readonly Bug[] = [
-  bug('careless-participant', 'a node that takes part already lets every candidate pass, also a smaller one', {
+  bug('careless-participant', 'a participant forwards every candidate, even a smaller one', {
     judge: (candidate, state) =>
       candidate !== state.self && state.isParticipant ? 'pass on' : CHANG_ROBERTS.judge(candidate, state),
   }),
-  bug('shy-bystander', 'a node that takes no part lets a smaller candidate pass, and does not put itself forward', {
+  bug('shy-bystander', 'a non-participant forwards a smaller candidate instead of nominating itself', {
     judge(candidate, state) {
       const verdict = CHANG_ROBERTS.judge(candidate, state);
       return verdict === 'put forward' ? 'pass on' : verdict;
     },
   }),
-  bug('swallowed-whole', 'a node that takes no part swallows a smaller candidate, and does not put itself forward', {
+  bug('swallowed-whole', 'a non-participant drops a smaller candidate without nominating itself', {
     judge(candidate, state) {
       const verdict = CHANG_ROBERTS.judge(candidate, state);
       return verdict === 'put forward' ? 'swallow' : verdict;
     },
   }),
-  bug('quiet-followers', 'the news of a leader ends with the first who hears it', {
+  bug('quiet-followers', 'the announcement of the leader is not forwarded', {
     announces: () => false,
   }),
 ];

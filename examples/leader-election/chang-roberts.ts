@@ -1,17 +1,19 @@
 /**
- * Leader election on a one-way ring (Chang and Roberts, "An improved algorithm for decentralized extrema-finding in
- * circular configurations of processes", 1979): whoever wants a leader sends its own id round. A node lets a greater id
- * pass, and swallows a smaller one, putting itself forward instead unless it already has; so only the greatest comes back
- * to where it started. That node leads, and says so once round the ring.
+ * Leader election on a unidirectional ring (Chang and Roberts, "An improved algorithm for decentralized extrema-finding
+ * in circular configurations of processes", 1979).
  *
- * Safe and live where links lose and repeat nothing and nobody crashes.
+ * A node starts an election by sending its id around the ring. Each node forwards a greater id and drops a smaller one,
+ * nominating itself instead if it is not yet participating. Only the greatest id returns to its sender, which becomes
+ * the leader and announces itself around the ring.
+ *
+ * The algorithm assumes that links neither lose nor duplicate messages and that no node crashes.
  */
 import { type Core, type Effects, type NodeId, type RequestId, type Shape, unreachable } from 'troupe/protocol';
 
 export interface ElectionState {
   readonly self: NodeId;
   readonly next: NodeId;
-  /** It has put itself forward, or let a greater id pass, in the election that is under way. */
+  /** Whether this node has nominated itself or forwarded a greater id in the current election. */
   isParticipant: boolean;
   leader: NodeId | null;
 }
@@ -21,7 +23,7 @@ export type ElectionMessage =
   | { readonly kind: 'elected'; readonly id: NodeId };
 
 export type Election = Shape<{
-  /** The ring in its own order, which has nothing to do with that of the ids. */
+  /** The nodes in ring order, which is independent of the order of their ids. */
   Options: { readonly self: NodeId; readonly ring: readonly NodeId[] };
   State: ElectionState;
   Message: ElectionMessage;
@@ -32,11 +34,11 @@ export type Election = Shape<{
 
 export type Verdict = 'elected' | 'pass on' | 'put forward' | 'swallow';
 
-/** What the algorithm decides: all that its wrong versions get wrong. */
+/** The decisions of the algorithm, which the injected bugs replace. */
 export interface Decisions {
-  /** What becomes of a candidate that comes by. */
+  /** Decides what to do with a received candidate. */
   judge(candidate: NodeId, state: ElectionState): Verdict;
-  /** Whether the news of a leader goes on from here. */
+  /** Whether to forward the announcement of a leader. */
   announces(leader: NodeId, state: ElectionState): boolean;
 }
 
@@ -73,7 +75,7 @@ export function leaderElection(decisions: Decisions = CHANG_ROBERTS): Core<Elect
 }
 
 function onElect(state: ElectionState, client: RequestId | null, out: Effects<Election>): void {
-  // Where an election is under way, its winner will do.
+  // If an election is in progress, use its result.
   if (!state.isParticipant) putForward(state, out);
   out.reply(client, { kind: 'called' });
 }
@@ -101,7 +103,7 @@ function onCandidate(state: ElectionState, id: NodeId, decisions: Decisions, out
 }
 
 function onElected(state: ElectionState, id: NodeId, decisions: Decisions, out: Effects<Election>): void {
-  // Its own news has come round.
+  // The leader's announcement has gone all the way around.
   if (id === state.self) return;
   follow(state, id, out);
   if (decisions.announces(id, state)) out.send(state.next, { kind: 'elected', id });

@@ -1,6 +1,6 @@
 /**
- * Chang and Roberts's election in the simulator: as it is, it keeps its promises over all seeds; its wrong versions elect the
- * wrong node, or nobody, and each failure is made small and shown.
+ * Simulates the Chang-Roberts election. The correct version passes every seed. The buggy versions elect the wrong node
+ * or none, and each failure is shrunk and shown.
  */
 import { showTextbook } from '../textbook/program.ts';
 import { bugs } from './simulation.ts';

@@ -1,4 +1,4 @@
-/** Chang and Roberts's election: the world that it is made for, who calls elections, and what it promises. */
+/** The fault model, clients and properties of the Chang-Roberts election. */
 
 import type { NodeId } from 'troupe/protocol';
 import { defineSimulation } from 'troupe/sim';
@@ -6,15 +6,15 @@ import { type Election, leaderElection } from './chang-roberts.ts';
 
 export { bugs } from './bugs.ts';
 
-/** How many were called. */
+/** The number of elections that clients have requested. */
 export interface Elections {
   called: number;
 }
 
-/** A node calls an election once in a run, or never. */
+/** The latest tick at which a node calls an election. Each node calls at most one per run. */
 const CALL_MAX = 60;
 
-/** Those of even places first: so the ring does not follow the order of the ids. */
+/** Puts nodes with even indexes first, so that the ring is not in id order. */
 function ringOf(nodes: readonly NodeId[]): NodeId[] {
   return [...nodes.filter((_, place) => place % 2 === 0), ...nodes.filter((_, place) => place % 2 === 1)];
 }
@@ -24,7 +24,7 @@ export default defineSimulation<Election, Elections>({
   core: leaderElection(),
   nodes: 3,
   options: (self, nodes) => ({ self, ring: ringOf(nodes) }),
-  // The paper's model: what is sent arrives, once, in order, after any time; nobody crashes.
+  // The paper's model: reliable FIFO links with arbitrary delays, and no crashes.
   faults: {
     links: { lossPerMille: 0, duplicatePerMille: 0, partitions: false, fifo: true },
     processes: { crashes: () => 0, pauses: false, omission: false },
@@ -34,7 +34,7 @@ export default defineSimulation<Election, Elections>({
     const [first, ...others] = world.nodes;
     const call = (node: NodeId): void =>
       world.after(1 + world.choose(`call of ${node}`, CALL_MAX), () => world.request(node, { kind: 'elect' }));
-    // Somebody does, or there is nothing to see.
+    // The first node always calls an election, so that every run has one.
     if (first !== undefined) call(first);
     for (const node of others) if (world.choose(`${node} calls`, 2) === 1) call(node);
   },
@@ -45,17 +45,17 @@ export default defineSimulation<Election, Elections>({
     },
   },
   always: {
-    // So there is only one.
+    // This also implies that there is only one leader.
     'the leader has the greatest id': ({ nodes }) => {
       const greatest = nodes.at(-1)?.id;
       const wrong = nodes.find(({ state }) => state.leader !== null && state.leader !== greatest);
-      return wrong === undefined || `${wrong.id} follows ${wrong.state.leader}, though there is ${greatest}`;
+      return wrong === undefined || `${wrong.id} follows ${wrong.state.leader}, but the greatest id is ${greatest}`;
     },
   },
   finally: {
     'everybody knows the leader, once somebody has called for one': ({ nodes, observed }) => {
       const waiting = nodes.filter(({ state }) => state.leader === null).map(({ id }) => id);
-      return observed.called === 0 || waiting.length === 0 || `${waiting.join(' and ')} know of none`;
+      return observed.called === 0 || waiting.length === 0 || `no leader is known at ${waiting.join(' and ')}`;
     },
   },
   sometimes: {
@@ -68,7 +68,7 @@ export default defineSimulation<Election, Elections>({
   exploration: {
     nodes: 3,
     fifo: true,
-    // By all but the greatest, who would win by calling one.
+    // Every node except the greatest may call an election. The greatest would win trivially.
     requests: (nodes) => nodes.slice(0, -1).map((node) => ({ node, request: { kind: 'elect' } as const })),
   },
 });

@@ -1,4 +1,7 @@
-/** Is the token lost? Stable: nobody has it, none is under way, and nobody makes one by itself. */
+/**
+ * Detects a lost token: no node holds it and it is not in flight. This is stable, because nodes never create one
+ * unasked.
+ */
 import { type GlobalSnapshot, messagesInFlight } from 'troupe/snapshot';
 import type { RingState, Token } from './ring.ts';
 
@@ -6,5 +9,5 @@ export type Detector = (snapshot: GlobalSnapshot<RingState, Token>) => boolean;
 
 export const isLost: Detector = (snapshot) => statesAlone(snapshot) && messagesInFlight(snapshot).length === 0;
 
-/** Wrong: it may be under way. */
+/** Deliberately wrong: ignores a token in flight. */
 export const statesAlone: Detector = ({ parts }) => parts.every(({ core }) => !core.state.hasToken);

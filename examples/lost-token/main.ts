@@ -1,6 +1,6 @@
 /**
- * Three threads take turns by a token, which is lost again and again. Global snapshots are taken while it goes round; where one
- * shows that it is nowhere, another is made. `simulation.ts` tries the same in the simulator.
+ * Three threads pass a token that is repeatedly lost. The program takes global snapshots, and creates a new token
+ * whenever one shows that it is lost. `simulation.ts` runs the same protocol in the simulator.
  */
 import assert from 'node:assert/strict';
 import { createSystem, spawnGroup } from 'troupe';
@@ -21,27 +21,27 @@ const [first] = [...group.values()];
 assert.ok(first !== undefined);
 
 let losses = 0;
-let mended = 0;
-let underWay = 0;
+let replaced = 0;
+let inFlight = 0;
 for await (const snapshot of snapshotsBy<RingState, Token>(group.values())) {
   const holders = snapshot.parts.filter(({ core }) => core.state.hasToken).length;
   assert.ok(holders + messagesInFlight(snapshot).length <= 1, 'one token at most');
   if (isLost(snapshot)) {
     await first.ask.request({ kind: 'make' });
-    mended++;
-  } else if (mended === LOSSES) {
+    replaced++;
+  } else if (replaced === LOSSES) {
     const turns = snapshot.parts.map(({ node, core }) => [node, core.state.turns]);
     console.log(
-      `lost ${losses} times and made again, each time when a snapshot showed it; turns:`,
+      `the token was lost ${losses} times, and replaced each time after a snapshot showed the loss; turns:`,
       Object.fromEntries(turns),
     );
-    console.log(`it was with nobody, and under way, in ${underWay} snapshots`);
+    console.log(`the token was in flight in ${inFlight} snapshots`);
     break;
   } else {
-    if (statesAlone(snapshot)) underWay++;
-    // Whoever has it just now loses it.
-    const lost = losses > mended ? { kind: 'not here' } : await first.ask.request({ kind: 'lose' });
+    if (statesAlone(snapshot)) inFlight++;
+    // Make the first node lose the token, if it has it now.
+    const lost = losses > replaced ? { kind: 'not here' } : await first.ask.request({ kind: 'lose' });
     if (lost.kind === 'done') losses++;
   }
 }
-assert.deepEqual([losses, mended], [LOSSES, LOSSES]);
+assert.deepEqual([losses, replaced], [LOSSES, LOSSES]);

@@ -1,7 +1,6 @@
 /**
- * A token that goes round a ring, by which nodes take turns (Le Lann, "Distributed systems: towards a formal approach", 1977).
- * A node may lose it, as a program does whose lock is never given back; whoever knows that it is lost has another made. Two
- * would be worse than none.
+ * A token ring (Le Lann, "Distributed systems: towards a formal approach", 1977). On request, a node loses the token or
+ * creates a new one. A new token must be created only if the old one is lost, because two would break mutual exclusion.
  */
 import { type Core, type Effects, type NodeId, type Shape, sortedIds, type Ticks, ticks } from 'troupe/protocol';
 
@@ -17,7 +16,7 @@ export type Ring = Shape<{
 export interface RingState {
   readonly isFirst: boolean;
   readonly next: NodeId;
-  /** The longest that the token stays. */
+  /** The maximum time for which a node holds the token. */
   readonly restTicks: Ticks;
   hasToken: boolean;
   turns: number;

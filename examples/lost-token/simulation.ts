@@ -1,4 +1,4 @@
-/** A token that is lost now and then, and somebody who has another made when a snapshot shows that. */
+/** Simulates a ring that sometimes loses its token, with a client that replaces it when a snapshot shows the loss. */
 import { type NodeId, ticks } from 'troupe/protocol';
 import { defineSimulation, type InjectedBug, type Simulation } from 'troupe/sim';
 import { type WithSnapshots, withSnapshots } from 'troupe/snapshot';
@@ -6,10 +6,10 @@ import { snapshotIn, watch } from '../textbook/snapshots.ts';
 import { type Detector, isLost, statesAlone } from './detector.ts';
 import { type Ring, type RingState, ring, type Token } from './ring.ts';
 
-type Photographed = WithSnapshots<Ring>;
+type Snapshotted = WithSnapshots<Ring>;
 
 export interface Seen {
-  /** A snapshot has shown that it is lost, and no other was made since. */
+  /** Whether a snapshot has shown the token as lost and it has not been replaced yet. */
   isLost: boolean;
   underWay: boolean;
   made: number;
@@ -20,21 +20,21 @@ const LOSS_MAX = 200;
 
 export default defineSimulation(simulationOf(isLost));
 
-export const bugs: readonly InjectedBug<Photographed, Seen>[] = [
+export const bugs: readonly InjectedBug<Snapshotted, Seen>[] = [
   {
     id: 'states-alone',
-    what: 'what is under way is forgotten: the token, which is with nobody meanwhile',
+    what: 'the detector ignores a token in flight',
     inject: () => simulationOf(statesAlone),
   },
 ];
 
-function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
+function simulationOf(detect: Detector): Simulation<Snapshotted, Seen> {
   return {
     name: 'lost-token',
     core: withSnapshots(ring),
     nodes: 3,
     options: (self, nodes) => ({ self, nodes, restTicks: ticks(10) }),
-    // What snapshots of this kind assume: what is sent arrives, once, in order, after any time; nobody crashes.
+    // The snapshot algorithm assumes reliable FIFO channels and no crashes.
     faults: {
       links: { lossPerMille: 0, duplicatePerMille: 0, partitions: false, fifo: true },
       processes: { crashes: () => 0, omission: false },
@@ -44,14 +44,14 @@ function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
       const anyone = (): NodeId => world.nodes[world.choose('node', world.nodes.length)] as NodeId;
       for (let i = 0; i < LOSSES; i++)
         world.after(1 + world.choose('loss', LOSS_MAX), () => world.request(anyone(), { kind: 'lose' }));
-      // One is made before the next snapshot is begun.
-      const mend = (): void =>
+      // Create the replacement before starting the next snapshot.
+      const replaceIfLost = (): void =>
         watch<Ring>(world, (snapshot) => {
           if (!detect(snapshot)) return false;
-          world.request(anyone(), { kind: 'make' }, mend);
+          world.request(anyone(), { kind: 'make' }, replaceIfLost);
           return true;
         });
-      mend();
+      replaceIfLost();
     },
     observer: {
       init: () => ({ isLost: false, underWay: false, made: 0 }),
@@ -84,7 +84,7 @@ function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
       'one is made for a lost one': ({ observed }) => observed.made > 0,
       'a snapshot shows it under way': ({ observed }) => observed.underWay,
     },
-    // Two nodes, of which each may lose it, and a snapshot by each: in every order of so many turns.
+    // Two nodes that may each lose the token, and one snapshot, in every order, with up to five timeouts.
     exploration: {
       nodes: 2,
       instead: {

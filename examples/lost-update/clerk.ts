@@ -1,4 +1,4 @@
-/** Clerks that keep one book. */
+/** Clerks that increment a shared counter. */
 import { defineActor, type Ref } from 'troupe';
 
 export interface BookProtocol {
@@ -23,11 +23,11 @@ export const Book = defineActor(import.meta, 'Book', {
 export const Clerk = defineActor(import.meta, 'Clerk', {
   init: (book: Ref<BookProtocol>) => ({ book }),
   on: {
-    /** One message: nobody comes in between. */
+    /** Increments with one message, which is atomic. */
     async count({ book }) {
       await book.ask.add(1);
     },
-    /** As it is got wrong: between reading and writing, another may write. */
+    /** Deliberately wrong: another clerk can write between the read and the write. */
     async countByHand({ book }) {
       await book.ask.write((await book.ask.read()) + 1);
     },

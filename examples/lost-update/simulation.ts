@@ -1,7 +1,8 @@
 /**
- * Two clerks count at once, each on a node of its own. What they count must be in the book, however long messages take.
+ * Two clerks on separate nodes increment a counter concurrently. Both increments must take effect in every message
+ * order.
  *
- * `npx troupe explore examples/lost-update/simulation.ts`, and with `--bug read-then-write`
+ * Run `npx troupe explore examples/lost-update/simulation.ts`, then add `--bug read-then-write`.
  */
 import { type ActorSimulation, defineActorSimulation } from 'troupe/sim';
 import { Book, Clerk } from './clerk.ts';
@@ -22,7 +23,7 @@ function counting(kind: 'count' | 'countByHand'): ActorSimulation<Observed> {
       await Promise.all(clerks.map((clerk) => clerk.ask[kind]()));
       world.observed.inTheBook = await book.ask.read();
     },
-    // What is under way when a node ends is nobody's promise.
+    // No crashes, because a crash may lose messages in flight.
     faults: { processes: { crashes: () => 0 } },
     finally: {
       'nothing is lost': ({ observed }) =>
@@ -37,7 +38,7 @@ export default counting('count');
 export const bugs = [
   {
     id: 'read-then-write',
-    what: 'a clerk reads, and writes what it read and one',
+    what: 'a clerk increments with a separate read and write',
     inject: () => counting('countByHand'),
   },
 ];

@@ -1,20 +1,20 @@
-/** How Ricart and Agrawala's algorithm is got wrong, each version by one decision. */
+/** Injected bugs in the Ricart-Agrawala algorithm. Each changes one decision. */
 import type { InjectedBug } from 'troupe/sim';
 import { type Decisions, type Mutex, mutualExclusion, RICART_AGRAWALA } from './ricart-agrawala.ts';
 
 type Bug = InjectedBug<Mutex, undefined>;
 
 export const bugs: readonly Bug[] = [
-  bug('wrong-tie', 'of two requests with equal clocks neither comes first, so each is granted by the other', {
+  bug('wrong-tie', 'ties between equal clocks are not broken, so two nodes grant each other’s requests', {
     comesFirst: (one, other) => one.clock < other.clock,
   }),
-  bug('inside-only', 'a node defers only while it is inside: it grants later requests although it asked before', {
+  bug('inside-only', 'a waiting node grants requests that are later than its own', {
     defers: (state) => state.phase === 'inside',
   }),
-  bug('deaf-clock', 'a clock that hears nothing of others: a request made after a grant looks older than the granted', {
+  bug('deaf-clock', 'the clock ignores received timestamps, so a later request can look older', {
     witness: (clock) => clock,
   }),
-  bug('one-release', 'a node that leaves grants the first of those that it deferred, and forgets the others', {
+  bug('one-release', 'a leaving node grants only the first deferred request', {
     released: (deferred) => deferred.slice(0, 1),
   }),
 ];

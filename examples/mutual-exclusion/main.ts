@@ -1,6 +1,6 @@
 /**
- * Ricart and Agrawala's mutual exclusion in the simulator: as it is, it keeps its promises over all seeds; its wrong versions
- * let two in, or nobody, and each failure is made small and shown.
+ * Simulates Ricart-Agrawala mutual exclusion. The correct version passes every seed. The buggy versions admit two nodes
+ * or none, and each failure is shrunk and shown.
  */
 import { showTextbook } from '../textbook/program.ts';
 import { bugs } from './simulation.ts';

@@ -1,14 +1,17 @@
 /**
- * Mutual exclusion by asking everybody (Ricart and Agrawala, "An optimal algorithm for mutual exclusion in computer
- * networks", 1981): who wants in stamps its request with its logical clock and enters once all the others have granted it;
- * who is inside, or wants in with an earlier request, defers its grant until it leaves. Of two requests, the one with the
- * lower stamp comes first; of equal stamps, the one of the lower id.
+ * Permission-based mutual exclusion (Ricart and Agrawala, "An optimal algorithm for mutual exclusion in computer
+ * networks", 1981).
  *
- * Safe and live where links lose and repeat nothing and nobody crashes. Messages may overtake one another.
+ * A node stamps its request with its Lamport clock, and enters once all other nodes have granted it. A node that is
+ * inside, or is waiting with an earlier request, defers its grant until it leaves. Requests are ordered by timestamp,
+ * then by node id.
+ *
+ * The algorithm assumes that links neither lose nor duplicate messages and that no node crashes. Messages may be
+ * reordered.
  */
 import { type Core, type Effects, type NodeId, type RequestId, type Shape, sortedIds } from 'troupe/protocol';
 
-/** A request in the total order that decides who comes first. */
+/** The position of a request in the total order. */
 export interface Stamp {
   readonly clock: number;
   readonly node: NodeId;
@@ -20,13 +23,13 @@ export interface MutexState {
   /** Lamport's clock. */
   clock: number;
   phase: 'outside' | 'wanting' | 'inside';
-  /** Of the request that is under way, or that one is inside with. */
+  /** The stamp of this node's current request. */
   stamp: Stamp | null;
-  /** Whose grant is still missing. */
+  /** The nodes that have not granted the request yet. */
   missing: NodeId[];
-  /** Who waits until this node leaves. */
+  /** The nodes whose requests are deferred until this node leaves. */
   deferred: NodeId[];
-  /** Who asked to enter here. */
+  /** The client request to answer on entering. */
   client: RequestId | null;
 }
 
@@ -40,13 +43,13 @@ export type Mutex = Shape<{
   Reply: { readonly kind: 'entered' | 'left' | 'not inside' | 'one at a time' };
 }>;
 
-/** What the algorithm decides: all that its wrong versions get wrong. */
+/** The decisions of the algorithm, which the injected bugs replace. */
 export interface Decisions {
   comesFirst(one: Stamp, other: Stamp): boolean;
   defers(state: MutexState, request: Stamp, comesFirst: Decisions['comesFirst']): boolean;
-  /** Lamport's rule: the clock after a message that carries this one. */
+  /** Returns the clock after receiving the timestamp `seen`. */
   witness(clock: number, seen: number): number;
-  /** Who is granted on leaving. */
+  /** Returns the nodes to send grants to on leaving. */
   released(deferred: readonly NodeId[]): readonly NodeId[];
 }
 

@@ -1,4 +1,4 @@
-/** Ricart and Agrawala's mutual exclusion: the world that it is made for, its clients, and what it promises. */
+/** The fault model, clients and properties of Ricart-Agrawala mutual exclusion. */
 
 import type { NodeId } from 'troupe/protocol';
 import { defineSimulation } from 'troupe/sim';
@@ -6,7 +6,7 @@ import { type Mutex, mutualExclusion } from './ricart-agrawala.ts';
 
 export { bugs } from './bugs.ts';
 
-/** What a client does in one run. */
+/** How often each client enters the critical section in a run. */
 const VISITS = 2;
 const PAUSE_MAX = 30;
 const STAY_MAX = 20;
@@ -16,7 +16,7 @@ export default defineSimulation<Mutex>({
   core: mutualExclusion(),
   nodes: 3,
   options: (self, nodes) => ({ self, nodes }),
-  // The paper's model: every message arrives, once, after any time and in any order; nobody crashes.
+  // The paper's model: reliable links with arbitrary delays and reordering, and no crashes.
   faults: {
     links: { lossPerMille: 0, duplicatePerMille: 0, partitions: false },
     processes: { crashes: () => 0, pauses: false, omission: false },
@@ -41,7 +41,7 @@ export default defineSimulation<Mutex>({
     },
   },
   finally: {
-    // Whoever is inside may stay as long as it likes: its client may never let it leave.
+    // Waiting is allowed while a node is inside, because its client may never leave.
     'nobody waits at an open door': ({ nodes }) => {
       const waiting = nodes.filter(({ state }) => state.phase === 'wanting').map(({ id }) => id);
       const isOpen = nodes.every(({ state }) => state.phase !== 'inside');

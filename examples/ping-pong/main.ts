@@ -1,4 +1,6 @@
-/** A ball between two actors: on one thread, then across two. Prints how often a second it is hit, and checks that every hit was counted. */
+/**
+ * Two actors exchange a ball, first on one thread and then across two. Prints the rate and checks the number of hits.
+ */
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,12 +22,12 @@ async function play(where: string, server: Player, other: Player, hits: number):
   const before = (await server.ask.score()).hits + (await other.ask.score()).hits;
   const startedAt = performance.now();
   server.tell.serve({ to: other, hits });
-  // The last of an even number of hits is the server's own.
+  // With an even number of hits, the server makes the last one.
   while (!(await server.ask.score()).isDone) await sleep(1);
   const seconds = (performance.now() - startedAt) / 1_000;
   const counted = (await server.ask.score()).hits + (await other.ask.score()).hits - before;
   console.log(
-    `${where}: ${counted.toLocaleString('en')} hits, ${Math.round(counted / seconds).toLocaleString('en')} a second`,
+    `${where}: ${counted.toLocaleString('en')} hits, ${Math.round(counted / seconds).toLocaleString('en')} per second`,
   );
   assert.equal(counted, hits);
 }

@@ -1,4 +1,4 @@
-/** Two players tell each other the ball, on whichever nodes they are. Each knows the other by its protocol alone. */
+/** A player that returns the ball to its sender, on any node. Players know each other only by the `Player` protocol. */
 
 import { defineActor, type Ref } from 'troupe';
 
@@ -7,7 +7,7 @@ export interface Player {
 }
 
 export interface Ball {
-  /** How often it is still to be hit. */
+  /** The number of hits remaining. */
   readonly left: number;
   readonly from: Ref<Player>;
 }

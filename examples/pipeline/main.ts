@@ -1,6 +1,7 @@
 /**
- * Backpressure: a fast producer on one thread, a slow consumer on another. What is made and not yet taken stays within the
- * bounds of the mailbox, the node and the ring between the threads, however much is sent. Then the same from outside of actors.
+ * Backpressure between a fast producer and a slow consumer on different threads. However much is sent, the backlog is
+ * bounded by the mailbox, the node's overflow allowance and the ring buffer. The second part shows backpressure for a
+ * sender that is not an actor.
  */
 
 import assert from 'node:assert/strict';
@@ -11,10 +12,10 @@ import { CAPACITY, Consumer, ITEM_SIZE, Producer } from './stages.ts';
 
 const ITEMS = 40_000;
 const RING_BYTES = 65_536;
-/** What a node takes for full mailboxes, so that a slow actor does not hold up what is behind for others. */
-const OVERDRAFT = 4_096;
-/** In the mailbox, beyond it, in the ring, and under way on either side. */
-const WAITING_MAX = CAPACITY + OVERDRAFT + RING_BYTES / ITEM_SIZE + 256;
+/** Extra messages that a node accepts for full mailboxes, so that one slow actor does not block messages to others. */
+const OVERFLOW_ALLOWANCE = 4_096;
+/** The mailbox, the overflow allowance, the ring buffer, and some slack for messages in transit on either side. */
+const WAITING_MAX = CAPACITY + OVERFLOW_ALLOWANCE + RING_BYTES / ITEM_SIZE + 256;
 
 await using system = await createSystem({ nodes: 2, ringBytes: RING_BYTES });
 const consumer = await system.spawn(Consumer, undefined, { node: 'n2' });
@@ -23,7 +24,7 @@ const producer = await system.spawn(Producer, consumer, { node: 'n1' });
 producer.tell.produce(ITEMS);
 let most = 0;
 for (;;) {
-  // Counters are in shared memory: reading them disturbs nobody.
+  // The counters are in shared memory, so reading them does not interrupt the nodes.
   const counters = system.counters();
   const [made, taken] = [counters.get('n1')?.ended ?? 0, counters.get('n2')?.begun ?? 0];
   most = Math.max(most, made - taken);
@@ -32,11 +33,11 @@ for (;;) {
 }
 const { taken, inOrder } = await consumer.ask.summary();
 const megabytes = (ITEMS * ITEM_SIZE) / 2 ** 20;
-console.log(`${taken} items (${megabytes.toFixed(0)} MiB) went through, in order; at most ${most} were waiting.`);
+console.log(`${taken} items (${megabytes.toFixed(0)} MiB) arrived in order. At most ${most} were queued.`);
 assert.deepEqual({ taken, inOrder }, { taken: ITEMS, inOrder: true });
 assert.ok(most > 0 && most <= WAITING_MAX, `Expected at most ${WAITING_MAX} waiting, got ${most}.`);
 
-// Outside of actors nobody can be paused: a full mailbox is an error, and room is awaited.
+// Code outside an actor cannot be paused. Sending to a full mailbox throws, and `room()` waits for free capacity.
 const near = await system.spawn(Consumer, undefined, { node: 'main' });
 let refusals = 0;
 for (let serial = 0; serial < 4 * CAPACITY; ) {
@@ -51,6 +52,6 @@ for (let serial = 0; serial < 4 * CAPACITY; ) {
 }
 await near.room();
 const { taken: all } = await near.ask.summary();
-console.log(`${all} items from outside, ${refusals} times refused until there was room.`);
+console.log(`${all} items were sent from outside an actor, which waited ${refusals} times for a full mailbox.`);
 assert.equal(all, 4 * CAPACITY);
 assert.ok(refusals > 0);

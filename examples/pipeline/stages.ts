@@ -1,4 +1,4 @@
-/** A fast producer and a slow consumer. Nothing in either says "slow down": the consumer's bounded mailbox does. */
+/** A fast producer and a slow consumer. Neither has flow-control code: the consumer's bounded mailbox provides it. */
 
 import { defineActor, type Ref } from 'troupe';
 
@@ -11,17 +11,20 @@ export interface ConsumerProtocol {
   item(item: Item): void;
 }
 
-/** Messages that may wait for the consumer. With `block`, the default, who sends more takes no next message until there is room. */
+/**
+ * The consumer's mailbox capacity. With the default `block` policy, a sender that exceeds it is paused until there is
+ * space.
+ */
 export const CAPACITY = 32;
-/** Characters of an item. */
+/** The number of characters per item. */
 export const ITEM_SIZE = 1_024;
-/** The consumer rests a millisecond after so many items. */
+/** The consumer sleeps for 1 ms after this many items. */
 const RESTS_AFTER = 64;
 
 export const Producer = defineActor(import.meta, 'Producer', {
   init: (consumer: Ref<ConsumerProtocol>) => ({ consumer, made: 0 }),
   on: {
-    // One item a message: between two messages is where an actor is paused.
+    // Send one item per message, because an actor can be paused only between messages.
     produce(state, items: number, ctx) {
       state.consumer.tell.item({ serial: state.made++, text: 'x'.repeat(ITEM_SIZE) });
       if (items > 1) ctx.self.tell.produce(items - 1);

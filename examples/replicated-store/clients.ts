@@ -1,4 +1,4 @@
-/** Clients that use the store without pause, and write down what they did and saw. */
+/** Clients that use the store continuously and record their operations as a history. */
 
 import { type Call, type History, HistoryRecorder } from 'troupe/check';
 import type { KeyValueStore } from 'troupe/raft';
@@ -7,7 +7,7 @@ const KEYS = 10;
 
 export class Clients {
   acknowledged = 0;
-  /** Of those that got no answer, what is not known to have happened. */
+  /** The number of calls whose outcome is unknown. */
   unknown = 0;
   private readonly store: KeyValueStore;
   private readonly recorder = new HistoryRecorder<Call, unknown>();
@@ -22,14 +22,14 @@ export class Clients {
     this.running = Promise.all(Array.from({ length: count }, (_, client) => this.use(client, milliseconds)));
   }
 
-  /** The longest time without an acknowledged write since this was last asked, or since the last write then. */
+  /** Returns the longest gap between acknowledged writes since the previous call, including the current gap. */
   takeLongestPause(): number {
     const pause = Math.max(this.longestPause, performance.now() - this.acknowledgedAt);
     this.longestPause = 0;
     return pause;
   }
 
-  /** Resolves once something is acknowledged that was begun after the call. */
+  /** Resolves once a new write has been acknowledged. */
   async nextWrite(): Promise<void> {
     await this.store.put('probe', 0, { timeout: 60_000 });
   }
@@ -37,16 +37,16 @@ export class Clients {
   async stop(): Promise<History<Call, unknown>> {
     this.isOver = true;
     await this.running;
-    // What is there in the end is read through the same eyes.
+    // Add a final read of every key to the history.
     for (let key = 0; key < KEYS; key++) await this.call(`end-${key}`, { f: 'get', key: `k${key}` });
     return this.recorder.history();
   }
 
   private async use(client: number, pause: number): Promise<void> {
-    let life = 0;
+    let incarnation = 0;
     while (!this.isOver) {
-      // One that does not know what became of its last call goes on as another.
-      if (!(await this.call(`c${client}-${life}`, this.choose()))) life++;
+      // After a call with an unknown outcome, the client continues as a new process in the history.
+      if (!(await this.call(`c${client}-${incarnation}`, this.choose()))) incarnation++;
       await new Promise((resolve) => setTimeout(resolve, pause));
     }
   }

@@ -1,6 +1,6 @@
 import { defineActor } from 'troupe';
 
-/** Keeps its thread from doing anything else, until the watchdog ends that. */
+/** Blocks its thread until the watchdog terminates it. */
 export const Hog = defineActor(import.meta, 'Hog', {
   init: () => ({}),
   on: {

@@ -1,9 +1,8 @@
 /**
- * A replicated key-value store: a copy on each of three threads, kept alike by Raft, each on its own disk. The thread of the
- * leader is killed, and then another leader's hangs, while clients go on. In the end what they saw is checked: could one
- * single store have answered so?
+ * A durable key-value store replicated by Raft on three threads. While clients use it, one leader is killed and another
+ * hangs. Finally, the clients' history is checked for linearizability.
  *
- * `--nodes 5` for five; `--json` for one object on standard output.
+ * Use `--nodes 5` for five replicas, and `--json` to print one JSON object.
  */
 
 import assert from 'node:assert/strict';
@@ -22,18 +21,18 @@ import { Store } from './store.ts';
 
 const { values } = parseArgs({ options: { nodes: { type: 'string', default: '3' }, json: { type: 'boolean' } } });
 const count = Number(values.nodes);
-assert(Number.isInteger(count) && count >= 3, `Expected --nodes to be a whole number from 3 up, got ${values.nodes}.`);
+assert(Number.isInteger(count) && count >= 3, `Expected --nodes to be an integer of at least 3, got ${values.nodes}.`);
 const names = Array.from({ length: count }, (_, at) => `n${at + 1}`);
 const say = (line: string): void => {
   if (values.json !== true) console.log(line);
 };
 
-// Made first, so it goes last: the members have ended by then.
+// Created first so that it is removed last, after the members have stopped.
 await using folder = await mkdtempDisposable(join(tmpdir(), 'replicated-store-'));
 const directory = folder.path;
 await bootstrap({ cluster: 'Store', nodes: names, directory });
 
-// A hanging thread is given up after two seconds; the log would only repeat what is shown here.
+// A hung thread is terminated after two seconds. Logging is off because this program prints the faults.
 await using system = await createSystem({
   nodes: names.map((name) => ({ name, hangTimeout: 2_000 })),
   logLevel: 'fatal',
@@ -42,7 +41,7 @@ await using handle = await start(system, { machine: Store, nodes: names, storage
 using store = new KeyValueStore(handle);
 const clients = new Clients(store, 8, 5);
 await clients.nextWrite();
-say(`${count} nodes, of which ${handle.leader} leads; 8 clients write and read`);
+say(`${count} nodes with leader ${handle.leader}; 8 clients are reading and writing`);
 await sleep(500);
 
 async function disturb(what: string, act: (leader: string) => Promise<void>) {
@@ -53,7 +52,7 @@ async function disturb(what: string, act: (leader: string) => Promise<void>) {
   await system.whenUp(leader);
   await sleep(500);
   const pause = Math.round(clients.takeLongestPause());
-  say(`the thread of ${leader}, which led, ${what}: ${pause} ms until the next write; ${handle.leader} leads`);
+  say(`leader ${leader} ${what}: writes paused for ${pause} ms; the leader is now ${handle.leader}`);
   return { what, leader, pauseMilliseconds: pause };
 }
 
@@ -62,7 +61,7 @@ const faults = [
   await disturb('hung', async (leader) => {
     const hog = await system.spawn(Hog, undefined, { node: leader, restart: 'temporary' });
     hog.tell.hang();
-    // It does not read its mail any more: that it hangs is seen by others.
+    // Give the thread time to start hanging. It cannot confirm that itself.
     await sleep(50);
   }),
 ];

@@ -1,4 +1,4 @@
 import { defineRaft, keyValue } from 'troupe/raft';
 
-/** A key-value store that every node holds a copy of. */
+/** A key-value store that is replicated on every node. */
 export const Store = defineRaft(import.meta, 'Store', keyValue());

@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 
 const run = promisify(execFile);
 
-it('draws the history of a live system on threads, with the end and the new life of a node', async () => {
+it('draws the history of a threaded system, including a node’s crash and restart', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'space-time-'));
   try {
     const file = join(folder, 'page.html');

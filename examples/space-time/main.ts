@@ -1,6 +1,8 @@
 /**
- * A live system draws its own space-time diagram: three threads pass a parcel round, one of them is killed in the middle, and
- * what it did until then is in the history all the same. `node examples/space-time/main.ts [FILE.html]`
+ * Draws a space-time diagram of a running system. Three threads pass a parcel around and one is killed halfway. The
+ * trace still contains that thread's earlier events.
+ *
+ * `node examples/space-time/main.ts [FILE.html]`
  */
 
 import assert from 'node:assert/strict';
@@ -22,7 +24,7 @@ const ring = await Promise.all(
 const [first, second, third] = ring as [(typeof ring)[0], (typeof ring)[0], (typeof ring)[0]];
 
 async function round(hops: number): Promise<void> {
-  // Asked, not told: the parcel comes from another sender, and might overtake a tell.
+  // Use ask, because the parcel comes from a different sender and could overtake a tell.
   await Promise.all([first.ask.next(second), second.ask.next(third), third.ask.next(first)]);
   for (let tries = 0; !(await first.ask.isReached()); tries++) assert.ok(tries < 100, 'n1 reaches n2');
   const isDelivered = new Promise((resolve) => system.subscribe(Delivered, resolve));
@@ -31,7 +33,7 @@ async function round(hops: number): Promise<void> {
 }
 
 await round(3);
-// It is started again, as its supervisor says, and so is its station: under the same ref, with nothing of its state.
+// The node and its station restart automatically. The station keeps its ref but loses its state.
 await system.kill('n2');
 await system.whenUp('n2');
 await round(2);
@@ -41,7 +43,7 @@ const story = liveStory(trace, { title: 'Three stations, of which one is killed'
 console.log(drawForTerminal(story, { columns: process.stdout.columns ?? 120, eventsMax: 40 }));
 const file = process.argv[2] ?? join(tmpdir(), 'space-time.html');
 await writeFile(file, drawAsHtml(story));
-console.log(`The whole of it, to be opened in a browser: ${file}`);
+console.log(`Open the full diagram in a browser: ${file}`);
 
 const handled = trace.events.filter(({ kind, text }) => kind === 'begin' && text === 'parcel');
 assert.deepEqual(

@@ -9,7 +9,7 @@ export interface StationProtocol {
   ping(): void;
 }
 
-/** Hands each parcel on to the next station, as long as it has hops left. */
+/** Forwards each parcel to the next station until it has no hops left. */
 export const Station = defineActor(import.meta, 'Station', {
   init: (): { next: Ref<StationProtocol> | undefined; parcels: number } => ({ next: undefined, parcels: 0 }),
   on: {
@@ -21,7 +21,7 @@ export const Station = defineActor(import.meta, 'Station', {
       if (hops === 0) ctx.publish(Delivered, state.parcels);
       else state.next?.tell.parcel(hops - 1);
     },
-    /** Whether this node, too, knows that the next one is up. */
+    /** Whether the next station is reachable from this node. */
     async isReached({ next }) {
       return (
         next !== undefined &&

@@ -1,4 +1,4 @@
-/** Has the computation ended? Stable: without work nobody makes any. */
+/** Detects termination. It is a stable property, because idle nodes never create work. */
 import { type GlobalSnapshot, messagesInFlight } from 'troupe/snapshot';
 import type { DiffusionState, Work } from './diffusion.ts';
 
@@ -10,8 +10,8 @@ export const isIdle: Detector = ({ parts }) => parts.every(({ core }) => core.st
 export const hasEnded: Detector = (snapshot) =>
   hasBegun(snapshot) && isIdle(snapshot) && messagesInFlight(snapshot).length === 0;
 
-/** Wrong: work may be under way to them. */
+/** Deliberately wrong: ignores work in flight. */
 export const statesAlone: Detector = (snapshot) => hasBegun(snapshot) && isIdle(snapshot);
 
-/** Wrong: they may be at work. */
+/** Deliberately wrong: ignores busy nodes. */
 export const channelsAlone: Detector = (snapshot) => hasBegun(snapshot) && messagesInFlight(snapshot).length === 0;

@@ -1,7 +1,7 @@
 /**
- * A diffusing computation (Dijkstra and Scholten, "Termination detection for diffusing computations", 1980): one node is given
- * work; whoever has work does a unit of it at a time, and gives away of the rest as it likes. A node without work gets none by
- * itself. So it has ended when nobody has work and none is under way, which nobody can see alone.
+ * A diffusing computation (Dijkstra and Scholten, "Termination detection for diffusing computations", 1980). One node
+ * receives the initial work. A node does one unit at a time and may pass some of the rest to another node. The
+ * computation has terminated when all nodes are idle and no work is in flight, which no single node can observe.
  */
 import { type Core, type Effects, type NodeId, type Shape, type Ticks, ticks } from 'troupe/protocol';
 
@@ -16,9 +16,9 @@ export type Diffusion = Shape<{
 
 export interface DiffusionState {
   readonly others: readonly NodeId[];
-  /** The longest that a unit takes. */
+  /** The maximum duration of one unit of work. */
   readonly unitTicks: Ticks;
-  /** It was given the work that all of it comes from. */
+  /** Whether this node received the initial work. */
   hasBegun: boolean;
   left: number;
   done: number;
@@ -60,7 +60,7 @@ export const diffusion: Core<Diffusion> = {
 };
 
 function take(state: DiffusionState, units: number, out: Effects<Diffusion>): void {
-  if (state.left === 0) goOn(state, out);
+  if (state.left === 0) scheduleUnit(state, out);
   state.left += units;
 }
 
@@ -72,9 +72,9 @@ function onUnit(state: DiffusionState, out: Effects<Diffusion>): void {
     state.left -= units;
     out.send(state.others[out.choose('to whom', state.others.length)] as NodeId, { kind: 'work', units });
   }
-  if (state.left > 0) goOn(state, out);
+  if (state.left > 0) scheduleUnit(state, out);
 }
 
-function goOn(state: DiffusionState, out: Effects<Diffusion>): void {
+function scheduleUnit(state: DiffusionState, out: Effects<Diffusion>): void {
   out.setTimer('unit', ticks(1 + out.choose('ticks of a unit', state.unitTicks)));
 }

@@ -1,6 +1,6 @@
 /**
- * Three threads share out work among them, and none knows when all is done. Global snapshots are taken while they work, until
- * one shows the end: then every unit was done, once. `simulation.ts` tries the same in the simulator.
+ * Three threads share work, and none of them knows when all of it is done. The program takes global snapshots until one
+ * shows termination, then checks the total. `simulation.ts` runs the same protocol in the simulator.
  */
 import assert from 'node:assert/strict';
 import { createSystem, spawnGroup } from 'troupe';
@@ -28,15 +28,15 @@ for await (const snapshot of snapshotsBy<DiffusionState, Work>(group.values())) 
     continue;
   }
   const done = snapshot.parts.map(({ node, core }) => [node, core.state.done] as const);
-  console.log(`ended, as snapshot ${taken} shows; units done by each:`, Object.fromEntries(done));
-  console.log(`the states alone would have said so too early ${early} times`);
+  console.log(`snapshot ${taken} shows termination; units done per node:`, Object.fromEntries(done));
+  console.log(`ignoring messages in flight would have reported termination too early ${early} times`);
   assert.equal(
     done.reduce((sum, [, units]) => sum + units, 0),
     UNITS,
   );
   break;
 }
-// It is stable: nobody has done anything since.
+// Termination is stable, so no work has been done since the snapshot.
 const after = await Promise.all([...group.values()].map((member) => member.ask.status()));
 assert.equal(
   after.reduce((sum, { state }) => sum + (state?.core.done ?? 0), 0),

@@ -2,5 +2,5 @@ import { defineCore } from 'troupe';
 import { withSnapshots } from 'troupe/snapshot';
 import { diffusion } from './diffusion.ts';
 
-/** The core as an actor, of whose group a snapshot can be taken. */
+/** Runs the core as an actor, with support for global snapshots of its group. */
 export const Member = defineCore(import.meta, 'Member', withSnapshots(diffusion));

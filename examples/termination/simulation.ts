@@ -1,4 +1,4 @@
-/** A diffusing computation, and somebody who wants to know when it has ended. */
+/** Simulates a diffusing computation with a client that detects termination from snapshots. */
 import { type NodeId, ticks } from 'troupe/protocol';
 import { defineSimulation, type InjectedBug, type Simulation } from 'troupe/sim';
 import { type WithSnapshots, withSnapshots } from 'troupe/snapshot';
@@ -6,9 +6,9 @@ import { snapshotIn, watch } from '../textbook/snapshots.ts';
 import { channelsAlone, type Detector, hasEnded, isIdle, statesAlone } from './detector.ts';
 import { type Diffusion, type DiffusionState, diffusion, type Work } from './diffusion.ts';
 
-type Photographed = WithSnapshots<Diffusion>;
+type Snapshotted = WithSnapshots<Diffusion>;
 
-/** What was seen in snapshots. */
+/** What the snapshots have shown. */
 export interface Seen {
   hasEnded: boolean;
   early: boolean;
@@ -20,22 +20,22 @@ const BEGIN_MAX = 20;
 
 export default defineSimulation(simulationOf(hasEnded));
 
-export const bugs: readonly InjectedBug<Photographed, Seen>[] = [
-  bug('states-alone', 'what is under way is forgotten: work that comes to a node which was idle', statesAlone),
-  bug('channels-alone', 'what nodes do is forgotten: one that is at work gives some of it away later', channelsAlone),
+export const bugs: readonly InjectedBug<Snapshotted, Seen>[] = [
+  bug('states-alone', 'the detector ignores work in flight', statesAlone),
+  bug('channels-alone', 'the detector ignores busy nodes', channelsAlone),
 ];
 
-function bug(id: string, what: string, wrong: Detector): InjectedBug<Photographed, Seen> {
+function bug(id: string, what: string, wrong: Detector): InjectedBug<Snapshotted, Seen> {
   return { id, what, inject: () => simulationOf(wrong) };
 }
 
-function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
+function simulationOf(detect: Detector): Simulation<Snapshotted, Seen> {
   return {
     name: 'termination',
     core: withSnapshots(diffusion),
     nodes: 3,
     options: (self, nodes) => ({ self, nodes, unitTicks: ticks(4) }),
-    // What snapshots of this kind assume: what is sent arrives, once, in order, after any time; nobody crashes.
+    // The snapshot algorithm assumes reliable FIFO channels and no crashes.
     faults: {
       links: { lossPerMille: 0, duplicatePerMille: 0, partitions: false, fifo: true },
       processes: { crashes: () => 0, omission: false },
@@ -71,7 +71,7 @@ function simulationOf(detect: Detector): Simulation<Photographed, Seen> {
       'a snapshot shows somebody at work': ({ observed }) => observed.early,
       'a snapshot shows nobody at work, and work under way': ({ observed }) => observed.idle,
     },
-    // Three units between two nodes, and a snapshot by the one that gets some: in every order.
+    // Three units of work on two nodes, and a snapshot started by the second node, in every order.
     exploration: {
       nodes: 2,
       instead: { options: (self, nodes) => ({ self, nodes, unitTicks: ticks(1) }), eventually: {} },

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
-it.each(['hello', 'bank'])('%s ends well where its reader has gone, as with `| head`', async (name) => {
+it.each(['hello', 'bank'])('%s exits cleanly if the reader closes the pipe', async (name) => {
   const file = join(import.meta.dirname, '..', name, 'main.ts');
   const child = spawn(process.execPath, [file], { stdio: ['ignore', 'pipe', 'pipe'] });
   child.stdout.destroy();

@@ -1,4 +1,4 @@
-/** Imported by programs whose reader may go before their end, as with `| head`: they end as they do else, and their exit code tells the result. */
+/** Ignores EPIPE, so that a program piped into `head` runs to completion and keeps its exit code. */
 
 for (const stream of [process.stdout, process.stderr])
   stream.on('error', (error: NodeJS.ErrnoException) => {

@@ -1,16 +1,16 @@
 /**
- * What the textbook examples do: the algorithm keeps its promises over all seeds; each of its wrong versions is found, made
- * small and shown.
+ * The shared main program of the textbook examples. It simulates the correct algorithm, then finds, shrinks and shows
+ * each injected bug.
  */
 import assert from 'node:assert/strict';
 import { drawForTerminal, SANDBOX_DEFAULTS, simulate } from 'troupe/sim';
 import './outlive-reader.ts';
 
 const SEEDS = 2_000;
-/** Within so many a wrong version must be found. */
+/** Each injected bug must be found within this many seeds. */
 export const SEEDS_FOR_A_BUG = 200;
 
-/** `loader`: the URL of a module whose `load` is given the id of a bug, or nothing. */
+/** @param loader The URL of a module whose `load` function takes an optional bug id. */
 export function simulated(loader: string, seeds: number, bug?: string) {
   return simulate({ ...SANDBOX_DEFAULTS, loader, argument: bug, strategy: 'mixed', from: 0, seeds });
 }
@@ -22,7 +22,7 @@ export async function showTextbook(
 ): Promise<void> {
   const { tally, found } = await simulated(loader, SEEDS);
   console.log(
-    `as it is: ${tally.seeds} seeds, ${tally.events} events, ${found === undefined ? 'nothing wrong' : 'wrong'}`,
+    `correct version: ${tally.seeds} seeds, ${tally.events} events, ${found === undefined ? 'no violation' : 'VIOLATED'}`,
   );
   assert.equal(found, undefined);
   for (const [condition, seeds] of Object.entries(tally.sometimes)) {
@@ -34,6 +34,6 @@ export async function showTextbook(
     assert.ok(report.shrunk !== undefined, `${id} was not found`);
     const { trace, violation } = report.shrunk;
     console.log(`\n${id}: ${what}: found with seed ${report.found?.seed}`);
-    console.log(drawForTerminal({ title: `${name}, ${id}, made small`, events: trace, verdict: violation }));
+    console.log(drawForTerminal({ title: `${name}, ${id}, shrunk`, events: trace, verdict: violation }));
   }
 }

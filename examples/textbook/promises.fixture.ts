@@ -1,4 +1,4 @@
-/** What the tests of the textbook examples demand, the same of each. */
+/** The tests that all textbook examples share. */
 import type { CoreShape } from 'troupe/protocol';
 import { coreRunnable, explore, type InjectedBug, RandomChooser, type Simulation } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
@@ -6,7 +6,7 @@ import { SEEDS_FOR_A_BUG, simulated } from './program.ts';
 
 const SEEDS = 300;
 
-/** `states`: of the nodes of its exploration, as the explorer counts them. */
+/** @param states The expected number of states in the simulation's exploration. */
 export function describeTextbook<S extends CoreShape, O>(
   title: string,
   simulation: Simulation<S, O>,
@@ -16,7 +16,7 @@ export function describeTextbook<S extends CoreShape, O>(
 ): void {
   describe(title, () => {
     it.each([{ nodes: 3 }, { nodes: [2, 6] as const }])(
-      'keeps its promises over many seeds, and reaches what it must: $nodes nodes',
+      'satisfies its properties and reaches every "sometimes" condition with $nodes nodes',
       ({ nodes }) => {
         const { run, sometimes } = coreRunnable({ ...simulation, nodes });
         const reached = new Set<string>();
@@ -30,13 +30,13 @@ export function describeTextbook<S extends CoreShape, O>(
       },
     );
 
-    it('keeps them in every order of the events of a few nodes', () => {
+    it('satisfies its properties in every interleaving of a few nodes', () => {
       expect(explore(simulation)).toMatchObject({ verdict: 'holds', states });
     });
   });
 
-  describe.each(bugs)('its wrong version $id', (bug) => {
-    it('is found, and made at most twice as long as the shortest way to its failure', async () => {
+  describe.each(bugs)('the bug $id', (bug) => {
+    it('is found and shrunk to at most twice the length of the shortest trace', async () => {
       const shortest = explore(bug.inject(simulation)).violation?.trace.steps.length;
       const { found, shrunk } = await simulated(loader, SEEDS_FOR_A_BUG, bug.id);
       expect(found).toBeDefined();

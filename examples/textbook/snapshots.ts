@@ -1,7 +1,7 @@
 /**
- * How a stable property is found: one that stays once it holds. A global snapshot is a state that the system could have been
- * in between its beginning and its end; so what holds there holds from then on, and what held at its beginning is seen there
- * (Chandy and Lamport, 1985, section 4). One is taken after the other until the property is seen.
+ * Detects a stable property, which stays true once it holds, by taking snapshots until one shows it. A property that
+ * holds in a snapshot holds from the snapshot's end onwards. A property that held at its start is visible in it (Chandy
+ * and Lamport, 1985, section 4).
  */
 import type { CoreShape, NodeId } from 'troupe/protocol';
 import type { ClientWorld } from 'troupe/sim';
@@ -9,10 +9,10 @@ import type { GlobalSnapshot, SnapshotReply, TakeSnapshot, WithSnapshots } from 
 
 export const TAKE: TakeSnapshot = { kind: 'take-global-snapshot' };
 
-/** Ticks between two snapshots. */
+/** The maximum number of ticks between snapshots. */
 const PAUSE_MAX = 20;
 
-/** In the simulator, by any node, until `isFound`. */
+/** Takes snapshots in the simulator, from random nodes, until `isFound` returns true. */
 export function watch<S extends CoreShape>(
   world: ClientWorld<WithSnapshots<S>>,
   isFound: (snapshot: GlobalSnapshot<S['State'], S['Message']>) => boolean,
@@ -28,7 +28,7 @@ export function watch<S extends CoreShape>(
   again();
 }
 
-/** On threads, by one member after the other, without end. */
+/** Yields snapshots of a running group indefinitely, with each member as the initiator in turn. */
 export async function* snapshotsBy<State, Message>(
   members: Iterable<{ readonly ask: { request(request: TakeSnapshot): Promise<unknown> } }>,
 ): AsyncGenerator<GlobalSnapshot<State, Message>> {
@@ -40,7 +40,7 @@ export async function* snapshotsBy<State, Message>(
     }
 }
 
-/** Undefined where it was given up, and where the reply is one of the core. */
+/** Returns the snapshot in a reply, or undefined if it was aborted or the reply is of another kind. */
 export function snapshotIn<State, Message>(reply: unknown): GlobalSnapshot<State, Message> | undefined {
   const { kind, snapshot } = reply as Partial<SnapshotReply<State, Message> & { snapshot: unknown }>;
   return kind === 'global-snapshot' ? (snapshot as GlobalSnapshot<State, Message>) : undefined;

@@ -1,6 +1,6 @@
 /**
- * A protocol of one's own, as a pure core on threads: three nodes take turns by a token that goes round, and what it
- * protects never sees two of them at once.
+ * Runs a custom protocol core on threads. Three nodes take turns by passing a token, and the protected resource checks
+ * that only one uses it at a time.
  */
 
 import assert from 'node:assert/strict';
@@ -25,7 +25,7 @@ const visits = [...ring].map(async ([node, member]) => {
 await Promise.all(visits);
 const milliseconds = performance.now() - startedAt;
 
-// The register would have refused a second visitor, and its refusal would have ended this program.
+// The register rejects overlapping visitors, which would have failed the program by now.
 const entries = await register.ask.entries();
 const perNode = Object.fromEntries(
   Object.keys(members).map((node) => [node, entries.filter(({ who }) => who === node).length]),

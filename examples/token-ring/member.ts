@@ -1,7 +1,7 @@
 import { defineCore } from 'troupe';
 import { type Mutex, mutex } from './mutex.ts';
 
-/** The core as an actor: one a node, that find each other by their names. Who has given up when its turn comes is led out again. */
+/** Runs the core as an actor. If a caller has given up by the time it may enter, the member leaves on its behalf. */
 export const Member = defineCore(import.meta, 'Member', mutex, {
   unheard: (reply): Mutex['Request'] | undefined =>
     reply.kind === 'entered' ? { kind: 'leave', fence: reply.fence } : undefined,

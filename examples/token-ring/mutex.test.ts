@@ -8,7 +8,7 @@ const core = linked(mutex, perfectLink());
 const SEEDS = 200;
 
 describe('the mutex under virtual time, over links that lose and reorder', () => {
-  it('lets one in at a time, and everyone in the end', () => {
+  it('admits one node at a time, and eventually all of them', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const network = new TestNetwork(core, {
         seed,
@@ -24,7 +24,7 @@ describe('the mutex under virtual time, over links that lose and reorder', () =>
         const entered = network.log.flatMap((entry) =>
           entry.kind === 'reply' && entry.reply.kind === 'entered' ? [{ node: entry.node, ...entry.reply }] : [],
         );
-        // Nobody has left since the last one came in: only one more can have.
+        // Only one node has left since the last check, so exactly one more has entered.
         expect(entered, `seed ${seed}`).toHaveLength(fences.length + 1);
         const last = entered.at(-1);
         if (last === undefined) throw new Error('unreachable');

@@ -1,9 +1,10 @@
 /**
- * Mutual exclusion as a pure core: a token goes round a ring of nodes (Le Lann, 1977); who holds it may enter, and passes
- * it on afterwards. Each entry has a fencing number above all before it. Holds where links lose nothing and nobody crashes:
- * over links that lose, a perfect link goes below (see the test); a token that died with its node is not made anew.
+ * Token-ring mutual exclusion (Le Lann, 1977) as a pure protocol core. The node with the token may enter, and then
+ * passes it on. Each entry gets a higher fencing number. The core assumes lossless links and no crashes. On lossy
+ * links, stack it on a perfect link, as the test does. A token lost in a crash is not regenerated.
  *
- * It knows no thread, no clock and no actor: `member.ts` runs it on threads, `mutex.test.ts` under virtual time.
+ * The core does not use threads, clocks or actors. `member.ts` runs it on threads, and `mutex.test.ts` under virtual
+ * time.
  */
 
 import { type Answered, type Core, type NodeId, type RequestId, type Shape, sortedIds, ticks } from 'troupe/protocol';
@@ -28,9 +29,9 @@ type Entered = { readonly kind: 'entered'; readonly fence: number };
 type Left = { readonly kind: 'left' };
 type Refused = { readonly kind: 'refused'; readonly why: 'not inside' | 'too many wait' };
 
-/** Requests that wait at one node; more are refused. */
+/** The maximum number of requests queued at one node. More are rejected. */
 const WAITING_MAX = 1_024;
-/** How long a token that nobody here wants rests before it goes on. */
+/** How long a node keeps an unused token before passing it on. */
 const REST = ticks(1);
 
 export const mutex: Core<Mutex> = {
@@ -58,7 +59,7 @@ export const mutex: Core<Mutex> = {
     };
     switch (event.kind) {
       case 'start':
-        // Only ever one token: a first node that comes back does not make another.
+        // A restarted first node must not create a second token.
         if (state.isFirst && !event.restarted) hold();
         break;
       case 'message':
@@ -76,7 +77,7 @@ export const mutex: Core<Mutex> = {
         if (event.request.kind === 'leave') {
           const isInside = state.token === 'in-use' && event.request.fence === state.fence;
           out.reply(event.id, isInside ? { kind: 'left' } : { kind: 'refused', why: 'not inside' });
-          // On, even where more wait here: each node gets in once a round.
+          // Pass the token even if more requests are queued here, so that each node enters once per round.
           if (isInside) pass();
         } else if (state.waiting.length >= WAITING_MAX) out.reply(event.id, { kind: 'refused', why: 'too many wait' });
         else {

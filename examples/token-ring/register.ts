@@ -1,4 +1,4 @@
-/** What the mutex protects: it notices when two are inside, and refuses whoever comes with an old fencing number. */
+/** The resource that the mutex protects. It rejects overlapping visitors and stale fencing numbers. */
 
 import { defineActor, Refusal } from 'troupe';
 
@@ -16,7 +16,7 @@ export const Register = defineActor(import.meta, 'Register', {
   init: () => ({ inside: undefined as Entry | undefined, fence: 0, entries: [] as Entry[] }),
   on: {
     enter(state, entry: Entry) {
-      if (state.inside !== undefined) throw new Refusal(`Expected nobody inside, got ${state.inside.who}.`);
+      if (state.inside !== undefined) throw new Refusal(`Cannot enter: ${state.inside.who} is inside.`);
       if (entry.fence <= state.fence) throw new Refusal(`Expected a fence above ${state.fence}, got ${entry.fence}.`);
       state.inside = entry;
       state.fence = entry.fence;

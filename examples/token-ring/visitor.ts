@@ -1,4 +1,4 @@
-/** Enters and leaves, by way of its node's member of the ring. */
+/** Enters and leaves the critical section through its node's ring member. */
 
 import { defineActor, type Ref, type RefOf } from 'troupe';
 import type { Member } from './member.ts';

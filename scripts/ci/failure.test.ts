@@ -4,7 +4,7 @@ import { describeFailures, Tail } from './failure.ts';
 const lines = (count: number) => Array.from({ length: count }, (_, at) => `line ${at + 1}`).join('\n');
 
 describe('the failures of a step', () => {
-  it('are named with the first lines of their reasons, without colours', () => {
+  it('are listed with the first lines of their reasons, without colours', () => {
     const described = describeFailures('tests', [
       { what: 'a.test.ts > adds', why: '\u001b[31mAssertionError\u001b[39m: 1\n\n  at a.test.ts:3\n' },
       { what: 'b.test.ts > goes on', why: lines(40) },
@@ -16,20 +16,20 @@ describe('the failures of a step', () => {
     expect(rest.at(-1)).toBe('    … 25 more');
   });
 
-  it('are all named, where they are too many to say why', () => {
+  it('are all listed by name if there are too many to explain', () => {
     const many = Array.from({ length: 100 }, (_, at) => ({ what: `test ${at}`, why: lines(3) }));
     const described = describeFailures('tests', many).split('\n');
     expect(described).toHaveLength(100 + 20 * 3);
     expect(described.at(-1)).toBe('tests: test 99');
   });
 
-  it('are the step itself, where nothing else has a name', () => {
+  it('use the step’s name if they have none', () => {
     expect(describeFailures('npm ci', [{ what: '', why: 'exit 1' }])).toBe('npm ci\n    exit 1');
   });
 });
 
 describe('a tail', () => {
-  it('keeps the last lines, wherever the output was cut', () => {
+  it('keeps the last lines, however the output was chunked', () => {
     const tail = new Tail();
     for (const char of lines(1_000)) tail.add(char);
     expect(tail.read().split('\n')).toEqual(lines(1_000).split('\n').slice(-15));

@@ -1,18 +1,18 @@
-/** What a step of CI says of a failure: short enough that the end of a long record still names everything. */
+/** Formats CI failures briefly, so that all of them fit at the end of the log. */
 import { stripVTControlCharacters } from 'node:util';
 
 export interface Failure {
-  /** For a test: its file, and its name with those of its suites. */
+  /** For a test, its file, suites and name. */
   readonly what: string;
   readonly why: string;
 }
 
 const LINES_MAX = 15;
 const COLUMNS_MAX = 200;
-/** Failures whose reason is shown; the others are named. */
+/** The number of failures whose reason is shown. The rest are only named. */
 const SHOWN_MAX = 20;
 
-/** A failure without a name is the step's own. */
+/** Formats the failures of a step. A failure without a name belongs to the step itself. */
 export function describeFailures(step: string, failures: readonly Failure[]): string {
   return failures
     .map(({ what, why }, at) => {
@@ -32,7 +32,7 @@ function cut(text: string): string[] {
   return rest > 0 ? [...lines.slice(0, LINES_MAX), `… ${rest} more`] : lines;
 }
 
-/** The last lines of an output, for a step that says nothing better of its end. */
+/** Keeps the last lines of a step's output, to show if the step reports no specific failure. */
 export class Tail {
   private text = '';
 

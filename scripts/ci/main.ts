@@ -1,4 +1,4 @@
-/** The part of `.ci/run` that needs the workspace installed: runs every step, goes on after one that fails, and counts. */
+/** The part of `.ci/run` that follows installation. Runs every step, even after a failure, and prints the totals. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -11,17 +11,17 @@ const { values } = parseArgs({
   options: { passed: { type: 'string', default: '0' }, failed: { type: 'string', multiple: true, default: [] } },
 });
 let passed = Number(values.passed);
-/** Those that came before this program, by name. */
+/** The names of the steps that failed before this program started. */
 const failedSteps = values.failed;
 let failed = failedSteps.length;
 const failures: string[] = [];
 const skipped: string[] = [];
 
-/** CI cuts a run off after 90 minutes, and what it counted is lost with it: steps that hang must not take them all. */
+/** CI kills a run after 90 minutes and loses its results, so stop well before that. */
 const RUN_SECONDS = 70 * 60;
 
 const steps = listSteps();
-// What an earlier run reported must not be counted again.
+// Remove the reports of an earlier run, so that they are not counted again.
 rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
 mkdirSync(join(ROOT, REPORTS), { recursive: true });
 for (const step of steps) {
@@ -35,7 +35,7 @@ for (const step of steps) {
   failures.push(describeFailures(step.name, tally.failures));
 }
 if (skipped.length > 0) console.log(`\nSkipped:\n    ${skipped.join('\n    ')}`);
-// At the very end: of a long record often only the end is kept.
+// Print failures last, because a long log is often truncated to its end.
 for (const failure of failures) console.log(`\n${failure}`);
 if (failedSteps.length > 0) console.log(`\nFailed: ${failedSteps.join(', ')}`);
 console.log(`\n${passed} passed, ${failed} failed`);

@@ -8,7 +8,7 @@ const PASSED = { passed: 1, failures: [] };
 const failedBy = (why: unknown) => ({ passed: 0, failures: [{ what: '', why }] });
 
 describe('a step of CI', () => {
-  it('passes by its exit code, and fails by it, by a signal, and by being absent', async () => {
+  it('passes on exit code 0, and fails on another code, a signal or a missing program', async () => {
     expect(await run('')).toEqual(PASSED);
     expect(await run('process.exit(3)')).toEqual(failedBy(expect.stringContaining('exit 3')));
     expect(await run('process.kill(process.pid, "SIGKILL")')).toEqual(failedBy(expect.stringContaining('SIGKILL')));
@@ -20,12 +20,12 @@ describe('a step of CI', () => {
     expect(await run('setInterval(() => {}, 1000)', { timeoutSeconds: 0.2 })).toEqual(failed);
   });
 
-  it('gets no input, and its own environment', async () => {
+  it('gets no stdin and its own environment', async () => {
     expect(await run('process.stdin.resume().on("end", () => {})')).toEqual(PASSED);
     expect(await run('process.exit(process.env.WHICH === "this" ? 0 : 1)', { env: { WHICH: 'this' } })).toEqual(PASSED);
   });
 
-  it('passes its output on, and says how it ended where it failed', async () => {
+  it('forwards its output, and reports its exit code and last lines if it fails', async () => {
     let output = '';
     const command = ['node', '-e', 'console.log("one"); console.error("two"); process.exitCode = 1'] as const;
     const step = { name: 'a step', command, timeoutSeconds: 60 };
@@ -35,7 +35,7 @@ describe('a step of CI', () => {
     expect(tally.failures[0]?.why.split('\n').toSorted()).toEqual(['exit 1; its last lines:', 'one', 'two']);
   });
 
-  it('that failed counts as failed, whatever it counted', () => {
+  it('counts as failed if its process fails, whatever it reported', () => {
     const failures = [{ what: 'a test', why: 'it is wrong' }];
     expect(tallyOf('exit 1', 'the end', { passed: 7, failures: [] })).toEqual({
       passed: 7,
@@ -46,12 +46,12 @@ describe('a step of CI', () => {
     expect(tallyOf(undefined, '', { passed: 7, failures: [] })).toEqual({ passed: 7, failures: [] });
   });
 
-  it('that succeeded with nothing to count has failed', () => {
+  it('counts as failed if it succeeds without running anything', () => {
     const nothing = { passed: 0, failures: [] };
     expect(tallyOf(undefined, 'No tests', nothing)).toEqual(failedBy('nothing was run; its last lines:\nNo tests'));
   });
 
-  it('counts as failed a test file that was running when time was up', () => {
+  it('counts a test file that was running at the timeout as failed', () => {
     const failures = [{ what: 'a.test.ts > a', why: 'it is wrong' }];
     const tally = countTests({ passed: 5, failures, skipped: [], running: ['b.test.ts'] });
     expect(tally.passed).toBe(5);
@@ -67,7 +67,7 @@ describe('the steps of CI', () => {
     expect(new Set(names).size).toBe(names.length);
   });
 
-  it('that are listed by a program are one that fails, where it fails or lists nothing', async () => {
+  it('include a failing step if the program that lists them fails or lists nothing', async () => {
     const read = (listed: string) => listed.split('\n').flatMap((name) => (name === '' ? [] : [step(name)]));
     const step = (name: string): Step => ({ name, command: ['node', '-e', ''], timeoutSeconds: 60 });
     const listed = (program: string) => listedSteps('a list', ['node', '-e', program], read);

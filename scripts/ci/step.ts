@@ -3,13 +3,13 @@ import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT } from '../workspace.ts';
 import { type Failure, Tail } from './failure.ts';
 
-/** How long a step that ran out of time may take to end by itself before it is killed. */
+/** How long a timed-out step has to exit before it is killed. */
 const GRACE_MS = 5_000;
 
 export interface Tally {
   readonly passed: number;
   readonly failures: readonly Failure[];
-  /** By name, what was left out: it is no failure, but not proven either. */
+  /** The names of skipped tests. They count as neither passed nor failed. */
   readonly skipped?: readonly string[];
 }
 
@@ -18,14 +18,14 @@ export interface Step {
   readonly command: readonly [program: string, ...args: string[]];
   readonly timeoutSeconds: number;
   readonly env?: Readonly<Record<string, string>>;
-  /** Counts what the step ran, where that is more than itself. */
+  /** Returns the results of a step that runs several tests. */
   readonly count?: () => Tally;
 }
 
-/** Where a step's output goes, as it comes. */
+/** Receives a step's output as it is produced. */
 export type Output = (text: string) => void;
 
-/** Runs one step. It fails by its exit code, by a signal, or by its time limit. */
+/** Runs one step. It fails on a nonzero exit code, a signal or a timeout. */
 export async function runStep(step: Step, output: Output = (text) => void process.stdout.write(text)): Promise<Tally> {
   const { name, count } = step;
   output(`\n=== ${name}\n`);
@@ -45,11 +45,11 @@ export async function runStep(step: Step, output: Output = (text) => void proces
 }
 
 /**
- * A step that failed counts as a failure even if all that it counted passed; and so does one that succeeded, but had nothing
- * to count.
+ * Combines a step's exit status with the results it reported. A failed process counts as a failure even if all its
+ * tests passed. So does a successful one that ran no tests.
  *
- * @param end why the step failed, or undefined
- * @param tail the end of its output
+ * @param end Why the step failed, or undefined.
+ * @param tail The end of its output.
  */
 export function tallyOf(end: string | undefined, tail: string, counted: Tally | undefined): Tally {
   const tally = counted ?? { passed: end === undefined ? 1 : 0, failures: [] };
@@ -59,7 +59,10 @@ export function tallyOf(end: string | undefined, tail: string, counted: Tally | 
   return { ...tally, failures: [{ what: '', why: `${failure}; its last lines:\n${tail}` }] };
 }
 
-/** Why it failed, or undefined. The step is a process group of its own, so that nothing of it survives it. */
+/**
+ * Returns why the step failed, or undefined. The step gets its own process group, so that all its children can be
+ * killed.
+ */
 function run({ command: [program, ...args], timeoutSeconds, env }: Step, output: Output): Promise<string | undefined> {
   const child = spawn(program, args, {
     cwd: ROOT,
@@ -72,7 +75,7 @@ function run({ command: [program, ...args], timeoutSeconds, env }: Step, output:
     try {
       if (child.pid !== undefined) process.kill(-child.pid, signal);
     } catch {
-      // The group has ended meanwhile.
+      // The process group has already exited.
     }
   };
   let isLate = false;
@@ -91,7 +94,7 @@ function run({ command: [program, ...args], timeoutSeconds, env }: Step, output:
       clearTimeout(limit);
       clearTimeout(grace);
       end('SIGKILL');
-      // Whoever has left the group may hold its output open.
+      // A process that left the group may still hold the output pipes open.
       grace = setTimeout(() => [child.stdout, child.stderr].forEach((stream) => void stream.destroy()), GRACE_MS);
     });
     child.once('close', (code, signal) => {

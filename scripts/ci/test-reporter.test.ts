@@ -11,7 +11,7 @@ const folder = mkdtempSync(join(tmpdir(), 'troupe-report-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe("CI's report of tests", () => {
-  it('names all that failed: a test, a hook, a file, an error outside of any test, a process that was aborted', () => {
+  it('lists failed tests, hooks and files, errors outside tests, and aborted processes', () => {
     const path = join(folder, 'tests.json');
     const reporter = join(ROOT, 'scripts', 'ci', 'test-reporter.ts');
     const { status } = spawnSync(

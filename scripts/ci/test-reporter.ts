@@ -1,6 +1,6 @@
 /**
- * A reporter for vitest that writes what CI says of its tests at the end. It knows more than vitest's own JSON: errors of
- * hooks, errors outside of any test (a process that was aborted is one), and the files that were running when time was up.
+ * A Vitest reporter that writes the test results for CI's summary. Unlike Vitest's JSON reporter, it includes hook
+ * errors, errors outside tests (such as an aborted process), and the files that were running at a timeout.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
@@ -12,9 +12,9 @@ export const REPORT_VARIABLE = 'TROUPE_TEST_REPORT';
 export interface TestReport {
   readonly passed: number;
   readonly failures: readonly Failure[];
-  /** Tests left out, as where a tool that they need is missing. */
+  /** Skipped tests, such as those that need a missing tool. */
   readonly skipped: readonly string[];
-  /** Files begun and not ended: none, unless the run was cut off. */
+  /** Files that started but did not finish. Empty unless the run was interrupted. */
   readonly running: readonly string[];
 }
 
@@ -65,7 +65,7 @@ export default class TestReporter implements Reporter {
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly TestError[]): void {
     for (const error of unhandled) this.fail('outside of any test', [error]);
-    // Nothing is told of the end of a file whose process has ended under it.
+    // Vitest does not report the end of a file whose process died.
     for (const module of modules) {
       const file = this.fileOf(module);
       if (this.running.delete(file) && module.state() !== 'passed')

@@ -1,10 +1,13 @@
-/** A ref in a restored state means whom it meant, or nobody: never an actor that came later. */
+/** A ref in a restored state points to its original actor or to none, never to an actor that was spawned later. */
 
 import { createSystem, type RefOf, type SystemSnapshot } from 'troupe';
 import { expect, it } from 'vitest';
 import { Keeper } from './fixtures/keeper.ts';
 
-/** Of a keeper that knows one on n1, which has ended: with its node for good, or alone. */
+/**
+ * Takes a snapshot of a keeper with a ref to a dead actor on n1. Either that actor was stopped or n1 is permanently
+ * down.
+ */
 async function withRefToEnded(hasNodeEnded: boolean): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0 }], logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper, undefined, { node: 'main', name: 'keeper' });
@@ -16,9 +19,9 @@ async function withRefToEnded(hasNodeEnded: boolean): Promise<SystemSnapshot> {
 }
 
 it.each([
-  ['whose node had ended for good', true],
+  ['whose node was permanently down', true],
   ['whose node is restarted after the restore', false],
-])('a ref to an actor that had ended, %s, means none that starts later', async (_, hasNodeEnded) => {
+])('a ref to a stopped actor %s does not reach a later actor', async (_, hasNodeEnded) => {
   const snapshot = await withRefToEnded(hasNodeEnded);
   await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });
   if (!hasNodeEnded) {

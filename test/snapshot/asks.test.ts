@@ -1,4 +1,4 @@
-/** What has been asked for and not been done: once in whatever goes on from a snapshot, and never where nobody waits for it. */
+/** After a restore, a pending ask is handled exactly once, unless its caller had stopped waiting for it. */
 
 import { createSystem, type RefOf, type System } from 'troupe';
 import { type ActorSnapshot, decodeSnapshot, encodeSnapshot, type SystemSnapshot } from 'troupe/snapshot';
@@ -17,7 +17,7 @@ for (const [host, nodes, here, there] of [
     const create = (restore?: SystemSnapshot) =>
       createSystem({ nodes, logLevel: 'fatal', ...(restore && { restore: stored(restore) }) });
 
-    it.each(['put aside', 'in the mailbox'])('an ask that has timed out %s is not there', async (where) => {
+    it.each(['stashed', 'in the mailbox'])('an ask that timed out while %s is omitted', async (where) => {
       const snapshot = await (async () => {
         await using system = await create();
         const vault = await system.spawn(Vault, undefined, { node: here, name: 'vault' });
@@ -33,7 +33,7 @@ for (const [host, nodes, here, there] of [
       expect(await vault.ask.balance()).toBe(0);
     });
 
-    it('each ask is known by itself: of two of one kind the one that was begun is not made again', async () => {
+    it('tracks each ask separately, and does not repeat one that had started', async () => {
       const snapshot = await (async () => {
         await using system = await create();
         const shelf = await system.spawn(Shelf, undefined, { node: here, name: 'shelf' });
@@ -41,7 +41,7 @@ for (const [host, nodes, here, there] of [
         porter.tell.carry(3);
         for (;;) {
           const snapshot = await system.snapshot();
-          // The first is put aside, the second under way, the third waits.
+          // The first ask is stashed, the second is being handled and the third is queued.
           const [of] = snapshot.actors.filter(({ name }) => name === 'shelf');
           if (of?.stash.length === 1 && of.suspended !== undefined && of.mailbox.length === 1) return snapshot;
         }
@@ -54,7 +54,7 @@ for (const [host, nodes, here, there] of [
       expect((await shelf.ask.items()).toSorted()).toEqual([1, 2, 3]);
     });
 
-    it('who left an ask or a sleep open is suspended: it can’t go on from there, and whenIdle waits for it', async () => {
+    it('an actor with an unawaited ask or sleep is suspended: it cannot be restored, and whenIdle waits for it', async () => {
       await using system = await create();
       const vault = await system.spawn(Vault, undefined, { node: here });
       const hasty = await system.spawn(Hasty, undefined, { node: there, name: 'hasty' });
@@ -76,12 +76,12 @@ for (const [host, nodes, here, there] of [
       expect(idle.actors.map(({ state }) => (state as { balances: number[] }).balances)).toEqual([[50]]);
     });
 
-    it('an order that nobody awaits is carried out, or is on its way', async () => {
+    it('an unawaited stop or spawn has either taken effect or is in flight', async () => {
       await using system = await create();
       for (let round = 0; round < 5; round++) {
         const vault = await system.spawn(Vault, undefined, { node: here });
         const hasty = await system.spawn(Hasty, undefined, { node: there });
-        // So that the other node records itself before it is ordered anything.
+        // Let the other node record its state before it receives the requests.
         hasty.tell.block(30);
         hasty.tell.stop(vault);
         hasty.tell.start(here);

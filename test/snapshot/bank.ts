@@ -29,14 +29,14 @@ export async function bank(system: System, nodes: readonly string[], asks: boole
   return branches;
 }
 
-/** They pay no more; what was on its way arrives. */
+/** Stops the payments, waits for those in flight, and returns the total. */
 export async function settle(system: System, branches: readonly BranchRef[]): Promise<number> {
   for (let round = 0; round < 2; round++) {
     for (const branch of branches) branch.tell.settle();
     await Promise.all(branches.map((branch) => branch.ask.look(undefined, { timeout: 60_000 })));
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  // On a machine that others load, what was told is not handled at once.
+  // On a loaded machine, some messages may still be queued.
   for (;;) {
     const snapshot = await system.snapshot({ whenIdle: true });
     if ([...messagesNotBegun(snapshot)].length === 0) return totalOf(snapshot);

@@ -1,4 +1,4 @@
-/** `system.snapshot()` of a system that moves money: whatever runs meanwhile, no cent is missing and none is there twice. */
+/** Snapshots of a system that is transferring money must neither lose nor duplicate any. */
 
 import { createSystem, type System } from 'troupe';
 import type { SystemSnapshot } from 'troupe/snapshot';
@@ -21,7 +21,7 @@ for (const [host, nodes] of [
 ] as const) {
   describe(`a snapshot of a running bank, ${host}`, () => {
     for (const asks of [false, true]) {
-      it(`conserves its money, ${asks ? 'where some of it is asked for' : 'where it is told'}`, async () => {
+      it(`conserves its money, ${asks ? 'with asks and tells' : 'with tells only'}`, async () => {
         await using system = await createSystem({ nodes });
         const branches = await bank(system, system.nodes, asks);
         for (const branch of branches) branch.tell.start(1_000_000_000);

@@ -1,4 +1,4 @@
-/** Snapshots of cores: opened in the explorer, which finds what could have happened next; and held to vector clocks. */
+/** Snapshots of protocol cores are restored in the explorer and checked against vector clocks. */
 
 import { TestNetwork } from '@troupe/protocol/testing';
 import { vectorClock, withClock } from 'troupe/clocks';
@@ -18,7 +18,7 @@ import { expect, test } from 'vitest';
 const TAKE = { kind: 'take-global-snapshot' } as const;
 const SAY = { kind: 'say' } as const;
 
-/** Whoever is asked to says its next number to all. */
+/** On request, a node broadcasts its next number. */
 type Saying = Shape<{
   Options: { readonly self: NodeId; readonly nodes: readonly NodeId[] };
   State: { readonly nodes: readonly NodeId[]; said: number; readonly heard: string[] };
@@ -42,7 +42,7 @@ const snapshotsIn = <State>(log: readonly { readonly kind: string }[]): GlobalSn
     entry.kind === 'reply' && entry.reply.kind === 'global-snapshot' ? [entry.reply.snapshot] : [],
   );
 
-test('from a snapshot with messages under way the explorer goes on in every order that was open, and in no other', () => {
+test('the explorer resumes a snapshot with messages in flight in exactly the possible orders', () => {
   const core = withSnapshots(saying);
   const system = new TestNetwork(core, { seed: 1, nodes: 3, options: (self, nodes) => ({ self, nodes }) });
   const [n1, n2, n3] = system.ids as [NodeId, NodeId, NodeId];
@@ -75,7 +75,7 @@ test('from a snapshot with messages under way the explorer goes on in every orde
   expect(explore(simulation)).toMatchObject({ verdict: 'holds', neverHeld: [] });
 });
 
-/** All that is heard is answered to somebody, for ever. */
+/** Every received message triggers another, indefinitely. */
 const chatting: Core<Saying> = {
   ...saying,
   name: 'chatting',
@@ -85,7 +85,7 @@ const chatting: Core<Saying> = {
   },
 };
 
-test('every snapshot is a consistent cut by vector clocks; one made of two of them need not be', () => {
+test('every snapshot is a consistent cut by vector clocks, but a mix of two snapshots may not be', () => {
   const core = withSnapshots(withClock(chatting, vectorClock));
   type State = ReturnType<typeof core.init>['core'];
   const vectorsOf = (parts: GlobalSnapshot<State>['parts']) =>

@@ -1,4 +1,6 @@
-/** What had ended for good stays so in a restored system, also where its supervisor, on another node, was yet to hear of it. */
+/**
+ * An actor that stopped permanently stays stopped after a restore, even if its remote supervisor had not been notified.
+ */
 
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,7 +11,7 @@ import { expect, it } from 'vitest';
 import { until } from '../until.ts';
 import { Keeper } from './fixtures/keeper.ts';
 
-/** Home records itself while the keeper blocks its node, which does so after the keeper's end. */
+/** The main node records its state while the keeper blocks n1. n1 records its state after the keeper has failed. */
 async function whileItEnds(restart: 'temporary' | 'permanent'): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper, undefined, { node: 'n1', name: 'keeper', restart });
@@ -27,7 +29,7 @@ async function whileItEnds(restart: 'temporary' | 'permanent'): Promise<SystemSn
 it.each([
   ['temporary', false],
   ['permanent', true],
-] as const)('a %s actor that had failed is there again: %s', async (restart, isThere) => {
+] as const)('a failed %s actor exists after the restore: %s', async (restart, isThere) => {
   const snapshot = await whileItEnds(restart);
   expect(snapshot.actors).toMatchObject([{ hasFailed: true }]);
   await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });

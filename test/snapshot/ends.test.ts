@@ -1,4 +1,4 @@
-/** How a snapshot ends that does not come about: soon, with the reason, and with nothing of it left. */
+/** A snapshot that cannot complete is aborted promptly, with a reason, and leaves nothing behind. */
 
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ const dataOf = (error: unknown): Readonly<Record<string, unknown>> => {
 const nothing = (): Readonly<Record<string, unknown>> => ({});
 
 describe('a snapshot', () => {
-  it('takes as long as it may, and no longer', async () => {
+  it('is aborted at its timeout', async () => {
     await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n1' });
     await using folder = await mkdtempDisposable(join(tmpdir(), 'ends-'));
@@ -29,7 +29,7 @@ describe('a snapshot', () => {
     expect((await system.snapshot()).actors).toHaveLength(1);
   });
 
-  it('ends with its signal', async () => {
+  it('is aborted by its signal', async () => {
     await using system = await createSystem({ nodes: 1 });
     await expect(system.snapshot({ signal: AbortSignal.abort('enough') })).rejects.toMatchObject({
       code: 'TROUPE_SNAPSHOT_ABORTED',
@@ -41,7 +41,7 @@ describe('a snapshot', () => {
     await expect(taking).rejects.toMatchObject({ data: { reason: 'cancelled' } });
   });
 
-  it('is bounded in bytes', async () => {
+  it('is limited by maxBytes', async () => {
     await using system = await createSystem({ nodes: 1 });
     for (const node of ['main', 'n1']) await system.spawn(Keeper, 'x'.repeat(100_000), { node });
     const data = await system.snapshot({ maxBytes: 150_000 }).then(nothing, dataOf);
@@ -52,7 +52,7 @@ describe('a snapshot', () => {
     expect((await system.snapshot({ maxBytes: 450_000 })).actors).toHaveLength(2);
   });
 
-  it('names the actor, and the place in its state, that is no data', async () => {
+  it('names the actor and the path of a value that cannot be copied', async () => {
     await using system = await createSystem({ nodes: 1 });
     await system.spawn(Closure, undefined, { node: 'n1', name: 'closure' });
     const data = await system.snapshot().then(nothing, dataOf);
@@ -61,7 +61,7 @@ describe('a snapshot', () => {
     expect(data['of']).toContain('state.deep.run');
   });
 
-  it('ends with its system, and what is large is not copied to its end first', async () => {
+  it('is aborted when its system shuts down, without finishing a large copy', async () => {
     const system = await createSystem();
     await system.spawn(
       Keeper,
@@ -78,7 +78,7 @@ describe('a snapshot', () => {
     await expect(system.snapshot()).rejects.toMatchObject({ code: 'TROUPE_STOPPED' });
   });
 
-  it('refuses what it is given where that makes no sense', async () => {
+  it('rejects invalid options', async () => {
     await using system = await createSystem();
     const wrong: readonly object[] = [
       { timeout: -1 },
@@ -93,8 +93,8 @@ describe('a snapshot', () => {
   });
 });
 
-describe('a moment without suspended actors', () => {
-  it('is waited for', async () => {
+describe('a snapshot with whenIdle', () => {
+  it('waits until no actor is suspended', async () => {
     await using system = await createSystem({ nodes: 1 });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n1' });
     await using folder = await mkdtempDisposable(join(tmpdir(), 'ends-'));
@@ -110,7 +110,7 @@ describe('a moment without suspended actors', () => {
     expect(idle.actors[0]?.state).toMatchObject({ items: ['asleep', 'awake'] });
   });
 
-  it('is not waited for beyond the timeout, and who is suspended is named', async () => {
+  it('names the suspended actor if it times out', async () => {
     await using system = await createSystem();
     const keeper = await system.spawn(Keeper, undefined, { name: 'sleeper' });
     keeper.tell.sleep(60_000);
@@ -119,7 +119,7 @@ describe('a moment without suspended actors', () => {
     expect(data).toMatchObject({ reason: 'an actor is suspended', of: 'main/sleeper' });
   });
 
-  it('is not waited for beyond the end of the system, nor beyond its signal', async () => {
+  it('stops waiting when the system shuts down or its signal aborts', async () => {
     const system = await createSystem();
     const keeper = await system.spawn(Keeper);
     keeper.tell.sleep(60_000);
@@ -129,7 +129,7 @@ describe('a moment without suspended actors', () => {
       const taking = system.snapshot({ whenIdle: true, timeout: 600_000, ...(signal && { signal }) });
       return dataOf(await taking.catch((error) => error))['reason'];
     });
-    // Between two attempts.
+    // Waits until `count` snapshots are between attempts.
     const pausing = async (count: number): Promise<void> => {
       while (snapshots.pauses.size < count) await new Promise((resolve) => setImmediate(resolve));
     };

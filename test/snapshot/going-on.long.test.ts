@@ -1,4 +1,4 @@
-/** What a restored system has of the one that was photographed, place by place; and what is refused, of which nothing is left. */
+/** Tests each part of a system that a restore brings back, and that rejected snapshots leave nothing behind. */
 
 import { createSystem, type RefOf, type System, type SystemSnapshot } from 'troupe';
 import { RandomChooser, runActors } from 'troupe/sim';
@@ -10,10 +10,10 @@ import { endingFrom } from './fixtures/simulated-end.ts';
 
 type KeeperRef = RefOf<typeof Keeper>;
 
-/** Through bytes and back. */
+/** Encodes and decodes a snapshot. */
 const stored = (snapshot: SystemSnapshot): SystemSnapshot => decodeSnapshot(encodeSnapshot(snapshot));
 
-async function photograph(nodes: number, program: (system: System) => Promise<unknown>): Promise<SystemSnapshot> {
+async function snapshotAfter(nodes: number, program: (system: System) => Promise<unknown>): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes, logLevel: 'fatal' });
   await program(system);
   return stored(await system.snapshot());
@@ -21,12 +21,12 @@ async function photograph(nodes: number, program: (system: System) => Promise<un
 
 const named = async (system: System, name: string): Promise<KeeperRef> =>
   (await system.whereis<KeeperRef>(name)) as KeeperRef;
-/** Of threads that run. */
+/** Lists the active handles of worker threads. */
 const handles = (): string[] => process.getActiveResourcesInfo().filter((kind) => /Worker|MessagePort/.test(kind));
 
 describe('a restored system', () => {
-  it('has names, states, refs that mean the restored actors, and behaviours', async () => {
-    const snapshot = await photograph(2, async (system) => {
+  it('keeps names, states, refs and behaviours', async () => {
+    const snapshot = await snapshotAfter(2, async (system) => {
       const a = await system.spawn(Keeper, new Map([[1n, new Date(0)]]), { node: 'n1', name: 'a' });
       const b = await system.spawn(Keeper, undefined, { node: 'n2', name: 'b' });
       a.tell.know(b as never);
@@ -46,18 +46,18 @@ describe('a restored system', () => {
     await expect(system.spawn(Keeper, undefined, { name: 'a' })).rejects.toMatchObject({ code: 'TROUPE_NAME_TAKEN' });
   });
 
-  it('knows by an address in a snapshot whom it was taken of, also one that nobody else has heard of', async () => {
+  it('resolves a snapshot address to its actor, even one unknown to other nodes', async () => {
     await using system = await createSystem({ nodes: 'inline' });
     const keepers = await Promise.all([1, 2, 3].map(() => system.spawn(Keeper, undefined)));
     const { actors } = await system.snapshot();
     system.actorAt(actors[0] as never);
-    // To look for each of many thousands among all would take a minute.
+    // Every actor must be indexed, because a linear search for each of thousands would be too slow.
     expect(actors.every(({ id }) => system.kernel.refs.exported(id) !== undefined)).toBe(true);
     const known = new Set(actors.map((actor) => system.actorAt(actor)));
     expect(keepers.map((keeper) => known.has(keeper))).toEqual([true, true, true]);
   });
 
-  it('gives no actor of a node that was restarted an address that a snapshot has given to another', async () => {
+  it('does not reuse a snapshot’s addresses after a node restart', async () => {
     await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const parent = await system.spawn(Keeper, undefined, { node: 'n1' });
     const childId = async (): Promise<number | undefined> => {
@@ -70,8 +70,8 @@ describe('a restored system', () => {
     expect(await childId()).toBeGreaterThan(before as number);
   });
 
-  it('knows an actor that had stopped by one ref, as before', async () => {
-    const snapshot = await photograph(1, async (system) => {
+  it('preserves the identity of refs to a stopped actor', async () => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
       await using gone = await system.spawn(Keeper, undefined, { node: 'n1' });
       for (let time = 0; time < 2; time++) a.tell.put(gone);
@@ -81,14 +81,14 @@ describe('a restored system', () => {
     expect(await (await named(system, 'a')).ask.areOne()).toBe(true);
   });
 
-  it('handles what waited, in its order, and takes up what was put aside', async () => {
-    const snapshot = await photograph(1, async (system) => {
+  it('handles queued messages in order and unstashes stashed ones', async () => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
       a.tell.aside('aside');
       a.tell.block(60);
       for (const item of ['one', 'two', 'three']) a.tell.put(item);
       a.tell.takeUp();
-      // Its node takes the marker between two messages at the earliest.
+      // The node can read the marker only between two messages.
       await new Promise((resolve) => setTimeout(resolve, 5));
     });
     await using system = await createSystem({ nodes: 1, restore: snapshot });
@@ -97,9 +97,9 @@ describe('a restored system', () => {
     expect((await a.ask.items()).filter((item) => item !== 'aside')).toEqual(['one', 'two', 'three']);
   });
 
-  it('has its timers, with the time that they had left', async () => {
+  it('keeps timers with their remaining time', async () => {
     const TIME = 1_500;
-    const snapshot = await photograph(1, async (system) => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
       a.tell.after(TIME);
       await a.ask.items();
@@ -116,13 +116,13 @@ describe('a restored system', () => {
   });
 
   it.each([
-    ['does not hear what a timer told that is cancelled before that is handled', true, ['new']],
-    ['hears what a timer told that nobody cancelled', false, ['new', 'in time', 'a beat']],
+    ['drops the queued message of a timer that is then cancelled', true, ['new']],
+    ['delivers the queued message of a timer that is not cancelled', false, ['new', 'in time', 'a beat']],
   ])('%s', async (_, isCancelled, heard) => {
-    const snapshot = await photograph(1, async (system) => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'main', name: 'a' });
       a.tell.after(5);
-      // Both fire, and the snapshot begins, between two of these.
+      // Both timers fire, and the snapshot starts, between two of these messages.
       for (let time = 0; time < 4; time++) a.tell.block(20);
       if (isCancelled) a.tell.stopTimers();
       a.tell.put('new');
@@ -135,8 +135,8 @@ describe('a restored system', () => {
     expect((await a.ask.items()).slice(0, 3)).toEqual(heard);
   });
 
-  it('supervises its actors as before, over nodes, and over the end of a node', async () => {
-    const snapshot = await photograph(2, async (system) => {
+  it('keeps supervising across nodes and node restarts', async () => {
+    const snapshot = await snapshotAfter(2, async (system) => {
       const a = await system.spawn(Keeper, 'a parent', { node: 'n1', name: 'a' });
       await Promise.all([a.ask.child('n1'), a.ask.child('n2')]);
       a.tell.put('more');
@@ -152,15 +152,15 @@ describe('a restored system', () => {
     await system.kill('n2');
     await system.whenUp('n2');
     await until(async () => (await child.ask.items(undefined, { timeout: 500 }).catch(() => [])).length === 1);
-    // Its supervisor's node, too: all of it is started again, by the argument that it had at first.
+    // Killing the supervisor's node restarts it with its original argument.
     await system.kill('n1');
     await system.whenUp('n1');
     await until(async () => (await a.ask.items(undefined, { timeout: 500 }).catch(() => [])).length === 1);
     expect(await a.ask.items()).toEqual(['a parent']);
   });
 
-  it('keeps, over the end of a node, messages apart that stand in for others of their own key alone', async () => {
-    const snapshot = await photograph(1, async (system) => {
+  it('still coalesces messages by key after a node restart', async () => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       await system.spawn(Newest, undefined, { node: 'n1', name: 'newest', mailbox: { capacity: 2 } });
     });
     await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });
@@ -172,8 +172,8 @@ describe('a restored system', () => {
     expect(await newest.ask.seen()).toEqual(['b', 'c']);
   });
 
-  it('has its links and monitors, what was offered, and who had subscribed to what', async () => {
-    const snapshot = await photograph(2, async (system) => {
+  it('keeps links, monitors, receptionist registrations and subscriptions', async () => {
+    const snapshot = await snapshotAfter(2, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
       const b = await system.spawn(Keeper, undefined, { node: 'n2', name: 'b' });
       const c = await system.spawn(Keeper, undefined, { node: 'n2', name: 'c', restart: 'temporary' });
@@ -182,7 +182,7 @@ describe('a restored system', () => {
       b.tell.offer();
       c.tell.subscribe();
       await Promise.all([a, b, c].map((keeper) => keeper.ask.items()));
-      // What they said of it has come to where it is kept.
+      // Wait until the registrations have reached the nodes that store them.
       await until(async () => (await system.find('keepers')).length === 1);
       await new Promise((resolve) => setTimeout(resolve, 1000));
     });
@@ -198,15 +198,15 @@ describe('a restored system', () => {
     await system.stop(b);
     await until(async () => (await a.ask.downs()).length === 1);
     expect(await system.find('keepers')).toEqual([]);
-    // Linked: the failure of one is that of the other, which is started again.
+    // The actors are linked, so the failure of one restarts the other.
     a.tell.put('before');
     await a.ask.items();
     c.tell.fail();
     await until(async () => (await a.ask.items()).length === 0);
   });
 
-  it('has all of that before it hears of any actor that ends at once', async () => {
-    const snapshot = await photograph(2, async (system) => {
+  it('restores links and monitors before an actor can fail', async () => {
+    const snapshot = await snapshotAfter(2, async (system) => {
       const ending = await system.spawn(Keeper, undefined, { node: 'n1', name: 'ending', restart: 'temporary' });
       const monitor = await system.spawn(Keeper, undefined, { node: 'n2', name: 'monitor' });
       const linked = await system.spawn(Keeper, undefined, { node: 'n2', name: 'linked' });
@@ -223,7 +223,7 @@ describe('a restored system', () => {
       expect((await runActors(simulation, new RandomChooser(seed))).violation, `seed ${seed}`).toBeUndefined();
   });
 
-  it('ends in order where one is linked to an actor that has not come with it', async () => {
+  it('shuts down cleanly if a linked actor is missing from the snapshot', async () => {
     await using first = await createSystem();
     const [a, b] = [await first.spawn(Keeper, undefined, { name: 'a' }), await first.spawn(Keeper)];
     await a.ask.link(b);
@@ -236,8 +236,8 @@ describe('a restored system', () => {
     await system[Symbol.asyncDispose]();
   });
 
-  it('has its actors’ watches: each is told anew who offers, and of changes; and an actor’s router finds them', async () => {
-    const snapshot = await photograph(2, async (system) => {
+  it('keeps receptionist watches, notifies them again, and supports routers', async () => {
+    const snapshot = await snapshotAfter(2, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
       const b = await system.spawn(Keeper, undefined, { node: 'n2', name: 'b' });
       a.tell.watch('keepers');
@@ -257,7 +257,7 @@ describe('a restored system', () => {
     await until(async () => (await b.ask.items()).includes('routed'));
     await system.stop(b);
     await until(async () => (await a.ask.offers()).at(-1) === 0);
-    // The incarnation ends it as if it had begun it itself.
+    // A restored watch can be cancelled like any other.
     a.tell.unwatch('keepers');
     const c = await system.spawn(Keeper, undefined, { node: 'n2' });
     c.tell.offer();
@@ -265,8 +265,8 @@ describe('a restored system', () => {
     expect((await a.ask.offers()).at(-1)).toBe(0);
   });
 
-  it('stops an actor whose order to stop was on its way', async () => {
-    const { nodes, definitions, actors, ...snapshot } = await photograph(1, async (system) => {
+  it('stops an actor whose stop request was in flight', async () => {
+    const { nodes, definitions, actors, ...snapshot } = await snapshotAfter(1, async (system) => {
       await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
     });
     const stop = { op: 'stop', id: actors[0]?.id, request: 7 };
@@ -281,8 +281,8 @@ describe('a restored system', () => {
     await until(async () => (await system.whereis('a')) === undefined);
   });
 
-  it('starts again what had failed and not been started again yet', async () => {
-    const snapshot = await photograph(1, async (system) => {
+  it('restarts an actor that had failed and was waiting to restart', async () => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       const a = await system.spawn(Keeper, 'first', { node: 'n1', name: 'a', backoff: { min: 60_000 } });
       a.tell.put('second');
       a.tell.fail();
@@ -295,8 +295,8 @@ describe('a restored system', () => {
     expect(await (await named(system, 'a')).ask.items()).toEqual(['first', 'third']);
   });
 
-  it('gives new actors ids of their own', async () => {
-    const snapshot = await photograph(1, async (system) => {
+  it('gives new actors unused ids', async () => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       for (let count = 0; count < 5; count++) await system.spawn(Keeper, count, { node: 'n1' });
     });
     await using system = await createSystem({ nodes: 1, restore: snapshot });
@@ -310,9 +310,9 @@ describe('a restored system', () => {
   });
 });
 
-describe('an actor that awaited', () => {
-  it('is refused, by its name, where its definition does not say how it goes on; nothing is left', async () => {
-    const snapshot = await photograph(1, async (system) => {
+describe('an actor that was suspended in an await', () => {
+  it('makes the restore fail cleanly if it has no resume function', async () => {
+    const snapshot = await snapshotAfter(1, async (system) => {
       const a = await system.spawn(Keeper, undefined, { node: 'n1', name: 'a' });
       a.tell.sleep(60_000);
       await system.spawn(Keeper, undefined, { node: 'main' });
@@ -326,8 +326,8 @@ describe('an actor that awaited', () => {
     await until(() => handles().length <= before.length, 'nothing to be left');
   });
 
-  it('goes on by its resume: an ask that nobody had begun is taken back, and asked again', async () => {
-    const snapshot = await photograph(2, async (system) => {
+  it('continues through resume, which can repeat an ask that had not started', async () => {
+    const snapshot = await snapshotAfter(2, async (system) => {
       const keeper = await system.spawn(Keeper, 'kept', { node: 'n2', name: 'keeper' });
       const resumer = await system.spawn(Resumer, keeper as never, { node: 'n1', name: 'resumer' });
       keeper.tell.sleep(60_000);
@@ -338,7 +338,7 @@ describe('an actor that awaited', () => {
     const asks = snapshot.actors.find(({ name }) => name === 'resumer')?.asks;
     expect(asks?.map(({ kind, target }) => [kind, String(target)])).toEqual([['items', 'n2/keeper']]);
     expect(snapshot.suspended.map(({ actor }) => actor)).toEqual(['n1/resumer', 'n2/keeper']);
-    // Whoever has no resume must not be suspended: as if its sleep were over.
+    // The keeper has no `resume`, so edit the snapshot as if its sleep had finished.
     const awake = {
       ...snapshot,
       suspended: snapshot.suspended.slice(0, 1),
@@ -351,8 +351,8 @@ describe('an actor that awaited', () => {
   });
 });
 
-it('goes on with modules that stand elsewhere now, refs included', async () => {
-  const snapshot = await photograph(1, async (system) => {
+it('restores a snapshot whose modules have moved, including its refs', async () => {
+  const snapshot = await snapshotAfter(1, async (system) => {
     const a = await system.spawn(Keeper, 'kept', { node: 'n1', name: 'a' });
     a.tell.put(a);
   });
@@ -367,8 +367,8 @@ it('goes on with modules that stand elsewhere now, refs included', async () => {
   expect((await a.ask.items())[1]).toBe(a);
 });
 
-it('is relocated by URLs alone, and encoded where it is a snapshot', async () => {
-  const snapshot = await photograph(1, (system) => system.spawn(Keeper, undefined, { node: 'n1' }));
+it('relocateSnapshot and encodeSnapshot validate their arguments', async () => {
+  const snapshot = await snapshotAfter(1, (system) => system.spawn(Keeper, undefined, { node: 'n1' }));
   const invalid = expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' });
   expect(() => relocateSnapshot(snapshot, undefined as never)).toThrow(invalid);
   expect(() => relocateSnapshot(snapshot, () => undefined as never)).toThrow(invalid);
@@ -377,15 +377,15 @@ it('is relocated by URLs alone, and encoded where it is a snapshot', async () =>
     expect(() => encodeSnapshot(value as never)).toThrow(none);
 });
 
-describe('what does not fit is refused, by what differs, and nothing is left', () => {
-  it('at once, also where the other nodes had made their actors', async () => {
-    const snapshot = await photograph(3, async (system) => {
+describe('restoring fails cleanly and says why', () => {
+  it('promptly, even if other nodes have already created their actors', async () => {
+    const snapshot = await snapshotAfter(3, async (system) => {
       const parent = await system.spawn(Keeper, undefined, { node: 'n1' });
       await parent.ask.child('n2');
       await system.spawn(Resumer, parent, { node: 'n3', name: 'broken' });
     });
     const { definitions, channels, suspended } = snapshot;
-    // Of what it was at nothing is left.
+    // A suspended actor whose interrupted message is missing.
     const broken = { suspended: 'it awaits', serving: { signal: 'resume', payload: undefined } } as const;
     const shutdown = 60_000;
     const actors = snapshot.actors.map((actor) => ({
@@ -396,17 +396,17 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
     const restore = { ...snapshot, definitions, channels, suspended, actors };
     const before = performance.now();
     await expect(createSystem({ nodes: 3, restore, logLevel: 'fatal' })).rejects.toThrow();
-    // Less than an actor has to stop.
+    // The failure must not wait for the actors' shutdown timeout.
     expect(performance.now() - before).toBeLessThan(shutdown);
   });
 
   const one = () =>
-    photograph(1, async (system) => {
+    snapshotAfter(1, async (system) => {
       await system.spawn(Keeper, 'kept', { node: 'n1', name: 'a' });
     });
   const refused: readonly (readonly [what: string, change: (snapshot: SystemSnapshot) => unknown, error: object])[] = [
     [
-      'a definition with other handlers',
+      'for a definition with different handlers',
       (snapshot) => ({
         ...snapshot,
         definitions: snapshot.definitions.map((definition) => ({
@@ -417,7 +417,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       { code: 'TROUPE_SNAPSHOT_MISMATCH', data: { lost: ['gone'], added: ['items'] } },
     ],
     [
-      'a definition in which an answer has become a stream',
+      'for a handler that has become a stream',
       (snapshot) => ({
         ...snapshot,
         definitions: snapshot.definitions.map((definition) => ({ ...definition, streams: [] })),
@@ -425,7 +425,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       { code: 'TROUPE_SNAPSHOT_MISMATCH', message: expect.stringContaining('[stream] changed to or from a stream') },
     ],
     [
-      'a definition that is not there any more',
+      'for a definition that no longer exists',
       (snapshot) => {
         const rename = (key: string): string => key.replace('#Keeper', '#Keper');
         return {
@@ -437,17 +437,17 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       { code: 'TROUPE_SNAPSHOT_MISMATCH', cause: { code: 'TROUPE_DEFINITION_MISSING' } },
     ],
     [
-      'nodes of other names',
+      'for different node names',
       (snapshot) => JSON.parse(JSON.stringify(snapshot).replaceAll('"n1"', '"n9"')),
       { code: 'TROUPE_SNAPSHOT_MISMATCH', data: { missing: ['n9'] } },
     ],
     [
-      'a behaviour that is not there any more',
+      'for a behaviour that no longer exists',
       (snapshot) => ({ ...snapshot, actors: snapshot.actors.map((actor) => ({ ...actor, behaviours: ['open'] })) }),
       { code: 'TROUPE_SNAPSHOT_MISMATCH', data: { lost: ['open'] } },
     ],
     [
-      'a message of no kind of its actor',
+      'for a message of an unknown kind',
       (snapshot) => ({
         ...snapshot,
         actors: snapshot.actors.map((actor) => ({
@@ -458,7 +458,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       { code: 'TROUPE_SNAPSHOT_INVALID' },
     ],
     [
-      'a timer that beats without a pause, which would end its node',
+      'for a periodic timer with period 0, which would hang its node',
       (snapshot) => ({
         ...snapshot,
         actors: snapshot.actors.map((actor) => ({
@@ -469,7 +469,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       { code: 'TROUPE_SNAPSHOT_INVALID' },
     ],
     [
-      'a time to shut down that is none: the end of its actor could end the program',
+      'for an invalid shutdown timeout, which could crash the process later',
       (snapshot) => ({
         ...snapshot,
         actors: snapshot.actors.map((actor) => ({ ...actor, policy: { ...actor.policy, shutdown: 5n } })),
@@ -477,7 +477,7 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
       { code: 'TROUPE_SNAPSHOT_INVALID', data: { path: 'snapshot.actors[0].policy.shutdown' } },
     ],
     [
-      'another version',
+      'for another format version',
       (snapshot) => ({ ...snapshot, version: 6 }),
       {
         code: 'TROUPE_SNAPSHOT_INVALID',
@@ -485,9 +485,9 @@ describe('what does not fit is refused, by what differs, and nothing is left', (
           'Expected the version of the snapshot to be 7, which this version of Troupe writes, got 6. Nothing was restored.',
       },
     ],
-    ['what is no snapshot', () => ({ actors: [] }), { code: 'TROUPE_SNAPSHOT_INVALID' }],
+    ['for a value that is not a snapshot', () => ({ actors: [] }), { code: 'TROUPE_SNAPSHOT_INVALID' }],
     [
-      'a part of the wrong form',
+      'for a malformed field',
       (snapshot) => ({ ...snapshot, actors: snapshot.actors.map((actor) => ({ ...actor, mailbox: [{ kind: 1 }] })) }),
       { code: 'TROUPE_SNAPSHOT_INVALID', data: { path: 'snapshot.actors[0].mailbox[0].kind' } },
     ],

@@ -1,4 +1,7 @@
-/** Groups of cores in snapshots of their system: restored, they go on with all that was set, owed and under way. */
+/**
+ * Groups of cores in system snapshots. A restored group continues with its timers, pending effects and messages in
+ * flight.
+ */
 
 import { createSystem, type RefOf, type System, spawnGroup } from 'troupe';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
@@ -8,7 +11,7 @@ import { until } from '../until.ts';
 import { Courier, Forgetful, Unrecorded } from './fixtures/couriers.ts';
 
 const COINS = 40;
-/** In the simulator. */
+/** Coins per member in the simulator. */
 const FEW = 3;
 const MEMBERS = ['a', 'b', 'c'] as const;
 type CourierRef = RefOf<typeof Courier>;
@@ -39,7 +42,7 @@ async function settled(system: System, pause: (milliseconds: number) => Promise<
   return standing;
 }
 
-/** Where the snapshots have something that could be lost. */
+/** Lists the kinds of pending work that the snapshots contain. */
 function placesOf(taken: readonly SystemSnapshot[]): Set<string> {
   const found = new Set<string>();
   for (const { signals, core } of taken.flatMap(({ actors }) => actors)) {
@@ -51,8 +54,10 @@ function placesOf(taken: readonly SystemSnapshot[]): Set<string> {
   return found;
 }
 
-/** So many; and, since it is chance where they find the coins, each later one that adds a place, until there are so many of these. */
-async function photographed(nodes: number | 'inline', count: number, places = 0): Promise<SystemSnapshot[]> {
+/**
+ * Takes `count` snapshots. Then takes more until they cover `places` kinds of pending work, which depends on timing.
+ */
+async function takeSnapshots(nodes: number | 'inline', count: number, places = 0): Promise<SystemSnapshot[]> {
   await using system = await createSystem({ nodes });
   await spawned(system, system.nodes, COINS);
   const taken: SystemSnapshot[] = [];
@@ -75,22 +80,19 @@ async function photographed(nodes: number | 'inline', count: number, places = 0)
 it.each([
   ['inline', 'inline', 25, 5],
   ['on threads', 2, 3, 1],
-] as const)(
-  'go on from where it found them, %s: no coin is lost, and none is there twice',
-  async (_, nodes, count, places) => {
-    const taken = await photographed(nodes, count, places);
-    for (const restore of taken) {
-      expect(restore.suspended).toEqual([]);
-      await using system = await createSystem({ nodes, restore });
-      await pause(5);
-      expect(await settled(system, pause)).toBe(COINS * MEMBERS.length);
-    }
-    // What they could have lost was there.
-    expect(placesOf(taken).size).toBeGreaterThanOrEqual(places);
-  },
-);
+] as const)('restored groups neither lose nor duplicate coins, %s', async (_, nodes, count, places) => {
+  const taken = await takeSnapshots(nodes, count, places);
+  for (const restore of taken) {
+    expect(restore.suspended).toEqual([]);
+    await using system = await createSystem({ nodes, restore });
+    await pause(5);
+    expect(await settled(system, pause)).toBe(COINS * MEMBERS.length);
+  }
+  // Check that the snapshots contained pending work that could have been lost.
+  expect(placesOf(taken).size).toBeGreaterThanOrEqual(places);
+});
 
-it('go on in the simulator, whatever was delayed when they were found, and is from then on', async () => {
+it('groups are restored in the simulator under any delays', async () => {
   const faults = { processes: { crashes: () => 0 } };
   for (let seed = 0; seed < 50; seed++) {
     let from: SystemSnapshot | undefined;
@@ -121,8 +123,8 @@ it('go on in the simulator, whatever was delayed when they were found, and is fr
   }
 });
 
-it('keep their promises: what was written is there when a member fails, in the restored system too', async () => {
-  const [restore] = (await photographed('inline', 1)) as [SystemSnapshot];
+it('a restored member keeps its durable writes when it fails', async () => {
+  const [restore] = (await takeSnapshots('inline', 1)) as [SystemSnapshot];
   await using system = await createSystem({ nodes: 'inline', restore, logLevel: 'fatal' });
   const [member] = (await members(system)) as [CourierRef];
   const { written } = await member.ask.request({ kind: 'stop' });
@@ -132,7 +134,7 @@ it('keep their promises: what was written is there when a member fails, in the r
   expect(written).toBeGreaterThan(0);
 });
 
-it('go on without a member that had stopped, and lose what they send to it', async () => {
+it('a group is restored without a stopped member, and messages to it become dead letters', async () => {
   const restore = await (async () => {
     await using system = await createSystem({ nodes: 'inline' });
     const group = { group: 'couriers', members: { a: {}, b: {}, c: {} }, options: { coins: COINS } };
@@ -150,7 +152,7 @@ it('go on without a member that had stopped, and lose what they send to it', asy
   expect(failed).toEqual([]);
 });
 
-it('take no part where their records ended with a thread that is no more', async () => {
+it('a restored member does not participate if its storage was lost with its thread', async () => {
   const restore = await (async () => {
     await using system = await createSystem({ nodes: 'inline' });
     await spawnGroup(system, Forgetful, { group: 'f', members: { a: {} }, options: { coins: 1 } });
@@ -163,7 +165,7 @@ it('take no part where their records ended with a thread that is no more', async
   });
 });
 
-it('are refused where their machines have no snapshot, which is said when one is taken', async () => {
+it('a snapshot reports a state machine without snapshot support, and cannot be restored', async () => {
   const snapshot = await (async () => {
     await using system = await createSystem({ nodes: 'inline' });
     await spawnGroup(system, Unrecorded, { group: 'u', members: { a: {} }, options: { coins: 1 } });

@@ -1,4 +1,4 @@
-/** Snapshots that are begun on any node, by actors: several at once, and one whose initiator ends. */
+/** Snapshots started by actors on any node, including concurrent ones and one whose initiator crashes. */
 
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import { Photographer } from './fixtures/photographer.ts';
 import { isConsistent, totalOf } from './money.ts';
 
 describe('a snapshot that an actor takes', () => {
-  it('conserves the money of a running bank, whoever else takes one at the same time', async () => {
+  it('conserves the money of a running bank during concurrent snapshots', async () => {
     await using system = await createSystem({ nodes: 2, clock: 'vector' });
     const branches = await bank(system, system.nodes, false);
     const photographers = await Promise.all(
@@ -25,7 +25,7 @@ describe('a snapshot that an actor takes', () => {
       const taken = await Promise.all([
         system.snapshot(),
         ...photographers.map(async (photographer) => {
-          // The way there is full of payments.
+          // The lane to its node is full of payments.
           await photographer.room();
           return decodeSnapshot(await photographer.ask.take(undefined, { timeout: 60_000 }));
         }),
@@ -39,7 +39,7 @@ describe('a snapshot that an actor takes', () => {
         expect(actors.every(({ parent }) => parent === undefined)).toBe(true);
         expect(totalOf({ ...snapshot, actors })).toBe(TOTAL);
         expect(isConsistent({ ...snapshot, actors })).toBe(true);
-        // Whoever awaits a snapshot is suspended in it.
+        // The actor that awaits a snapshot is suspended in it.
         const [initiator] = id.split('/');
         const own = suspended.some(({ actor }) => actor === `${initiator}/photographer of ${initiator}`);
         if (initiator !== 'main') expect(own).toBe(true);
@@ -50,13 +50,13 @@ describe('a snapshot that an actor takes', () => {
     expect(await settle(system, branches)).toBe(TOTAL);
   });
 
-  it('ends with its node, and leaves nothing behind on others', async () => {
+  it('fails with its node and leaves nothing behind on other nodes', async () => {
     await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n2' });
     const photographer = await system.spawn(Photographer, undefined, { node: 'n1' });
     await using folder = await mkdtempDisposable(join(tmpdir(), 'initiators-'));
     for (let round = 1; round <= 3; round++) {
-      // n2 does not read its marker before n1 ends.
+      // n2 does not read its marker before n1 is killed.
       const mayGoOn = join(folder.path, `${round}`);
       keeper.tell.blockUntil(mayGoOn);
       await until(() => system.counters().get('n2')?.begun === round);
@@ -67,14 +67,14 @@ describe('a snapshot that an actor takes', () => {
       await writeFile(mayGoOn, '');
       await system.whenUp('n1');
     }
-    // They wait until the actors of n1 are there again.
+    // These wait until the actors of n1 have restarted.
     const taken = await Promise.all(Array.from({ length: 8 }, () => system.snapshot()));
     expect(taken.map(({ actors }) => actors.length)).toEqual(Array(8).fill(2));
-    // In its next life the node gives no id again.
+    // The new incarnation of the node does not reuse a snapshot id.
     expect(decodeSnapshot(await photographer.ask.take()).actors).toHaveLength(2);
   });
 
-  it('refuses options as that of the program does', async () => {
+  it('validates options as system.snapshot does', async () => {
     await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const photographer = await system.spawn(Photographer, undefined, { node: 'n1' });
     expect(await photographer.ask.takeOddly({ timeout: -1 }).catch(codeOf)).toBe('TROUPE_OPTION_INVALID');

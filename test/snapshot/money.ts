@@ -1,4 +1,4 @@
-/** What is known of money in a snapshot: it is nowhere twice, and nowhere lost. */
+/** Checks that a snapshot of the bank neither loses nor duplicates money. */
 
 import { isConsistentCut, type MessageSnapshot, type SystemSnapshot } from 'troupe/snapshot';
 import type { Payment, VectorClock } from './fixtures/branch.ts';
@@ -14,7 +14,7 @@ const carried = ({ kind, payload }: { readonly kind: string; readonly payload: u
   CARRY.has(kind) ? (payload as Payment).amount : 0;
 const sum = (amounts: Iterable<number>): number => [...amounts].reduce((total, amount) => total + amount, 0);
 
-/** All of it: in balances, mailboxes, stashes and timers, and under way between nodes, in messages and in answers. */
+/** Sums the money in balances, mailboxes, stashes, timers, and messages and replies in flight. */
 export function totalOf(snapshot: SystemSnapshot): number {
   const inActors = snapshot.actors.map(({ state, mailbox, stash, timers }) => {
     const { balance } = state as BranchState;
@@ -34,7 +34,9 @@ export function inFlight(snapshot: SystemSnapshot): number {
   );
 }
 
-/** Nobody has seen more of an actor than that actor had done; nor of a node, where the system has vector clocks. */
+/**
+ * Checks that the snapshot is a consistent cut by the actors' vector clocks, and by the nodes' if the system has them.
+ */
 export function isConsistent(snapshot: SystemSnapshot): boolean {
   const { nodes } = snapshot;
   const hasVectors = nodes.some(({ stamp }) => stamp instanceof Map);

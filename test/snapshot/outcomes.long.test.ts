@@ -1,4 +1,7 @@
-/** Whatever a restored snapshot comes to, the original could have come to: both are explored whole. */
+/**
+ * Every outcome of a restored snapshot must be a possible outcome of the original system. Both are explored
+ * exhaustively.
+ */
 
 import { type ActorSimulation, exploreActors, RandomChooser, runActors } from 'troupe/sim';
 import { messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
@@ -8,14 +11,14 @@ import { paying, payingPhotographed } from './fixtures/teller.ts';
 
 type Explored = (ends: Set<string>, from?: SystemSnapshot) => ActorSimulation;
 
-/** All ways in which it can end. */
+/** Returns all possible outcomes. */
 async function endsOf(simulation: Explored, from?: SystemSnapshot): Promise<string[]> {
   const ends = new Set<string>();
   expect(await exploreActors(simulation(ends, from))).toMatchObject({ verdict: 'holds' });
   return [...ends];
 }
 
-/** Snapshots of some runs, those that say the same once. */
+/** Returns the distinct snapshots of many runs. */
 async function snapshotsOf(simulation: (taken: SystemSnapshot[]) => ActorSimulation): Promise<SystemSnapshot[]> {
   const taken: SystemSnapshot[] = [];
   for (let seed = 0; seed < 400; seed++) await runActors(simulation(taken), new RandomChooser(seed));
@@ -33,12 +36,12 @@ test('a restored snapshot ends in a state that the original could have reached',
     for (const end of ends) reached.add(end);
     if ([...messagesNotBegun(snapshot)].length > 0 && ends.length > 1) open++;
   }
-  // Snapshots from the middle, from which more than one end could be reached.
+  // Some snapshots must be early enough to have several possible outcomes.
   expect(open).toBeGreaterThanOrEqual(3);
   expect(reached.size).toBeGreaterThan(3);
 });
 
-test('and so it does where somebody awaits an answer, or has waited in vain', async () => {
+test('a restored snapshot with a pending or timed-out ask ends in a reachable state', async () => {
   const whole = await endsOf(paying);
   expect(whole.toSorted()).toEqual(['26, -1', '26, 26', '28, -1', '28, 8', '7, -1']);
   const found = new Set<string>();
@@ -47,7 +50,7 @@ test('and so it does where somebody awaits an answer, or has waited in vain', as
     const { actors, channels, suspended } = snapshot;
     for (const { type } of channels.flatMap(({ messages }) => messages)) found.add(type);
     if (actors.flatMap(({ stash }) => stash).some(({ wants }) => wants === 'an answer')) {
-      // One that nobody awaits any more is not there.
+      // A stashed ask is recorded only while its caller is still waiting.
       expect(suspended).toMatchObject([{ why: 'it awaits', node: 'n2' }]);
       found.add('an ask put aside');
     }

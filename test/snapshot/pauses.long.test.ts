@@ -1,4 +1,4 @@
-/** A snapshot stops nobody: an actor waits for its own state to be copied, and for nobody else's. */
+/** A snapshot does not stop the system. An actor waits only for its own state to be copied. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createSystem, defineActor, type Ref } from 'troupe';
@@ -6,7 +6,7 @@ import { messagesNotBegun } from 'troupe/snapshot';
 import { expect, test } from 'vitest';
 import { Keeper, type KeeperProtocol } from './fixtures/keeper.ts';
 
-/** Copies of listeners, in all and while somebody was telling them something. */
+/** Counts copies of the listeners' states, in total and during a send. */
 const seen = { isTaking: false, isTelling: false, copies: 0, whileTelling: 0 };
 
 interface ListenerProtocol {
@@ -42,7 +42,7 @@ const Herald = defineActor(import.meta, 'Herald', {
   },
 });
 
-test('others handle messages between the copies of thousands', async () => {
+test('actors handle messages while many others are copied', async () => {
   await using system = await createSystem();
   const large = Array.from({ length: 2_000 }, (_, index) => ({ index, text: `item ${index}` }));
   const count = 200;
@@ -62,11 +62,11 @@ test('others handle messages between the copies of thousands', async () => {
   isTaking = false;
   await asking;
   expect(snapshot.actors).toHaveLength(count + 1);
-  // One slice copies one or two of them. All at once would leave room for one answer, or two.
+  // One slice copies one or two actors. Copying all at once would allow only one or two replies.
   expect(during).toBeGreaterThan(20);
 });
 
-test('who tells something to others does not wait until they are copied, and what it says is in no snapshot', async () => {
+test('a sender does not wait for its receivers to be copied, and its later messages are not in the snapshot', async () => {
   await using system = await createSystem();
   const count = 2_000;
   const listeners = await Promise.all(Array.from({ length: count }, () => system.spawn(Listener)));
@@ -84,7 +84,7 @@ test('who tells something to others does not wait until they are copied, and wha
     const waiting = [...messagesNotBegun(snapshot)].filter(({ kind }) => kind === 'hear');
     const last = new Map<unknown, number>();
     for (const { heard } of states) if (heard !== undefined) last.set(heard, (last.get(heard) ?? 0) + 1);
-    // Each listener has heard of the last round, or has it waiting: of none after it.
+    // Each listener has handled or queued the sender's last recorded round, and none after it.
     expect(Math.max(...states.map(({ heard }) => heard ?? 0), ...waiting.map(({ payload }) => payload as number))).toBe(
       round,
     );
@@ -92,14 +92,14 @@ test('who tells something to others does not wait until they are copied, and wha
   }
 });
 
-/** What the program lets go on, at any time. */
+/** Resolvers that let the test resume actors at any time. */
 const gates: (() => void)[] = [];
 
 const Giver = defineActor(import.meta, 'Giver', {
   init: (to: Ref<KeeperProtocol>) => ({ to, given: 0 }),
   on: {
     async give(state, _payload: undefined, ctx) {
-      // It seems to wait for this, so it is not copied at the instant.
+      // The actor appears to await this sleep, so it is not copied at the start of the snapshot.
       ctx.sleep(600_000).catch(() => {});
       await new Promise<void>((resolve) => gates.push(resolve));
       state.given++;
@@ -108,7 +108,7 @@ const Giver = defineActor(import.meta, 'Giver', {
   },
 });
 
-test('who goes on by what is not the runtime’s before it is copied ends that attempt, and the next has all', async () => {
+test('a snapshot is retried if an external promise resumes an actor before it is copied', async () => {
   await using system = await createSystem({ logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper);
   const count = 1_000;
@@ -132,13 +132,13 @@ test('who goes on by what is not the runtime’s before it is copied ends that a
   expect(kept + [...messagesNotBegun(snapshot)].length).toBe(given);
 });
 
-test('where no snapshot is taken, nothing stands between what arrives and who takes it', async () => {
+test('inbound messages are intercepted only while a snapshot is in progress', async () => {
   await using system = await createSystem({ nodes: 1 });
   const { arrivals } = system.kernel;
   const plain = arrivals.receive;
   await system.snapshot();
   expect(arrivals.receive).toBe(plain);
-  // From its own instant until the marker of n1 has come.
+  // Interception lasts from the node's own recording until the marker from n1 arrives.
   let isTaking = true;
   let stands = false;
   const taking = system.snapshot().finally(() => {
@@ -174,7 +174,7 @@ const Ledger = defineActor(import.meta, 'Ledger', {
   },
 });
 
-test('others run while one with a large state is copied, and what comes to it meanwhile waits', async () => {
+test('other actors run while a large state is copied, and messages to its actor wait', async () => {
   await using system = await createSystem();
   const large = await system.spawn(Ledger, undefined, { name: 'ledger' });
   const small = await system.spawn(Keeper);
@@ -191,7 +191,7 @@ test('others run while one with a large state is copied, and what comes to it me
     answers++;
     await nextTurn();
   }
-  // All at once would leave room for one answer, or two.
+  // Copying all at once would allow only one or two replies.
   expect(answers).toBeGreaterThan(5);
   expect(await changed).toEqual(Array.from({ length: 100 }, (_, at) => at + 1));
   for (const snapshot of await taking) {
@@ -200,7 +200,7 @@ test('others run while one with a large state is copied, and what comes to it me
   }
 });
 
-test('one that is stopped while it is copied is in the snapshot as it was', async () => {
+test('an actor that is stopped while it is copied is recorded with its earlier state', async () => {
   await using system = await createSystem();
   const large = await system.spawn(Ledger);
   let isTaking = true;

@@ -1,4 +1,4 @@
-/** A restored system goes on from where the snapshot found it: nothing is missing, and nothing happens twice. */
+/** A restored system continues from the snapshot without losing or repeating anything. */
 
 import { createSystem, defineActor, type RefOf, type System } from 'troupe';
 import { hybridLogicalClock, lamportClock, matrixClock, vectorClock } from 'troupe/clocks';
@@ -34,7 +34,7 @@ it.each([
   ['vector', vectorClock],
   ['matrix', matrixClock],
   ['hybrid', hybridLogicalClock()],
-] as const)('what happens in it is after what restored states know of, by its %s clock', async (clock, { compare }) => {
+] as const)('the %s clock orders new events after restored timestamps', async (clock, { compare }) => {
   const names = ['main', 'n1'];
   const snapshot = await (async () => {
     await using system = await createSystem({ nodes: 1, clock });
@@ -52,7 +52,7 @@ it.each([
   }
 });
 
-it('a beat that is due while a snapshot is taken goes on after it', async () => {
+it('a periodic timer that is due during a snapshot keeps running', async () => {
   await using system = await createSystem({ nodes: 'inline' });
   const all = await Promise.all(Array.from({ length: 1_000 }, () => system.spawn(Beating)));
   await Promise.all(all.map((beating) => beating.ask.beat()));
@@ -67,7 +67,7 @@ for (const [host, nodes] of [
   ['on threads', 2],
 ] as const) {
   describe(`a system restored from a snapshot, ${host}`, () => {
-    it('goes on, and conserves what was there', async () => {
+    it('keeps running and conserves its money', async () => {
       const taken = await (async () => {
         await using system = await createSystem({ nodes });
         return await busy(system);

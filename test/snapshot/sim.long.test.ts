@@ -1,4 +1,4 @@
-/** Snapshots in the simulator, many seeds of them; and the simulator that goes on from one. */
+/** Takes snapshots in the simulator over many seeds, and resumes simulations from snapshots. */
 
 import asyncHooks from 'node:async_hooks';
 import { syncBuiltinESMExports } from 'node:module';
@@ -18,7 +18,7 @@ async function run(
   const taken: Taken[] = [];
   const reached = new Set<string>();
   for (let seed = 0; seed < seeds; seed++) {
-    // Every other seed: a marker may come again in the next life of its node.
+    // With redelivery, a marker may arrive again after its node restarts.
     const redeliver = seed % 2 === 0 ? 'none' : 'begun';
     const simulation = banking(crashes, whenIdle, redeliver, seed % 4 < 2 ? 'vector' : undefined);
     const observed = simulation.observed?.() as Taken;
@@ -30,13 +30,13 @@ async function run(
   return { taken, reached };
 }
 
-test('no snapshot of a bank has money twice, or none, whatever is delayed, paused and slow', async () => {
+test('snapshots conserve money under delays, pauses and slow nodes', async () => {
   const { taken, reached } = await run(0, SEEDS);
   expect(taken.every(({ snapshots, aborted }) => snapshots.length === 4 && aborted.length === 0)).toBe(true);
   expect([...reached]).toHaveLength(1);
 });
 
-test('a node that ends meanwhile ends the snapshot, which names it; every one that is asked for comes to an end', async () => {
+test('a node crash aborts a snapshot and is named, and no snapshot times out', async () => {
   const { taken, reached } = await run(2, 2 * SEEDS);
   const aborted = taken.flatMap((all) => all.aborted);
   expect(aborted.some((why) => /^a node ended: n[123]$/.test(why))).toBe(true);
@@ -44,7 +44,7 @@ test('a node that ends meanwhile ends the snapshot, which names it; every one th
   expect([...reached]).toHaveLength(3);
 });
 
-test('none begins while a node is being started again: it says so at once, and names it', async () => {
+test('a snapshot fails immediately while a node is restarting, and names the node', async () => {
   const seen: { end?: unknown } = {};
   const simulation = defineActorSimulation({
     name: 'a-node-comes-up',
@@ -67,7 +67,7 @@ test('none begins while a node is being started again: it says so at once, and n
   expect(seen.end).toEqual([expect.objectContaining({ reason: 'a node ended', node: 'n1' }), 3]);
 });
 
-test('a node that crashes while it copies suspended actors leaves nothing that watches their segments', async () => {
+test('a node that crashes while copying suspended actors leaves no async hook enabled', async () => {
   const { createHook } = asyncHooks;
   const watching = new Set<object>();
   const spy = vi.spyOn(asyncHooks, 'createHook').mockImplementation((callbacks) => {
@@ -111,7 +111,7 @@ async function oneToGoOnFrom(): Promise<SystemSnapshot> {
   return decodeSnapshot(encodeSnapshot(found as SystemSnapshot));
 }
 
-test('from a snapshot the simulator goes on in many ways, and all of them conserve what was there', async () => {
+test('the simulator resumes a snapshot in many different ways, which all conserve money', async () => {
   const from = await oneToGoOnFrom();
   const ends = new Set<string>();
   for (let seed = 0; seed < 100; seed++) {

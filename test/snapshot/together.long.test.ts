@@ -1,4 +1,4 @@
-/** Snapshots of systems that use what else stands between a message and its mailbox: clocks, histories, nodes that redeliver. */
+/** Snapshots combined with the other features that intercept messages: clocks, tracing and redelivery. */
 
 import { type CreateOptions, createSystem } from 'troupe';
 import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
@@ -7,16 +7,16 @@ import { BRANCHES, bank, settle, TOTAL, VAULTS } from './bank.ts';
 import { inFlight, isConsistent, totalOf } from './money.ts';
 
 const CASES: readonly (readonly [what: string, options: CreateOptions])[] = [
-  ['with a clock and a history', { nodes: 2, clock: 'vector', trace: { limit: 1_000 } }],
-  ['of nodes that redeliver', { nodes: [1, 2].map((n) => ({ name: `n${n}`, redeliver: 'begun' as const })) }],
+  ['with a clock and a trace', { nodes: 2, clock: 'vector', trace: { limit: 1_000 } }],
+  ['with redelivery', { nodes: [1, 2].map((n) => ({ name: `n${n}`, redeliver: 'begun' as const })) }],
   [
-    'with all of it',
+    'with a clock, a trace and redelivery',
     { nodes: [1, 2].map((n) => ({ name: `n${n}`, redeliver: 'unbegun' as const })), clock: 'hybrid', trace: true },
   ],
 ];
 
 describe.each(CASES)('a snapshot of a system %s', (_what, options) => {
-  it('conserves its money, and a system that goes on from it does', async () => {
+  it('conserves its money, also after a restore', async () => {
     let bytes = new Uint8Array();
     {
       await using system = await createSystem(options);

@@ -1,4 +1,4 @@
-/** A ring with one token: in every snapshot there is one, and in whatever goes on from one. */
+/** A ring with one token has exactly one in every snapshot and every restored system. */
 
 import { createSystem, type RefOf, type System } from 'troupe';
 import { exploreActors, RandomChooser, runActors } from 'troupe/sim';
@@ -34,7 +34,7 @@ function tokensOf(snapshot: SystemSnapshot): number {
 }
 
 for (const nodes of ['inline', 3] as const) {
-  test(`a token is never nowhere and never twice, ${nodes === 'inline' ? nodes : 'on threads'}`, async () => {
+  test(`the token is never lost or duplicated, ${nodes === 'inline' ? nodes : 'on threads'}`, async () => {
     const taken: SystemSnapshot[] = [];
     {
       await using system = await createSystem({ nodes });
@@ -54,7 +54,7 @@ for (const nodes of ['inline', 3] as const) {
   });
 }
 
-/** One in which the token is between two nodes. */
+/** Returns a snapshot in which the token is in flight between nodes. */
 async function underWay(): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes: 2 });
   await ring(system, 3);
@@ -64,7 +64,7 @@ async function underWay(): Promise<SystemSnapshot> {
   }
 }
 
-test('from a snapshot of threads the simulator goes on, whatever fails', async () => {
+test('the simulator resumes a snapshot of a threaded system under faults', async () => {
   const from = await underWay();
   const reached = new Set<string>();
   for (let seed = 0; seed < 50; seed++) {
@@ -75,7 +75,7 @@ test('from a snapshot of threads the simulator goes on, whatever fails', async (
   expect([...reached]).toEqual(['the token goes on']);
 });
 
-test('the explorer goes on in every order in which what was on its way may come', async () => {
+test('the explorer tries every delivery order of the messages in flight', async () => {
   await using system = await createSystem({ nodes: 2 });
   const c = await system.spawn(Keeper, undefined, { node: 'main', name: 'c' });
   for (const node of ['n1', 'n2']) {
@@ -99,6 +99,6 @@ test('the explorer goes on in every order in which what was on its way may come'
       return { from: node, to: 'main', lane: 'messages', messages: [message] } as const;
     });
   const report = await exploreActors(twoUnderWay({ ...quiet, channels }));
-  // Whole: nothing was left out by a bound, and each order was met.
+  // The search was exhaustive and reached both orders.
   expect(report).toMatchObject({ verdict: 'holds', neverHeld: [] });
 });

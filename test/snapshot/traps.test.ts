@@ -1,4 +1,6 @@
-/** The known traps of Chandy and Lamport's algorithm, by their numbers, in what `system.snapshot()` does. */
+/**
+ * Tests `system.snapshot()` for the Chandy-Lamport bugs that `troupe sim --list` shows as snapshot-1 to snapshot-12.
+ */
 
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -29,8 +31,8 @@ async function two(system: System) {
   return { a, b };
 }
 
-describe('snapshot-2, snapshot-3, snapshot-9: what is said after the instant is in no channel and in no state', () => {
-  it('and what was said before it is in one of them, whoever is asked first', async () => {
+describe('snapshot-2, snapshot-3, snapshot-9: messages sent before the snapshot', () => {
+  it('appear exactly once, in a state, a mailbox or a channel', async () => {
     await using system = await createSystem({ nodes: 2 });
     const { a, b } = await two(system);
     let told = 0;
@@ -44,14 +46,14 @@ describe('snapshot-2, snapshot-3, snapshot-9: what is said after the instant is 
       const all = [...itemsOf(snapshot, 'a'), ...itemsOf(snapshot, 'b'), ...mailboxes, ...channels].filter(
         (item): item is number => typeof item === 'number',
       );
-      // Each once: as its order to be told, as told, or as kept. All were sent by the program before it asked.
+      // Each item is a pending `tellOther`, a pending `put` or stored. All were sent before the snapshot started.
       expect(all.toSorted((x, y) => x - y)).toEqual(Array.from({ length: told }, (_, index) => index));
     }
   });
 });
 
-describe('snapshot-4, snapshot-5, snapshot-6: several at once', () => {
-  it('are each whole, with an id of its own', async () => {
+describe('snapshot-4, snapshot-5, snapshot-6: concurrent snapshots', () => {
+  it('are complete and have distinct ids', async () => {
     await using system = await createSystem({ nodes: 2 });
     const { a } = await two(system);
     for (let item = 0; item < 100; item++) a.tell.tellOther(item);
@@ -60,7 +62,7 @@ describe('snapshot-4, snapshot-5, snapshot-6: several at once', () => {
     for (const snapshot of all) expect(snapshot.actors).toHaveLength(2);
   });
 
-  it('are bounded: more than a node takes are refused', async () => {
+  it('are rejected beyond a node’s limit', async () => {
     await using system = await createSystem();
     await system.spawn(Keeper);
     const ends = await Promise.allSettled(Array.from({ length: 10 }, () => system.snapshot()));
@@ -70,8 +72,8 @@ describe('snapshot-4, snapshot-5, snapshot-6: several at once', () => {
   });
 });
 
-describe('snapshot-7, snapshot-8: nodes that nobody talks to', () => {
-  it('are part of it', async () => {
+describe('snapshot-7, snapshot-8: nodes without traffic', () => {
+  it('are included', async () => {
     await using system = await createSystem({ nodes: 3 });
     await system.spawn(Keeper, 'alone', { node: 'n3', name: 'alone' });
     const snapshot = await system.snapshot();
@@ -80,8 +82,8 @@ describe('snapshot-7, snapshot-8: nodes that nobody talks to', () => {
   });
 });
 
-describe('snapshot-10: what is recorded', () => {
-  it('is a copy: what an actor does later does not change it', async () => {
+describe('snapshot-10: a recorded state', () => {
+  it('is a copy that later changes do not affect', async () => {
     await using system = await createSystem();
     const keeper = await system.spawn(Keeper, { deep: [1] }, { name: 'a' });
     const snapshot = await system.snapshot();
@@ -92,12 +94,12 @@ describe('snapshot-10: what is recorded', () => {
     expect(itemsOf(snapshot, 'a')).toEqual([{ deep: [1] }]);
   });
 
-  it('is what was there at the instant, where thousands are copied in slices while they run, fail, stop and start', async () => {
+  it('is the state at the start, even if thousands of actors run, fail, stop and start during the copy', async () => {
     await using system = await createSystem({ logLevel: 'fatal', supervision: { intensity: 1_000_000 } });
     const count = 3_000;
     const keepers = await Promise.all(Array.from({ length: count }, (_, index) => system.spawn(Keeper, index)));
     const before = system.snapshot();
-    // After the instant, and before the sweep has come to most of them.
+    // Act after the snapshot has started, but before most actors are copied.
     await new Promise((resolve) => setImmediate(resolve));
     for (const [at, keeper] of keepers.entries()) {
       keeper.tell.put('after');
@@ -117,8 +119,8 @@ describe('snapshot-10: what is recorded', () => {
   });
 });
 
-describe('snapshot-11: messages to oneself, timers, what is queued and what is put aside', () => {
-  it('are part of it', async () => {
+describe('snapshot-11: self-sends, timers, and queued and stashed messages', () => {
+  it('are included', async () => {
     await using system = await createSystem();
     const keeper = await system.spawn(Keeper, undefined, { name: 'a' });
     keeper.tell.aside('aside');
@@ -143,13 +145,13 @@ describe('snapshot-11: messages to oneself, timers, what is queued and what is p
   });
 });
 
-describe('snapshot-12: a node that ends in the middle', () => {
-  it('ends the snapshot, which names it; the next one, after its restart, is whole', async () => {
+describe('snapshot-12: a node crash during a snapshot', () => {
+  it('aborts the snapshot and is named, and a snapshot after the restart is complete', async () => {
     await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     const { a, b } = await two(system);
     await using folder = await mkdtempDisposable(join(tmpdir(), 'traps-'));
     const mayGoOn = join(folder.path, 'go on');
-    // Its marker is not read before it ends.
+    // Block the nodes, so that n1 is killed before it reads its marker.
     await Promise.all([a, b].map((keeper) => keeper.ask.items()));
     const begun = ['n1', 'n2'].map((node) => system.counters().get(node)?.begun ?? 0);
     for (const keeper of [a, b]) keeper.tell.blockUntil(mayGoOn);
@@ -158,11 +160,11 @@ describe('snapshot-12: a node that ends in the middle', () => {
     await new Promise((resolve) => setTimeout(resolve, 20));
     await system.kill('n1');
     expect(await taking).toEqual(['a node ended', 'n1']);
-    // While it is down there is none.
+    // No snapshot can be taken while the node is down.
     expect(await system.snapshot().then(() => 'taken', aborted)).toEqual(['a node ended', 'n1']);
     await writeFile(mayGoOn, '');
     await system.whenUp('n1');
-    // It waits until the actors of n1 are there again.
+    // This waits until the actors of n1 have restarted.
     expect((await system.snapshot()).actors.map(({ name }) => name)).toEqual(['a', 'b']);
   });
 });
