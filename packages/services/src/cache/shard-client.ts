@@ -5,6 +5,7 @@ import { HashRing } from '@troupe/hash-ring';
 import { isTroupeError } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/replication';
 import { dhtError } from '../dht/errors.ts';
+import { retryWhileFull } from '../dht/member-refs.ts';
 import { type CacheSettings, shardName } from './settings.ts';
 import type { Answer, CacheShard, Command, Reads } from './shard.ts';
 
@@ -34,7 +35,8 @@ export class ShardClient {
   readonly #ring: HashRing;
   readonly #refs: ReadonlyMap<string, ShardRef | undefined>;
   readonly #reads = new Map<string, Reads>();
-  readonly #batches = new Set<Promise<void>>();
+  /** The last batch for each shard. A batch is sent when the previous one has been answered. */
+  readonly #batches = new Map<string | undefined, Promise<void>>();
   #queue: Call[] = [];
   #cancelReport: (() => void) | undefined;
 
@@ -77,7 +79,7 @@ export class ShardClient {
   /** Resolves when all commands sent so far have been answered. */
   async drain(): Promise<void> {
     this.#flush();
-    while (this.#batches.size > 0) await Promise.all(this.#batches).then(() => this.#flush());
+    while (this.#batches.size > 0) await Promise.all(this.#batches.values()).then(() => this.#flush());
   }
 
   #enqueue(call: Call): void {
@@ -95,8 +97,11 @@ export class ShardClient {
     );
     for (const [id, calls] of byShard) {
       for (const batch of inBatches(calls)) {
-        const sending = this.#sendBatch(id, batch).then(() => void this.#batches.delete(sending));
-        this.#batches.add(sending);
+        const send = (): Promise<void> => this.#sendBatch(id, batch);
+        const sending = (this.#batches.get(id)?.then(send) ?? send()).then(() => {
+          if (this.#batches.get(id) === sending) this.#batches.delete(id);
+        });
+        this.#batches.set(id, sending);
       }
     }
   }
@@ -125,7 +130,7 @@ export class ShardClient {
     const { name } = this.#settings;
     try {
       const shard = this.#refs.get(id) ?? (await host.whereis<ShardRef>(shardName(name, id)));
-      return shard === undefined ? DOWN : await host.detached(() => ask(shard));
+      return shard === undefined ? DOWN : await retryWhileFull(host, SHARD_ASK.timeout, () => ask(shard));
     } catch (error) {
       if (isTroupeError(error, 'TROUPE_NODE_DOWN') || isTroupeError(error, 'TROUPE_DEAD_REF')) return DOWN;
       const message = `Shard '${id}' of cache '${name}' did not answer. A write may still take effect.`;

@@ -3,16 +3,7 @@
  * `DhtClient`, which batches, routes and retries.
  */
 import type { RefOf } from '@troupe/actors';
-import {
-  activeMembers,
-  type BatchOutcome,
-  type BatchRequest,
-  DhtClient,
-  errorOf,
-  type Failure,
-  type Operation,
-  type Result,
-} from '@troupe/dht';
+import { activeMembers, DhtClient, errorOf, type Failure, type Operation, type Result } from '@troupe/dht';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { type ClientHost, type ClientOwner, clientHost, type RequestOptions } from '@troupe/replication';
 import { attach } from '../raft/attach.ts';
@@ -25,6 +16,7 @@ import {
   ringTopic,
   type StoreDescription,
 } from './actors.ts';
+import { BatchSender } from './batch-sender.ts';
 import { dhtError, notRunning } from './errors.ts';
 import { MemberRefs } from './member-refs.ts';
 
@@ -77,7 +69,6 @@ export class Connection {
   readonly #cleanups: (() => void)[];
   /** For each key, the end of the last read-modify-write operation. */
   readonly #updates = new Map<string, Promise<unknown>>();
-  readonly #unresponsive = new Set<NodeId>();
   readonly #drained = Promise.withResolvers<void>();
   readonly #isClosed = (): boolean => this.#closed;
   #raft: Promise<ControlHandle> | undefined;
@@ -101,13 +92,14 @@ export class Connection {
     this.#serial = serial;
     this.#askOptions = { timeout: timeout + REPLY_MARGIN };
     this.writer = this.newWriter();
+    const sender = new BatchSender(host, members, this.#askOptions.timeout);
     this.client = new DhtClient(
       ring,
       {
         now: () => host.now(),
         // A retry must also run if the host ends first, so that its caller gets an answer.
         after: (ticks, action) => (ticks === 0 ? host.soon(action) : void host.sleep(ticks).then(action, action)),
-        send: (member, request, done) => this.#send(member, request, done),
+        send: (member, request, done) => sender.send(member, request, done),
         strong: (operation, done) => void host.detached(() => this.#strong(operation).then(done)),
       },
       { preferred, partitionStrategy, waitTicks: waitTimeout },
@@ -189,28 +181,6 @@ export class Connection {
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
     if (this.#inFlight === 0) this.#drained.resolve();
     return this.#drained.promise;
-  }
-
-  #send(member: NodeId, request: BatchRequest, done: (reply: BatchOutcome) => void): void {
-    if (this.#unresponsive.has(member)) return this.host.soon(() => done('not-sent'));
-    this.members.send(member, request, this.#askOptions).then(done as (reply: unknown) => void, (error: unknown) => {
-      if (this.members.failed(member, error)) return done('not-sent');
-      if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) void this.#avoidUntilResponsive(member);
-      done('no-reply');
-    });
-  }
-
-  /** Every write that is sent to a hanging member has an unknown outcome, so only probes are sent to it. */
-  async #avoidUntilResponsive(member: NodeId): Promise<void> {
-    if (this.#unresponsive.has(member)) return;
-    this.#unresponsive.add(member);
-    for (let hangs = true; hangs && !this.#closed; ) {
-      hangs = await this.members.ask(member, { kind: 'status' }, this.#askOptions).then(
-        () => false,
-        (error: unknown) => isTroupeError(error, 'TROUPE_ASK_TIMEOUT'),
-      );
-    }
-    this.#unresponsive.delete(member);
   }
 
   async #strong(operation: Operation): Promise<Result> {

@@ -47,6 +47,11 @@ export class MemberActors {
   /** Starts the members of the ring, and waits until each has loaded its records. */
   async startAll(nodes: ReadonlyMap<string, string>, ring: Ring): Promise<void> {
     const restarted = this.#directory?.isReopened ?? false;
+    const missing = restarted ? [...nodes.keys()].filter((id) => !this.#directory?.hasMember(id)) : [];
+    if (missing.length > 0) {
+      const message = 'the files of these members are missing: refilling them from the other replicas';
+      clientHost(this.#system).log.warn({ store: this.#settings.name, missing }, message);
+    }
     const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
     const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings.probeInterval)]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;

@@ -9,6 +9,9 @@ import { dhtError } from './errors.ts';
 /** An ask that fails with one of these codes never reached a handler. */
 const NOT_SENT = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF', 'TROUPE_DHT_UNAVAILABLE']);
 
+/** How long `ask` waits for space in a full buffer, in milliseconds. */
+const FULL_TIMEOUT = 1_000;
+
 export class MemberRefs {
   readonly #host: ClientHost;
   readonly #store: string;
@@ -43,7 +46,8 @@ export class MemberRefs {
 
   /** Sends a request that is safe to repeat, and turns a failure reply into a rejection. */
   async ask<Reply extends DhtReply>(id: NodeId, request: DhtRequest, options: AskOptions): Promise<Reply> {
-    const send = (): Promise<DhtReply> => this.#host.detached(() => this.send(id, request, options));
+    const send = (): Promise<DhtReply> =>
+      retryWhileFull(this.#host, FULL_TIMEOUT, () => this.send(id, request, options));
     const reply = await send()
       .catch((error: unknown) => (this.failed(id, error) ? send() : Promise.reject(error)))
       .catch((error: unknown) => Promise.reject(causeOfRefusal(error)));
@@ -55,6 +59,18 @@ export class MemberRefs {
     return Promise.reject(
       dhtError('TROUPE_DHT_UNAVAILABLE', `Member '${id}' of store '${this.#store}' is not running.`),
     );
+  }
+}
+
+/** Repeats an ask for up to `timeout` milliseconds while it is rejected because the buffer to its node is full. */
+export async function retryWhileFull<T>(host: ClientHost, timeout: number, ask: () => Promise<T>): Promise<T> {
+  for (let deadline: number | undefined; ; await host.sleep(1)) {
+    try {
+      return await host.detached(ask);
+    } catch (error) {
+      deadline ??= host.now() + timeout;
+      if (!isTroupeError(error, 'TROUPE_MAILBOX_FULL') || host.now() >= deadline) throw error;
+    }
   }
 }
 

@@ -79,6 +79,10 @@ export class StoreDirectory {
     return { path: join(this.#path, 'members', id), owner: `${layout.store}/${storeId}/${id}` };
   }
 
+  hasMember(id: string): boolean {
+    return existsSync(this.volumeOf(id).path);
+  }
+
   /** Old data could bring deleted keys back. @throws TROUPE_DHT_FOREIGN_DIRECTORY */
   mustBeUnused(id: string): void {
     const { path } = this.volumeOf(id);

@@ -3,6 +3,7 @@ import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem, type System } from 'troupe';
+import { start as startCache } from 'troupe/cache';
 import { type DhtHandle, start } from 'troupe/dht';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { codeOf, keysOf } from './fixtures/simulate.ts';
@@ -103,4 +104,13 @@ it('transfers no faster than bytesPerSecond', async () => {
   expect(keys).toBe(400);
   // The last chunk is not followed by a pause.
   expect(performance.now() - started).toBeGreaterThan((0.8 * 1_000 * bytes) / rebalance.bytesPerSecond);
+});
+
+it('accepts a burst that is much larger than the buffers between threads', async () => {
+  const [keys, value] = [keysOf(200), 'x'.repeat(100_000)];
+  const options = { nodes: on('n1', 'a'), quorumTimeout: 30_000 };
+  await using store = await start(system, options);
+  await using cache = await startCache(system, options);
+  await Promise.all(keys.flatMap((key) => [store.put(key, value), cache.set(key, value)]));
+  expect([(await store.keys()).length, (await cache.stats()).entries]).toEqual([200, 200]);
 });
