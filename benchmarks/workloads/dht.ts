@@ -1,4 +1,5 @@
 import { type Bench, timed } from '../harness/outcome.ts';
+import { settle } from './raft.ts';
 import { latencyFigures } from './round-trips.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
@@ -11,11 +12,15 @@ export const CLIENTS = 64;
 /** Keys that the store holds while it rebalances. */
 export const REBALANCED_KEYS = 100_000;
 
+/** Each member's thread compiles the code separately, and coordinates only a fifth of the batches. */
+const WARM_OPERATIONS = 600_000;
+const SETTLING_OPERATIONS = 10_000;
+
 const SETUP = `${VALUE_BYTES}-byte values, ${CLIENTS} clients, five members in memory`;
 
 function workload(name: string, unit: string, about: string): Workload {
   const results = [rate(name, unit), cost(`${name}-p50`, 'µs'), cost(`${name}-p99`, 'µs')];
-  return { name, about, results, count: 500_000, warmsAfter: 300_000 };
+  return { name, about, results, count: 500_000, warmsAfter: WARM_OPERATIONS };
 }
 
 /** A replicated key-value store. Every workload reports throughput and latency percentiles. */
@@ -37,7 +42,8 @@ export const DHT: readonly Workload[] = [
  * @param operation resolves to whether the store gave the expected answer
  */
 export function clientsBench(name: string, operation: (key: string, client: number) => Promise<boolean>): Bench {
-  return {
+  const bench: Bench = {
+    settle: (milliseconds) => settle(bench, WARM_OPERATIONS, SETTLING_OPERATIONS, milliseconds),
     async run(count) {
       const latencies = new Float64Array(count);
       let started = 0;
@@ -58,4 +64,5 @@ export function clientsBench(name: string, operation: (key: string, client: numb
       return { ...outcome, figures: latencyFigures(name, latencies) };
     },
   };
+  return bench;
 }
