@@ -62,15 +62,16 @@ describe('frames', () => {
     expect(cluster.each('dropped')[1]).toEqual({ 'malformed message': 1, 'unauthenticated message': 4 });
   });
 
-  it('answers a request that is oversized, from an unknown client, or not a frame', () => {
+  it('answers a request that is oversized, badly named, from an unknown client, or not a frame', () => {
     const cluster = new Cluster({ requestBytesMax: 8 });
     const frames = [
       requestFrame({ operation: new Uint8Array(9) }),
       requestFrame({}, undefined, 'eve'),
+      requestFrame({ instance: '\ud800' }),
       'text' as never,
     ];
     expect(frames.flatMap((frame) => cluster.submit(frame, [0]))).toEqual(
-      Array(3).fill({ kind: 'dropped', reason: 'malformed' }),
+      Array(4).fill({ kind: 'dropped', reason: 'malformed' }),
     );
   });
 

@@ -3,7 +3,7 @@ import type { Verifier } from './cryptography.ts';
 import { decode } from './frames.ts';
 import { pack, unpackArray } from './message-pack.ts';
 import { isCount, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
-import type { PbftSettings } from './options.ts';
+import { isPrintable, type PbftSettings } from './options.ts';
 
 /** A well-formed request from a known client. Parsing does not authenticate it. */
 export interface ClientRequest {
@@ -41,6 +41,9 @@ export function parseRequest(bytes: unknown, settings: PbftSettings, verifier: V
   const isValid =
     settings.clients.includes(client) &&
     tags.length === (settings.authentication === 'mac' ? settings.nodes.length : 1) &&
+    // These strings are encoded again, in checkpoints and digests. Malformed UTF-8 might not survive that unchanged.
+    isPrintable(message.instance) &&
+    tags.every(isPrintable) &&
     message.operation.length <= settings.requestBytesMax &&
     message.epoch < Number.MAX_SAFE_INTEGER &&
     inFlight >= 0 &&

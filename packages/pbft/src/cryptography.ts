@@ -1,7 +1,7 @@
 /**
  * The cryptography that a replica or a client needs. The host implements it, for example with `node:crypto`.
  *
- * Digests, signatures and MACs are ASCII strings (base64, for example) of at most 128 characters. Signatures and MACs
+ * Digests, signatures and MACs are printable ASCII strings (base64, for example) of at most 128 characters. Signatures and MACs
  * are computed over a message's digest, so a message is hashed once however many recipients it has.
  */
 

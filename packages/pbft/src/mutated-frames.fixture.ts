@@ -2,7 +2,7 @@
 import { fingerprint } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
 import { Cluster, GROUP, nameOf, requestFrame } from './cluster.fixture.ts';
-import { decode, equalBytes } from './frames.ts';
+import { decode, equalBytes, type Frame } from './frames.ts';
 import type { Authentication } from './options.ts';
 
 const TARGET = 1;
@@ -32,34 +32,48 @@ function corpus(authentication: Authentication): Uint8Array[] {
 }
 
 function mutate(frame: Uint8Array, other: Uint8Array, random: Random): Uint8Array {
-  const bytes = [...frame];
-  const at = random.below(bytes.length);
+  const at = random.below(frame.length);
+  const splice = (removed: number, inserted: ArrayLike<number>): Uint8Array => {
+    const rest = frame.subarray(at + removed);
+    const bytes = new Uint8Array(at + inserted.length + rest.length);
+    bytes.set(frame.subarray(0, at));
+    bytes.set(inserted, at);
+    bytes.set(rest, at + inserted.length);
+    return bytes;
+  };
   const edits = [
-    () => bytes.splice(at, 1, (bytes[at] as number) ^ (1 << random.below(8))),
-    () => bytes.splice(at, 1, random.below(256)),
-    () => bytes.splice(at, 0, random.below(256)),
-    () => bytes.splice(at, 1 + random.below(8)),
-    () => bytes.splice(at),
-    () => bytes.splice(at, 5, 0xc4 + random.below(28), 0xff, 0xff, 0xff, 0xff),
-    () => bytes.splice(at, bytes.length, ...other.subarray(at)),
+    () => splice(1, [(frame[at] as number) ^ (1 << random.below(8))]),
+    () => splice(1, [random.below(256)]),
+    () => splice(0, [random.below(256)]),
+    () => splice(1 + random.below(8), []),
+    () => splice(frame.length, []),
+    () => splice(5, [0xc4 + random.below(28), 0xff, 0xff, 0xff, 0xff]),
+    () => splice(frame.length, other.subarray(at)),
   ];
-  edits[random.below(edits.length)]?.();
-  return Uint8Array.from(bytes);
+  return edits[random.below(edits.length)]?.() as Uint8Array;
 }
 
-/** A damaged MAC for another replica, or a splice of two frames, may leave a frame that is still genuine. */
-function isGenuine(bytes: Uint8Array, originals: readonly Uint8Array[]): boolean {
+/**
+ * Some mutations leave the message intact: they damage only another replica's MAC, or give the envelope a longer
+ * MessagePack encoding of the same values. A replica is right to accept those.
+ */
+function isGenuine(bytes: Uint8Array, originals: readonly Frame[]): boolean {
   const frame = decode(bytes, GROUP);
-  return originals.some((original) => {
-    if (frame?.message.kind !== 'request' || frame.tags.length === 1) return equalBytes(bytes, original);
-    const genuine = decode(original, GROUP);
-    return genuine !== undefined && equalBytes(frame.body, genuine.body) && frame.tags[TARGET] === genuine.tags[TARGET];
-  });
+  if (frame === undefined) return false;
+  const tagOf = ({ tags }: Frame) => tags[tags.length === 1 ? 0 : TARGET];
+  const attachmentOf = ({ attachment }: Frame) => attachment ?? new Uint8Array(0);
+  return originals.some(
+    (other) =>
+      tagOf(frame) === tagOf(other) &&
+      equalBytes(frame.body, other.body) &&
+      equalBytes(attachmentOf(frame), attachmentOf(other)),
+  );
 }
 
 /** Gives `count` mutated frames to a new replica, each as a message and as a request, and then the originals. */
 export function feedMutatedFrames(authentication: Authentication, count: number) {
   const frames = corpus(authentication);
+  const originals = frames.flatMap((frame) => decode(frame, GROUP) ?? []);
   const cluster = new Cluster({ authentication, chunkBytes: 64 });
   const { driver } = cluster.node(TARGET);
   const print = () => fingerprint([{ ...driver.state, dropped: null }, cluster.sent.length]);
@@ -67,8 +81,7 @@ export function feedMutatedFrames(authentication: Authentication, count: number)
   const random = new Random(count);
   const pick = () => frames[random.below(frames.length)] as Uint8Array;
   for (let fed = 0; fed < count; ) {
-    const originals = [pick(), pick()] as const;
-    const frame = mutate(...originals, random);
+    const frame = mutate(pick(), pick(), random);
     if (isGenuine(frame, originals)) continue;
     driver.message(cluster.now, nameOf(0), frame);
     driver.request(cluster.now, null, { kind: 'request', frame });
@@ -78,6 +91,6 @@ export function feedMutatedFrames(authentication: Authentication, count: number)
   const isChangedByMutants = print() !== before;
   const dropped = Object.values(driver.state.dropped).reduce((sum, each) => sum + each, 0);
   for (const frame of frames) cluster.inject(0, TARGET, frame);
-  const kinds = new Set(frames.map((frame) => decode(frame, GROUP)?.message.kind));
+  const kinds = new Set(originals.map(({ message }) => message.kind));
   return { isChangedByMutants, isChangedByOriginals: print() !== before, dropped, kinds };
 }

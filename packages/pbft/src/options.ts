@@ -82,14 +82,21 @@ export function isName(value: unknown): value is string {
   return typeof value === 'string' && value.length > 0 && value.length <= NAME_LENGTH_MAX;
 }
 
+export function isPrintable(text: string): boolean {
+  return /^[ -~]*$/.test(text);
+}
+
 export function positiveInteger<T extends number>(name: string, value: T): T {
   assertOption(Number.isSafeInteger(value) && value > 0, `${name} to be a positive integer`, value);
   return value;
 }
 
 export function assertName(name: string, value: unknown): void {
-  const isValid = isName(value) && /^[ -~]+$/.test(value);
-  assertOption(isValid, `${name} to be 1 to ${NAME_LENGTH_MAX} printable ASCII characters`, value);
+  assertOption(
+    isName(value) && isPrintable(value),
+    `${name} to be 1 to ${NAME_LENGTH_MAX} printable ASCII characters`,
+    value,
+  );
 }
 
 function assertNames(name: string, values: readonly string[]): void {
