@@ -25,14 +25,14 @@ function result(workload: string, subject: string, median: number): Result {
   return { suite: 'local', workload, subject, unit: 'messages/s', min: median, median, max: median, samples: 3 };
 }
 
-test('the page of figures has a row a figure, and Troupe, its peers and the limits side by side', () => {
+test('shows Troupe, its peers and the limits side by side', () => {
   const runs = [
     { machine: MACHINE, results: [result('counting', 'nact', 2e6), result('counting', 'troupe', 8e6)] },
     { machine: MACHINE, results: [result('ping-pong', 'troupe', 9e6), result('ping-pong', 'limit:array-queue', 2e7)] },
   ];
   const page = figuresPage(runs, SUBJECTS);
   expect(page).toContain('A processor, 2 cores, 8 GiB');
-  expect(page).toContain('Medians of 3 samples');
+  expect(page).toContain('the median of 3 samples');
   expect(page).toContain('`npm run bench -- local --quick`');
   expect(page.split('\n').filter((line) => line.startsWith('|'))).toEqual([
     '|  | troupe | nact | limit:array-queue |',
@@ -42,17 +42,31 @@ test('the page of figures has a row a figure, and Troupe, its peers and the limi
   ]);
 });
 
-test('quick runs and full ones, or those of two machines, make no page together', () => {
+test('rejects a mix of quick and full runs, or of two machines', () => {
   const results = [result('counting', 'troupe', 8e6)];
   for (const other of [{ quick: false }, { cpu: 'Another' }]) {
     const runs = [
       { machine: MACHINE, results },
       { machine: { ...MACHINE, ...other }, results },
     ];
-    expect(() => figuresPage(runs, SUBJECTS)).toThrow('Expected runs that agree in cpu, cores, node, quick, got ');
+    expect(() => figuresPage(runs, SUBJECTS)).toThrow('Cannot combine runs');
   }
 });
 
-test('no page is made of nothing', () => {
-  expect(() => figuresPage([], SUBJECTS)).toThrow('Expected figures of a run, got none');
+test('rejects an empty list of runs', () => {
+  expect(() => figuresPage([], SUBJECTS)).toThrow('no results');
+});
+
+test('takes the median of the ratios within each run, not the ratio of the medians', () => {
+  const runs = [
+    [10, 1],
+    [20, 10],
+    [90, 30],
+  ].map(([ours = 0, theirs = 0]) => ({
+    machine: MACHINE,
+    results: [result('ping-pong', 'troupe', ours), result('ping-pong', 'erlang', theirs)],
+  }));
+  const page = figuresPage(runs, SUBJECTS);
+  expect(page).toContain('| Erlang | 3× |');
+  expect(page).toContain('| `ping-pong`, messages/s | 20.0 |');
 });

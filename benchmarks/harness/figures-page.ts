@@ -2,40 +2,39 @@ import type { Subject } from '../subjects/subject.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
 import type { Machine } from './machine.ts';
+import { ratioTable } from './ratios.ts';
 import { compact } from './report.ts';
 import type { Document, Result } from './result.ts';
+import { summarize } from './statistics.ts';
 
 const KINDS = ['troupe', 'peer', 'limit'] as const;
+/** The runs on one page must agree in these. */
+const SHARED = ['cpu', 'cores', 'node', 'quick'] as const;
 
-/**
- * docs/figures.md: the medians of one run, which may stand in several files, a table a suite: a row for each figure, a
- * column for each subject.
- */
+/** Renders docs/figures.md: one table per suite, with a row per result and a column per subject. */
 export function figuresPage(runs: readonly Document[], subjects: readonly Subject[]): string {
   const results = runs.flatMap((run) => run.results);
   const [first] = runs;
-  if (first === undefined || results.length === 0) throw new Error('Expected figures of a run, got none');
-  const mixed = runs.find(({ machine }) => ALIKE.some((key) => machine[key] !== first.machine[key]));
-  if (mixed !== undefined)
+  if (first === undefined || results.length === 0) throw new Error('The runs contain no results.');
+  const describe = (machine: Machine): string => SHARED.map((key) => machine[key]).join(', ');
+  const other = runs.find(({ machine }) => describe(machine) !== describe(first.machine));
+  if (other !== undefined)
     throw new Error(
-      `Expected runs that agree in ${ALIKE.join(', ')}, got ${shown(first.machine)} and ${shown(mixed.machine)}`,
+      `Cannot combine runs from different conditions: ${describe(first.machine)} and ${describe(other.machine)}.`,
     );
   const ordered = KINDS.flatMap((kind) => subjects.filter((subject) => subject.kind === kind));
   const suites = (Object.keys(SUITES) as SuiteName[]).filter((name) => results.some((it) => it.suite === name));
+  const ratios = ratioTable(runs);
   return `${[
     '# Figures',
-    `Medians of ${samplesOf(results)} samples, of one run of each suite, made into this page by \`node benchmarks/figures.ts\`. ${conditions(first.machine)}`,
-    'What a workload does and how subjects are kept comparable is in the [benchmarks’ README](../benchmarks/README.md). ' +
-      'Machines differ and are noisy: the ratios within a row tell more than the numbers.',
+    `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
+    `Each subject runs in its own process and is warmed up first. A figure is the median of ${samplesOf(results)} samples. ` +
+      'Where a workload was run several times, the page shows the median of the runs. An empty cell was not measured. ' +
+      'Machines differ severalfold, so compare figures within a row only. ' +
+      'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
+    ...(ratios === '' ? [] : ['## Ratios', 'Each ratio is computed within one run.', ratios]),
     ...suites.map((suite) => section(suite, results, ordered, first.machine)),
   ].join('\n\n')}\n`;
-}
-
-/** What one page says of all its figures. */
-const ALIKE = ['cpu', 'cores', 'node', 'quick'] as const;
-
-function shown(machine: Machine): string {
-  return ALIKE.map((key) => machine[key]).join(', ');
 }
 
 function samplesOf(results: readonly Result[]): string {
@@ -56,13 +55,13 @@ function section(
 ): string {
   const own = results.filter((result) => result.suite === suite);
   const columns = ordered.filter(({ name }) => own.some((result) => result.subject === name));
-  const rows = SUITES[suite]
+  const workloads = SUITES[suite].filter(({ results: [main] }) => own.some((result) => result.workload === main?.name));
+  const rows = workloads
     .flatMap((workload) => workload.results)
-    .filter(({ name }) => own.some((result) => result.workload === name))
     .map(({ name, unit }) => {
       const cells = columns.map((subject) => {
-        const found = own.find((result) => result.workload === name && result.subject === subject.name);
-        return found === undefined ? '' : compact(found.median);
+        const found = own.filter((result) => result.workload === name && result.subject === subject.name);
+        return found.length === 0 ? '' : compact(summarize(found.map(({ median }) => median)).median);
       });
       return row([`\`${name}\`, ${unit}`, ...cells]);
     });
@@ -72,7 +71,9 @@ function section(
     row(['', ...columns.map(({ name }) => name)]),
     row(['---', ...columns.map(() => '---:')]),
     ...rows,
-    '',
+    '\nWorkloads:\n',
+    ...workloads.map(({ name, about }) => `- \`${name}\`: ${about}`),
+    '\nSubjects:\n',
     ...columns.map(({ name, note }) => `- **${name}**: ${note}`),
   ].join('\n');
 }
