@@ -3,7 +3,7 @@ import type { Dht, DhtDurable, DhtOptions, DhtRecord, DhtState } from '@troupe/d
 import type { Core, Effects, Event } from '@troupe/protocol';
 
 /** Takes effect only while the member's incarnation dates from epoch `since`, so that it is safe to repeat. */
-interface LoseData {
+export interface LoseData {
   readonly kind: 'lose-data';
   readonly since: number;
 }
