@@ -35,6 +35,8 @@ interface Call {
   readonly id: number;
   readonly mode: RequestMode;
   readonly operation: Uint8Array;
+  /** True for a query that is being repeated because its session expired. */
+  readonly isRepeated?: boolean;
   done: ((outcome: PbftOutcome) => void) | undefined;
 }
 
@@ -119,7 +121,8 @@ export class PbftClient {
   }
 
   /**
-   * Runs a linearizable query. It sees every operation that completed before the call, and its outcome is always a result.
+   * Runs a linearizable query. It sees every operation that completed before the call.
+   * Its outcome is `session-expired` only if it had to be ordered and two sessions in a row were evicted.
    *
    * @returns an id for `cancel`
    * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
@@ -214,17 +217,21 @@ export class PbftClient {
     call.done?.({ kind: 'result', result: reply.result });
   }
 
-  /** Starts a new session. Queries are safe to repeat in it, but writes are not. */
+  /**
+   * Starts a new session. Writes are not safe to repeat in it. A query is repeated only once, because instances that
+   * outnumber `sessionsMax` could otherwise evict each other forever.
+   */
   #expire(now: Ticks, nextEpoch: number): void {
     const calls = [...this.#ordered.values()].map(({ call }) => call);
-    const queries = calls.filter(({ mode }) => mode === 'query');
+    const isRepeatable = ({ mode, isRepeated }: Call): boolean => mode === 'query' && isRepeated !== true;
+    const queries = calls.filter(isRepeatable).map((call): Call => ({ ...call, isRepeated: true }));
     this.#queue = new Map([...queries, ...this.#queue.values()].map((call) => [call.id, call]));
     this.#ordered.clear();
     this.#epoch = nextEpoch;
     this.#timestamp = 0;
     this.#isOpen = false;
     this.#sendQueued(now);
-    for (const call of calls) if (call.mode === 'write') call.done?.({ kind: 'session-expired' });
+    for (const call of calls) if (!isRepeatable(call)) call.done?.({ kind: 'session-expired' });
   }
 
   #sendQueued(now: Ticks): void {

@@ -34,6 +34,10 @@ async function violatedProperty(simulation: AnySimulation, seed: number): Promis
 }
 
 describe('the PBFT simulation', () => {
+  it('completes the reads of two instances that evict each other (seed 2868)', { timeout: 60_000 }, async () => {
+    expect(await violatedProperty(loaded.simulation, 2868)).toBeUndefined();
+  });
+
   it('has a recorded seed for every injected bug', () => {
     expect(FOUND.map(([id]) => id)).toEqual(loaded.bugs.map(({ id }) => id));
   });
