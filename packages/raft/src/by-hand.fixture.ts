@@ -4,15 +4,15 @@
  */
 import { CoreDriver, clonePlain, type NodeId, nodeId, type RequestId, type Ticks } from '@troupe/protocol';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import type { Configuration, Entry, LogIndex, LogSnapshot, Term } from './entry.ts';
-import type { RaftCommand, RaftResult } from './machine.ts';
-import type { RaftMessage } from './messages.ts';
+import type { Configuration, Entry, LogIndex, LogSnapshot, Term } from './log/entry.ts';
+import type { RaftCommand, RaftResult } from './machine/machine.ts';
+import type { RaftMessage } from './messages/messages.ts';
 import type { RaftOptions } from './options.ts';
 import { raft, raftWith } from './raft.ts';
-import type { RaftDurable, RaftRecord } from './records.ts';
-import type { RaftIndication, RaftReply, RaftRequest, RaftStatus } from './requests.ts';
+import type { RaftIndication, RaftReply, RaftRequest, RaftStatus } from './requests/requests.ts';
 import { RULES, type Rules } from './rules.ts';
 import type { Raft, RaftTimer } from './state.ts';
+import type { RaftDurable, RaftRecord } from './storage/records.ts';
 
 export interface Sent {
   readonly from: NodeId;

@@ -2,7 +2,7 @@ import { type Core, EffectRecorder, fingerprint, keyed, nodeId, type Ticks } fro
 import { checkCore, mutate, TestNetwork } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
 import { BATCH_MAX, type Coalesced, coalesce } from './coalesce.ts';
-import type { RaftMessage } from './messages.ts';
+import type { RaftMessage } from './messages/messages.ts';
 import type { RaftOptions } from './options.ts';
 import { raft } from './raft.ts';
 import type { Raft } from './state.ts';

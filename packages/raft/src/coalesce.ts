@@ -1,10 +1,9 @@
 /**
- * `coalesce(keyed(raft))`: the heartbeats of all groups on a node go to each other node in one message an interval, and what
- * answers them comes back in one. So a thousand idle groups cost no more messages than one.
+ * Coalesces the heartbeats of many Raft groups, so that a thousand idle groups cost no more messages than one.
  *
- * A heartbeat waits for others for at most `gatherTicks`; answers to a batch don't wait; all else leaves at once. Each group
- * does what it would do alone over a network that delays heartbeats by so much. A lease counts from the beginning of its
- * round, so the delay makes it shorter, and no less safe.
+ * A heartbeat waits at most `gatherTicks` for others. Replies to a batch and all other messages leave immediately. Each
+ * group behaves as it would alone on a network with that delay. A lease counts from the start of its round, so the
+ * delay shortens it but keeps it safe.
  *
  * @paper none; CockroachDB and TiKV gather heartbeats by node as well
  */
@@ -21,13 +20,16 @@ import {
 import { RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 import type { Raft } from './state.ts';
 
-/** Messages of one batch; more make another. */
+/** The most messages in one batch of coalesced heartbeats. */
 export const BATCH_MAX = 4_096;
 
+/** The options of `coalesce`. */
 export interface CoalesceOptions {
   /**
-   * How long a heartbeat may wait for others: at most the interval between heartbeats, and half of what that leaves of an election
-   * timeout; as long by default. @units ticks
+   * How long a heartbeat may wait for others. It is capped at the heartbeat interval, and at half of the difference
+   * between the election timeout and that interval. @units ticks
+   *
+   * @default the cap
    */
   readonly gatherTicks: Ticks;
 }
@@ -36,19 +38,25 @@ type Groups = Keyed<Raft>;
 type GroupMessage = Groups['Message'];
 type Batch = { readonly batch: readonly GroupMessage[] };
 
+/** The state of a `coalesce` core. */
 export interface CoalescedState {
   readonly groups: Groups['State'];
-  /** Heartbeats that wait, by the node that they go to. */
+  /** Waiting heartbeats, by destination. */
   readonly gathered: Map<NodeId, GroupMessage[]>;
 }
 
-/** The shape of many groups on one node. */
+/** The core shape of many coalesced groups on one node. */
 export interface Coalesced extends Omit<Groups, 'State' | 'Message' | 'Timer'> {
   State: CoalescedState;
   Message: GroupMessage | Batch;
   Timer: Groups['Timer'] | 'gather';
 }
 
+/**
+ * Wraps `keyed(raft)` so that all groups' heartbeats to one node share a message, as do their replies.
+ *
+ * @throws TROUPE_CORE_OPTIONS
+ */
 export function coalesce(groups: Core<Groups>, { gatherTicks }: Partial<CoalesceOptions> = {}): Core<Coalesced> {
   const isTime = gatherTicks === undefined || (Number.isSafeInteger(gatherTicks) && gatherTicks >= 1);
   assertOption(isTime, 'gatherTicks in whole ticks from 1 up', gatherTicks);
@@ -73,8 +81,8 @@ export function coalesce(groups: Core<Groups>, { gatherTicks }: Partial<Coalesce
 }
 
 /**
- * 1. A heartbeat leaves at once, as the last of a batch; 2. the next, an interval later, is the first of another, and waits; 3. where
- * the two add up to an election timeout, that costs the leader its office.
+ * One heartbeat may leave immediately as the last of a batch, and the next may wait as the first of another. The
+ * interval plus the wait must stay below the election timeout.
  */
 function gatherTicksMax({
   heartbeatTicks = RAFT_DEFAULTS.heartbeatTicks,
@@ -91,7 +99,7 @@ function isHeartbeatTimeout(event: Event<Coalesced>): boolean {
   return event.kind === 'timeout' && typeof event.timer === 'object' && event.timer.name === 'heartbeat';
 }
 
-/** Without entries it can wait; a chunk of a log snapshot can't. */
+/** Holds back a heartbeat. Returns false for any other message. */
 function gather(
   { gathered }: CoalescedState,
   to: NodeId,
@@ -113,7 +121,7 @@ function release({ gathered }: CoalescedState, out: Effects<Coalesced>): void {
   gathered.clear();
 }
 
-/** One step for all of them, and one message with what they answer at once. */
+/** Handles a batch in one step, and sends the immediate replies in one message. */
 function onBatch(
   groups: Core<Groups>,
   state: CoalescedState,
@@ -137,7 +145,10 @@ function sendAll(out: Effects<Coalesced>, to: NodeId, messages: readonly GroupMe
   for (let at = 0; at < messages.length; at += BATCH_MAX) out.send(to, { batch: messages.slice(at, at + BATCH_MAX) });
 }
 
-/** The outer effects, but for messages that are kept back. What waits for a persist is its driver's to hold. */
+/**
+ * Forwards effects, except for the messages that `keep` holds back. Messages that wait for a write are left to the
+ * driver.
+ */
 class Gathering implements Effects<Groups> {
   readonly #out: Effects<Coalesced>;
   readonly #keep: (to: NodeId, message: GroupMessage) => boolean;

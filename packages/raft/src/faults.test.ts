@@ -1,9 +1,9 @@
 import { type Effect, EffectRecorder, type Event, nodeId, type Ticks } from '@troupe/protocol';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
-import { type Entry, type LogIndex, type Term, weightOf } from './entry.ts';
-import { configurationOf } from './membership.ts';
-import type { RaftMessage } from './messages.ts';
+import { type Entry, type LogIndex, type Term, weightOf } from './log/entry.ts';
+import { configurationOf } from './membership/membership.ts';
+import type { RaftMessage } from './messages/messages.ts';
 import type { RaftOptions } from './options.ts';
 import { raft } from './raft.ts';
 import type { Raft, RaftToken } from './state.ts';
@@ -154,7 +154,7 @@ describe('the disk', () => {
       {
         kind: 'refused',
         reason: 'disk-failed',
-        detail: 'Expected a disk that writes, got one that fails (input/output error).',
+        detail: 'This member cannot write to its disk (input/output error).',
       },
     ]);
     // Nor does it stand for election: so a read is told why nobody may lead.

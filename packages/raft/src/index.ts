@@ -30,7 +30,7 @@ export {
   withSessions,
 } from '@troupe/state-machine';
 export { BATCH_MAX, type Coalesced, type CoalescedState, type CoalesceOptions, coalesce } from './coalesce.ts';
-export { isOfWitness } from './durable.ts';
+export { RAFT_ERRORS } from './errors.ts';
 export type {
   CommandEntry,
   Configuration,
@@ -43,10 +43,9 @@ export type {
   NodeChange,
   NoOpEntry,
   Term,
-} from './entry.ts';
-export { RAFT_ERRORS } from './errors.ts';
-export type { CommittedCommand, RaftCommand, RaftResult } from './machine.ts';
-export { type MachineCopy, machineOf, type RunningMachine } from './machine-of.ts';
+} from './log/entry.ts';
+export type { CommittedCommand, RaftCommand, RaftResult } from './machine/machine.ts';
+export { type MachineCopy, machineOf, type RunningMachine } from './machine/machine-of.ts';
 export {
   type ChangedConfiguration,
   changeConfiguration,
@@ -54,8 +53,8 @@ export {
   isJoint,
   membersOf,
   votersOf,
-} from './membership.ts';
-export { isRaftMessage } from './message-check.ts';
+} from './membership/membership.ts';
+export { isRaftMessage } from './messages/message-check.ts';
 export type {
   AppendEntries,
   AppendEntriesReply,
@@ -69,10 +68,9 @@ export type {
   RequestVote,
   RequestVoteReply,
   TimeoutNow,
-} from './messages.ts';
+} from './messages/messages.ts';
 export { RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 export { raft } from './raft.ts';
-export type { RaftDurable, RaftRecord } from './records.ts';
 export type {
   PeerStatus,
   Proposal,
@@ -83,5 +81,7 @@ export type {
   RaftStatus,
   ReadConsistency,
   RefusalReason,
-} from './requests.ts';
+} from './requests/requests.ts';
 export type { DurableState, Raft, RaftState, RaftTimer, RaftToken, VolatileState } from './state.ts';
+export { isOfWitness } from './storage/durable.ts';
+export type { RaftDurable, RaftRecord } from './storage/records.ts';

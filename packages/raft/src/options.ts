@@ -1,72 +1,89 @@
-/** Options of a member, and their defaults. */
+/** A member's options and their defaults. */
 import type { NodeId, Ticks } from '@troupe/protocol';
-import type { LogPosition } from './entry.ts';
+import type { LogPosition } from './log/entry.ts';
 
+/** The options of one Raft member. `RAFT_DEFAULTS` has the default values. */
 export interface RaftOptions {
+  /** This member's id. */
   readonly self: NodeId;
   /**
-   * The voters that the cluster begins with: looked at only by a member that has nothing on disk. One that is not among
-   * them joins: it waits until a leader adds it.
+   * The initial voters. They are used only if the store is empty. A member that is not among them waits until a leader
+   * adds it.
    */
   readonly nodes: readonly NodeId[];
   /**
-   * Of one that joins: what is committed by then. One of its name may have had that on a disk which is gone, so it votes for nobody
-   * who lacks it, and follows nobody of an earlier term. Looked at only by a member that has nothing on disk. One for many groups is later
-   * than what any of them has.
+   * For a joining member, the position that was committed when it joined. An earlier member of this name may have
+   * acknowledged it and lost its disk, so this member votes only for candidates that have it, and rejects leaders of
+   * earlier terms. It is used only if the store is empty. With many groups, give a position later than that of every
+   * group.
    */
   readonly joinedAfter?: LogPosition;
-  /** Names the cluster. A store that was written for another is refused. */
+  /** The cluster's name. A store written for another cluster is rejected. */
   readonly cluster: string;
-  /** A timeout is drawn evenly from this up to twice this, anew for each election. @units ticks @paper Raft §9.3 */
+  /** Each election timeout is drawn uniformly between this value and twice this value. @units ticks @paper Raft §9.3 */
   readonly electionTimeoutTicks?: Ticks;
+  /** The interval between heartbeats. @units ticks */
   readonly heartbeatTicks?: Ticks;
-  /** A candidate first asks whether it could win. @paper Ongaro's thesis §9.6 */
+  /** Whether a member checks that it could win before it starts an election. @paper Ongaro's thesis §9.6 */
   readonly preVote?: boolean;
-  /** A leader that hears from no quorum for an election timeout steps down. @paper Ongaro's thesis §6.2 */
+  /** Whether a leader steps down if no quorum answers within an election timeout. @paper Ongaro's thesis §6.2 */
   readonly checkQuorum?: boolean;
   /**
-   * Reads by lease: how far two clocks may differ in rate. Null: off. Needs `checkQuorum`, here and at a quorum of the voters,
-   * whose election timeouts must be as long as this member's. @paper Ongaro's thesis §6.4.1
+   * Enables lease reads, given the largest difference in rate between two clocks. Null disables them. They need
+   * `checkQuorum` here and at a quorum of voters, whose election timeouts must be at least as long as this member's.
+   * @paper Ongaro's thesis §6.4.1
    */
   readonly leaseReads?: { readonly driftPerMillionMax: number } | null;
-  /** One command. At most 1 KiB less than 64 MiB, which is the largest entry of a volume. @units bytes */
+  /** The largest command. At most 64 MiB minus 1 KiB, because 64 MiB is the largest entry of a volume. @units bytes */
   readonly commandBytesMax?: number;
-  /** Entries of one message. @units bytes; a single larger entry goes alone */
+  /** The most entry data in one message. A larger entry is sent alone. @units bytes */
   readonly appendBytesMax?: number;
+  /** The most entries in one message. */
   readonly appendEntriesMax?: number;
-  /** Messages with entries that may be under way to one member. */
+  /** The most messages with entries in flight to one member. */
   readonly inflightMax?: number;
   /**
-   * While small proposals follow one another closely, voters that a quorum can do without get entries gathered, at most so much later.
-   * 0: all get each at once. That is the default, but on threads with disks, where it is 10 ms. @units ticks
+   * While small proposals arrive in quick succession, followers that the quorum does not need receive them in batches,
+   * at most this much later. With 0, every follower receives each entry immediately. `raft.start` uses 10 ms for
+   * clusters on disk. @units ticks
    */
   readonly thriftyTicks?: Ticks;
-  /** What a leader holds that is not committed, or not on its own disk; more is refused. @units bytes */
+  /**
+   * The most data that a leader holds before it is committed and on its own disk. Further proposals are rejected.
+   * @units bytes
+   */
   readonly uncommittedBytesMax?: number;
-  /** Reads that may wait at one member. */
+  /** The most reads that may wait at one member. */
   readonly waitingReadsMax?: number;
-  /** A log snapshot is taken before more entries than these were applied since the last: voters take turns; 0: only where asked. */
+  /**
+   * A log snapshot is taken at least once in this many applied entries. Voters stagger their snapshots. With 0,
+   * snapshots are taken only on request.
+   */
   readonly snapshotEntries?: number;
-  /** Or once they take so much in the log, each with 64 bytes beside its data; 0: whatever they take. @units bytes */
+  /**
+   * A log snapshot is also taken once the entries reach this size, counting 64 bytes of overhead each. 0 means no
+   * limit. @units bytes
+   */
   readonly snapshotBytes?: number;
-  /** Entries kept behind a log snapshot, for members that are a little behind. */
+  /** How many entries are kept after they are covered by a log snapshot, for slightly lagging members. */
   readonly retainedEntries?: number;
-  /** And no more of them than take so much. @units bytes */
+  /** The size limit of those entries. @units bytes */
   readonly retainedBytes?: number;
-  /** One chunk of a log snapshot. @units bytes */
+  /** The size of one chunk of a log snapshot. @units bytes */
   readonly snapshotChunkBytes?: number;
 }
 
-/** Of `commandBytesMax`. @units bytes */
+/** The upper limit of `commandBytesMax`. @units bytes */
 export const COMMAND_BYTES_MAX: number = 2 ** 26 - 1_024;
 
+/** The default values of `RaftOptions`. */
 export const RAFT_DEFAULTS = {
   electionTimeoutTicks: 150 as Ticks,
   heartbeatTicks: 30 as Ticks,
   preVote: true,
   checkQuorum: true,
   leaseReads: null,
-  // A key-value store's compare-and-set has two values of 1 MiB, measured by characters, of which each may take three bytes.
+  // A key-value compare-and-set holds two values of up to 1 Mi characters, and a character may take three bytes.
   commandBytesMax: 1 << 23,
   appendBytesMax: 1 << 18,
   appendEntriesMax: 1_024,

@@ -2,7 +2,7 @@
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { expect } from 'vitest';
 import { A, at, B, C, Member, type Setting, term } from './by-hand.fixture.ts';
-import type { AppendEntries, RaftMessage } from './messages.ts';
+import type { AppendEntries, RaftMessage } from './messages/messages.ts';
 
 export function heartbeat(inTerm: number, more: Partial<AppendEntries> = {}): AppendEntries {
   return {

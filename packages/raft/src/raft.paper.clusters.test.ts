@@ -17,8 +17,8 @@ import {
   term,
   votersOnly,
 } from './by-hand.fixture.ts';
-import type { Configuration, Entry } from './entry.ts';
-import type { RaftMessage } from './messages.ts';
+import type { Configuration, Entry } from './log/entry.ts';
+import type { RaftMessage } from './messages/messages.ts';
 import { acknowledge, heartbeat, leaderOf, requestVote, vote } from './paper-messages.fixture.ts';
 
 describe('§6 cluster membership changes', () => {

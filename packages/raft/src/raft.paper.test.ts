@@ -2,7 +2,7 @@
 import type { Ticks } from '@troupe/protocol';
 import { describe, expect, test } from 'vitest';
 import { A, at, B, C, command, D, E, Group, ids, logOf, Member, term } from './by-hand.fixture.ts';
-import type { RaftMessage } from './messages.ts';
+import type { RaftMessage } from './messages/messages.ts';
 import { acknowledge, heartbeat, leaderOf, requestVote, vote } from './paper-messages.fixture.ts';
 
 describe('§5.1 Raft basics', () => {

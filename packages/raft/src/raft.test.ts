@@ -1,10 +1,10 @@
 import { type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import { checkCore, type NetworkFaults, TestNetwork } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
-import type { MembershipChange } from './entry.ts';
+import type { MembershipChange } from './log/entry.ts';
 import type { RaftOptions } from './options.ts';
 import { raft } from './raft.ts';
-import type { RaftReply } from './requests.ts';
+import type { RaftReply } from './requests/requests.ts';
 import type { Raft } from './state.ts';
 import { listMachine } from './testing/list-machine.fixture.ts';
 

@@ -10,8 +10,8 @@ import {
 } from '@troupe/state-machine';
 import { describe, expect, test } from 'vitest';
 import { A, at, B, C, D, E, Group, ids, logOf, Member, type Setting, term, votersOnly } from './by-hand.fixture.ts';
-import type { MembershipChange, NodeChange } from './entry.ts';
-import type { RaftReply } from './requests.ts';
+import type { MembershipChange, NodeChange } from './log/entry.ts';
+import type { RaftReply } from './requests/requests.ts';
 
 function add(node: NodeId): MembershipChange {
   return { kind: 'simple', change: { kind: 'add-voter', node } };
@@ -713,7 +713,7 @@ describe('§6.4.1 reads by lease', () => {
     group.beat(leader);
     expect(leader.status.leaseUntil).toBeNull();
     const { reason, detail } = leader.reply(leader.read('lease'), 'refused');
-    expect([reason, detail]).toEqual(['no-lease', expect.stringContaining('at least 150, got members that shield')]);
+    expect([reason, detail]).toEqual(['no-lease', expect.stringContaining('at least 150. These members have less')]);
     // Another way to ask is open.
     const read = leader.read();
     group.deliver();

@@ -1,41 +1,43 @@
 /**
- * Raft: a replicated log that a majority of members agrees on, one leader a term, and from it a state machine that all members
- * apply alike. What is committed is on the disks of a majority of the voters, among whom a witness has no copy of commands.
- * Linearizable reads need no entry. Safety holds in an asynchronous system with lost, repeated and reordered messages and with
- * crashes; progress needs a majority that hears from one another in time. Only reads by lease rest on clocks.
+ * The Raft core, a sans-I/O state machine. A majority of members agrees on a replicated log, with one leader per term,
+ * and every member applies it to the same state machine. A committed entry is on the disks of a majority of voters,
+ * though a witness keeps no command data. Linearizable reads need no log entry.
  *
- * The driver applies commands in order, and answers persists in order, as its contract says. The README has the table of terms
- * and deviations.
+ * Safety holds in an asynchronous system with lost, duplicated and reordered messages and with crashes. Progress needs
+ * a majority that can communicate in time. Only lease reads depend on clocks.
  *
- * @paper Ongaro, Ousterhout: In search of an understandable consensus algorithm (2014); Ongaro: Consensus: bridging theory
- *   and practice (2014)
+ * The driver must apply commands and complete writes in order. The README lists terms and deviations from the paper.
+ *
+ * @paper Ongaro, Ousterhout: In search of an understandable consensus algorithm (2014); Ongaro: Consensus: bridging
+ * theory and practice (2014)
  */
 import { type Core, type Event, unreachable } from '@troupe/protocol';
-import { tryCommit } from './advance.ts';
-import { onApplied } from './commit.ts';
-import { abandonSnapshot, onPartDurable, onSnapshotData, onSnapshotDurable } from './compaction.ts';
-import { leadConfiguration } from './configuration-change.ts';
-import type { WriteKind } from './disk.ts';
-import { fold, stateFrom } from './durable.ts';
-import { onElectionTimeout, onHardStateDurable } from './election.ts';
-import { acknowledge } from './follow.ts';
-import { beginTerm, onCheckQuorum, onHeartbeatTimeout } from './lead.ts';
-import type { RaftResult } from './machine.ts';
-import { onMessage } from './on-message.ts';
-import { onRequest } from './on-request.ts';
-import { onRetry, onWriteEnded, onWriteFailed, writeIdentity } from './persistence.ts';
-import { onAnswered, onReadTimeout } from './reads.ts';
-import { sendShare } from './replication.ts';
-import { armElection, becomeFollower, putOffElection } from './roles.ts';
+import { onElectionTimeout, onHardStateDurable } from './election/election.ts';
+import { onTransferTimeout } from './election/leadership-transfer.ts';
+import { armElection, becomeFollower, putOffElection } from './election/roles.ts';
+import { abandonSnapshot, onPartDurable, onSnapshotData, onSnapshotDurable } from './log/compaction.ts';
+import { restoreMachine } from './log/snapshot-transfer.ts';
+import type { RaftResult } from './machine/machine.ts';
+import { leadConfiguration } from './membership/configuration-change.ts';
+import { onMessage } from './messages/on-message.ts';
+import { tryCommit } from './replication/advance-commit.ts';
+import { onApplied } from './replication/commit.ts';
+import { acknowledge } from './replication/follower.ts';
+import { beginTerm, onCheckQuorum, onHeartbeatTimeout } from './replication/leader.ts';
+import { sendShare } from './replication/replication.ts';
+import { endSparing } from './replication/thrifty.ts';
+import { onRequest } from './requests/on-request.ts';
+import { onAnswered, onReadTimeout } from './requests/reads.ts';
 import { RULES, type Rules } from './rules.ts';
-import { restoreMachine } from './snapshot-transfer.ts';
 import type { Raft, RaftTimer, RaftToken, Step } from './state.ts';
-import { endSparing } from './thrift.ts';
-import { onTransferTimeout } from './transfer.ts';
+import type { WriteKind } from './storage/disk.ts';
+import { fold, stateFrom } from './storage/durable.ts';
+import { onRetry, onWriteEnded, onWriteFailed, writeIdentity } from './storage/persistence.ts';
 
+/** The Raft core, for a driver or the simulator. To run a cluster, use `defineRaft` and `start` from `troupe/raft`. */
 export const raft: Core<Raft> = raftWith(RULES);
 
-/** The core with these decisions: the package's own, but for tests of what finds a wrong one. */
+/** Returns the core with some safety rules replaced. It is used to inject bugs in tests. */
 export function raftWith(rules: Rules): Core<Raft> {
   return {
     name: 'raft',
@@ -56,7 +58,7 @@ function onEvent(step: Step, event: Event<Raft>): void {
     case 'timeout':
       return onTimeout(step, event.timer);
     case 'persisted':
-      // Writes go by their kind.
+      // Writes are identified by their kind.
       return onPersisted(step, event.token as WriteKind);
     case 'persist-failed':
       return onPersistFailed(step, event.token as WriteKind, event.reason);
@@ -67,7 +69,7 @@ function onEvent(step: Step, event: Event<Raft>): void {
   }
 }
 
-/** A store that is new is first given its identity; before that is durable, the member takes no part. */
+/** A new store gets its identity record first. The member does not take part until that is durable. */
 function onStart(step: Step, restarted: boolean): void {
   const { state } = step;
   const { durable, volatile, settings } = state;
@@ -75,7 +77,7 @@ function onStart(step: Step, restarted: boolean): void {
   if (!volatile.disk.isIdentified) return writeIdentity(step);
   const { snapshot } = durable;
   if (snapshot !== null && !volatile.isBlind) restoreMachine(step, snapshot.data);
-  // An earlier incarnation may have answered a leader that now relies on not being deposed so soon.
+  // An earlier incarnation may have promised stickiness to a leader.
   if (restarted && settings.checkQuorum) putOffElection(step);
   else armElection(step);
 }
@@ -127,7 +129,7 @@ function onPersisted(step: Step, kind: WriteKind): void {
   }
 }
 
-/** More of the log is durable: a leader counts itself, and others tell theirs. */
+/** More of the log is durable: a leader counts itself, and a follower acknowledges it. */
 function onLogDurable(step: Step): void {
   const { volatile, leadership } = step.state;
   if (leadership === null) {
@@ -139,7 +141,7 @@ function onLogDurable(step: Step): void {
   sendShare(step, leadership, 'durable');
 }
 
-/** Nothing rests on what is not on the disk; a leader that can't write leaves its office to one that can. */
+/** A leader or candidate that cannot write steps down, so that a member with a working disk can lead. */
 function onPersistFailed(step: Step, kind: WriteKind, reason: string): void {
   const { state } = step;
   onWriteFailed(step, kind, reason);

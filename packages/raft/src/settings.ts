@@ -1,10 +1,10 @@
-/** A member's options, checked, with their defaults; and what follows from them. */
+/** Validates a member's options, fills in defaults and derives further settings. */
 import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
-import type { Configuration } from './entry.ts';
-import { configurationOf } from './membership.ts';
-import { MEMBERS_MAX, MESSAGE_ENTRIES_MAX } from './message-check.ts';
+import type { Configuration } from './log/entry.ts';
+import { configurationOf } from './membership/membership.ts';
+import { MEMBERS_MAX, MESSAGE_ENTRIES_MAX } from './messages/message-check.ts';
 import { COMMAND_BYTES_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
-import type { Window } from './progress.ts';
+import type { Window } from './replication/progress.ts';
 
 export interface Settings {
   readonly self: NodeId;
@@ -13,9 +13,9 @@ export interface Settings {
   readonly heartbeatTicks: Ticks;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
-  /** How long a leader that was heard is not deposed with this member's help, whatever it hears of it: 0 where leases are off. */
+  /** Leader stickiness that holds even if the leader is reported to have stopped. 0 if leases are off. */
   readonly shieldTicks: Ticks;
-  /** How long a confirmed round of heartbeats lets the leader answer alone; null where leases are off. */
+  /** How long after a confirmed heartbeat round the leader may answer reads alone. Null if leases are off. */
   readonly leaseTicks: Ticks | null;
   readonly commandBytesMax: number;
   readonly appendBytesMax: number;
@@ -46,17 +46,17 @@ export function settingsOf(options: RaftOptions): Settings {
     joinedAfter,
   );
   for (const name of POSITIVE) {
-    assertOption(isWhole(given[name], 1), `options.${name} to be a whole number from 1 up`, given[name]);
+    assertOption(isWhole(given[name], 1), `options.${name} to be a positive integer`, given[name]);
   }
   for (const name of NATURAL) {
-    assertOption(isWhole(given[name], 0), `options.${name} to be a whole number from 0 up`, given[name]);
+    assertOption(isWhole(given[name], 0), `options.${name} to be a non-negative integer`, given[name]);
   }
   assertOption(
     given.commandBytesMax <= COMMAND_BYTES_MAX,
     `options.commandBytesMax to be at most ${COMMAND_BYTES_MAX}`,
     given.commandBytesMax,
   );
-  // A peer takes a message with more for none.
+  // Peers reject a message with more entries.
   assertOption(
     given.appendEntriesMax <= MESSAGE_ENTRIES_MAX,
     `options.appendEntriesMax to be at most ${MESSAGE_ENTRIES_MAX}`,
@@ -100,7 +100,7 @@ export function settingsOf(options: RaftOptions): Settings {
   };
 }
 
-/** Of a store that is new: the voters to begin with, or nobody where this member is to be added later. */
+/** Returns the configuration of a new store. It is empty if this member is to be added later. */
 export function bootstrapOf({ self, nodes }: RaftOptions): Configuration {
   return configurationOf(nodes.includes(self) ? nodes : []);
 }
@@ -119,16 +119,12 @@ const POSITIVE = [
 const NATURAL = ['thriftyTicks', 'snapshotEntries', 'snapshotBytes', 'retainedEntries', 'retainedBytes'] as const;
 
 /**
- * Members that answered a round keep from voting for an election timeout by their own clocks, which may run faster than the
- * leader's by the bound. Two ticks go for what is lost by counting in whole ones, one on each side.
+ * A follower withholds its vote for an election timeout by its own clock, which may be faster than the leader's by the
+ * drift bound. Two ticks are subtracted for rounding, one on each side.
  */
 function leaseTicksOf(driftPerMillionMax: number, electionTimeoutTicks: Ticks): Ticks {
   const isBound = isWhole(driftPerMillionMax, 0) && driftPerMillionMax < 1_000_000;
-  assertOption(
-    isBound,
-    'options.leaseReads.driftPerMillionMax to be a whole number below a million',
-    driftPerMillionMax,
-  );
+  assertOption(isBound, 'options.leaseReads.driftPerMillionMax to be an integer below a million', driftPerMillionMax);
   const lease = Math.floor((electionTimeoutTicks * 1_000_000) / (1_000_000 + driftPerMillionMax)) - 2;
   assertOption(lease >= 1, 'options.electionTimeoutTicks to be long enough for a lease', electionTimeoutTicks);
   return lease as Ticks;

@@ -1,20 +1,23 @@
-/** What a member knows, and the shape of the core. */
+/** A member's state, and the shape of the core. System snapshots store these field names. */
 import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
-import type { Assembly } from './assembly.ts';
-import type { Configurations } from './configurations.ts';
-import type { Disk } from './disk.ts';
-import type { Configuration, LogIndex, LogPosition, LogSnapshot, Term } from './entry.ts';
-import type { Log } from './log.ts';
-import type { RaftCommand, RaftResult } from './machine.ts';
-import type { RaftMessage } from './messages.ts';
+import type { Configuration, LogIndex, LogPosition, LogSnapshot, Term } from './log/entry.ts';
+import type { Log } from './log/log.ts';
+import type { Assembly } from './log/snapshot-assembly.ts';
+import type { RaftCommand, RaftResult } from './machine/machine.ts';
+import type { Configurations } from './membership/configurations.ts';
+import type { RaftMessage } from './messages/messages.ts';
 import type { RaftOptions } from './options.ts';
-import type { Progress } from './progress.ts';
-import type { RaftDurable, RaftRecord } from './records.ts';
-import type { RaftIndication, RaftReply, RaftRequest, RaftRole } from './requests.ts';
+import type { Progress } from './replication/progress.ts';
+import type { RaftIndication, RaftReply, RaftRequest, RaftRole } from './requests/requests.ts';
 import type { Rules } from './rules.ts';
 import type { Settings } from './settings.ts';
+import type { Disk } from './storage/disk.ts';
+import type { RaftDurable, RaftRecord } from './storage/records.ts';
 
-/** What must survive a crash. Memory is ahead of the disk; `VolatileState.disk` tells by how much. @paper Raft, figure 2 */
+/**
+ * The state that must survive a crash. Memory is ahead of the disk, and `VolatileState.disk` tracks by how much. @paper
+ * Raft, figure 2
+ */
 export interface DurableState {
   /** `currentTerm` */
   term: Term;
@@ -24,85 +27,85 @@ export interface DurableState {
   snapshot: LogSnapshot | null;
 }
 
-/** What is learned anew after a crash. */
+/** The state that is rebuilt after a crash. */
 export interface VolatileState {
   role: RaftRole;
   leader: NodeId | null;
-  /** The leader was heard of within the least election timeout: others are not helped to depose it. */
+  /** The leader was heard within the minimum election timeout, so leader stickiness applies. */
   isLeaderRecent: boolean;
-  /** Whoever led has ended: so many timeouts of one that stands are short, since others may not have heard of it yet, or stand too. */
+  /** How many shortened election timeouts remain after the leader was reported to have stopped. */
   hurriedTimeouts: number;
   commitIndex: LogIndex;
-  /** Handed to the machine: it is done with it before whatever it is handed later. */
+  /** The last index handed to the machine. The machine finishes it before any later command or query. */
   lastApplied: LogIndex;
-  /** How far the log has come since the last log snapshot: see `compaction.ts`. */
+  /** How far the log has progressed since the last log snapshot. See `compaction.ts`. */
   progress: number;
-  /** Up to here the log is known to equal that of this term's leader. */
+  /** The log is known to match the current leader's up to this index. */
   matchedIndex: LogIndex;
-  /** Commands are missing here: what came was meant for a witness. */
+  /** Commands are missing, because the member received entries as a witness. */
   isBlind: boolean;
-  /** The last round of heartbeats of this term's leader that has come here. */
+  /** The latest heartbeat round received from the current leader. */
   round: number;
   readonly configurations: Configurations;
   readonly disk: Disk;
-  /** Proposals, or pieces of them, that the machine has been given, oldest first. */
+  /** The proposals, or parts of them, whose results the machine still owes, oldest first. */
   applying: AppliedPieces[];
-  /** Results of the oldest proposal, where not all of it has been applied at once. */
+  /** The results so far of the oldest proposal, if it spans several batches. */
   partialResults: unknown[];
-  /** Reads that the machine has been given, oldest first. */
+  /** The reads whose answers the machine still owes, oldest first. */
   answering: AnsweringReads[];
   readonly reads: FollowerReads;
-  /** Somebody who read here is to hear when more is applied. */
+  /** A reader has asked for an `applied` indication. */
   isNextAwaited: boolean;
-  /** The log snapshot that is being taken here. */
+  /** The log snapshot that this member is taking. */
   taking: TakingSnapshot | null;
-  /** Log snapshots that the machine has been given, and has not restored yet. */
+  /** How many log snapshots the machine has yet to restore. */
   restoring: number;
-  /** The log snapshot that is coming from the leader. */
+  /** The log snapshot being received from the leader. */
   incoming: IncomingSnapshot | null;
-  /** Whoever asked this member, as leader, to hand over, and waits to hear who leads. */
+  /** A pending leadership transfer request, answered when the next leader is known. */
   transferRequest: { readonly id: RequestId | null } | null;
 }
 
-/** Of a pre-candidate or a candidate. */
+/** The state of a pre-candidate or candidate. */
 export interface Candidacy {
   readonly votes: Map<NodeId, boolean>;
   readonly isTransfer: boolean;
 }
 
 export interface Leadership {
-  /** In order of id; without this member itself. */
+  /** The other members, sorted by id. */
   peers: Progress[];
-  /** What is in the log and not committed. @units bytes */
+  /** The size of the uncommitted entries. @units bytes */
   uncommittedBytes: number;
-  /** Where log time went on from, and what the clock showed then. */
+  /** Log time and local time at the start of the term. */
   readonly timeBase: Ticks;
   readonly startedAt: Ticks;
-  /** Who has spoken since is heard of: for an election timeout. */
+  /** When the current period of activity tracking began. A period lasts one election timeout. */
   listensSince: Ticks;
-  /** Since when entries gather for spares; null while there are none. */
+  /** Since when entries have been deferred for followers outside the thrifty quorum. Null if none are. */
   sparingSince: Ticks | null;
-  /** Not committed to the end yet, in order of index. */
+  /** The proposals that are not fully committed, in index order. */
   proposals: WaitingProposal[];
-  /** The last round of heartbeats sent, and the last that a quorum has answered. */
+  /** The last heartbeat round sent, and the last that a quorum has answered. */
   round: number;
   confirmedRound: number;
   reads: LeaderRead[];
   readonly lease: Lease;
   transfer: { readonly to: NodeId; isTimeoutNowSent: boolean } | null;
-  /** When the last one came to nothing. */
+  /** When the last transfer timed out. */
   transferFailedAt: Ticks | null;
   change: WaitingChange | null;
 }
 
 export interface Lease {
-  /** When the rounds went out that are not confirmed yet. */
+  /** When each unconfirmed round was sent. */
   sent: { readonly round: number; readonly at: Ticks }[];
-  /** When the last confirmed one did. */
+  /** When the last confirmed round was sent. */
   startedAt: Ticks | null;
-  /** Rounds before this one were answered by another configuration. */
+  /** Earlier rounds were answered under another configuration. */
   roundMin: number;
-  /** This leader has told another to stand: it can't know when that takes place. */
+  /** The leader has told another member to campaign, which may happen at any time. */
   isVoid: boolean;
 }
 
@@ -112,11 +115,11 @@ export interface WaitingProposal {
   readonly last: LogIndex;
 }
 
-/** Which results of one batch belong to whom. */
+/** Which results of one batch belong to which proposal. */
 export type AppliedPieces = readonly {
   readonly id: RequestId;
   readonly last: LogIndex;
-  /** Where its results begin in the batch, and how many there are. */
+  /** The position and number of its results in the batch. */
   readonly offset: number;
   readonly count: number;
   readonly isComplete: boolean;
@@ -133,27 +136,27 @@ export interface LocalRead {
   readonly isLease: boolean;
 }
 
-/** Of a leader. */
+/** A read that waits at the leader. */
 export interface LeaderRead {
-  /** This member's own, or that of another, which has a name for it. */
+  /** A local read, or a follower's batch of reads. */
   readonly of: LocalRead | { readonly node: NodeId; readonly readId: number };
-  /** The commit index when it came; null until an entry of the leader's term is committed. */
+  /** The commit index when the read arrived. Null until an entry of the leader's term is committed. */
   index: LogIndex | null;
-  /** The round that confirms it. */
+  /** The round that must confirm it. */
   round: number;
 }
 
-/** Reads of a member that does not lead. */
+/** The reads of a member that does not lead. */
 export interface FollowerReads {
-  /** They wait until the leader has answered for those before them. */
+  /** Reads that wait for the previous batch to be answered. */
   gathered: LocalRead[];
-  /** The leader has been asked for their index. */
+  /** Reads whose index has been requested from the leader. */
   asked: LocalRead[];
-  /** They have an index, and wait until that is applied. */
+  /** Reads that wait for their index to be applied. */
   confirmed: { readonly index: LogIndex; readonly read: LocalRead }[];
-  /** Names the batch that was asked for last. */
+  /** The id of the last batch requested. */
   id: number;
-  /** Tells batches of this incarnation from those of an earlier one; null until it is needed. */
+  /** Distinguishes this incarnation's batches from earlier ones. Null until it is needed. */
   nonce: number | null;
 }
 
@@ -163,11 +166,11 @@ export interface TakingSnapshot {
   readonly time: Ticks;
   readonly phase: number;
   readonly configuration: Configuration;
-  /** How far the log had come there since the one before. */
+  /** How far the log had progressed since the previous snapshot. */
   readonly progress: number;
-  /** Null until the machine has given it. */
+  /** Null until the machine has provided it. */
   data: Uint8Array | null;
-  /** Of that, what was given to the disk by itself. @units bytes */
+  /** How much of the data has been written as parts. @units bytes */
   written: number;
   readonly requests: RequestId[];
 }
@@ -179,10 +182,11 @@ export interface IncomingSnapshot extends Assembly {
 
 export interface WaitingChange {
   readonly id: RequestId | null;
-  /** Where its configuration stands. */
+  /** The index of its configuration entry. */
   index: LogIndex;
 }
 
+/** The complete state of a Raft member. */
 export interface RaftState {
   readonly settings: Settings;
   readonly bootstrap: Configuration;
@@ -191,12 +195,13 @@ export interface RaftState {
   readonly volatile: VolatileState;
   candidacy: Candidacy | null;
   leadership: Leadership | null;
-  /** Whether an earlier incarnation may have promised a leader not to vote. */
+  /** Whether an earlier incarnation may have promised stickiness to a leader. */
   isRestarted: boolean;
 }
 
+/** The names of the core's timers. */
 export type RaftTimer = 'election' | 'heartbeat' | 'check-quorum' | 'transfer' | 'spares' | 'read' | 'retry';
-/** Writes go by their kind: they end in order. */
+/** The tokens of the core's writes and machine calls. Writes complete in order, so their kind identifies them. */
 export type RaftToken =
   | 'identity'
   | 'hard-state'
@@ -208,6 +213,7 @@ export type RaftToken =
   | 'restore'
   | SnapshotToken;
 
+/** The shape of the Raft core: the types of its options, state, messages and effects. */
 export type Raft = Shape<{
   Options: RaftOptions;
   Durable: RaftDurable;
@@ -223,10 +229,10 @@ export type Raft = Shape<{
   Result: RaftResult;
 }>;
 
-/** Names the index at which the machine was asked for its state. */
+/** Carries the index at which the machine's state was requested. */
 export type SnapshotToken = `snapshot ${number}`;
 
-/** What the functions of one step work on. */
+/** The context of one step, passed to every handler. */
 export interface Step {
   readonly state: RaftState;
   readonly out: Effects<Raft>;

@@ -1,55 +1,71 @@
 /**
- * A machine with a large state gives it, and takes it back, in turns: by a generator that yields where others of its thread may
- * go on. One that does not is asked at once.
+ * Takes and restores snapshots incrementally, through generators that yield so that other work on the thread can run. A
+ * machine without the incremental methods is called in one step.
  */
 import { TroupeError } from '@troupe/protocol';
 import { malformed } from './plain/plain-bytes.ts';
 import { disclose, enclose } from './plain/plain-parts.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** Copied between two pauses. Memory that is touched for the first time costs more than the copying. */
+/** How much is copied between two yields. Touching fresh memory costs more than the copy itself. */
 const PIECE_BYTES = 1 << 19;
 
-/** How a machine gives its state, and takes it back. */
+/** The snapshot methods of a machine. */
 type Snapshots<State> = Pick<
   StateMachine<State, never, never, unknown, unknown>,
   'snapshot' | 'restore' | 'snapshotInTurns' | 'restoreInTurns'
 >;
 
-/** Of the state as it is at the first `next`. @throws TROUPE_RAFT_MACHINE_INVALID where the machine gives anything but bytes */
+/**
+ * Serializes the state as it is at the first `next` call.
+ *
+ * @throws TROUPE_RAFT_MACHINE_INVALID if the machine returns anything but bytes
+ */
 export function* snapshotInTurns<State>(
   machine: Snapshots<State>,
   state: State,
 ): Generator<void, readonly Uint8Array[], void> {
   if (machine.snapshotInTurns !== undefined) return (yield* machine.snapshotInTurns(state)).map(mustBeBytes);
-  // Copied: they may be a view of the state, to which more is applied before they are joined with others.
+  // Copy the bytes. They may be a view of the state, which can change before the parts are joined.
   return [new Uint8Array(mustBeBytes(machine.snapshot(state)))];
 }
 
-/** Of a text, or of other numbers, something else would be kept in the place of the log. */
+/** A string or another typed array would be silently converted, and would then replace the log. */
 function mustBeBytes(given: Uint8Array): Uint8Array {
   if (given instanceof Uint8Array) return given;
-  throw invalid('snapshot to be a Uint8Array', given, 'Encode the state as bytes, and return them at once');
+  throw invalid('snapshot to be a Uint8Array', given, 'Encode the state as bytes, and return them synchronously');
 }
 
 function invalid(expected: string, given: unknown, advice: string): TroupeError {
   const got = Object.prototype.toString.call(given).slice('[object '.length, -1);
-  return new TroupeError('TROUPE_RAFT_MACHINE_INVALID', `Expected a machine's ${expected}, got: ${got}. ${advice}.`, {
-    data: { expected, got },
-  });
+  return new TroupeError(
+    'TROUPE_RAFT_MACHINE_INVALID',
+    `Invalid state machine: expected its ${expected}, got: ${got}. ${advice}.`,
+    {
+      data: { expected, got },
+    },
+  );
 }
 
-/** @throws as `restore`; TROUPE_RAFT_MACHINE_INVALID where that gives a promise */
+/**
+ * Restores a state from a snapshot.
+ *
+ * @throws the errors of `restore`, or TROUPE_RAFT_MACHINE_INVALID if it returns a promise
+ */
 export function* restoreInTurns<State>(machine: Snapshots<State>, data: Uint8Array): Generator<void, State, void> {
   if (machine.restoreInTurns !== undefined) return yield* machine.restoreInTurns(data);
-  // Bytes of its own, and aligned: it may make numbers of them in place.
+  // Pass an aligned copy, so that the machine may view it as any typed array.
   const state = machine.restore(new Uint8Array(data));
   if (state instanceof Promise)
-    throw invalid('restore to give its state at once', state, 'Make it synchronous; a large state has restoreInTurns');
+    throw invalid(
+      'restore to give its state at once',
+      state,
+      'Make it synchronous, or use restoreInTurns for a large state',
+    );
   return state;
 }
 
-/** What does both in turns can do it at once. */
+/** Derives all four snapshot methods from the incremental ones. */
 export function snapshotsBy<State>(
   snapshot: (state: State) => Generator<void, readonly Uint8Array[], void>,
   restore: (data: Uint8Array) => Generator<void, State, void>,
@@ -63,9 +79,12 @@ export function snapshotsBy<State>(
 }
 
 /**
- * Of a machine around another: what it has itself stands before the other's bytes.
+ * Returns the snapshot methods of a machine that wraps another. The wrapper's own values precede the inner machine's
+ * bytes.
  *
- * @param split what it has itself, as plain data that does not change any more, and the other's state
+ * @param format the name and version of the wrapper's format
+ * @param split returns the wrapper's own values, as plain data that is not changed later, and the inner state
+ * @param unite the inverse of `split`
  */
 export function snapshotsAround<State, Own extends readonly unknown[], Inner>(
   machine: Snapshots<Inner>,
@@ -86,6 +105,7 @@ export function snapshotsAround<State, Own extends readonly unknown[], Inner>(
   return snapshotsBy(snapshot, restore);
 }
 
+/** Concatenates byte arrays incrementally. */
 export function* join(parts: readonly Uint8Array[]): Generator<void, Uint8Array, void> {
   const [only] = parts;
   if (only !== undefined && parts.length === 1) return only;
@@ -102,6 +122,7 @@ export function* join(parts: readonly Uint8Array[]): Generator<void, Uint8Array,
   return whole;
 }
 
+/** Runs incremental work to its end and returns its result. */
 export function atOnce<T>(work: Generator<void, T, void>): T {
   for (;;) {
     const step = work.next();

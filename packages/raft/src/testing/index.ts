@@ -1,3 +1,3 @@
-/** For tests of what finds a wrong decision: the core with some of its rules replaced, and nothing else. */
+/** The core with replaceable safety rules, for injecting bugs in tests. */
 export { raftWith } from '../raft.ts';
 export { RULES, type Rules } from '../rules.ts';

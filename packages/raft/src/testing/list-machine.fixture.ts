@@ -1,7 +1,7 @@
 /** A machine that keeps what it was given; any query is answered with all of it. */
 
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import type { RaftCommand, RaftResult } from '../machine.ts';
+import type { RaftCommand, RaftResult } from '../machine/machine.ts';
 
 export function listMachine(): (command: RaftCommand) => RaftResult {
   let list: unknown[] = [];

@@ -1,4 +1,4 @@
-/** The last changes of a store, bounded by count and by bytes: the oldest go first. */
+/** The most recent changes of a store, limited by count and by size. The oldest are dropped first. */
 
 export interface Change {
   readonly revision: number;
@@ -6,12 +6,12 @@ export interface Change {
 }
 
 export class ChangeHistory<C extends Change> {
-  /** Changes up to this revision are not known any more. */
+  /** Changes up to this revision have been dropped. */
   forgotten = 0;
   private readonly countMax: number;
   private readonly bytesMax: number;
   private kept: C[] = [];
-  /** Of `kept`, those that are gone already. */
+  /** How many changes at the front of `kept` have been dropped. */
   private gone = 0;
   private bytes = 0;
 
@@ -26,7 +26,7 @@ export class ChangeHistory<C extends Change> {
     while (this.kept.length - this.gone > this.countMax || this.bytes > this.bytesMax) this.dropOldest();
   }
 
-  /** Those after the revision, oldest first. */
+  /** Yields the changes after a revision, oldest first. */
   *after(revision: number): Generator<C, void> {
     let low = this.gone;
     let high = this.kept.length;
@@ -43,7 +43,7 @@ export class ChangeHistory<C extends Change> {
     this.gone++;
     this.bytes -= oldest.bytes;
     this.forgotten = oldest.revision;
-    // Half of it is gone: what is left moves to the front, each change a bounded number of times.
+    // Compact the array once half of it is dropped, so that the cost per change is constant.
     if (this.gone * 2 > this.kept.length) {
       this.kept = this.kept.slice(this.gone);
       this.gone = 0;

@@ -1,6 +1,6 @@
 /**
- * All of a key-value machine as bytes, and back: equal states give equal bytes. Both in turns. While it is written the machine goes
- * on: keys are kept in blocks that are copied before they change, and of entries those that go are kept until they are written.
+ * Serializes and restores a key-value machine incrementally. Equal states give equal bytes. Commands may be applied
+ * during serialization: key blocks are copied on write, and replaced entries are kept until the snapshot ends.
  */
 import type { Ticks } from '@troupe/protocol';
 import { malformed } from '../plain/plain-bytes.ts';
@@ -18,7 +18,7 @@ import type { KeyValueChange } from './key-value-types.ts';
 
 const FORMAT = 'key-value 2';
 
-/** An array of: */
+/** The layout of a snapshot. */
 type Snapshot = readonly [
   format: string,
   revision: number,
@@ -28,7 +28,7 @@ type Snapshot = readonly [
 ];
 type EntryRow = readonly [key: string, value: unknown, revision: number, lease: number | null];
 type LeaseRow = readonly [id: number, ticks: Ticks, expiresAt: Ticks];
-/** Without a value: a delete. */
+/** A row without a value is a deletion. */
 type ChangeRow = readonly [revision: number, key: string, ...values: unknown[]];
 
 const LENGTH: Snapshot['length'] = 5;
@@ -55,7 +55,7 @@ export function* snapshotOf(state: KeyValueState): Generator<void, readonly Uint
     for (const block of keys)
       for (const key of block) {
         const entry = copy.gone.get(key) ?? (entries.get(key) as StoredEntry);
-        // An `EntryRow`, of which none is made: there are many.
+        // Write an `EntryRow` without allocating one.
         writer.beginArray(ENTRY_LENGTH);
         writer.write(key);
         writer.write(entry.value);

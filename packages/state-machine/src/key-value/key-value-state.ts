@@ -1,28 +1,34 @@
-/** The key-value machine's state, and what changes it: each change is a revision, a place in the history, and counted bytes. */
+/**
+ * The key-value machine's state and its mutations. Each change gets a revision, enters the history, and updates the
+ * size.
+ */
 import { compareIds } from '@troupe/protocol';
 import { ChangeHistory } from './change-history.ts';
 import type { KeyValueChange, KeyValueEntry } from './key-value-types.ts';
 import { type Lease, LeaseTable } from './lease-table.ts';
 import { OrderedKeys } from './ordered-keys.ts';
 
+/** The limits of a key-value machine. `KEY_VALUE_DEFAULTS` has the default values. */
 export interface KeyValueLimits {
-  /** @units UTF-16 code units */
+  /** The longest key. @units UTF-16 code units */
   readonly keyLengthMax: number;
-  /** One value, as `plainSize` measures it. @units bytes */
+  /** The largest value, as measured by `plainSize`. @units bytes */
   readonly valueBytesMax: number;
-  /** All keys and values. @units bytes */
+  /** The total size of all keys and values. @units bytes */
   readonly storeBytesMax: number;
+  /** The most leases that may exist at one time. */
   readonly leasesMax: number;
-  /** Entries or changes of one answer; a query with a higher limit gets as many. */
+  /** The most entries or changes in one answer. It caps a query's own `limit`. */
   readonly answerMax: number;
-  /** Keys and values of one answer to a range, but for a first entry that is larger. @units bytes */
+  /** The largest answer to a range query. A larger first entry is still returned. @units bytes */
   readonly answerBytesMax: number;
-  /** Changes that can be asked for. The oldest go first. */
+  /** How many recent changes are kept for watches. */
   readonly changesMax: number;
-  /** @units bytes */
+  /** The total size of those changes. @units bytes */
   readonly changesBytesMax: number;
 }
 
+/** The default limits of `keyValue`. */
 export const KEY_VALUE_DEFAULTS: KeyValueLimits = {
   keyLengthMax: 1_024,
   valueBytesMax: 1 << 20,
@@ -34,25 +40,26 @@ export const KEY_VALUE_DEFAULTS: KeyValueLimits = {
   changesBytesMax: 1 << 22,
 };
 
+/** The state of a key-value machine. */
 export interface KeyValueState {
-  /** Of the last change. */
+  /** The revision of the last change. */
   revision: number;
   bytes: number;
   readonly entries: Map<string, StoredEntry>;
   readonly keys: OrderedKeys;
   readonly leases: LeaseTable;
   readonly changes: ChangeHistory<StoredEntry | Deletion>;
-  /** Those being made, in turns. */
+  /** The incremental snapshots in progress. */
   readonly copies: EntriesCopy[];
 }
 
-/** Of all entries as they were at a revision, those that have gone since; the others still stand in the state. */
+/** The entries that have been replaced or deleted since a snapshot began at `revision`. */
 export interface EntriesCopy {
   readonly revision: number;
   readonly gone: Map<string, StoredEntry>;
 }
 
-/** It is its own change: a put makes one object. */
+/** A stored entry doubles as its history record, so a put allocates one object. */
 export interface StoredEntry extends KeyValueEntry {
   readonly bytes: number;
 }
@@ -82,7 +89,7 @@ export function entryOf(state: KeyValueState, key: string): KeyValueEntry | null
   return { key, value, revision, lease };
 }
 
-/** Those after a revision, oldest first. */
+/** Yields the changes after a revision, oldest first. */
 export function* changesAfter(state: KeyValueState, after: number): Generator<KeyValueChange, void> {
   for (const change of state.changes.after(after)) {
     const { key, revision } = change;
@@ -109,7 +116,7 @@ export function put(
   return revision;
 }
 
-/** @returns null where there was none */
+/** @returns the revision of the deletion, or null if the key did not exist */
 export function remove(state: KeyValueState, key: string): number | null {
   const old = state.entries.get(key);
   if (old === undefined) return null;
@@ -123,17 +130,17 @@ export function remove(state: KeyValueState, key: string): number | null {
   return revision;
 }
 
-/** It goes, and is yet to be copied. What was put since the copy began is no part of it. */
+/** Saves an entry that is about to be replaced for the snapshots that began after it was written. */
 function keepForCopies({ copies }: KeyValueState, old: StoredEntry): void {
   for (const { revision, gone } of copies) if (old.revision <= revision) gone.set(old.key, old);
 }
 
 export function endLease(state: KeyValueState, { id, keys }: Lease): void {
-  // First: each key would else be taken out of it by itself.
+  // Delete the lease first, so that `remove` need not detach each key from it.
   state.leases.delete(id);
   for (const key of [...keys].sort(compareIds)) remove(state, key);
 }
 
-/** What a key and a value take: a map's and a block's places for each, roughly. */
+/** The approximate overhead of an entry in the map and the key index. */
 export const ENTRY_BYTES = 64;
 export const sizeOf = (key: string, valueBytes: number): number => ENTRY_BYTES + key.length + valueBytes;

@@ -1,11 +1,14 @@
-/** What the key-value machine is told and asked, and what it answers. */
+/** The commands, queries, results and answers of the key-value machine. */
 import type { Ticks } from '@troupe/protocol';
 
+/** A command of the key-value machine. */
 export type KeyValueCommand =
-  /** With a lease, the key goes when that does; without, the key leaves the lease that it had. */
+  /**
+   * With a lease, the key is deleted when the lease ends. Without one, the key is detached from any lease that it had.
+   */
   | { readonly kind: 'put'; readonly key: string; readonly value: unknown; readonly lease?: number | undefined }
   | { readonly kind: 'delete'; readonly key: string }
-  /** Where the key is as expected, and not otherwise. */
+  /** Writes the key only if it is as expected. */
   | {
       readonly kind: 'compare-and-set';
       readonly key: string;
@@ -14,58 +17,68 @@ export type KeyValueCommand =
       readonly lease?: number | undefined;
     }
   | { readonly kind: 'compare-and-delete'; readonly key: string; readonly expected: Expectation }
-  /** Leases are numbered from 1 up. It ends once log time is more than `ticks` past its grant or last renewal. */
+  /** Grants a lease, which ends when log time is more than `ticks` past its grant or last renewal. Ids start at 1. */
   | { readonly kind: 'grant-lease'; readonly ticks: Ticks }
   | { readonly kind: 'renew-lease'; readonly lease: number }
-  /** Deletes its keys, now. */
+  /** Ends a lease and deletes its keys. */
   | { readonly kind: 'revoke-lease'; readonly lease: number }
-  /** Changes nothing but log time: leases that have run out end. */
+  /** Only advances log time, so that expired leases end. */
   | { readonly kind: 'pass-time' };
 
-/** Revision 0: there is no such key. Values are compared as plain data, without regard to the order of keys. */
+/**
+ * The condition of a compare-and-set. Revision 0 means that the key does not exist. Values are compared as plain data,
+ * ignoring key order.
+ */
 export type Expectation = { readonly revision: number } | { readonly value: unknown };
 
+/** The result of a `KeyValueCommand`. */
 export type KeyValueResult =
   | { readonly kind: 'put'; readonly revision: number }
-  /** Null: there was no such key. */
+  /** `revision` is null if the key did not exist. */
   | { readonly kind: 'deleted'; readonly revision: number | null }
-  /** `revision` is that of the change, or null where the key was not as expected; `found` is what stood there. */
+  /** `revision` is that of the change, or null if the key was not as expected. `found` is the previous entry. */
   | { readonly kind: 'compared'; readonly revision: number | null; readonly found: KeyValueEntry | null }
   | { readonly kind: 'lease-granted'; readonly lease: number; readonly expiresAt: Ticks }
   | { readonly kind: 'lease-renewed'; readonly expiresAt: Ticks }
-  /** Also where there was none. */
+  /** Also returned if the lease did not exist. */
   | { readonly kind: 'lease-revoked' }
   | { readonly kind: 'time-passed' }
   /** Nothing was changed. */
   | { readonly kind: 'refused'; readonly reason: KeyValueRefusal; readonly detail: string };
 
+/** Why the key-value machine rejected a command. */
 export type KeyValueRefusal =
   | 'malformed-command'
   | 'key-too-long'
   | 'value-too-large'
   | 'store-full'
-  /** It has ended, or never was. */
+  /** The lease has ended or never existed. */
   | 'unknown-lease'
   | 'too-many-leases';
 
+/** A key with its value. */
 export interface KeyValueEntry {
   readonly key: string;
   readonly value: unknown;
-  /** Of its last change. Each change of the store has the next number. */
+  /** The revision of its last change. Every change in the store gets the next number. */
   readonly revision: number;
   readonly lease: number | null;
 }
 
+/** A query of the key-value machine. */
 export type KeyValueQuery =
   | { readonly kind: 'get'; readonly key: string }
-  /** Keys from `from` up to but without `to`, in the order of their UTF-16 code units; without `to`, up to the last. */
+  /**
+   * The keys from `from` (inclusive) to `to` (exclusive), ordered by UTF-16 code units. Without `to`, up to the last
+   * key.
+   */
   | {
       readonly kind: 'range';
       readonly from: string;
       readonly to?: string | undefined;
       readonly limit?: number | undefined;
     }
-  /** What has changed since a revision: how one watches. */
+  /** The changes after a revision. Watches are built on it. */
   | {
       readonly kind: 'changes';
       readonly after: number;
@@ -74,31 +87,34 @@ export type KeyValueQuery =
       readonly limit?: number | undefined;
     }
   | { readonly kind: 'lease'; readonly lease: number }
-  /** How many there are. */
+  /** The number of leases. */
   | { readonly kind: 'leases' };
 
+/** The answer to a `KeyValueQuery`. */
 export type KeyValueAnswer =
-  /** `revision` is the store's, here and below. */
+  /** `revision` is the store's current revision, here and in `range`. */
   | { readonly kind: 'entry'; readonly entry: KeyValueEntry | null; readonly revision: number }
   | {
       readonly kind: 'range';
       readonly entries: readonly KeyValueEntry[];
-      /** Where to go on; null where this is all. */
+      /** The first key of the next page, or null if this is the last page. */
       readonly next: string | null;
       readonly revision: number;
     }
-  /** In order; `after` is where to go on. */
+  /** The changes in order. Pass `after` in the next query. */
   | { readonly kind: 'changes'; readonly changes: readonly KeyValueChange[]; readonly after: number }
-  /** Changes after that revision were dropped: read the range anew, and go on from its revision. */
+  /** Changes that the query needs have been dropped. Read the range again, and continue from its revision. */
   | { readonly kind: 'compacted'; readonly oldest: number }
   | { readonly kind: 'lease'; readonly lease: KeyValueLease | null }
   | { readonly kind: 'leases'; readonly count: number }
   | { readonly kind: 'refused'; readonly reason: 'malformed-query'; readonly detail: string };
 
+/** One change to a key. */
 export type KeyValueChange =
   | { readonly kind: 'put'; readonly key: string; readonly value: unknown; readonly revision: number }
   | { readonly kind: 'delete'; readonly key: string; readonly revision: number };
 
+/** A lease and the keys attached to it. */
 export interface KeyValueLease {
   readonly lease: number;
   readonly ticks: Ticks;

@@ -1,9 +1,10 @@
 /**
- * A key-value store as a replicated state machine: get, put, delete, compare-and-set, ranges of ordered keys, changes by
- * revision, and leases. Keys are strings; values are plain data.
+ * A key-value store as a replicated state machine: get, put, delete, compare-and-set, ordered ranges, changes by
+ * revision, and leases. Keys are strings and values are plain data.
  *
- * It is told nothing but commands and log time. So a lease ends with the first command whose log time is past its end: where
- * nothing is committed, `pass-time` must be. Everything is bounded; what goes beyond a bound is refused and changes nothing.
+ * The machine sees only commands and log time. A lease therefore expires at the first command whose log time is past
+ * its end, and an idle store needs `pass-time` commands. A command that would exceed a limit is rejected and changes
+ * nothing.
  */
 import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
 import { snapshotsBy } from '../incremental-snapshots.ts';
@@ -33,7 +34,12 @@ import type {
   KeyValueResult,
 } from './key-value-types.ts';
 
-/** @throws TROUPE_CORE_OPTIONS */
+/**
+ * Returns the key-value state machine.
+ *
+ * @param limits overrides of `KEY_VALUE_DEFAULTS`
+ * @throws TROUPE_CORE_OPTIONS if a limit is unknown or is not a positive integer
+ */
 export function keyValue(
   limits: Partial<KeyValueLimits> = {},
 ): StateMachine<KeyValueState, KeyValueCommand, KeyValueQuery, KeyValueResult, KeyValueAnswer> {
@@ -41,7 +47,7 @@ export function keyValue(
   for (const name in limits) assertOption(names.includes(name), `limits among ${names.join(', ')}`, name);
   const all: KeyValueLimits = { ...KEY_VALUE_DEFAULTS, ...limits };
   for (const [name, bound] of Object.entries(all))
-    assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} that is a whole number above 0`, bound);
+    assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
   const { keyLengthMax, valueBytesMax, storeBytesMax, leasesMax } = all;
   return {
     version: `key-value ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax, leasesMax })}`,
@@ -153,7 +159,7 @@ function range(
   let bytes = 0;
   for (const key of state.keys.from(from)) {
     if (to !== undefined && key >= to) break;
-    // A leader that is busy with a large answer falls silent, and the next one would be asked the same.
+    // Limit the size. A large answer would block the leader until it was replaced, and then block the next one.
     bytes += state.entries.get(key)?.bytes ?? 0;
     if (entries.length === most || (entries.length > 0 && bytes > answerBytesMax))
       return { kind: 'range', entries, next: key, revision: state.revision };
@@ -185,7 +191,7 @@ function isAsExpected(
 ): boolean {
   const found = state.entries.get(key);
   if ('revision' in expected) return (found?.revision ?? 0) === expected.revision;
-  // Sizes first: else each small command would take as long as the stored value is large, again at every start.
+  // Compare sizes first, so that a small command does not take time proportional to a large stored value.
   if (found?.bytes !== sizeOf(key, plainSize(expected.value) ?? 0)) return false;
   return found.value === expected.value || isSamePlain(found.value, expected.value);
 }
@@ -198,7 +204,7 @@ function checkKey(key: unknown, { keyLengthMax }: KeyValueLimits): Refused | und
   return refused('key-too-long', `a key of at most ${keyLengthMax} characters`, key.length);
 }
 
-/** What the entry would take, or why it can't be put. */
+/** Returns the size of the new entry, or the reason for rejecting it. */
 function checkPut(
   state: KeyValueState,
   { key, value, lease }: { readonly key: string; readonly value: unknown; readonly lease?: number | undefined },
@@ -217,7 +223,7 @@ function checkPut(
   return refused('store-full', `at most ${limits.storeBytesMax} bytes of keys and values`, after);
 }
 
-/** What the value takes, or why it can be none of the store. */
+/** Returns the size of a value, or the reason for rejecting it. */
 function checkValue(value: unknown, { valueBytesMax }: KeyValueLimits): number | Refused {
   const size = plainSize(value, valueBytesMax);
   if (size === null) return refused('malformed-command', 'a value that is plain data', 'something else');
@@ -253,7 +259,7 @@ function malformedQuery(expected: string, got: unknown): KeyValueAnswer {
   return { kind: 'refused', reason: 'malformed-query', detail: `Expected ${expected}, got ${shown(got)}.` };
 }
 
-/** Says what it is, not all of it: an answer is bounded. */
+/** Describes a value briefly, to keep the answer small. */
 function shown(value: unknown): string {
   if (typeof value === 'number' || value === null || value === undefined) return String(value);
   if (typeof value === 'string') return value.length > 64 ? `a string of ${value.length} characters` : value;

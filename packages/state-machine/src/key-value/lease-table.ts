@@ -1,4 +1,4 @@
-/** Leases by log time, and the keys that go with them. */
+/** Leases, which expire by log time, and the keys attached to them. */
 import type { Ticks } from '@troupe/protocol';
 
 export interface Lease {
@@ -12,9 +12,9 @@ const NONE: readonly Lease[] = [];
 
 export class LeaseTable {
   private readonly leases = new Map<number, Lease>();
-  /** Given out so far: the last one's id. */
+  /** The id of the last lease granted. */
   granted = 0;
-  /** None ends before: exact after a look at all of them, and too early after a renewal. */
+  /** No lease expires before this time. It is exact after a scan, and may be too early after a renewal. */
   private nextEnd = Number.POSITIVE_INFINITY;
 
   get size(): number {
@@ -25,12 +25,12 @@ export class LeaseTable {
     return this.leases.get(id);
   }
 
-  /** By id. */
+  /** Returns all leases, sorted by id. */
   all(): readonly Lease[] {
     return [...this.leases.values()].sort((a, b) => a.id - b.id);
   }
 
-  /** @returns its id */
+  /** @returns the new lease's id */
   grant(ticks: Ticks, expiresAt: Ticks): number {
     this.add(++this.granted, ticks, expiresAt);
     return this.granted;
@@ -45,7 +45,7 @@ export class LeaseTable {
     this.leases.delete(id);
   }
 
-  /** Those that have ended before `time`, in the order of their ends. They stay until they are deleted. */
+  /** Returns the leases that expired before `time`, in order of expiry. The caller deletes them. */
   endedBefore(time: Ticks): readonly Lease[] {
     if (time <= this.nextEnd) return NONE;
     const ended: Lease[] = [];

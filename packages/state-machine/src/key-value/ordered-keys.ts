@@ -1,25 +1,25 @@
 /**
- * Keys in their one order (UTF-16 code units), in blocks of bounded size: adding and removing move part of one block alone,
- * and a range is found by two binary searches. Who keeps them as they are has the blocks: one is copied before it is changed.
+ * A sorted set of keys (by UTF-16 code units), stored in blocks of bounded size. An insertion or deletion touches one
+ * block, and a lookup takes two binary searches. Blocks shared with a snapshot are copied on write.
  */
 import { compareIds } from '@troupe/protocol';
 
-/** A block of more keys is split in two. */
+/** A block with more keys is split in two. */
 export const BLOCK_MAX = 512;
 
 export class OrderedKeys {
-  /** Each sorted, none empty, and all keys of one below those of the next. */
+  /** Each block is sorted and non-empty, and its keys precede those of the next. */
   private readonly blocks: string[][] = [];
-  /** Of these, the ones that somebody has kept. */
+  /** The blocks that are shared with a snapshot. */
   private kept: Set<readonly string[]> = new Set();
 
-  /** As they are now, whatever becomes of them: to be read alone. */
+  /** Returns a read-only view of the current keys that later changes do not affect. */
   keep(): readonly (readonly string[])[] {
     this.kept = new Set(this.blocks);
     return [...this.blocks];
   }
 
-  /** One that is above all that are there. */
+  /** Adds a key that is greater than all others. */
   append(key: string): void {
     const last = this.blocks.length - 1;
     if (last < 0 || (this.blocks[last] as string[]).length >= BLOCK_MAX / 2) this.blocks.push([key]);
@@ -51,7 +51,7 @@ export class OrderedKeys {
     if (own.length === 0) this.blocks.splice(at, 1);
   }
 
-  /** From `from` on. */
+  /** Yields the keys from `from` on. */
   *from(from: string): Generator<string, void> {
     for (let at = Math.max(0, this.blockOf(from)); at < this.blocks.length; at++) {
       const block = this.blocks[at] as string[];
@@ -59,7 +59,7 @@ export class OrderedKeys {
     }
   }
 
-  /** The block, to be changed. */
+  /** Returns a block that may be changed, copying it if it is shared. */
   private owned(at: number): string[] {
     const block = this.blocks[at] as string[];
     if (!this.kept.delete(block)) return block;
@@ -68,7 +68,7 @@ export class OrderedKeys {
     return own;
   }
 
-  /** The last block whose first key is not above; -1 where there is none. */
+  /** Returns the index of the last block whose first key is at most `key`, or -1. */
   private blockOf(key: string): number {
     let low = 0;
     let high = this.blocks.length;
@@ -81,7 +81,7 @@ export class OrderedKeys {
   }
 }
 
-/** Where the key is, or would be. */
+/** Returns the index at which the key is, or would be inserted. */
 function placeOf(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;

@@ -1,24 +1,23 @@
 /**
- * An answer as it is when it is given. It may be part of the machine's state, and is sent on a later step: 1. a query gives a list of
- * the state, and its length; 2. a command adds to that list; 3. the answer is sent, and is of no state that there ever was.
- *
- * An answer is whatever a host can send, which is more than plain data: dates, errors, cycles.
+ * Copies a query's answer. An answer may refer to the machine's state and is sent in a later step, so without a copy a
+ * command could change it in between. An answer may be anything that a host can send, including dates, errors and
+ * cycles.
  */
 import { isRecord } from './plain-data.ts';
 
-/** By original: what occurs twice is copied once. */
+/** The copy of each object seen, so that shared objects stay shared. */
 type Copies = Map<object, object>;
 
 /**
- * A copy that no command changes, and that shares no data with another answer. What is no data stays as it is, as a reference to an
- * actor, or a function: whoever sends it knows what to do with it.
+ * Returns a deep copy of an answer. Values that are not data, such as actor refs and functions, are left for the sender
+ * to handle.
  */
 export function answerCopy(answer: unknown): unknown {
   if (typeof answer !== 'object') return answer;
   try {
     return copyOf(answer, new Map());
   } catch {
-    // A getter that throws, or more depth than a stack has: whoever sends it says so, and the member goes on.
+    // A getter threw or the stack overflowed. Sending the answer reports that, and the replica keeps running.
     return answer;
   }
 }
@@ -43,7 +42,7 @@ function copyOfOther(value: object, copies: Copies): object {
   if (copy === undefined) return value;
   copies.set(value, copy);
   if (Array.isArray(copy))
-    // It leaves holes as they are.
+    // `forEach` preserves holes.
     copy.forEach((item, at) => {
       if (typeof item === 'object') copy[at] = copyOf(item, copies);
     });
@@ -54,10 +53,13 @@ function copyOfOther(value: object, copies: Copies): object {
   return copy;
 }
 
-/** Of every typed array: the `slice` of a Buffer shares its memory. */
+/** Works on every typed array. A Buffer's own `slice` would share memory. */
 const { slice } = Uint8Array.prototype;
 
-/** A copy whose parts have yet to be copied; of a view, with the bytes alone that it shows. Undefined of an instance of any other class. */
+/**
+ * Returns a shallow copy or an empty container. A view is copied with only its visible bytes. Returns undefined for
+ * other classes.
+ */
 function withoutParts(value: object): object | undefined {
   const prototype = Object.getPrototypeOf(value) as object;
   switch (prototype) {
@@ -79,7 +81,7 @@ function withoutParts(value: object): object | undefined {
     }
     default:
       if (ArrayBuffer.isView(value)) return slice.call(value as Uint8Array);
-      // Not by its class: what a DOMException says is in no property, and never changes.
+      // Not `instanceof`: a DOMException keeps its contents outside its properties, and is immutable.
       if (Object.prototype.toString.call(value) !== '[object Error]') return undefined;
       return Object.setPrototypeOf(new Error(), prototype) as Error;
   }

@@ -1,12 +1,12 @@
-/** In these a few digits are enough to tell the length, but beside a power of ten. */
+/** The leading hexadecimal digits determine the decimal length, except close to a power of ten. */
 const LOG_16 = Math.log10(16);
 const HEAD_DIGITS = 12;
-/** More than what rounding adds up to in the largest bigint there can be. */
+/** More than the rounding error for the largest possible bigint. */
 const DOUBT = 1e-6;
 
 /**
- * The length of `value.toString()`, which would take seconds for a megabyte: hexadecimal digits are there at once. It is exact,
- * since members that count otherwise would refuse other commands.
+ * Returns the length of `value.toString()`, which would take seconds to compute for a megabyte. The result must be
+ * exact, because replicas that measured differently would reject different commands.
  */
 export function decimalLength(value: bigint): number {
   const isNegative = value < 0n;

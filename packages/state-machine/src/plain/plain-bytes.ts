@@ -1,10 +1,10 @@
 /**
- * Plain data as bytes, for log snapshots: equal values give equal bytes, whatever they share. That is why it is no msgpack: bytes
- * that depend on who saw which object first can't be compared. A record's keys keep their order: a machine may go by it, and one
- * that was restored must do as the others.
+ * A canonical serialization of plain data for log snapshots. Equal values give equal bytes, regardless of which objects
+ * they share, which the message codec does not guarantee. Key order is preserved, because a machine's behaviour may
+ * depend on it.
  *
- * A value is a tag and what it needs; whole numbers are varints; a string is its length and its UTF-16 code units, each a
- * varint, so that any string comes back. Typed arrays are as little-endian as the machine.
+ * Each value is a tag and a payload. Integers are varints. A string is its length and its UTF-16 code units as varints,
+ * so every string round-trips. Typed arrays use the platform's byte order.
  */
 import { PLAIN_DEPTH_MAX, TroupeError } from '@troupe/protocol';
 import { isRecord, VIEWS, viewIndex } from './plain-data.ts';
@@ -25,23 +25,27 @@ const Tag = {
   Set: 12,
   View: 13,
   Buffer: 14,
-  /** A record without a prototype: in another, a key such as `constructor` would seem to be there. */
+  /** An object without a prototype. Restoring it as a normal object would add keys such as `constructor`. */
   Dictionary: 15,
 } as const;
 
-/** What is as deep as `plainSize` lets it has room for what a snapshot puts around it. */
+/** Leaves room for the levels that a snapshot adds around the deepest value that `plainSize` accepts. */
 const DEPTH_MAX = PLAIN_DEPTH_MAX + 16;
 const FIRST_BYTES = 1_024;
-/** Code units that are made a string at once. */
+/** How many code units are converted to a string in one call. */
 const UNITS_AT_ONCE = 4_096;
-/** The varints of ASCII are its UTF-8, which the host writes and reads faster than a loop, from this length on. */
+/** For ASCII, the varints equal UTF-8. From this length on, the host's text codec is faster than a loop. */
 const HOST_LENGTH_MIN = 128;
-// Every host has these two, but the language's own types do not.
+// Every host has these two, but the ECMAScript type library does not.
 declare const TextEncoder: new () => { encodeInto(text: string, into: Uint8Array): { readonly read: number } };
 declare const TextDecoder: new () => { decode(bytes: Uint8Array): string };
 const utf8 = { encoder: new TextEncoder(), decoder: new TextDecoder() };
 
-/** @throws TROUPE_NOT_PLAIN_DATA */
+/**
+ * Serializes plain data. Equal values give equal bytes.
+ *
+ * @throws TROUPE_NOT_PLAIN_DATA
+ */
 export function plainToBytes(value: unknown): Uint8Array {
   const writer = spare ?? new PlainWriter();
   spare = undefined;
@@ -51,11 +55,15 @@ export function plainToBytes(value: unknown): Uint8Array {
   return bytes;
 }
 
-/** For the next value: the buffer of one that was written whole. */
+/** A writer kept for reuse by the next call. */
 let spare: PlainWriter | undefined;
 const SPARE_BYTES_MAX = 1 << 20;
 
-/** @throws TROUPE_RAFT_SNAPSHOT_MALFORMED where these are not the bytes of one value */
+/**
+ * Deserializes the output of `plainToBytes`.
+ *
+ * @throws TROUPE_RAFT_SNAPSHOT_MALFORMED if the bytes are not exactly one value
+ */
 export function plainFromBytes(bytes: Uint8Array): unknown {
   const reader = new PlainReader(bytes);
   const value = reader.read(0);
@@ -66,10 +74,10 @@ export function plainFromBytes(bytes: Uint8Array): unknown {
 export class PlainWriter {
   private bytes = new Uint8Array(FIRST_BYTES);
   private view = new DataView(this.bytes.buffer);
-  /** Bytes that were written and not taken. */
+  /** The number of bytes written since the last `taken`. */
   position = 0;
 
-  /** What has been written; it begins anew. */
+  /** Returns the bytes written, and starts over. */
   taken(): Uint8Array {
     const taken = this.bytes.slice(0, this.position);
     this.position = 0;
@@ -80,13 +88,13 @@ export class PlainWriter {
     return this.bytes.length;
   }
 
-  /** What an array of so many items begins with. */
+  /** Writes the header of an array. */
   beginArray(length: number): void {
     this.byte(Tag.Array);
     this.natural(length);
   }
 
-  /** What an `Uint8Array` of so many bytes begins with. */
+  /** Writes the header of a `Uint8Array`. */
   beginBytes(length: number): void {
     this.byte(Tag.View);
     this.byte(0);
@@ -207,7 +215,7 @@ export class PlainWriter {
     }
   }
 
-  /** False where it is not: then it does not fit into as many bytes. */
+  /** Writes the text if it is ASCII. Returns false otherwise. */
   private ascii(text: string): boolean {
     const end = this.position + text.length;
     const isAscii = utf8.encoder.encodeInto(text, this.bytes.subarray(this.position, end)).read === text.length;
@@ -231,7 +239,7 @@ export class PlainReader {
   position = 0;
 
   constructor(bytes: Uint8Array) {
-    // A plain one: what Node's Buffer slices, it shares.
+    // Use a plain Uint8Array, because a Buffer's `slice` shares memory.
     this.bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
@@ -240,14 +248,14 @@ export class PlainReader {
     return this.position === this.bytes.length;
   }
 
-  /** How many items the array has that comes next: each is then read by itself. */
+  /** Reads the header of an array and returns its length. */
   beginArray(): number {
     const tag = this.byte();
     if (tag !== Tag.Array) throw malformed('an array', tag);
     return this.natural();
   }
 
-  /** The `Uint8Array` that comes next, where it stands: not copied. */
+  /** Reads a `Uint8Array` as a view, without copying. */
   bytesInPlace(): Uint8Array {
     const tag = this.byte();
     if (tag !== Tag.View || this.byte() !== 0) throw malformed('bytes', tag);
@@ -314,7 +322,7 @@ export class PlainReader {
     for (let left = this.natural(); left > 0; left--) {
       const key = this.string();
       const value = this.read(depth + 1);
-      // By definition, or it would be no key.
+      // Plain assignment would set the prototype.
       if (key === '__proto__')
         Object.defineProperty(record, key, { value, writable: true, enumerable: true, configurable: true });
       else record[key] = value;
@@ -351,7 +359,7 @@ export class PlainReader {
     return (length >= HOST_LENGTH_MIN ? this.ascii(length) : undefined) ?? this.units(length);
   }
 
-  /** Undefined where it is not: other bytes make fewer characters, or U+FFFD. */
+  /** Reads ASCII text. Returns undefined for other bytes, which decode to fewer characters or to U+FFFD. */
   private ascii(length: number): string | undefined {
     const end = this.position + length;
     const text = utf8.decoder.decode(this.bytes.subarray(this.position, end));
@@ -395,15 +403,19 @@ export class PlainReader {
 }
 
 function notPlain(got: string): TroupeError {
-  return new TroupeError('TROUPE_NOT_PLAIN_DATA', `Expected plain data, got ${got}. Store data there instead.`, {
-    data: { got },
-  });
+  return new TroupeError(
+    'TROUPE_NOT_PLAIN_DATA',
+    `Cannot serialize ${got}: it is not plain data. Use primitives, arrays, objects, maps, sets and typed arrays.`,
+    {
+      data: { got },
+    },
+  );
 }
 
 export function malformed(expected: string, got: unknown): TroupeError {
   return new TroupeError(
     'TROUPE_RAFT_SNAPSHOT_MALFORMED',
-    `Expected ${expected} in a log snapshot, got ${String(got)}. It is of another machine or version, or damaged: start the member with the machine that wrote it.`,
+    `Cannot restore a log snapshot: expected ${expected}, got ${String(got)}. It is damaged, or was written by another machine or version. Start the member with the machine that wrote it.`,
     { data: { expected, got: String(got) } },
   );
 }

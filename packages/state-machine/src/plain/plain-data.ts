@@ -1,9 +1,9 @@
-/** What is plain data to a replicated machine, measured, compared and copied as it is in memory. `plain-bytes.ts` makes bytes of it. */
+/** Measures, compares and copies plain data in memory. `plain-bytes.ts` serializes it. */
 import { fingerprint, PLAIN_DEPTH_MAX } from '@troupe/protocol';
 import { decimalLength } from './decimal-length.ts';
 
 type ViewConstructor = new (buffer: ArrayBuffer) => ArrayBufferView;
-/** What is written of one is its place here. */
+/** A typed array's type is stored as its index in this list, so the order must not change. */
 export const VIEWS: readonly ViewConstructor[] = [
   Uint8Array,
   Int8Array,
@@ -19,10 +19,11 @@ export const VIEWS: readonly ViewConstructor[] = [
 ];
 
 /**
- * About how many bytes a value takes, in memory and encoded: the same on every member. Null where it is no plain data. Nothing is
- * counted beyond `most`: lists that each hold the next one twice are sent in a few bytes, and looked through without end.
+ * Returns the approximate size of a value, which is the same on every replica, or null if it is not plain data. @units
+ * bytes
  *
- * @units bytes
+ * @param most counting stops once the size exceeds this. Nested arrays that each hold the next one twice are small to
+ * send, but take exponential time to walk.
  */
 export function plainSize(value: unknown, most = Number.POSITIVE_INFINITY): number | null {
   try {
@@ -34,7 +35,7 @@ export function plainSize(value: unknown, most = Number.POSITIVE_INFINITY): numb
 }
 
 const WORD = 8;
-/** Thrown, since it ends the walk: in a list that holds itself twice, each level would double it. */
+/** Thrown to end the walk immediately. In an array that contains itself twice, each level would double the work. */
 const NOT_PLAIN = Symbol('no plain data');
 
 function sizeWith(value: unknown, depth: number, before: number, most: number): number {
@@ -60,7 +61,7 @@ function sizeWithParts(value: object, depth: number, before: number, most: numbe
   let size = before;
   if (Array.isArray(value) || value instanceof Set)
     for (const item of value) {
-      // A list of holes is sent in a few bytes, however long it is.
+      // A sparse array is small to send, however long it is.
       if (size > most) break;
       size = sizeWith(item, depth + 1, size, most);
     }
@@ -73,7 +74,7 @@ function sizeWithParts(value: object, depth: number, before: number, most: numbe
   return size;
 }
 
-/** Whether two values of plain data have the same fingerprint, which takes a tenth of a second to make of a megabyte. */
+/** Whether two plain values have the same fingerprint, without the cost of computing it. */
 export function isSamePlain(one: unknown, other: unknown): boolean {
   if (typeof one !== 'object' || one === null || typeof other !== 'object' || other === null)
     return Object.is(one, other);
@@ -86,7 +87,7 @@ export function isSamePlain(one: unknown, other: unknown): boolean {
       viewIndex(one) === viewIndex(other) &&
       hasSameItems(one as Uint8Array, other as Uint8Array, isSameElement)
     );
-  // Maps and sets: their parts have no places to be compared by.
+  // The elements of maps and sets have no positions to compare by.
   if (!isRecord(one)) return fingerprint(one) === fingerprint(other);
   if (!isRecord(other)) return false;
   const keys = Object.keys(one);
@@ -102,11 +103,11 @@ function hasSameItems(one: ArrayLike<unknown>, other: ArrayLike<unknown>, isSame
   return true;
 }
 
-/** The fingerprint of a view does not tell -0 from 0. */
+/** The fingerprint of a typed array does not distinguish -0 from 0. */
 const isSameElement = (one: unknown, other: unknown): boolean => one === other || Object.is(one, other);
 
 /**
- * A copy that shares nothing with the value. Null where that is no plain data, as `plainToBytes` writes it. It is made for each
+ * Returns a deep copy in `copy`, or null if the value is not plain data as `plainToBytes` defines it. It runs for every
  * command, for which `clonePlain` would be too slow.
  */
 export function plainCopy(value: unknown): { readonly copy: unknown } | null {
@@ -126,7 +127,7 @@ function copyOf(value: unknown, depth: number): unknown {
 
 function copyOfObject(value: object, depth: number): object {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
-  // First: most results are a few fields of text and numbers.
+  // Check the common case first: most results are small records.
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Object.prototype || prototype === null) {
     const copy: Record<string, unknown> = prototype === null ? Object.assign(Object.create(null), value) : { ...value };
@@ -137,7 +138,7 @@ function copyOfObject(value: object, depth: number): object {
     return copy;
   }
   const part = (item: unknown): unknown => copyOf(item, depth + 1);
-  // Holes are filled, as by bytes: else a member that was restored would have another list than the others.
+  // Fill holes, as serialization does. Otherwise a restored replica would have a different array.
   if (Array.isArray(value)) return [...value].map(part);
   if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [part(key), part(item)]));
   if (value instanceof Set) return new Set(Array.from(value, part));
@@ -146,7 +147,7 @@ function copyOfObject(value: object, depth: number): object {
   throw NOT_PLAIN;
 }
 
-/** By its constructor: the `slice` of a Buffer shares its memory. */
+/** Use the constructor, because a Buffer's `slice` shares memory. */
 function copyOfView(value: ArrayBufferView): ArrayBufferView {
   const View = VIEWS[viewIndex(value)];
   if (View === undefined) throw NOT_PLAIN;

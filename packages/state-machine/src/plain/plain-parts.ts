@@ -1,14 +1,14 @@
-/** Plain data too large to be made bytes at once: the same bytes as `plainToBytes` gives of the whole, in parts. */
+/** Serializes large plain data in parts. Together the parts equal the output of `plainToBytes`. */
 import { malformed, PlainReader, PlainWriter } from './plain-bytes.ts';
 
-/** A part is about as large: to make it takes a thread less than a millisecond. */
+/** The approximate size of a part, chosen to take less than a millisecond. */
 const PART_BYTES = 1 << 16;
 
 export class PartsWriter {
   private readonly writer = new PlainWriter();
   private readonly parts: Uint8Array[] = [];
 
-  /** An array of so many items begins: each comes by a `write`. */
+  /** Starts an array. Write each of its items with `write`. */
   beginArray(length: number): void {
     this.writer.beginArray(length);
   }
@@ -18,7 +18,7 @@ export class PartsWriter {
     this.writer.write(value, 1);
   }
 
-  /** A part is full: time to let others go on. */
+  /** Ends the current part if it is full. If it returns true, the caller should yield. */
   isPartOver(): boolean {
     if (this.writer.position < PART_BYTES) return false;
     this.parts.push(this.writer.taken());
@@ -39,7 +39,7 @@ export class PartsReader {
     this.reader = new PlainReader(bytes);
   }
 
-  /** @returns its length: each item comes by a `read` @throws TROUPE_RAFT_SNAPSHOT_MALFORMED, as the others do */
+  /** Starts an array and returns its length. Like all methods here, it may throw TROUPE_RAFT_SNAPSHOT_MALFORMED. */
   beginArray(): number {
     return this.reader.beginArray();
   }
@@ -48,7 +48,7 @@ export class PartsReader {
     return this.reader.read(1);
   }
 
-  /** As much was read as makes a part: time to let others go on. */
+  /** Whether a part's worth of bytes has been read. If so, the caller should yield. */
   isPartOver(): boolean {
     if (this.reader.position - this.pausedAt < PART_BYTES) return false;
     this.pausedAt = this.reader.position;
@@ -60,7 +60,7 @@ export class PartsReader {
   }
 }
 
-/** The bytes of an array of these values, and behind them an `Uint8Array` that comes in parts. */
+/** Serializes an array of `values` followed by one `Uint8Array` that is given in parts. */
 export function enclose(values: readonly unknown[], parts: readonly Uint8Array[]): readonly Uint8Array[] {
   const writer = new PlainWriter();
   writer.beginArray(values.length + 1);
@@ -69,7 +69,7 @@ export function enclose(values: readonly unknown[], parts: readonly Uint8Array[]
   return [writer.taken(), ...parts];
 }
 
-/** What was enclosed: the values, and the bytes behind them where they stand. @throws TROUPE_RAFT_SNAPSHOT_MALFORMED */
+/** The inverse of `enclose`. `inner` is a view of `bytes`. @throws TROUPE_RAFT_SNAPSHOT_MALFORMED */
 export function disclose(bytes: Uint8Array): { readonly values: readonly unknown[]; readonly inner: Uint8Array } {
   const reader = new PlainReader(bytes);
   const count = reader.beginArray() - 1;

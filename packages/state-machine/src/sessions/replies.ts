@@ -1,17 +1,16 @@
 /**
- * What a session has answered and not been told that it arrived: a window over sequences, from the first that is not known
- * to have arrived. A leaf.
+ * The results of one session that the client has not acknowledged yet, in a ring buffer indexed by sequence number.
  *
- * A ring of slots that are used again, and no map: one that is added to at one end and taken from at the other is rebuilt by
- * the engine ever anew, and each leads to the next. Once one of them is old, its successors, with all that was ever answered,
- * outlive every collection but a full one.
+ * A Map would be slower. V8 repeatedly rebuilds a Map that grows at one end and shrinks at the other, and each old
+ * table points to the next. Once one is in the old generation, all its successors and their results survive until a
+ * full collection.
  */
 const SLOTS_MIN = 16;
 
 export class Replies<Reply extends object> {
-  /** All below have arrived. */
+  /** All results below this sequence number have been acknowledged. */
   answeredBelow = 0;
-  /** A sequence stands at its remainder; their number is a power of two. */
+  /** Indexed by sequence number modulo the length, which is a power of two. */
   private slots: (Reply | undefined)[] = emptySlots<Reply>(SLOTS_MIN);
 
   get(sequence: number): Reply | undefined {
@@ -20,7 +19,7 @@ export class Replies<Reply extends object> {
     return isWithin ? slots[sequence & (slots.length - 1)] : undefined;
   }
 
-  /** Of a sequence that has not arrived. */
+  /** `sequence` must be at least `answeredBelow`. */
   set(sequence: number, reply: Reply): void {
     const distance = sequence - this.answeredBelow;
     if (distance >= this.slots.length) this.grow(distance + 1);
@@ -31,16 +30,17 @@ export class Replies<Reply extends object> {
     const { answeredBelow, slots } = this;
     if (below <= answeredBelow) return;
     this.answeredBelow = below;
-    // New ones cost less than these emptied: the collector notes each young object that an old one holds.
+    // A new array is cheaper than clearing this one, because the collector tracks each young object stored in an old
+    // one.
     if (below - answeredBelow >= slots.length) this.slots = emptySlots<Reply>(slots.length);
     else
       for (let sequence = answeredBelow; sequence < below; sequence++) slots[sequence & (slots.length - 1)] = undefined;
   }
 
-  /** In order of sequence. */
+  /** Yields the results in sequence order. */
   *all(): Generator<[sequence: number, reply: Reply], void> {
     const { answeredBelow, slots } = this;
-    // By offset: where numbers come to their end, one more is not another.
+    // Loop over offsets, because incrementing a sequence number near 2^53 may not change it.
     for (let offset = 0; offset < slots.length; offset++) {
       const sequence = answeredBelow + offset;
       const reply = slots[sequence & (slots.length - 1)];

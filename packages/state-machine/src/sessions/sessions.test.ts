@@ -186,7 +186,7 @@ describe('client sessions', () => {
   });
 
   it('refuse the snapshot of another machine, and bounds that are none', () => {
-    expect(() => machine.restore(plainToBytes(['sessions 0', [], new Uint8Array()]))).toThrow("Expected 'sessions 1'");
+    expect(() => machine.restore(plainToBytes(['sessions 0', [], new Uint8Array()]))).toThrow("expected 'sessions 1'");
     expect(() => withSessions(list, { sessionsMax: 0 })).toThrow('sessionsMax');
   });
 

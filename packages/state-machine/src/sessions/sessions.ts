@@ -1,12 +1,10 @@
 /**
- * Client sessions around a state machine: a command that is proposed again, since nobody knew what had become of it, is
- * applied once, and answered as it was the first time.
+ * Client sessions around a state machine. A retried command is applied once, and gets the same result each time.
  *
- * A client opens a session, and numbers its commands. Each says below which number all have been answered to it, so that
- * those replies are dropped. Sessions end by log time, on all members at the same command, by one rule: before a command
- * is applied, those that were silent for longer than `lifetimeTicks` are dropped; and one session more than
- * `sessionsMax` takes the place of that which was silent for longest. A command of a session that has ended is not
- * applied, and is told so: whether an earlier copy of it was, nobody knows any more.
+ * A client opens a session and numbers its commands. Each command also acknowledges earlier results, which are then
+ * dropped. Sessions expire by log time, so all replicas drop them at the same command: those idle for longer than
+ * `lifetimeTicks`, and the least recently used one beyond `sessionsMax`. A command of an expired session is rejected,
+ * and it is then unknown whether an earlier copy was applied.
  *
  * @paper Ongaro's thesis §6.3
  */
@@ -16,46 +14,52 @@ import { plainCopy } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
 import { Replies } from './replies.ts';
 
+/** A command of a machine wrapped by `withSessions`. */
 export type SessionCommand<Command> =
   | { readonly kind: 'open-session' }
-  /** `answeredBelow` as with a command: one that goes silent has all its last replies kept, until it says that they arrived. */
+  /** Keeps an idle session alive. `answeredBelow` lets the machine drop its last results. */
   | { readonly kind: 'keep-session'; readonly session: number; readonly answeredBelow?: number }
   | { readonly kind: 'close-session'; readonly session: number }
   | {
       readonly kind: 'session-command';
       readonly session: number;
-      /** From 0 up, each for one command. */
+      /** The command's number in its session, starting at 0. */
       readonly sequence: number;
-      /** All below have been answered to the client. */
+      /** The client has received the results of all commands below this number. */
       readonly answeredBelow: number;
       readonly command: Command;
     };
 
+/** The result of a `SessionCommand`. */
 export type SessionResult<Result> =
   | { readonly kind: 'session-opened'; readonly session: number }
   | { readonly kind: 'session-kept' }
-  /** Also where there was none. */
+  /** Also returned if the session did not exist. */
   | { readonly kind: 'session-closed' }
   | { readonly kind: 'done'; readonly result: Result }
   | { readonly kind: 'session-refused'; readonly reason: SessionRefusal };
 
+/** Why a session command has no result. */
 export type SessionRefusal =
   | 'session-expired'
-  /** A copy of a command that the client knows to be answered. */
+  /** A duplicate of a command whose result the client has already acknowledged. */
   | 'answered-before'
   | 'too-many-unanswered'
   | 'malformed-command'
-  /** The command was applied, but its result is no plain data, so it can't be kept. */
+  /** The command was applied, but its result is not plain data and cannot be kept. */
   | 'malformed-result';
 
+/** The limits of client sessions. `SESSION_DEFAULTS` has the default values. */
 export interface SessionOptions {
-  /** How long a session may be silent. Log time. */
+  /** How long a session may be idle, in log time. */
   readonly lifetimeTicks: Ticks;
+  /** The most open sessions. Opening another drops the least recently used one. */
   readonly sessionsMax: number;
-  /** Replies kept for one session. A command beyond them is refused, not applied. */
+  /** The most unacknowledged results per session. A further command is rejected and not applied. */
   readonly repliesMax: number;
 }
 
+/** The default values of `SessionOptions`. */
 export const SESSION_DEFAULTS = {
   lifetimeTicks: ticks(60_000),
   sessionsMax: 1_024,
@@ -67,17 +71,18 @@ interface Session<Result> {
   readonly replies: Replies<Reply<Result>>;
 }
 
-/** To a command that was applied. */
+/** The kept reply of an applied command. */
 type Reply<Result> = Done<Result> | typeof MALFORMED_RESULT;
 type Done<Result> = Extract<SessionResult<Result>, { kind: 'done' }>;
 
 const MALFORMED_RESULT = { kind: 'session-refused', reason: 'malformed-result' } as const;
 
+/** The state of a machine wrapped by `withSessions`. */
 export interface Sessions<State, Result> {
   inner: State;
-  /** By id, which is the index of the entry that opened it; that which was silent for longest first. */
+  /** The sessions, least recently used first. A session's id is the index of the entry that opened it. */
   readonly sessions: Map<number, Session<Result>>;
-  /** Log time of the last command, at which those that had been silent for too long were dropped. */
+  /** The log time at which idle sessions were last dropped. */
   time: Ticks;
 }
 
@@ -86,8 +91,8 @@ const FORMAT = 'sessions 1';
 export interface SessionMachine<State, Command, Query, Result, Answer>
   extends StateMachine<Sessions<State, Result>, SessionCommand<Command>, Query, SessionResult<Result>, Answer> {
   /**
-   * Commands of one session that stand together, with one word on what has been answered: what this gives applies each of
-   * them in turn, as `apply` does a `session-command`.
+   * Returns a function that applies several commands of one session, each as `apply` would a `session-command`. The
+   * session is looked up only once.
    */
   commandsOf(
     state: Sessions<State, Result>,
@@ -97,14 +102,18 @@ export interface SessionMachine<State, Command, Query, Result, Answer>
   ): (sequence: number, command: Command) => SessionResult<Result>;
 }
 
-/** @throws TROUPE_CORE_OPTIONS */
+/**
+ * Wraps a machine with client sessions, so that each command is applied at most once.
+ *
+ * @throws TROUPE_CORE_OPTIONS if an option is not a positive integer
+ */
 export function withSessions<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   options: Partial<SessionOptions> = {},
 ): SessionMachine<State, Command, Query, Result, Answer> {
   const { lifetimeTicks, sessionsMax, repliesMax } = { ...SESSION_DEFAULTS, ...options };
   for (const [name, bound] of Object.entries({ lifetimeTicks, sessionsMax, repliesMax }))
-    assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} that is a whole number above 0`, bound);
+    assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
 
   return {
     create: () => ({ inner: machine.create(), sessions: new Map(), time: 0 as Ticks }),
@@ -165,9 +174,10 @@ export function withSessions<State, Command, Query, Result, Answer>(
     const known = replies.get(sequence);
     if (known !== undefined) return known;
     if (sequence - replies.answeredBelow >= repliesMax) return refused('too-many-unanswered');
-    // It may be part of the machine's state, which goes on changing: a copy of the command is answered as the first time.
+    // Copy the result. It may refer to state that changes later, and a retry must get the original result.
     const result = plainCopy(notAwaited(machine.apply(state.inner, command, at)));
-    // Let pass, what is no plain data would end every member at its next log snapshot, and again after each restart.
+    // Keeping a result that is not plain data would crash every replica at its next log snapshot, and after each
+    // restart.
     const reply: Reply<Result> = result === null ? MALFORMED_RESULT : { kind: 'done', result: result.copy as Result };
     replies.set(sequence, reply);
     return reply;
@@ -175,8 +185,8 @@ export function withSessions<State, Command, Query, Result, Answer>(
 }
 
 /**
- * What an async function gives is refused, as it is no plain data. Where it fails besides, nobody hears of it but the thread, which
- * would end by it: those of all members, where a command is applied.
+ * A promise from an async `apply` or `query` is rejected as not plain data. If it also rejects, the unhandled rejection
+ * would end the thread of every replica, so it is swallowed.
  */
 function notAwaited<T>(given: T): T {
   if (given instanceof Promise) given.catch(() => {});
@@ -210,7 +220,9 @@ function expire(sessions: Map<number, { readonly activeAt: Ticks }>, time: Ticks
   }
 }
 
-/** Makes it the last that would expire: only where time has gone on, since order among equals is the same on all members. */
+/**
+ * Marks a session as most recently used. Sessions with equal times keep their order, which is the same on all replicas.
+ */
 function touch<S extends { activeAt: Ticks }>(sessions: Map<number, S>, id: number, time: Ticks): S | undefined {
   const session = sessions.get(id);
   if (session === undefined || session.activeAt === time) return session;
@@ -220,7 +232,7 @@ function touch<S extends { activeAt: Ticks }>(sessions: Map<number, S>, id: numb
   return session;
 }
 
-/** Its replies that have arrived are dropped. */
+/** Looks up a session, marks it as used, and drops its acknowledged results. */
 function enter<Result>(
   sessions: Map<number, Session<Result>>,
   id: number,
@@ -242,7 +254,7 @@ function repliesOf<Result>(answeredBelow: number, rows: SessionRow<Result>[3]): 
 
 const isNatural = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
 
-/** What stands in the log was put there by anyone. */
+/** Anything may have been proposed, so commands are validated. */
 function isWellFormed(command: SessionCommand<unknown>): boolean {
   if (typeof command !== 'object' || command === null) return false;
   switch (command.kind) {

@@ -1,0 +1,90 @@
+/** Runs a user's state machine for a member. It executes the core's `apply` effect on every host. */
+import { assertDefined, unreachable } from '@troupe/protocol';
+import type { StateMachine } from '@troupe/state-machine';
+import { answerCopy, atOnce, join, restoreInTurns, snapshotInTurns } from '@troupe/state-machine';
+import type { RaftCommand, RaftResult } from './machine.ts';
+
+/** A state machine with its state. Call it with a command from the core. */
+export interface RunningMachine {
+  (command: RaftCommand): RaftResult;
+  /** Executes a `restore` incrementally. No other command may be given until it ends. */
+  restore(data: Uint8Array): Generator<void, RaftResult, void>;
+  /** Returns a copy from which `machineOf` can create an equal machine. */
+  copy(): MachineCopy;
+}
+
+/** The serialized form of a `RunningMachine`. */
+export interface MachineCopy {
+  readonly state: Uint8Array;
+  /** A log snapshot that the core has yet to collect, or null. */
+  readonly taking: Uint8Array | null;
+}
+
+const NOTHING = new Uint8Array();
+
+/**
+ * Creates a running machine, in its initial state or from a copy. Commands are the log's own objects and may still be
+ * sent to other members, so the machine must copy any part that it keeps and later changes. With `defineRaft`, each
+ * member gets its own copy.
+ *
+ * Answers are copied. Results are copied only by `withSessions`. Without it, they must not refer to state that a later
+ * command changes.
+ */
+export function machineOf<State, Command, Query, Result, Answer>(
+  machine: StateMachine<State, Command, Query, Result, Answer>,
+  from?: MachineCopy,
+): RunningMachine {
+  let state = from === undefined ? machine.create() : atOnce(restoreInTurns(machine, from.state));
+  let taking = from?.taking == null ? undefined : taken(from.taking);
+
+  function* take(): Generator<void, Uint8Array, void> {
+    return yield* join(yield* snapshotInTurns(machine, state));
+  }
+
+  function* restore(data: Uint8Array): Generator<void, RaftResult, void> {
+    // The core no longer wants the snapshot in progress.
+    taking = undefined;
+    state = yield* restoreInTurns(machine, data);
+    return { kind: 'restored' };
+  }
+
+  const run = (command: RaftCommand): RaftResult => {
+    switch (command.kind) {
+      case 'apply': {
+        const results = command.commands.map(({ index, time, data }) =>
+          machine.apply(state, data as Command, { index, time }),
+        );
+        return { kind: 'applied', results };
+      }
+      case 'query': {
+        const answers = command.queries.map((query) => answerCopy(machine.query(state, query as Query)));
+        return { kind: 'answered', answers };
+      }
+      case 'snapshot': {
+        if (!command.goesOn) {
+          taking?.return(NOTHING);
+          taking = take();
+        }
+        const step = assertDefined(taking, 'a log snapshot that was begun').next();
+        if (step.done !== true) return { kind: 'snapshot', data: null };
+        taking = undefined;
+        return { kind: 'snapshot', data: step.value };
+      }
+      case 'restore':
+        return atOnce(restore(command.data));
+      default:
+        return unreachable(command);
+    }
+  };
+  const copy = (): MachineCopy => {
+    const data = taking === undefined ? null : atOnce(taking);
+    if (data !== null) taking = taken(data);
+    return { state: atOnce(take()), taking: data };
+  };
+  return Object.assign(run, { restore, copy });
+}
+
+/** Wraps a finished snapshot as a generator. */
+function* taken(data: Uint8Array): Generator<void, Uint8Array, void> {
+  return data;
+}

@@ -1,0 +1,110 @@
+/** The leader's handlers: the start of its term, replies and heartbeats. @paper Raft, figure 2 (leaders) */
+import type { NodeId } from '@troupe/protocol';
+import { jointVoteResult } from '@troupe/quorum';
+import { handOver, isHeard, onTransferLeadership } from '../election/leadership-transfer.ts';
+import { becomeFollower, becomeLeader } from '../election/roles.ts';
+import { ENTRY_BYTES, type Entry, weightOf } from '../log/entry.ts';
+import { forgetDeparting, tellDeparting } from '../membership/configuration-change.ts';
+import { configurationOf } from '../membership/member-roles.ts';
+import type { AppendEntriesReply } from '../messages/messages.ts';
+import { beginHeartbeatRound, onRoundAnswered } from '../requests/reads.ts';
+import type { Leadership, Step } from '../state.ts';
+import { waitOf } from '../storage/disk.ts';
+import { tryCommit } from './advance-commit.ts';
+import type { Progress } from './progress.ts';
+import { appendOwn, logTime, repair, replicate, sendEntries, sendHeartbeats, takeReply } from './replication.ts';
+
+/** A leader transfers leadership if a disk write takes this many election timeouts. */
+export const STALLED_TIMEOUTS = 8;
+
+/** Starts the term with a no-op entry, by which the leader learns the commit index. @paper Raft §8 */
+export function beginTerm(step: Step): void {
+  const { state } = step;
+  const { durable, volatile } = state;
+  const { log } = durable;
+  becomeLeader(step);
+  const { leadership } = state;
+  if (leadership === null) return;
+  for (let place = volatile.commitIndex - log.base.index; place < log.entries.length; place++) {
+    leadership.uncommittedBytes += weightOf(log.entries[place] as Entry);
+  }
+  const time = logTime(step, leadership);
+  appendOwn(step, leadership, [{ kind: 'no-op', term: durable.term, time, bytes: ENTRY_BYTES, data: null }]);
+  replicate(step, leadership);
+}
+
+export function onAppendEntriesReply(
+  step: Step,
+  leadership: Leadership,
+  peer: Progress,
+  message: AppendEntriesReply,
+): void {
+  const { state } = step;
+  peer.shieldTicks = message.shieldTicks;
+  if (message.round > peer.round && message.round <= leadership.round) {
+    peer.round = message.round;
+    onRoundAnswered(step, leadership);
+  }
+  if (takeReply(step, peer, message)) tryCommit(step);
+  // The commit may have removed this member, which then stepped down.
+  if (state.leadership !== leadership) return;
+  handOver(step, leadership, peer);
+  tellDeparting(step, leadership);
+  sendEntries(step, peer);
+}
+
+/** Sends heartbeats, and resends whatever may have been lost. */
+export function onHeartbeatTimeout(step: Step, leadership: Leadership): void {
+  const { settings } = step.state;
+  step.out.setTimer('heartbeat', settings.heartbeatTicks);
+  // Track activity even without `checkQuorum`. Leadership transfers and membership checks use it.
+  if (!settings.checkQuorum && step.now - leadership.listensSince >= settings.electionTimeoutTicks)
+    listenAnew(step, leadership);
+  beginHeartbeatRound(step, leadership);
+  repair(step, leadership);
+  sendHeartbeats(step, leadership);
+  handOverIfStalled(step, leadership);
+  // A single voter is its own quorum.
+  onRoundAnswered(step, leadership);
+}
+
+/**
+ * Transfers leadership away from a hung disk. The followers would keep committing without the leader's disk, while the
+ * leader could never compact its log. A member with a hung disk cannot vote, so the leader stays and serves reads if
+ * the others are not a quorum. Proposals are rejected during a transfer, so a failed one is not repeated immediately.
+ */
+function handOverIfStalled(step: Step, { transfer, transferFailedAt, peers }: Leadership): void {
+  const { volatile, settings } = step.state;
+  const { disk } = volatile;
+  const wait = Math.min(waitOf(disk, step.now), step.now - (transferFailedAt ?? 0));
+  if (transfer !== null || wait < STALLED_TIMEOUTS * settings.electionTimeoutTicks) return;
+  const { voters, outgoing } = configurationOf(step);
+  // A witness receives only entries that are durable at the leader, so it cannot be ahead.
+  const isWorking = (peer: Progress): boolean =>
+    isHeard(peer) && (peer.gets === 'durable' || peer.matchIndex > disk.durableIndex);
+  const votes = (node: NodeId): boolean => peers.some((peer) => peer.node === node && isWorking(peer));
+  if (jointVoteResult(voters, outgoing, votes) === 'won') onTransferLeadership(step, null, null);
+}
+
+/** Steps down if no quorum has answered within an election timeout. @paper Ongaro's thesis §6.2 */
+export function onCheckQuorum(step: Step, leadership: Leadership): void {
+  const { state, out } = step;
+  const { settings, durable } = state;
+  const { voters, outgoing } = configurationOf(step);
+  const { peers } = leadership;
+  const isHeard = (node: string): boolean =>
+    node === settings.self || peers.some((peer) => peer.node === node && peer.isActive);
+  if (jointVoteResult(voters, outgoing, isHeard) !== 'won') return becomeFollower(step, durable.term, null);
+  out.setTimer('check-quorum', settings.electionTimeoutTicks);
+  listenAnew(step, leadership);
+}
+
+/** Starts a new period of activity tracking. */
+function listenAnew(step: Step, leadership: Leadership): void {
+  leadership.listensSince = step.now;
+  forgetDeparting(leadership);
+  for (const peer of leadership.peers) {
+    peer.wasActive = peer.isActive;
+    peer.isActive = false;
+  }
+}
