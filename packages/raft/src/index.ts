@@ -69,7 +69,7 @@ export type {
   RequestVoteReply,
   TimeoutNow,
 } from './messages/messages.ts';
-export { RAFT_DEFAULTS, type RaftOptions } from './options.ts';
+export { JOINED_TERM_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 export { raft } from './raft.ts';
 export type {
   PeerStatus,

@@ -76,6 +76,9 @@ export interface RaftOptions {
 /** The upper limit of `commandBytesMax`. @units bytes */
 export const COMMAND_BYTES_MAX: number = 2 ** 26 - 1_024;
 
+/** The upper limit of `joinedAfter.term`. The whole cluster adopts that term, so it must leave room for further elections. */
+export const JOINED_TERM_MAX: number = 2 ** 47;
+
 /** The default values of `RaftOptions`. */
 export const RAFT_DEFAULTS = {
   electionTimeoutTicks: 150 as Ticks,

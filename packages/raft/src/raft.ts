@@ -74,6 +74,7 @@ function onStart(step: Step, restarted: boolean): void {
   const { state } = step;
   const { durable, volatile, settings } = state;
   state.isRestarted = restarted;
+  volatile.appendedAt = step.now;
   if (!volatile.disk.isIdentified) return writeIdentity(step);
   const { snapshot } = durable;
   if (snapshot !== null && !volatile.isBlind) restoreMachine(step, snapshot.data);

@@ -1,5 +1,5 @@
 /**
- * The decisions that Raft's safety depends on, one small function each. Handlers call them through this table so that a
+ * The decisions that Raft's safety and progress depend on, one small function each. Handlers call them through this table so that a
  * test can replace one with a wrong version and confirm that a checker notices. Nothing else may replace them.
  */
 import type { NodeId, Ticks } from '@troupe/protocol';
@@ -12,6 +12,7 @@ import {
   latestOf,
 } from './membership/configurations.ts';
 import type { RequestVote } from './messages/messages.ts';
+import type { Progress } from './replication/progress.ts';
 import type { Lease, RaftState } from './state.ts';
 import { type Disk, logTruncated } from './storage/disk.ts';
 
@@ -64,6 +65,8 @@ export interface Rules {
   holdsLease(lease: Lease, leaseTicks: Ticks, now: Ticks): boolean;
   /** Installing a log snapshot must never move the member backwards. @paper Raft §7 */
   mayInstall(lastIncludedIndex: LogIndex, commitIndex: LogIndex): boolean;
+  /** Whether compaction keeps the entries that a peer needs after its log snapshot. Otherwise it may never catch up. */
+  retainsEntriesFor(peer: Progress): boolean;
 }
 
 export const RULES: Rules = {
@@ -96,4 +99,5 @@ export const RULES: Rules = {
   mayServeReads: (termOfCommitted, currentTerm) => termOfCommitted === currentTerm,
   holdsLease: ({ startedAt, isVoid }, leaseTicks, now) => startedAt !== null && !isVoid && now < startedAt + leaseTicks,
   mayInstall: (lastIncludedIndex, commitIndex) => lastIncludedIndex > commitIndex,
+  retainsEntriesFor: ({ isCatchingUp, isActive, wasActive }) => isCatchingUp === true && (isActive || wasActive),
 };

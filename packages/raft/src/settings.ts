@@ -3,7 +3,7 @@ import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Configuration } from './log/entry.ts';
 import { configurationOf } from './membership/membership.ts';
 import { MEMBERS_MAX, MESSAGE_ENTRIES_MAX } from './messages/message-check.ts';
-import { COMMAND_BYTES_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
+import { COMMAND_BYTES_MAX, JOINED_TERM_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 import type { Window } from './replication/progress.ts';
 
 export interface Settings {
@@ -41,8 +41,9 @@ export function settingsOf(options: RaftOptions): Settings {
   assertOption(nodes.length <= MEMBERS_MAX, `options.nodes to be at most ${MEMBERS_MAX}`, nodes.length);
   assertOption(isName(cluster), 'options.cluster to be the name of the cluster', cluster);
   assertOption(
-    joinedAfter === undefined || (isWhole(joinedAfter.index, 0) && isWhole(joinedAfter.term, 0)),
-    'options.joinedAfter to have the index and the term of an entry',
+    joinedAfter === undefined ||
+      (isWhole(joinedAfter.index, 0) && isWhole(joinedAfter.term, 0) && joinedAfter.term <= JOINED_TERM_MAX),
+    `options.joinedAfter to have the index and the term of an entry, with a term of at most ${JOINED_TERM_MAX}`,
     joinedAfter,
   );
   for (const name of POSITIVE) {

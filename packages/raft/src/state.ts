@@ -46,6 +46,12 @@ export interface VolatileState {
   isBlind: boolean;
   /** The latest heartbeat round received from the current leader. */
   round: number;
+  /**
+   * When this member last appended to its log, and when it last knew a leader to be alive, by its own clock. A new leader adds the
+   * difference to log time. Both are absent in a state restored from an older system snapshot.
+   */
+  appendedAt?: Ticks;
+  ledAt?: Ticks;
   readonly configurations: Configurations;
   readonly disk: Disk;
   /** The proposals, or parts of them, whose results the machine still owes, oldest first. */

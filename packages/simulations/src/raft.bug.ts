@@ -15,6 +15,7 @@ import { BlockReader, isBlock, type MemberCommand } from '@troupe/replication';
 import type { InjectedBug, Simulation } from '@troupe/sim';
 import type { RaftObserved } from './raft/observer.ts';
 import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
+import { sustainedWrites } from './raft/sustained-writes.fixture.ts';
 
 type RaftBug = InjectedBug<Raft, RaftObserved>;
 
@@ -102,6 +103,14 @@ const rules: readonly RaftBug[] = [
     id: 'raft-13-sessions',
     what: 'a retried command is applied again, for want of sessions',
     inject: (simulation) => ({ ...simulation, machine: () => machineOf(forgetful) }),
+  },
+  {
+    id: 'raft-14',
+    what: 'the leader compacts the entries that follow a log snapshot which it is still sending',
+    inject: (simulation) => ({
+      ...sustainedWrites(simulation),
+      core: raftWith({ ...RULES, retainsEntriesFor: () => false }),
+    }),
   },
 ];
 

@@ -85,7 +85,7 @@ export function becomeLeader(step: Step): void {
       .filter((node) => node !== settings.self)
       .map((node) => createProgress(node, nextIndex, shareOf(step, node))),
     uncommittedBytes: 0,
-    timeBase: lastTimeOf(log),
+    timeBase: (lastTimeOf(log) + idleTicks(step)) as Ticks,
     startedAt: now,
     listensSince: now,
     sparingSince: null,
@@ -182,6 +182,16 @@ export function setLeader(step: Step, leader: NodeId | null, isNewTerm: boolean)
   out.indicate({ kind: 'leader-changed', leader, term: durable.term });
   endFollowerReads(step);
   if (leader !== null) tellTransfer(step, leader);
+}
+
+/**
+ * Returns how long the previous leader is known to have led after the last entry. Dropping that time at each election would let
+ * frequent leader changes extend leases and sessions without bound. Time without a leader is not counted, because clients could not
+ * have renewed anything during it.
+ */
+function idleTicks({ state, now }: Step): number {
+  const { appendedAt = now, ledAt = 0 } = state.volatile;
+  return Math.max(0, ledAt - appendedAt);
 }
 
 function enterTerm(step: Step, term: Term): boolean {

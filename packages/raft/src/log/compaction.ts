@@ -12,6 +12,7 @@ import { assert, assertDefined, type RequestId } from '@troupe/protocol';
 import { configurationAt } from '../membership/configurations.ts';
 import { configurationOf, isBlind } from '../membership/member-roles.ts';
 import { RAFT_NUMBERS_MAX } from '../messages/message-check.ts';
+import { RAFT_DEFAULTS } from '../options.ts';
 import { endSparing } from '../replication/thrifty.ts';
 import { refuse, refuseForDisk } from '../requests/rejection.ts';
 import type { Settings } from '../settings.ts';
@@ -96,7 +97,7 @@ export function onSnapshotData(step: Step, index: number, data: Uint8Array | nul
  */
 export function onSnapshotDurable(step: Step, index: LogIndex): boolean {
   const { state, out } = step;
-  const { durable, volatile, settings } = state;
+  const { durable, volatile } = state;
   const { taking } = volatile;
   if (taking === null || taking.data === null || taking.lastIncludedIndex !== index) return false;
   const { requests, progress, written: _written, ...snapshot } = taking;
@@ -106,10 +107,33 @@ export function onSnapshotDurable(step: Step, index: LogIndex): boolean {
   // Send deferred entries before they are dropped. Otherwise followers outside the thrifty quorum would need the whole
   // snapshot.
   if (state.leadership?.sparingSince != null) endSparing(step, state.leadership);
-  compactTo(durable.log, retainedAfter(durable.log, index, settings.retainedEntries, settings.retainedBytes));
+  compactTo(durable.log, nextBase(step, index, taking.data.length));
   out.indicate({ kind: 'log-snapshot-taken', lastIncludedIndex: index });
   for (const id of requests) out.reply(id, { kind: 'snapshot-taken', lastIncludedIndex: index });
   return true;
+}
+
+/**
+ * Returns the index up to which the log is compacted after a log snapshot at `index`. A leader keeps the entries that follow a
+ * snapshot it is sending. Under sustained writes, the receiver would otherwise need another snapshot after each one.
+ *
+ * The extra entries are limited. They cover two intervals between snapshots, plus what replication could carry while the snapshot is
+ * sent one chunk at a time. A peer that needs more gets a newer snapshot.
+ */
+function nextBase({ state, rules }: Step, index: LogIndex, snapshotSize: number): LogIndex {
+  const { log } = state.durable;
+  const { retainedEntries, retainedBytes, snapshotBytes, window } = state.settings;
+  const usual = retainedAfter(log, index, retainedEntries, retainedBytes);
+  const bytesMax =
+    retainedBytes + 2 * (snapshotBytes || RAFT_DEFAULTS.snapshotBytes) + window.messagesMax * snapshotSize;
+  let base = usual;
+  for (const peer of state.leadership?.peers ?? []) {
+    const needed = peer.snapshot?.lastIncludedIndex ?? peer.matchIndex;
+    if (needed >= usual && peer.state === 'replicate') peer.isCatchingUp = false;
+    if (needed >= base || !rules.retainsEntriesFor(peer)) continue;
+    if (retainedAfter(log, index, index - needed, bytesMax) === needed) base = needed;
+  }
+  return base;
 }
 
 /** Gives up a log snapshot that could not be written. The log is intact, and another snapshot is taken later. */

@@ -116,6 +116,7 @@ function install(step: Step, message: InstallSnapshot, data: Uint8Array): void {
   rules.logTruncated(volatile.disk, (volatile.commitIndex + 1) as LogIndex);
   restartAt(durable.log, { index: lastIncludedIndex, term: lastIncludedTerm, time });
   durable.snapshot = snapshot;
+  volatile.appendedAt = step.now;
   writeSnapshot(step, snapshot);
   volatile.configurations.splice(0, volatile.configurations.length, { index: lastIncludedIndex, configuration });
   volatile.commitIndex = lastIncludedIndex;

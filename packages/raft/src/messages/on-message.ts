@@ -8,6 +8,7 @@ import { type NodeId, unreachable } from '@troupe/protocol';
 import { onPreVote, onPreVoteReply, onRequestVote, onRequestVoteReply, onTimeoutNow } from '../election/election.ts';
 import { becomeFollower } from '../election/roles.ts';
 import { overtakeSnapshot } from '../log/compaction.ts';
+import type { Term } from '../log/entry.ts';
 import { onInstallSnapshot, onInstallSnapshotReply } from '../log/snapshot-transfer.ts';
 import { configurationChanged } from '../membership/configuration-change.ts';
 import { configurationOf, isMember } from '../membership/member-roles.ts';
@@ -17,16 +18,17 @@ import { beginTerm, onAppendEntriesReply } from '../replication/leader.ts';
 import type { Progress } from '../replication/progress.ts';
 import { peerOf } from '../replication/replication.ts';
 import { answerConfirmed, onReadIndex, onReadIndexReply } from '../requests/reads.ts';
+import type { RaftRole } from '../requests/requests.ts';
 import type { Leadership, Step } from '../state.ts';
 import { sendWhenDurable } from '../storage/persistence.ts';
 import { isRaftMessage } from './message-check.ts';
 import type { AppendEntries, InstallSnapshot, RaftMessage } from './messages.ts';
 
 /**
- * How far ahead a peer's term may be. At one election per millisecond, reaching it takes 34 years. Terms never decrease
- * and are bounded, so adopting a made-up term could prevent all future elections.
+ * The most that one message can raise a member's term. Terms are bounded and never decrease, so adopting a made-up term could
+ * prevent all future elections.
  */
-const TERM_LEAD_MAX = 2 ** 40;
+export const TERM_STEP_MAX: number = 2 ** 32;
 
 export function onMessage(step: Step, from: NodeId, message: RaftMessage): void {
   const { state, out, rules } = step;
@@ -35,7 +37,7 @@ export function onMessage(step: Step, from: NodeId, message: RaftMessage): void 
   if (from === settings.self) return out.ignore('a message of its own');
   if (!volatile.disk.isIdentified) return out.ignore('a message before the store has its identity');
   if (isAnswer(message) && !isAsked(step, from)) return out.ignore('an answer of a stranger');
-  if (message.term > durable.term + TERM_LEAD_MAX) return out.ignore('a term that no election has led to');
+  if (message.term > durable.term + TERM_STEP_MAX) return onDistantTerm(step, message);
   if (message.term > durable.term) {
     if (!enterLaterTerm(step, from, message)) return;
   } else if (message.kind !== 'pre-vote-reply' && rules.isStale(message.term, durable.term)) {
@@ -44,6 +46,25 @@ export function onMessage(step: Step, from: NodeId, message: RaftMessage): void 
   }
   dispatch(step, from, message);
 }
+
+/**
+ * Drops a message whose term is implausibly far ahead. Another member may really be in that term, after several made-up terms
+ * that each were close enough. If the message comes from a leader or answers this member's request, this member therefore moves
+ * one step towards it. Otherwise the two would ignore each other forever.
+ */
+function onDistantTerm(step: Step, { kind }: RaftMessage): void {
+  const { durable, volatile } = step.state;
+  step.out.ignore('a term that no election has led to');
+  const isFromLeader = kind === 'append-entries' || kind === 'install-snapshot';
+  if (isFromLeader || kind === AWAITED_REPLY[volatile.role])
+    becomeFollower(step, (durable.term + TERM_STEP_MAX) as Term, null);
+}
+
+const AWAITED_REPLY: { readonly [R in RaftRole]?: RaftMessage['kind'] } = {
+  leader: 'append-entries-reply',
+  candidate: 'request-vote-reply',
+  'pre-candidate': 'pre-vote-reply',
+};
 
 /** Handles a message from a later term. Returns false if the message must be dropped. @paper Raft §5.1 */
 function enterLaterTerm(step: Step, from: NodeId, message: RaftMessage): boolean {

@@ -20,6 +20,7 @@ export function hear(step: Step, from: NodeId): boolean {
   if (volatile.role === 'candidate' || volatile.role === 'pre-candidate') becomeFollower(step, durable.term, from);
   setLeader(step, from, false);
   putOffElection(step);
+  volatile.ledAt = step.now;
   return true;
 }
 

@@ -57,6 +57,7 @@ export function onAppendEntriesReply(
 export function onHeartbeatTimeout(step: Step, leadership: Leadership): void {
   const { settings } = step.state;
   step.out.setTimer('heartbeat', settings.heartbeatTicks);
+  step.state.volatile.ledAt = step.now;
   // Track activity even without `checkQuorum`. Leadership transfers and membership checks use it.
   if (!settings.checkQuorum && step.now - leadership.listensSince >= settings.electionTimeoutTicks)
     listenAnew(step, leadership);

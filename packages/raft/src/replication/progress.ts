@@ -50,6 +50,8 @@ export interface Progress {
   offset: number;
   /** The peer has been removed, and has yet to learn of it. */
   isDeparting: boolean;
+  /** The peer was sent a log snapshot and has not caught up since. Absent in a state restored from an older system snapshot. */
+  isCatchingUp?: boolean;
 }
 
 export interface Window {
@@ -76,6 +78,7 @@ export function createProgress(node: NodeId, nextIndex: LogIndex, gets: Share): 
     snapshot: null,
     offset: 0,
     isDeparting: false,
+    isCatchingUp: false,
   };
 }
 
@@ -143,6 +146,7 @@ export function becomeSnapshot(progress: Progress, snapshot: LogSnapshot): void 
   reset(progress, 'snapshot');
   progress.nextIndex = (snapshot.lastIncludedIndex + 1) as LogIndex;
   progress.snapshot = snapshot;
+  progress.isCatchingUp = true;
 }
 
 function reset(progress: Progress, state: Progress['state']): void {

@@ -1,5 +1,5 @@
 /** Rebuilds a member's durable state from its records, and its initial state from that. */
-import { assertDefined, type NodeId, TroupeError } from '@troupe/protocol';
+import { assertDefined, type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import type { Entry, LogIndex, LogSnapshot, Term } from '../log/entry.ts';
 import { createLog, EMPTY_BASE, type LogBase, lastIndexOf, lastTermOf } from '../log/log.ts';
 import { createConfigurations } from '../membership/configurations.ts';
@@ -75,6 +75,8 @@ export function stateFrom(options: RaftOptions, durable: RaftDurable | undefined
       progress: 0,
       matchedIndex: log.base.index,
       round: 0,
+      appendedAt: 0 as Ticks,
+      ledAt: 0 as Ticks,
       isBlind: durable !== undefined && isOfWitness(durable),
       configurations,
       disk: createDisk(lastIndexOf(log), log.base.index, durable !== undefined),

@@ -26,6 +26,7 @@ export function writeHardState({ state, out, now }: Step): void {
 export function writeEntries({ state, out, now }: Step, first: LogIndex, entries: readonly Entry[]): void {
   const previousTerm = termAt(state.durable.log, (first - 1) as LogIndex) as Term;
   out.persist('append', { kind: 'append', index: first, previousTerm, entries });
+  state.volatile.appendedAt = now;
   let bytes = 0;
   for (const entry of entries) bytes += weightOf(entry);
   appendBegun(state.volatile.disk, first, (first + entries.length - 1) as LogIndex, now, bytes);

@@ -332,9 +332,12 @@ export class Dispatcher<Request, Reply, Answer> {
   /** Fails a call that has no answer. Without `error`, the call has timed out. */
   private abandon(item: PendingCall, error: unknown): void {
     if (item.isSettled) return;
-    const { errors, whyNoLeader } = this.group;
-    if (this.work.hasEffects && item.mayBeDone) item.fail(errors.outcomeUnknown(error, item.last));
-    else item.fail(error ?? errors.timedOut(whyNoLeader ?? item.last ?? (this.hasCapacity ? undefined : QUEUED)));
+    const { errors, whyNoLeader, machineFailure } = this.group;
+    if (this.work.hasEffects && item.mayBeDone) item.fail(errors.outcomeUnknown(error ?? machineFailure, item.last));
+    else
+      item.fail(
+        error ?? errors.timedOut(machineFailure ?? whyNoLeader ?? item.last ?? (this.hasCapacity ? undefined : QUEUED)),
+      );
   }
 
   private overloaded(): Error {

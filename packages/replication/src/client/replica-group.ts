@@ -29,6 +29,8 @@ export abstract class ReplicaGroup<Request, Reply> {
   readonly errors: ClientErrors;
   /** Why the group has no leader, if a replica has reported a reason. */
   whyNoLeader: FailureReason | undefined;
+  /** The error with which the state machine crashed a replica, until a request succeeds again. Timeouts name it as their cause. */
+  machineFailure: Error | undefined;
   private readonly listeners = new Set<(leader: NodeId) => void>();
   private knownLeader: NodeId | null = null;
   private term = 0;

@@ -8,6 +8,7 @@ import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import {
   configurationOf,
+  JOINED_TERM_MAX,
   type LogIndex,
   type LogPosition,
   type LogSnapshot,
@@ -55,7 +56,10 @@ export interface MemberBootstrapOptions extends BootstrapOptions {
 export async function bootstrap(options: MemberBootstrapOptions): Promise<void> {
   const { voters, places } = checked('bootstrap', options, ['joinedAfter']);
   const { joinedAfter, openVolume } = options;
-  if (joinedAfter !== undefined && !(joinedAfter?.index >= 0 && joinedAfter.term >= 0))
+  if (
+    joinedAfter !== undefined &&
+    !(joinedAfter?.index >= 0 && joinedAfter.term >= 0 && joinedAfter.term <= JOINED_TERM_MAX)
+  )
     throw optionInvalid('joinedAfter', 'the index and the term of an entry', joinedAfter);
   await makeStores(places, joinedAfter ?? voters, openVolume);
 }

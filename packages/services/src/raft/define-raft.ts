@@ -3,11 +3,12 @@
  * from the top level of a module, since a machine is code and code can't cross threads.
  */
 import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import { assertOption, type Ticks } from '@troupe/protocol';
+import { assertOption, isTroupeError, type Ticks } from '@troupe/protocol';
 import {
   type MachineCopy,
   machineOf,
   RAFT_DEFAULTS,
+  type RaftCommand,
   type RaftOptions,
   type RaftRequest,
   type RaftResult,
@@ -17,6 +18,7 @@ import {
   type StateMachine,
 } from '@troupe/raft';
 import { answerWithinLimit, memberMachine, type OpenVolume, resultSender } from '@troupe/replication';
+import { raftError } from './errors.ts';
 import { type RaftMember, raftMember } from './member.ts';
 import { diskStorage } from './store/disk-storage.ts';
 import { COMMAND_BYTES_MAX } from './store/raft-store.ts';
@@ -87,7 +89,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
       restore: (copy: MachineCopy) => machineOf(replicated, copy),
       apply(run: RunningMachine, command, isAwaited): RaftResult {
         if (command.kind === 'query') return answerQueries(run, command.queries);
-        const result = run(command);
+        const result = command.kind === 'apply' ? applyCommands(run, command) : run(command);
         return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(sent) } : result;
       },
       applyInTurns: (run: RunningMachine, command) =>
@@ -104,6 +106,17 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     sessionLifetime: all.lifetimeTicks * tickMilliseconds,
     thriftyTicksOnDisk: Math.min(Math.floor(THRIFTY_MILLISECONDS / tickMilliseconds), heartbeatTicks) as Ticks,
   };
+}
+
+/** The state may be half changed after a throw, so the member must crash. The code tells clients that a retry will not help. */
+function applyCommands(run: RunningMachine, command: RaftCommand): RaftResult {
+  try {
+    return run(command);
+  } catch (error) {
+    if (isTroupeError(error, 'TROUPE_REFUSED')) throw error;
+    const message = `The machine's apply threw: ${error instanceof Error ? error.message : String(error)}. The command is in the log, so members crash on it until apply is fixed. Report a failed command in its result instead.`;
+    throw raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, error);
+  }
 }
 
 function answerQueries(run: RunningMachine, queries: readonly unknown[]): RaftResult {

@@ -32,6 +32,8 @@ export const RAFT_HOST_ERRORS = {
     'Lease reads are off, or too few members shield a leader for long enough. Read with consistency read-index, or give leaseReads to defineRaft.',
   TROUPE_RAFT_ROLE: 'A member was asked for what its role does not do. Ask another: data.node is who was asked.',
   TROUPE_RAFT_QUERY_FAILED: 'The machine’s query threw. The message is its own; the member goes on.',
+  TROUPE_RAFT_APPLY_FAILED:
+    'The machine’s apply threw, and the member crashed. The cause is the thrown error. The command is in the log and is applied again at each restart, so fix apply and restart the cluster. Report a failed command in its result instead.',
   TROUPE_RAFT_REFUSED:
     'The key-value machine refused a command or a query, and changed nothing. The message says what was expected; data.reason is for programs.',
   TROUPE_RAFT_COMPACTED:

@@ -1,6 +1,10 @@
 /** The most recent changes of a store, limited by count and by size. The oldest are dropped first. */
 
+/** The keys of dropped changes are remembered for this many times as many changes as are kept in full. */
+const DROPPED_KEYS_FACTOR = 16;
+
 export interface Change {
+  readonly key: string;
   readonly revision: number;
   readonly bytes: number;
 }
@@ -14,6 +18,13 @@ export class ChangeHistory<C extends Change> {
   /** How many changes at the front of `kept` have been dropped. */
   private gone = 0;
   private bytes = 0;
+  /**
+   * The keys of the latest dropped changes, oldest first, from `#keysGone` on. Revisions are consecutive, so the last has revision
+   * `forgotten`. They affect no command's result and are not part of a snapshot.
+   */
+  #droppedKeys: string[] = [];
+  #keysGone = 0;
+  #keysLength = 0;
 
   constructor(countMax: number, bytesMax: number) {
     this.countMax = countMax;
@@ -38,11 +49,32 @@ export class ChangeHistory<C extends Change> {
     for (; low < this.kept.length; low++) yield this.kept[low] as C;
   }
 
+  /** Whether a change after `revision` to a key that `matches` has been dropped, or may have been. */
+  mayHaveDropped(revision: number, matches: (key: string) => boolean): boolean {
+    const keys = this.#droppedKeys;
+    const first = keys.length - (this.forgotten - revision);
+    if (first < this.#keysGone) return true;
+    for (let at = first; at < keys.length; at++) if (matches(keys[at] as string)) return true;
+    return false;
+  }
+
+  private rememberKey(key: string): void {
+    const keys = this.#droppedKeys;
+    keys.push(key);
+    this.#keysLength += key.length;
+    while (keys.length - this.#keysGone > DROPPED_KEYS_FACTOR * this.countMax || this.#keysLength > this.bytesMax)
+      this.#keysLength -= (keys[this.#keysGone++] as string).length;
+    if (this.#keysGone * 2 <= keys.length) return;
+    this.#droppedKeys = keys.slice(this.#keysGone);
+    this.#keysGone = 0;
+  }
+
   private dropOldest(): void {
     const oldest = this.kept[this.gone] as C;
     this.gone++;
     this.bytes -= oldest.bytes;
     this.forgotten = oldest.revision;
+    this.rememberKey(oldest.key);
     // Compact the array once half of it is dropped, so that the cost per change is constant.
     if (this.gone * 2 > this.kept.length) {
       this.kept = this.kept.slice(this.gone);

@@ -22,7 +22,7 @@ export interface KeyValueLimits {
   readonly answerMax: number;
   /** The largest answer to a range query. A larger first entry is still returned. @units bytes */
   readonly answerBytesMax: number;
-  /** How many recent changes are kept for watches. */
+  /** How many recent changes are kept for watches. The keys alone are kept for 16 times as many, so that a watch can skip changes to other keys. */
   readonly changesMax: number;
   /** The total size of those changes. @units bytes */
   readonly changesBytesMax: number;

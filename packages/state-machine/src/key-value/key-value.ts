@@ -173,11 +173,12 @@ function changes(
   { after, from = '', to, limit }: Extract<KeyValueQuery, { kind: 'changes' }>,
   { answerMax }: KeyValueLimits,
 ): KeyValueAnswer {
-  if (after < state.changes.forgotten) return { kind: 'compacted', oldest: state.changes.forgotten };
+  const isInRange = (key: string): boolean => key >= from && (to === undefined || key < to);
+  if (state.changes.mayHaveDropped(after, isInRange)) return { kind: 'compacted', oldest: state.changes.forgotten };
   const found: KeyValueChange[] = [];
   const most = Math.min(limit ?? answerMax, answerMax);
   for (const change of changesAfter(state, after)) {
-    if (change.key < from || (to !== undefined && change.key >= to)) continue;
+    if (!isInRange(change.key)) continue;
     if (found.length === most)
       return { kind: 'changes', changes: found, after: (found.at(-1) as KeyValueChange).revision };
     found.push(change);

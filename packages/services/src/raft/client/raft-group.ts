@@ -51,7 +51,12 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
   ): void;
 
   send(to: NodeId, request: RaftRequest, timeout: number, done: (attempt: Attempt<RaftReply>) => void): void {
-    this.transmit(to, request, timeout, (outcome) => done(attemptOf(outcome, to)));
+    this.transmit(to, request, timeout, (outcome) => {
+      const attempt = attemptOf(outcome, to);
+      if (attempt.kind === 'answered') this.machineFailure = undefined;
+      else if (attempt.kind === 'failed' && isApplyFailure(attempt.error)) this.machineFailure = attempt.error;
+      done(attempt);
+    });
   }
 
   /** Asks all members concurrently, so that one that hangs does not delay the answer. */
@@ -99,7 +104,10 @@ function attemptOf(outcome: Outcome, from: NodeId): Attempt<RaftReply> {
   if (outcome.kind !== 'replied') {
     const { error } = outcome;
     if (isUnsendable(error)) return { kind: 'unsendable', error };
-    return { kind: 'failed', cause: error, mayBeDone: outcome.kind === 'unknown', leader: null };
+    // A member that crashed in `apply` loses its open asks, with the crash as their cause.
+    const cause = error instanceof Error ? error.cause : undefined;
+    const final = isApplyFailure(cause) ? cause : undefined;
+    return { kind: 'failed', cause: error, mayBeDone: outcome.kind === 'unknown', leader: null, error: final };
   }
   const { reply } = outcome;
   if (reply.kind === 'refused')
@@ -107,6 +115,8 @@ function attemptOf(outcome: Outcome, from: NodeId): Attempt<RaftReply> {
   if (reply.kind === 'outcome-unknown') return { kind: 'failed', cause: reply, mayBeDone: true, leader: reply.leader };
   return { kind: 'answered', reply };
 }
+
+const isApplyFailure = (error: unknown): error is TroupeError => isTroupeError(error, 'TROUPE_RAFT_APPLY_FAILED');
 
 function resultsIn(reply: RaftReply): readonly SentResult[] {
   if (reply.kind === 'committed') return reply.results as readonly SentResult[];

@@ -1,0 +1,33 @@
+import type { Ticks } from '@troupe/protocol';
+import { describe, expect, it } from 'vitest';
+import type { LogIndex } from '../state-machine.ts';
+import { keyValue } from './key-value.ts';
+
+describe('a query for changes that have been dropped', () => {
+  const machine = keyValue({ changesMax: 4 });
+  const at = { index: 1 as LogIndex, time: 0 as Ticks };
+  const watch = { kind: 'changes', after: 1, from: 'config/', to: 'config0' } as const;
+  const after = (keys: readonly string[]) => {
+    const state = machine.create();
+    for (const key of ['config/a', ...keys, 'config/b']) machine.apply(state, { kind: 'put', key, value: 0 }, at);
+    return state;
+  };
+  const others = (count: number): string[] =>
+    Array.from({ length: count }, (_, n) => (n % 2 === 0 ? `a/${n}` : `z/${n}`));
+
+  it('skips them if they were all to other keys', () => {
+    expect(machine.query(after(others(67)), watch)).toMatchObject({ changes: [{ key: 'config/b' }], after: 69 });
+  });
+
+  it.each([0, 1, 30, 56])('is compacted if number %i of them was to a watched key', (position) => {
+    const state = after(others(60).with(position, 'config/c'));
+    expect(machine.query(state, watch)).toMatchObject({ kind: 'compacted' });
+  });
+
+  it('is compacted once their keys have been dropped too, or the machine was restored', () => {
+    for (const count of [68, 500])
+      expect(machine.query(after(others(count)), watch)).toMatchObject({ kind: 'compacted' });
+    const restored = machine.restore(machine.snapshot(after(others(20))));
+    expect(machine.query(restored, watch)).toMatchObject({ kind: 'compacted' });
+  });
+});
