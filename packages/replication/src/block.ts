@@ -1,19 +1,14 @@
 /**
- * Values as one block, each with a number, behind two numbers that stand for all of them. What a handle sends
- * together is a block of commands, and one entry of the log: encoded once, where it is proposed, and decoded where it is
- * applied; rings, cores, logs and disks carry it as it is. Results come back likewise.
+ * A block is a batch of numbered values behind a header of two numbers. The commands that a handle sends together form
+ * one block and one log entry, which is encoded once by the proposer and decoded where it is applied. Results return
+ * the same way. Each block can be decoded without any earlier one.
  *
- * A block stands by itself: whoever comes to it first in a log reads the same of it as those who have read all before.
+ * The binary form is two little-endian float64 values, then for each value its number (uint32), its length (uint32) and
+ * its encoding by the codec.
  *
- *   first (float64) | second (float64) | and for each value: number (uint32) | length (uint32) | the value, by the codec
- *
- * Numbers are little-endian. Where all values are short strings in ASCII, and their numbers count up, the block is a text in JSON:
- *
- *   [first, second, the number of the first value, …strings]
- *
- * Out of bytes, each string is made by a call of the host, which takes as long as all else that a member does with it; the engine's
- * parser makes them all in one. And a log of texts is in the heap, for which V8 makes more room the faster it grows, while it answers
- * every 8 MB of ArrayBuffers with a full collection. Records are no faster in JSON than by the codec.
+ * If all values are short ASCII strings with consecutive numbers, the block is the JSON text `[first, second, number of
+ * the first value, …strings]`. V8 parses that in one call, where the binary form needs a call per string. Strings also
+ * live on the heap, while every 8 MB of ArrayBuffers triggers a full collection. JSON is not faster for records.
  */
 import * as util from 'node:util';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
@@ -21,36 +16,39 @@ import { Decoder, Encoder, valueInspector } from '@troupe/codec';
 const HEAD_BYTES = 16;
 const VALUE_HEAD_BYTES = 8;
 const FIRST_BYTES = 1 << 14;
-/** A block up to this size is read from a copy: to make the views of another buffer takes longer. */
+/** A block up to this size is copied into a reused buffer, which is faster than creating views of it. */
 const COPIED_BYTES = 1 << 10;
 /** A larger buffer is not kept for the next block. */
 const KEPT_BYTES = 1 << 20;
 const TEXT_HEAD_LENGTH = 3;
-/** Longer strings are faster as bytes, since JSON looks at each character. @units UTF-16 code units */
+/** Longer strings are faster in binary form, because JSON scans each character. @units UTF-16 code units */
 const TEXT_LENGTH_MAX = 128;
-/** What a value that may go into a text takes at most, there or as bytes: a code unit that is escaped has six. @units bytes */
+/** The most that such a string takes in either form. An escaped code unit takes six bytes. @units bytes */
 const TEXT_VALUE_BYTES_MAX = 16 + 6 * TEXT_LENGTH_MAX;
 
+/** An encoded batch of values. */
 export type Block = ArrayBuffer | string;
 
+/** Returns whether a value has the type of a block. */
 export const isBlock = (value: unknown): value is Block => typeof value === 'string' || value instanceof ArrayBuffer;
 
-/** @units bytes */
+/** Returns the size of a block. @units bytes */
 export const sizeOfBlock = (block: Block): number => (typeof block === 'string' ? block.length : block.byteLength);
 
 const isForText = (value: unknown): value is string => typeof value === 'string' && value.length <= TEXT_LENGTH_MAX;
 
+/** Encodes blocks: call `begin`, then `add` for each value, then `taken`. */
 export class BlockWriter {
   private readonly encoder: Encoder;
   private readonly bytesMax: number;
   private bytes!: Buffer;
   private view!: DataView;
   private end = HEAD_BYTES;
-  /** As long as all may be a text, nothing is written. These fit, whichever way they go. */
+  /** The strings added while the block may still become JSON text. They fit in either form. */
   private gathered: string[] = [];
   private firstNumber = 0;
 
-  /** `root` is what a refused value is called. */
+  /** @param root the name of a value in error messages */
   constructor(root: string, bytesMax: number) {
     this.encoder = new Encoder({ inspector: valueInspector(util), root });
     this.bytesMax = bytesMax;
@@ -68,12 +66,12 @@ export class BlockWriter {
     return this.size === HEAD_BYTES;
   }
 
-  /** At most. @units bytes */
+  /** An upper bound of the block's size. @units bytes */
   get size(): number {
     return this.end + this.gathered.length * TEXT_VALUE_BYTES_MAX;
   }
 
-  /** False where it would make the block larger than it may be. @throws TROUPE_VALUE_REFUSED */
+  /** Adds a value. Returns false if the block would exceed its limit. @throws TROUPE_VALUE_REFUSED */
   add(number: number, value: unknown): boolean {
     const { gathered } = this;
     if (gathered.length === 0) this.firstNumber = number;
@@ -86,7 +84,7 @@ export class BlockWriter {
     return this.write(number, value);
   }
 
-  /** In memory of its own. */
+  /** Returns the finished block, which shares no memory with the writer. */
   taken(): Block {
     const block = this.asText() ?? this.asBytes();
     this.clear();
@@ -99,7 +97,7 @@ export class BlockWriter {
     if (gathered.length === 0) return undefined;
     const head: unknown[] = [view.getFloat64(0, true), view.getFloat64(8, true), this.firstNumber];
     const text = JSON.stringify(head.concat(gathered));
-    // ASCII is the same bytes in the heap, in a ring and on a disk; other text would be recoded at each of them.
+    // ASCII has the same bytes on the heap, in a ring buffer and on disk. Other text would be transcoded each time.
     return Buffer.byteLength(text) === text.length ? text : undefined;
   }
 
@@ -146,16 +144,20 @@ export class BlockWriter {
   }
 }
 
-/** Takes each value of a block, in order. */
+/** Receives each value of a block, in order. */
 export type TakeValue = (number: number, value: unknown) => void;
 type Begin = (first: number, second: number) => TakeValue;
 
+/** Decodes blocks. */
 export class BlockReader {
   private readonly decoder = new Decoder();
   private readonly copy = new Uint8Array(COPIED_BYTES);
   private readonly copyView = new DataView(this.copy.buffer);
 
-  /** Calls back with the two numbers, and what that gives with each value. False where it can be read no further. */
+  /**
+   * Calls `begin` with the header, and the function that it returns with each value. Returns false if the block is
+   * malformed.
+   */
   each(block: Block, begin: Begin): boolean {
     return typeof block === 'string' ? eachOfText(block, begin) : this.eachOfBytes(block, begin);
   }

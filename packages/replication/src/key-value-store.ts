@@ -1,4 +1,4 @@
-/** A replicated key-value store as its users see it: a handle whose machine is `keyValue()`, by methods. */
+/** A method-based API over replicas that run the `keyValue()` machine. */
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type Ticks } from '@troupe/protocol';
 import type {
@@ -32,22 +32,32 @@ export interface KeyValueReplicas<ReadOptions> {
   follow(query: () => KeyValueQuery, options?: FollowOptions<KeyValueAnswer>): AsyncIterable<KeyValueAnswer>;
 }
 
-/** Keys that begin with `prefix`, from `from` on, up to but without `to`: of those that are given, all hold. */
+/**
+ * A set of keys. A key must satisfy every field that is given: it starts with `prefix`, is at least `from`, and is less
+ * than `to`.
+ */
 export interface KeyRange {
   readonly prefix?: string;
   readonly from?: string;
   readonly to?: string;
 }
 
+/** The options of `put` and `compareAndSet`. */
 export interface PutOptions extends RequestOptions {
-  /** The key goes when this lease ends. Without one it stays, also where it had one: give that again, as its entry says it. */
+  /**
+   * The key is deleted when this lease ends. Without it, the key is detached from any lease. To keep a lease, pass the
+   * entry's `lease` again.
+   */
   readonly lease?: number | null;
 }
 
+/** The options of `watch`. */
 export interface WatchOptions extends KeyRange {
   /**
-   * The revision to go on from. Default: that of the store, for which it is asked when the loop begins; so a change that is made
-   * meanwhile may be left out. Who must miss none gives that of a `range`, of its first part where it has several, or of a change.
+   * Yields the changes after this revision. To miss none, pass the revision of a change, or of the first page of a
+   * `range`.
+   *
+   * @default the store's revision when the loop starts
    */
   readonly after?: number;
   readonly signal?: AbortSignal;
@@ -55,7 +65,7 @@ export interface WatchOptions extends KeyRange {
 
 const RANGE = ['prefix', 'from', 'to'];
 
-/** Between two looks whether leases must end. @units milliseconds */
+/** How often to check whether leases may need to expire. @units milliseconds */
 const LEASES_MILLISECONDS = 1_000;
 
 /**
@@ -81,24 +91,24 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     this.schedulePoll();
   }
 
-  /** @returns its revision @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  /** Sets a key and returns the revision of the change. */
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<number> {
     checkRequestOptions('KeyValueStore.put', options, ['lease']);
     const { lease, ...its } = options;
     return (await this.write({ kind: 'put', key, value, lease: lease ?? undefined }, 'put', its)).revision;
   }
 
-  /** By default linearizable. @throws (rejects) as `read` */
+  /** Returns a key's entry, or null. The read is linearizable by default. */
   async get(key: string, options?: ReadOptions): Promise<KeyValueEntry | null> {
     return (await this.query({ kind: 'get', key }, 'entry', options)).entry;
   }
 
-  /** @returns null where there was no such key @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  /** Deletes a key. Returns the revision of the change, or null if the key did not exist. */
   async delete(key: string, options?: RequestOptions): Promise<number | null> {
     return (await this.write({ kind: 'delete', key }, 'deleted', options)).revision;
   }
 
-  /** @returns the revision of the change, or null, and what was found @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  /** Sets a key if it is as expected. `revision` is null if it was not, and `found` is the previous entry. */
   async compareAndSet(
     key: string,
     expected: Expectation,
@@ -114,7 +124,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     );
   }
 
-  /** @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  /** Deletes a key if it is as expected. `revision` is null if it was not, and `found` is the previous entry. */
   async compareAndDelete(
     key: string,
     expected: Expectation,
@@ -123,7 +133,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     return await this.write({ kind: 'compare-and-delete', key, expected }, 'compared', options);
   }
 
-  /** One part of a range; where it does not end, `next` is where to go on from. @throws (rejects) TROUPE_RAFT_REFUSED; as `read` */
+  /** Returns one page of a range, in key order. If `next` is not null, pass it as `from` to get the next page. */
   async range(
     range: KeyRange & { readonly limit?: number } = {},
     options?: ReadOptions,
@@ -134,10 +144,11 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
   }
 
   /**
-   * Every change, in order, as it is committed, from a revision on: some member tells when there is more. It goes on whoever
-   * leads, and whoever ends. It ends with its signal, or where the loop over it does.
+   * Yields every committed change to a range of keys, in order. The watch survives leader changes and member failures.
+   * It ends when its signal aborts or the loop exits.
    *
-   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_COMPACTED; as `read`
+   * @throws (rejects) TROUPE_OPTION_INVALID, or the protocol's `compacted` code if changes to the range have been
+   * dropped
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
     mustHaveOnly('KeyValueStore.watch', options, [...RANGE, 'after', 'signal']);
@@ -175,23 +186,23 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     }
   }
 
-  /** @returns its id @throws (rejects) TROUPE_RAFT_REFUSED; as `propose` */
+  /** Grants a lease that ends after `milliseconds` unless it is renewed, and returns its id. */
   async grantLease(milliseconds: number, options?: RequestOptions): Promise<number> {
     const ticks = Math.ceil(milliseconds / this.handle.tickMilliseconds) as Ticks;
     return (await this.write({ kind: 'grant-lease', ticks }, 'lease-granted', options)).lease;
   }
 
-  /** @throws (rejects) TROUPE_RAFT_REFUSED where it has ended; as `propose` */
+  /** Restarts a lease's time. It is rejected if the lease has ended. */
   async renewLease(lease: number, options?: RequestOptions): Promise<void> {
     await this.write({ kind: 'renew-lease', lease }, 'lease-renewed', options);
   }
 
-  /** Ends it, and with it its keys. @throws (rejects) as `propose` */
+  /** Ends a lease and deletes its keys. */
   async revokeLease(lease: number, options?: RequestOptions): Promise<void> {
     await this.write({ kind: 'revoke-lease', lease }, 'lease-revoked', options);
   }
 
-  /** The handle stays open. */
+  /** Stops the timer that expires leases. The handle stays open. */
   [Symbol.dispose](): void {
     this.cancelPoll?.();
   }
@@ -252,7 +263,7 @@ function bounds({ prefix = '', from = '', to }: KeyRange): { from: string; to: s
   return { from: from > prefix ? from : prefix, to: to === undefined || (end !== undefined && end < to) ? end : to };
 }
 
-/** The first key that is above all that begin with the prefix. */
+/** Returns the first key after all keys with this prefix, or undefined if there is none. */
 function endOf(prefix: string): string | undefined {
   for (let length = prefix.length; length > 0; length--) {
     const last = prefix.charCodeAt(length - 1);

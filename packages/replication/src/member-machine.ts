@@ -1,7 +1,6 @@
 /**
- * The machine as its members run it: the user's within client sessions, with what a handle asks besides. The commands of a
- * session come in blocks, and the results of one are a list, which goes back as a block too. A query that throws is answered as failed, so that one bad question does not end the
- * member that it reaches.
+ * The machine that replicas run: the user's machine inside client sessions, plus a query for backups. Commands arrive
+ * in blocks. A query that throws is answered as failed, so that it does not crash the replica.
  */
 import { move } from '@troupe/codec';
 import type { Ticks } from '@troupe/protocol';
@@ -18,22 +17,24 @@ import {
 } from '@troupe/state-machine';
 import { type Block, BlockReader, isBlock } from './block.ts';
 
+/** A query of `memberMachine`. */
 export type MemberQuery<Query> =
-  /** `mayWait`: whoever asks it asks again where it is put off. */
+  /** A query for the user's machine. With `mayWait`, the caller repeats it if it is deferred. */
   | { readonly kind: 'ask'; readonly query: Query; readonly mayWait?: boolean }
-  /** All that the machine is, for a backup. */
+  /** Requests the whole state, for a backup. */
   | { readonly kind: 'copy' };
 
+/** The answer to a `MemberQuery`. */
 export type MemberAnswer<Answer> =
   | { readonly kind: 'answer'; readonly answer: Answer }
   | { readonly kind: 'failed'; readonly message: string }
-  /** Enough was answered at once: it has not been asked. */
+  /** The query was not run, because the reply is large enough already. */
   | { readonly kind: 'put-off' }
   | { readonly kind: 'copy'; readonly index: LogIndex; readonly time: Ticks; readonly data: ArrayBuffer };
 
 interface MemberState<State, Result> {
   readonly inner: Sessions<State, Result>;
-  /** Of the last command. */
+  /** The index and time of the last command. */
   index: LogIndex;
   time: Ticks;
 }
@@ -41,8 +42,8 @@ interface MemberState<State, Result> {
 const FORMAT = 'member 1';
 
 /**
- * A block of commands of one session, behind its id and `answeredBelow`, each with how far its sequence is from that; or what
- * opens, keeps or closes a session.
+ * A block of one session's commands, or a command that opens, keeps or closes a session. A block's header holds the
+ * session id and `answeredBelow`, and each command's number is its sequence number minus `answeredBelow`.
  */
 export type MemberCommand<Command> = Block | SessionCommand<Command>;
 export type MemberResult<Result> = readonly SessionResult<Result>[] | SessionResult<Result>;
@@ -78,7 +79,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
         const applied = inner.commandsOf(state.inner, session, answeredBelow, at);
         return (number, each) => results.push(applied(answeredBelow + number, each as Command));
       });
-      // What stands in the log was put there by anyone.
+      // Anything may have been proposed, so a malformed block gets a result too.
       if (!isWhole) results.push(inner.apply(state.inner, undefined as never, at));
       return results;
     },
@@ -86,7 +87,7 @@ export function memberMachine<State, Command, Query, Result, Answer>(
       try {
         if (query.kind === 'copy') {
           const { buffer } = snapshots.snapshot(state);
-          // Moved: a store that is full is more than a message may hold.
+          // Move the buffer, because a full store exceeds the size limit of a message.
           return { kind: 'copy', index: state.index, time: state.time, data: move(buffer as ArrayBuffer) };
         }
         return { kind: 'answer', answer: inner.query(state.inner, query.query) };
@@ -98,7 +99,6 @@ export function memberMachine<State, Command, Query, Result, Answer>(
   };
 }
 
-/** Once the answers of one step have so many, queries are put off. @units bytes */
 const ANSWERS_BYTES_MAX = 1 << 20;
 
 /**
@@ -120,7 +120,7 @@ function sizeOf(answer: unknown): number {
   try {
     return plainSize(answer, ANSWERS_BYTES_MAX) ?? 0;
   } catch {
-    // A getter that throws: whoever sends it says so.
+    // A getter threw. Sending the answer reports that.
     return 0;
   }
 }

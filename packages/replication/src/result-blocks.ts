@@ -8,11 +8,11 @@ export type SentResult = Block | Float64Array | MemberResult<unknown>;
 
 const DONE = 1;
 const OTHER = 0;
-/** Fewer go as they are: memory of its own, on each side, costs more than they do. */
+/** Fewer results are sent unencoded, because allocating a buffer on each side costs more. */
 const BLOCK_RESULTS_MIN = 4;
 const RESULTS_BYTES_MAX = 1 << 26;
 
-/** Has the results of a block go as a block: whoever passes it on need not look at each. */
+/** Returns a function that encodes a block's results as one value, so that the transport need not walk them. */
 export function resultSender(): (result: unknown) => SentResult {
   const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
   return (result) => {
@@ -24,7 +24,7 @@ export function resultSender(): (result: unknown) => SentResult {
       for (const each of result as readonly SessionResult<unknown>[])
         if (!(each.kind === 'done' ? blocks.add(DONE, each.result) : blocks.add(OTHER, each))) return result;
     } catch {
-      // One that is no data: whoever sends it says so, and to whom.
+      // A result cannot be encoded. Sending it unencoded reports the error to its caller.
       return result;
     }
     return blocks.taken();
@@ -46,10 +46,10 @@ type DoneNumber = Extract<SessionResult<number>, { kind: 'done' }>;
 const isNumber = (each: SessionResult<unknown>): each is DoneNumber =>
   each.kind === 'done' && typeof each.result === 'number';
 
-/** A number is of a command that is done, and gave it. */
+/** A command's result at the client. A bare number means that the command was applied and returned it. */
 export type ReceivedResult = SessionResult<unknown> | number;
 
-/** What blocks of commands gave, as one list. */
+/** Returns a function that decodes the results of several blocks into one list. */
 export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) => ArrayLike<ReceivedResult> {
   const blocks = new BlockReader();
   return (sent) => {

@@ -1,4 +1,4 @@
-/** Defects of Raft, by the numbers of the known traps: what explorer and simulator must find. */
+/** Known Raft bugs, which the explorer and the simulator must find. */
 import { mutate } from '@troupe/protocol/testing';
 import {
   type KeyValueCommand,
@@ -23,29 +23,25 @@ const rules: readonly RaftBug[] = [
   bug('raft-1', 'an entry of an older term is committed by counting replicas', {
     mayCommit: (termThere) => termThere !== undefined,
   }),
-  bug('raft-2', 'a stale append truncates the log, though its entries stand there already', {
+  bug('raft-2', 'a stale append truncates the log, although its entries are already there', {
     entriesPresent: () => 0,
   }),
   bug('raft-3', 'a new leader changes the members before it has committed an entry of its own', {
     mayChangeMembership: () => true,
   }),
-  bug('raft-4', 'a pre-vote of a lower term is dropped, so that who asks never learns of the higher one', {
+  bug('raft-4', 'a pre-vote of a lower term is dropped, so the sender never learns of the higher one', {
     answersLowerTerm: (kind) => kind !== 'pre-vote',
   }),
-  bug(
-    'raft-5',
-    'a leader of a lower term is not answered, so that a shielded member with a higher one stays out for ever',
-    {
-      answersLowerTerm: (kind) => kind !== 'append-entries' && kind !== 'install-snapshot',
-    },
-  ),
-  bug('raft-6', 'votes leave before they are on disk', { promiseWaitsFor: () => undefined }),
+  bug('raft-5', 'a leader of a lower term is not answered, so a member with a higher term never rejoins', {
+    answersLowerTerm: (kind) => kind !== 'append-entries' && kind !== 'install-snapshot',
+  }),
+  bug('raft-6', 'votes are sent before they are on disk', { promiseWaitsFor: () => undefined }),
   bug('raft-7', 'a leader counts its own entries before they are durable', {
     ownMatchIndex: ({ base, entries }) => (base.index + entries.length) as ReturnType<Rules['ownMatchIndex']>,
   }),
   {
     id: 'raft-7-synced-again',
-    what: 'what a disk has refused is synced again, and not written anew',
+    what: 'a failed write is synced again instead of being rewritten',
     inject: (simulation) => ({
       ...simulation,
       core: mutate(raft, {
@@ -59,7 +55,7 @@ const rules: readonly RaftBug[] = [
   }),
   {
     id: 'raft-9-drift',
-    what: 'a lease lasts as if all clocks went alike',
+    what: 'a lease lasts as if all clocks ran at the same rate',
     inject: (simulation) => ({
       ...driftingClocks(simulation),
       core: {
@@ -80,7 +76,7 @@ const rules: readonly RaftBug[] = [
   bug('raft-11', 'votes and acknowledgements of older terms count', { isStale: () => false }),
   {
     id: 'raft-11-duplicate',
-    what: 'a vote that comes twice counts twice',
+    what: 'a vote that arrives twice counts twice',
     inject: (simulation) => ({
       ...simulation,
       core: mutate(raft, {
@@ -101,7 +97,7 @@ const rules: readonly RaftBug[] = [
   }),
   {
     id: 'raft-13-sessions',
-    what: 'a retried command is applied again, for want of sessions',
+    what: 'a retried command is applied again, because there are no sessions',
     inject: (simulation) => ({ ...simulation, machine: () => machineOf(forgetful) }),
   },
   {
@@ -114,7 +110,7 @@ const rules: readonly RaftBug[] = [
   },
 ];
 
-/** Those that the audit finds by their rule, once more: by what they lead to, in a world made for that. */
+/** Two bugs appear a second time, in worlds where only their visible consequences are checked. */
 export const bugs: readonly RaftBug[] = [
   ...rules,
   seenBy('raft-1', 'members apply different commands', figure8),

@@ -1,7 +1,7 @@
 /**
- * Raft under everything that a cluster may meet: loss, partitions, crashes with recovery, pauses, slow and failing disks,
- * clocks that drift. Members join and leave, hand leadership over and compact their logs, while clients read and write a
- * key-value machine through sessions.
+ * Raft under message loss, partitions, crashes with recovery, pauses, slow and failing disks, and clock drift. Members
+ * join and leave, transfer leadership and compact their logs, while the shipped client reads and writes a key-value
+ * machine.
  */
 import { keyValue as keyValueModel } from '@troupe/check';
 import type { NodeId, Ticks } from '@troupe/protocol';
@@ -33,13 +33,15 @@ const LIVENESS_TICKS = 4_000;
 const ELECTION_TICKS = 50;
 const SHORT_ELECTION_TICKS = 35;
 const HEARTBEAT_TICKS = 10;
-/** A clock goes from (1 − d) to (1 + d) times as fast as time: so two of them differ by this much at most. */
+/**
+ * A clock runs between 1 − d and 1 + d times as fast as real time, so two clocks differ in rate by at most this much.
+ */
 const DRIFT_PER_MILLION = 150_000;
 const RATES_DIFFER_PER_MILLION = Math.ceil(((2 * DRIFT_PER_MILLION) / (1_000_000 - DRIFT_PER_MILLION)) * 1_000_000);
-/** What stands in the way of progress for the time being is no excuse. */
+/** A run is excused from progress only near its end, so that a temporary obstacle does not count. */
 const EXCUSED_FROM = SAFETY_TICKS + LIVENESS_TICKS - 10 * ELECTION_TICKS;
 
-/** Named for each run, and drawn anew. */
+/** Draws one of the values, once per run. */
 const pick = <T>(draw: DrawOption, label: string, values: readonly [T, ...T[]]): T =>
   values[draw(label, values.length)] as T;
 
@@ -52,7 +54,7 @@ export default defineSimulation<Raft, RaftObserved>({
   nodes: [4, 7],
   options: raftOptions,
   machine,
-  // All may be down at once: what was promised is on their disks. In the end, one of them may stay away.
+  // All members may be down together, because their promises are on disk. One may stay down after the faults end.
   faults: {
     links: { delayMax: 40 as Ticks },
     processes: { crashes: (nodes) => nodes, staysDown: () => 1, crashesInWrites: true },
@@ -118,7 +120,7 @@ function raftOptions(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): 
     heartbeatTicks: HEARTBEAT_TICKS as Ticks,
     preVote: hasPreVote(nodes.indexOf(self), draw('pre-votes', 4)),
     checkQuorum,
-    // Without them a member may forget its leader at a hint of its end: the default.
+    // Without leases, which is the default, a member may forget its leader when told that it has stopped.
     leaseReads: checkQuorum && draw('no leases', 5) !== 1 ? { driftPerMillionMax: RATES_DIFFER_PER_MILLION } : null,
     appendEntriesMax: pick(draw, 'entries of one message', [1_024, 1, 2, 5]),
     inflightMax: pick(draw, 'messages under way', [4, 1, 2, 16]),
@@ -129,30 +131,30 @@ function raftOptions(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): 
   };
 }
 
-/** All do, or none; or some, on which no lease may rest. */
+/** All members check the quorum, or none, or only some. A lease must not depend on those that do not. */
 function checksQuorum(place: number, drawn: number): boolean {
   return drawn !== 1 && (drawn !== 2 || place % 2 === 0);
 }
 
-/** Of some: what they promise a leader ends earlier than it counts on. */
+/** Some members get a shorter timeout, so their stickiness ends earlier than a leader would assume. */
 function timeoutOf(place: number, drawn: number): Ticks {
   return (drawn === 1 && place % 2 === 1 ? SHORT_ELECTION_TICKS : ELECTION_TICKS) as Ticks;
 }
 
-/** All have it, or none, or some: as while a cluster is upgraded node by node. */
+/** All members use pre-votes, or none, or only some, as during a rolling upgrade. */
 function hasPreVote(place: number, drawn: number): boolean {
   return drawn < 2 || (drawn === 2 && place % 2 === 0);
 }
 
 interface Audited {
-  /** Beside what was observed, which properties must leave as it is. */
+  /** Kept apart from `observed`, which properties must not change. */
   readonly found: Pick<RaftObserved, 'broken' | 'reached'>;
   readonly audit: LogAudit;
   readonly milestones: Milestones;
   leases: number;
 }
 
-/** One for a run, whose view stays the same object. */
+/** One per run. A run's view is always the same object. */
 const audits = new WeakMap<RaftView, Audited>();
 
 function look(view: RaftView): void {
@@ -174,7 +176,7 @@ function look(view: RaftView): void {
 
 type Properties = Readonly<Record<string, (view: RaftView) => boolean | string>>;
 
-/** All are asked after every event, in this order: the first looks, for the others too. */
+/** The properties are checked in this order after every event, and the first one runs the audit for all. */
 function audited(): Properties {
   const property = (name: AuditedProperty) => (view: RaftView) => {
     if (name === AUDITED_PROPERTIES[0]) look(view);
@@ -189,14 +191,14 @@ function reached(...names: readonly string[]): Properties {
   return Object.fromEntries(names.map((name) => [name, condition(name)]));
 }
 
-/** Raft promises nothing here, and did not come to it in all of the calm. */
+/** Whether Raft guarantees no progress in this state, at the end of the fault-free phase. */
 function isExcused(view: RaftView): boolean {
   return view.now >= EXCUSED_FROM && (!canProgress(view) || isDisrupted(view));
 }
 
 /**
- * Whether Raft promises anything: a quorum of every configuration that some member goes by is up. With a witness, all that
- * keep commands must be: what it has voted for, and one that is down has, can't be had from anyone else.
+ * Whether a quorum of every configuration in use is up. With a witness, all members must be up, because an entry that
+ * only the witness and a stopped member have is unavailable.
  */
 function canProgress({ nodes }: RaftView): boolean {
   const isUp = (id: NodeId) => nodes.some((node) => node.id === id && node.isUp);
@@ -209,7 +211,7 @@ function canProgress({ nodes }: RaftView): boolean {
   });
 }
 
-function mayStand({ id, state }: NodeView<Raft>): boolean {
+function mayCampaign({ id, state }: NodeView<Raft>): boolean {
   return state.volatile.configurations.some(({ configuration }) => isVoterOf(configuration, id));
 }
 
@@ -218,8 +220,8 @@ function isAhead(one: NodeView<Raft>, other: NodeView<Raft>): boolean {
 }
 
 /**
- * A voter that was removed, and has not heard that this is committed, stands for election for ever, and whoever hears of its
- * term deposes its leader, where it asks for no pre-vote, and not all the others are shielded.
+ * Whether a removed voter disrupts the cluster. If it has not learned that its removal is committed, it campaigns
+ * forever. Without pre-votes, and unless all others have leader stickiness, its rising term deposes each leader.
  *
  * @paper Ongaro's thesis §4.2.2, §4.2.3
  */
@@ -230,7 +232,7 @@ function isDisrupted({ nodes }: RaftView): boolean {
   const members = membersOf(configurationInLog(latest.state));
   const areShielded = up.every(({ id, state }) => state.settings.checkQuorum || !members.includes(id));
   return (
-    !areShielded && up.some((node) => mayStand(node) && !members.includes(node.id) && !node.state.settings.preVote)
+    !areShielded && up.some((node) => mayCampaign(node) && !members.includes(node.id) && !node.state.settings.preVote)
   );
 }
 
@@ -244,10 +246,10 @@ function lastIndex({ state }: NodeView<Raft>): number {
   return base.index + entries.length;
 }
 
-/** A leader, every client done, and every member that is up as far as the leader. */
+/** There is a leader, every client is done, and every running member has caught up. */
 function hasSettled({ nodes, observed }: RaftView): boolean | string {
   const leader = leaderOf(nodes);
-  if (leader === undefined) return 'nobody leads';
+  if (leader === undefined) return 'there is no leader';
   if (observed.done.size < observed.clients || observed.clients === 0)
     return `${observed.done.size} of ${observed.clients} clients are done`;
   const { commitIndex } = leader.state.volatile;

@@ -1,4 +1,4 @@
-/** A handle's session: numbers for its commands, and below which all have been answered. */
+/** The client's side of a session. It numbers commands and tracks which have completed. */
 export class ClientSession {
   readonly id: number;
   private next = 0;
@@ -9,7 +9,7 @@ export class ClientSession {
     this.id = id;
   }
 
-  /** All below this have ended: their replies may be dropped. */
+  /** All commands below this number have completed, so their results may be dropped. */
   get answeredBelow(): number {
     return this.below;
   }
@@ -18,7 +18,7 @@ export class ClientSession {
     return this.next++;
   }
 
-  /** Its caller has its answer, or waits for none any more. It is not sent again. */
+  /** Marks a command as answered or abandoned. It is never sent again. */
   end(sequence: number): void {
     if (sequence !== this.below) this.ended.add(sequence);
     else

@@ -1,7 +1,7 @@
-/** Which part of a command is no plain data: looked for only once it was refused, since that takes several walks. */
+/** Finds the part of a command that is not plain data. This takes several walks, so it runs only after a rejection. */
 import { plainCopy } from '@troupe/state-machine';
 
-/** As in `an instance of class Date at command.value.due`. */
+/** Describes the part that is not plain data, such as `an instance of class Date at command.value.due`. */
 export function refusedPart(command: unknown): string {
   const above = new Set<unknown>();
   let [path, value] = ['command', command];
@@ -15,7 +15,7 @@ export function refusedPart(command: unknown): string {
   return `a cycle at ${path}`;
 }
 
-/** Undefined where it is none of what plain data is made of. */
+/** Returns the children of a plain container, or undefined for any other value. */
 function partsOf(value: unknown): (readonly [path: string, part: unknown])[] | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if (Array.isArray(value) || value instanceof Set) return [...value].map((part, at) => [`[${at}]`, part]);

@@ -1,23 +1,24 @@
-/** One command, or one query, that waits for its end. */
+/** A command or query that is waiting for its result. */
 import type { ClientSession } from './client-session.ts';
 
+/** A queued or in-flight call with its callbacks and retry state. */
 export class PendingCall {
   declare readonly data: unknown;
   declare readonly bytes: number;
   /** @units milliseconds */
   declare readonly timeout: number;
-  /** 0 until the end of the turn in which it was made. @units milliseconds */
+  /** 0 until the end of the turn in which the call was made. @units milliseconds */
   deadline = 0;
-  /** In which it was sent last. */
+  /** The batch in which it was last sent. */
   batch: { readonly isGivenUp: boolean } | undefined = undefined;
   isSettled = false;
-  /** Its batch could not be answered: whether that is its own fault shows once it goes by itself. */
+  /** Its batch could not be encoded, so it is sent alone to find the call at fault. */
   isAlone = false;
-  /** An attempt ended without saying whether it was done. */
+  /** An earlier attempt may have taken effect. */
   isUnsure = false;
   /** How the last attempt ended. */
   last: unknown = undefined;
-  /** Whose number a command has. */
+  /** The session that `sequence` belongs to. */
   session: ClientSession | undefined = undefined;
   sequence = 0;
   declare private readonly resolve: (result: unknown) => void;
@@ -38,12 +39,12 @@ export class PendingCall {
     this.reject = reject;
   }
 
-  /** An attempt may have done it, or may yet. */
+  /** Whether an attempt may have taken effect, or may still. */
   get mayBeDone(): boolean {
     return this.isUnsure || this.batch?.isGivenUp === false;
   }
 
-  /** Calls back where the signal is aborted before the end. */
+  /** Calls `abort` if the signal aborts before the call settles. */
   endWith(signal: AbortSignal, abort: () => void): void {
     const aborts = abortsBy(signal);
     if (aborts.size === 0) signal.addEventListener('abort', abortAll);
@@ -71,7 +72,10 @@ export class PendingCall {
   }
 }
 
-/** Calls that share a signal share a listener: a signal looks through all that it has for each that is added, or removed. */
+/**
+ * Calls that share a signal share one listener, because adding or removing a listener scans all of a signal's
+ * listeners.
+ */
 const waiting = new WeakMap<AbortSignal, Set<() => void>>();
 
 function abortsBy(signal: AbortSignal): Set<() => void> {

@@ -1,16 +1,25 @@
-/** What every request of a handle can be given. It is checked where it is given: requests of many callers go together. */
+/** The options of every request. They are validated per call, because many callers' requests share a batch. */
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
 
+/** The options that every request of a handle accepts. */
 export interface RequestOptions {
-  /** Milliseconds; 0 or more, or Infinity. Default 10,000. */
+  /**
+   * How long to keep trying, in milliseconds. It may be 0 or Infinity.
+   *
+   * @default 10000
+   */
   readonly timeout?: number;
+  /** Ends the wait. A command that was already sent may still be applied. */
   readonly signal?: AbortSignal;
 }
 
+/** The default timeout of a request. @units milliseconds */
 export const TIMEOUT_DEFAULT = 10_000;
 
 /**
- * @param others names that this request knows beside the usual ones
+ * Validates the options of the request named `what`.
+ *
+ * @param others the names of further options that this request accepts
  * @throws TROUPE_OPTION_INVALID
  */
 export function checkRequestOptions(what: string, options: RequestOptions, others: readonly string[] = []): void {
@@ -21,7 +30,7 @@ export function checkRequestOptions(what: string, options: RequestOptions, other
     break;
   }
   const { timeout, signal } = options;
-  // What is no number would compare to nothing: neither its own request would ever end, nor those that go with it.
+  // NaN compares false with everything, so neither this request nor its batch would ever time out.
   if (timeout !== undefined && !(typeof timeout === 'number' && timeout >= 0))
     throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
   mustBeSignal(signal);

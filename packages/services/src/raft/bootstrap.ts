@@ -1,6 +1,6 @@
 /**
- * The beginning of a cluster on disk: an act of its own, done once. It makes the members' stores and says in each who the
- * first voters are. A start then finds them; it never makes any.
+ * Creates the stores of a cluster on disk and records its initial voters. This is a separate, one-time step: `start`
+ * never creates a store.
  */
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -23,12 +23,15 @@ import { mustBeMembers, mustBeName } from './member-options.ts';
 import { volumes } from './store/locations.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
 
+/** The options of `bootstrap` and `restore`. */
 export interface BootstrapOptions {
+  /** The cluster's name. */
   readonly cluster: string;
-  /** The first voters. */
+  /** The initial voters. */
   readonly nodes: readonly string[];
+  /** The directory in which each member gets a volume. */
   readonly directory: string;
-  /** As in the settings of `defineRaft`. */
+  /** The same as in the settings of `defineRaft`. */
   readonly openVolume?: OpenVolume;
 }
 
@@ -39,19 +42,20 @@ const OPTIONS: { readonly [K in keyof Required<BootstrapOptions>]: true } = {
   openVolume: true,
 };
 
+/** The options of `bootstrap`. */
 export interface MemberBootstrapOptions extends BootstrapOptions {
   /**
-   * These are no first voters: they take part anew in many groups (`groupStorage`) that go on without them. As in the options of their
-   * cores. One of a single cluster is made by `handle.join`.
+   * Creates stores for nodes that rejoin existing groups (`groupStorage`), not for initial voters. See
+   * `RaftOptions.joinedAfter`. For a single cluster, use `handle.join`.
    */
   readonly joinedAfter?: LogPosition;
 }
 
 /**
- * Makes the stores of a new cluster.
+ * Creates the stores of a new cluster. Call it once, before the first `start`.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID; TROUPE_RAFT_STORE_EXISTS where the directory has any already: the cluster has been
- * bootstrapped, or part of it was before a crash: of a cluster that was never started, remove the directory and bootstrap again
+ * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_STORE_EXISTS if the directory already has a store. If a crash
+ * interrupted the bootstrap and the cluster never ran, remove the directory and bootstrap again.
  */
 export async function bootstrap(options: MemberBootstrapOptions): Promise<void> {
   const { voters, places } = checked('bootstrap', options, ['joinedAfter']);
@@ -64,7 +68,7 @@ export async function bootstrap(options: MemberBootstrapOptions): Promise<void> 
   await makeStores(places, joinedAfter ?? voters, openVolume);
 }
 
-/** Makes the stores of a new cluster whose machine begins with what a backup holds. */
+/** Creates the stores of a new cluster from a backup. */
 export async function bootstrapFrom(backup: Backup, options: BootstrapOptions): Promise<void> {
   const { voters, places } = checked('restore', options);
   const { index, time, data, machine } = backup;
@@ -85,7 +89,7 @@ export async function bootstrapFrom(backup: Backup, options: BootstrapOptions): 
 
 const FIRST_TERM = 1 as Term;
 
-/** Of all members, before anything is made for one. */
+/** Validates the options for all members before anything is created. */
 function checked(what: string, options: BootstrapOptions, more: readonly string[] = []) {
   mustBeObject(`what ${what} is given`, options);
   mustHaveOnly(what, options, [...Object.keys(OPTIONS), ...more]);
@@ -96,16 +100,16 @@ function checked(what: string, options: BootstrapOptions, more: readonly string[
   return { voters, places: voters.map((self) => locationOf(directory, cluster, self)) };
 }
 
-/** How a member begins: among the first voters, or without a cluster where there are none; or it joins, after what is committed already. */
+/**
+ * The initial voters, which are empty for a member that waits to be added, or the committed position at which a member
+ * joins.
+ */
 export type Beginning = readonly NodeId[] | LogPosition;
 
 /**
- * Makes stores, all or none; after a failure, as on a full disk, nothing is left that would be in the way of the next try.
+ * Creates all stores, or none. A failure leaves nothing that would block the next attempt.
  *
- * All are there before one says whose it is. 1. The store of n1 is lost; 2. the cluster is bootstrapped again, which makes that of n1, and
- * fails at n2; 3. a start finds all stores, and n1 has forgotten what it promised.
- *
- * @param machine the version of that which has applied the entries among the records
+ * @param machine the version of the machine that applied the entries in `records`
  */
 export async function makeStores(
   places: readonly StoreLocation[],
@@ -114,7 +118,7 @@ export async function makeStores(
   records: readonly RaftRecord[] = [],
   machine?: string,
 ): Promise<void> {
-  // Others than the default may mean anything by a path.
+  // A custom `open` may give paths any meaning, so it gets no origin file.
   const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomUUID() : undefined;
   if (origin !== undefined) for (const { path } of places) mustBeFirst(dirname(path));
   await volumes.createAll(places, open, origin, async (volume, place) => {
@@ -125,23 +129,22 @@ export async function makeStores(
 }
 
 /**
- * Makes the store of a member that joins, or takes over the one of a join that failed, or was cut short by the end of its process: what has promised
- * nothing can't be forgotten.
+ * Creates the store of a joining member. The store of an earlier failed join is reused if it holds no votes or entries.
  *
- * @throws (rejects) TROUPE_RAFT_STORE_EXISTS; as `volumes.open`
+ * @throws (rejects) TROUPE_RAFT_STORE_EXISTS, and the errors of `volumes.open`
  */
 export async function makeJoining(
   place: StoreLocation,
   after: LogPosition,
   open: OpenVolume | undefined,
 ): Promise<void> {
-  // Of two at once the second would take over what the first is making.
+  // Without the lock, a concurrent join could take over the store while it is being created.
   const letGo = await lockStore(`${place.path}.new`);
   try {
     await makeStores([place], after, open);
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_EXISTS')) throw error;
-    // What can't be looked at is in the way, too.
+    // An unreadable store counts as used.
     if (!(await volumes.use(place, open, isUnused).catch(() => false))) throw error;
     await volumes.use(place, open, async (volume) => {
       if (volume.stores().includes(STORE_NAME)) volume.drop(STORE_NAME);
@@ -154,8 +157,8 @@ export async function makeJoining(
 }
 
 /**
- * Where a member has a store, no cluster begins. 1. The store of n1 is lost; 2. n1 is bootstrapped alone; 3. it elects itself, and
- * answers as a cluster of its own beside that of the others.
+ * Rejects a directory that has any store. Otherwise a member that lost its store could be bootstrapped alone, and run
+ * as a second cluster beside the others.
  *
  * @throws TROUPE_RAFT_STORE_EXISTS
  */
@@ -164,12 +167,12 @@ function mustBeFirst(directory: string): void {
   if (found.length === 0) return;
   throw raftError(
     'TROUPE_RAFT_STORE_EXISTS',
-    `Expected no store in ${directory}, where a cluster was to begin, got that of ${found.join(', ')}. A cluster that has been bootstrapped is started; another takes a directory of its own. Where a crash has cut the bootstrap short, and it has never run, remove the directory and bootstrap, restore or recover it again, as before. Where a member has lost its store, start the others alone, handle.remove it, and handle.join it anew; where a majority has, recover the cluster from a survivor.`,
+    `Cannot create a cluster in ${directory}: it already has the stores of ${found.join(', ')}. Start that cluster, or use another directory. If a crash interrupted the bootstrap and the cluster never ran, remove the directory and bootstrap, restore or recover it again. If one member has lost its store, start the others, then call handle.remove and handle.join for it. If a majority has, recover the cluster from a survivor.`,
     { directory, found },
   );
 }
 
-/** What a new store begins with. */
+/** Writes the first records of a new store. */
 export async function writeFirst(
   store: RaftStore,
   { cluster, self }: StoreLocation,
@@ -177,7 +180,7 @@ export async function writeFirst(
   records: readonly RaftRecord[],
 ): Promise<void> {
   const [voters, joinedAfter] = 'index' in begins ? [[], begins] : [begins];
-  // Last: a store that a crash leaves half made is no member's, and is refused.
+  // The identity comes last, so that a store left incomplete by a crash is rejected.
   await store.writeAll([
     ...records,
     { kind: 'identity', cluster, self, bootstrap: configurationOf(voters), joinedAfter },

@@ -1,7 +1,4 @@
-/**
- * A replicated machine as a definition that every thread can load: `defineRaft(import.meta, 'Store', keyValue())`, exported
- * from the top level of a module, since a machine is code and code can't cross threads.
- */
+/** Wraps a state machine in a definition that every thread can load. */
 import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { assertOption, isTroupeError, type Ticks } from '@troupe/protocol';
 import {
@@ -23,36 +20,56 @@ import { type RaftMember, raftMember } from './member.ts';
 import { diskStorage } from './store/disk-storage.ts';
 import { COMMAND_BYTES_MAX } from './store/raft-store.ts';
 
+/** The settings of `defineRaft`. */
 export interface RaftSettings {
-  /** How long a tick lasts. Default 1. */
+  /**
+   * The length of one tick.
+   *
+   * @default 1
+   */
   readonly tickMilliseconds: number;
-  /** Options of the core, the same at all members. */
+  /** The options of the Raft core, which are the same for all members. */
   readonly raft: Omit<RaftOptions, 'self' | 'nodes' | 'cluster' | 'joinedAfter'>;
+  /** The limits of client sessions. */
   readonly sessions: Partial<SessionOptions>;
-  /** What opens the members' volumes. Default: `openVolume` of `@troupe/storage`, which is LMDB. */
+  /**
+   * Opens the members' volumes.
+   *
+   * @default `openVolume` of `@troupe/storage`, which uses LMDB
+   */
   readonly openVolume: OpenVolume;
 }
 
-/** Members of one process share its processors, and mostly a disk: see `thriftyTicks`. */
+/** The default `thriftyTicks` on disk. The members of one process share CPU cores, and usually a disk. */
 const THRIFTY_MILLISECONDS = 10;
 
 declare const types: unique symbol;
 
+/** A replicated state machine, as returned by `defineRaft`. */
 export interface RaftDefinition<Command, Query, Result, Answer> {
   readonly name: string;
   readonly core: CoreDefinition<RaftMember>;
   readonly settings: Pick<RaftSettings, 'tickMilliseconds'> & Partial<RaftSettings>;
-  /** Of the machine, with all that its results hang on. */
+  /** Identifies the machine and every setting that its results depend on. */
   readonly version: string;
   readonly commandBytesMax: number;
-  /** How long a client session may be silent. @units milliseconds */
+  /** How long a client session may be idle. @units milliseconds */
   readonly sessionLifetime: number;
-  /** Where its settings name none. */
+  /** The `thriftyTicks` of a cluster on disk, unless the settings give a value. */
   readonly thriftyTicksOnDisk: Ticks;
   readonly [types]?: (command: Command, query: Query, result: Result) => Answer;
 }
 
-/** @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE, TROUPE_OPTION_INVALID, TROUPE_CORE_OPTIONS */
+/**
+ * Defines a replicated state machine. Export the result from the top level of a module: code cannot be sent between
+ * threads, so each member's thread imports that module.
+ *
+ * @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE, TROUPE_OPTION_INVALID, TROUPE_CORE_OPTIONS
+ * @example
+ * ```ts
+ * export const Store = defineRaft(import.meta, 'Store', keyValue());
+ * ```
+ */
 export function defineRaft<State, Command, Query, Result, Answer>(
   meta: Pick<ImportMeta, 'url'>,
   name: string,
@@ -60,7 +77,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   settings: Partial<RaftSettings> = {},
 ): RaftDefinition<Command, Query, Result, Answer> {
   mustBeObject('the machine of defineRaft', machine);
-  // Some are first called once the log is long.
+  // Check now, because some methods are first called only when the log is long.
   for (const method of ['create', 'apply', 'query', 'snapshot', 'restore'] as const)
     if (typeof machine[method] !== 'function') throw optionInvalid(`machine.${method}`, 'a function', machine[method]);
   mustBeObject('the settings of defineRaft', settings);
@@ -69,7 +86,7 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   mustHaveOnly('defineRaft.raft', raft, Object.keys(RAFT_DEFAULTS));
   mustHaveOnly('defineRaft.sessions', sessions, Object.keys(SESSION_DEFAULTS));
   const { commandBytesMax = RAFT_DEFAULTS.commandBytesMax, heartbeatTicks = RAFT_DEFAULTS.heartbeatTicks } = raft;
-  // One that no disk takes would be tried again and again, by every member.
+  // Every member would retry a command that is too large for its disk forever.
   assertOption(
     commandBytesMax <= COMMAND_BYTES_MAX,
     `settings.raft.commandBytesMax to be at most ${COMMAND_BYTES_MAX}`,

@@ -1,66 +1,67 @@
-/** The codes of Raft on threads: what each means, and what to do. */
-
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 
+/** The error codes of Raft clusters, handles and stores, with their meanings. */
 export const RAFT_HOST_ERRORS = {
   TROUPE_RAFT_NO_LEADER:
-    'No leader took the request in time, and nothing of it was done. A quorum of members must run and reach each other: look at handle.status(). data.last says how the last attempt ended.',
+    'No leader accepted the request in time, so it had no effect. A quorum of members must be running and connected: check handle.status(). data.last describes the last attempt.',
   TROUPE_RAFT_OUTCOME_UNKNOWN:
-    'The time was over, the signal aborted or the session expired after the request had been sent: it may have been done, or may yet be. Read before you repeat it.',
-  TROUPE_RAFT_CANCELLED: 'The signal of a request was aborted before it was sent. Nothing of it was done.',
+    'The request was sent, and then it timed out, its signal aborted or its session expired. It may have been applied, or may still be. Read before you repeat it.',
+  TROUPE_RAFT_CANCELLED: 'The request’s signal aborted before it was sent. It had no effect.',
   TROUPE_RAFT_OVERLOADED:
-    'As many requests wait at this handle as may, or a bound of the leader stayed reached. Await some before the next.',
+    'The handle’s request queue is full, or the leader stayed at its limit. Wait for pending requests before sending more.',
   TROUPE_RAFT_COMMAND_TOO_LARGE:
-    'A command is larger than commandBytesMax. Split it, or keep large values elsewhere and replicate their names.',
+    'A command is larger than commandBytesMax. Split it, or store large values elsewhere and replicate their names.',
   TROUPE_RAFT_COMMAND_MALFORMED:
-    'A command is no plain data, so it can not stand in a log. Give primitives, arrays, records, maps, sets and typed arrays.',
+    'A command is not plain data, so it cannot be stored in the log. Use primitives, arrays, objects, maps, sets and typed arrays.',
   TROUPE_RAFT_RESULT_MALFORMED:
-    'The machine’s apply gave a result that is no plain data, which can not be kept for a command that is sent again. The command was applied: do not repeat it. Have apply return plain data, and no promise: it must be synchronous.',
+    'The machine’s apply returned a result that is not plain data. The command was applied: do not repeat it. Make apply synchronous, and return plain data.',
   TROUPE_RAFT_INVALID_CHANGE:
-    'A change of membership that makes no sense for the configuration as it is. The message says why; look at handle.status().',
+    'The membership change is not valid for the current configuration. The message gives the reason. Check handle.status().',
   TROUPE_RAFT_CHANGE_IN_PROGRESS:
-    'Another change of membership is under way, or the leader has committed nothing yet. Wait for it, then look whether yours is still wanted.',
+    'Another membership change is in progress, or the leader has not committed an entry yet. Wait, then check whether the change is still needed.',
   TROUPE_RAFT_NOT_CAUGHT_UP:
-    'A member that was to get a vote is no learner yet, lacks entries that are committed, or is silent: its vote might cost the quorum. Nobody’s vote has changed. Use handle.join, or add it as a learner and give it time.',
+    'The new voter is not a learner yet, lacks committed entries or is unresponsive, so it could cost the quorum. No votes have changed. Use handle.join, or add it as a learner and wait.',
   TROUPE_RAFT_QUORUM_SILENT:
-    'Of the voters that a change of membership would leave, too few are heard of: nothing could be committed, nor the change taken back. Nothing was changed. Start those in data.silent again, or remove them first.',
+    'The membership change would leave no responsive quorum, and could then be neither committed nor undone. Nothing was changed. Restart or remove the members in data.silent first.',
   TROUPE_RAFT_TRANSFER_FAILED:
-    'The member that was to lead is silent, or did not take over in three attempts of an election timeout each. data.leader leads on. Name another, or see by handle.status() what keeps it.',
+    'The intended leader is unresponsive, or did not take over in three attempts. data.leader is still the leader. Choose another member, or check handle.status().',
   TROUPE_RAFT_DISK_FAILED:
-    'The leader’s disk refuses writes, and went on to until the time was over. Make room or mend the disk, or transfer the leadership.',
+    'The leader’s disk rejected writes until the request timed out. Free space or repair the disk, or transfer leadership.',
   TROUPE_RAFT_NO_LEASE:
-    'Lease reads are off, or too few members shield a leader for long enough. Read with consistency read-index, or give leaseReads to defineRaft.',
-  TROUPE_RAFT_ROLE: 'A member was asked for what its role does not do. Ask another: data.node is who was asked.',
-  TROUPE_RAFT_QUERY_FAILED: 'The machine’s query threw. The message is its own; the member goes on.',
+    'Lease reads are off, or too few members support the lease. Read with consistency read-index, or set leaseReads in defineRaft.',
+  TROUPE_RAFT_ROLE:
+    'The member’s role does not allow the request. data.node is the member that was asked. Ask another.',
+  TROUPE_RAFT_QUERY_FAILED: 'The machine’s query threw. The message includes its error. The member keeps running.',
   TROUPE_RAFT_APPLY_FAILED:
     'The machine’s apply threw, and the member crashed. The cause is the thrown error. The command is in the log and is applied again at each restart, so fix apply and restart the cluster. Report a failed command in its result instead.',
   TROUPE_RAFT_REFUSED:
-    'The key-value machine refused a command or a query, and changed nothing. The message says what was expected; data.reason is for programs.',
+    'The key-value machine rejected a command or query, and changed nothing. The message explains why, and data.reason gives a stable value.',
   TROUPE_RAFT_COMPACTED:
-    'Changes since the revision that a watch was to go on from were dropped, or the store was restored from before it. Read the range anew, and watch from the revision of its first part.',
-  TROUPE_RAFT_CLOSED: 'The handle has been closed.',
+    'Changes that a watch needs have been dropped, or the store was restored from before the watch’s revision. Read the range again, and watch from the revision of its first page.',
+  TROUPE_RAFT_CLOSED: 'The handle has been closed, or its system or actor has stopped. Start or attach another handle.',
   TROUPE_RAFT_MEMBER_UNKNOWN:
-    'No member of that name is run by this handle. The message lists those that are; handle.join starts others.',
+    'The handle knows no member of that name, or the cluster to attach to is not running. Use raft.start to start a cluster, and handle.join to add a member.',
   TROUPE_RAFT_STORE_MISSING:
-    'A member has no store where one is expected, and none is made unasked: a disk that is gone must not look like a fresh start. For a new cluster call bootstrap once; for a new member, handle.join; else check the path and the mount.',
+    'A member’s store does not exist. It is never created implicitly, so that a lost disk does not look like a fresh start. Call bootstrap once for a new cluster, or handle.join for a new member. Otherwise check the path and the mount.',
   TROUPE_RAFT_STORE_EXISTS:
-    'There is a store already where a new one was to be made. A cluster is bootstrapped once: start it; or choose another directory.',
+    'A store already exists where a new one was to be created. Start the existing cluster, or choose another directory.',
   TROUPE_RAFT_OTHER_MACHINE:
-    'A store on disk was applied by another machine, or by the same with other limits or sessions: the same log would have other results than were told. Start it with what it had; or see the option acceptMachine of raft.start.',
+    'The store was applied by another machine, or with other limits or session options, so its log could give different results. Start it with the original machine, or see the option acceptMachine of raft.start.',
   TROUPE_RAFT_GROUP_UNKNOWN:
-    'The volume of a member holds many groups, and not the one that was named, or none was named. data.groups has their names: take one.',
+    'The volume does not hold the named group, or holds several and none was named. data.groups lists their names.',
   TROUPE_RAFT_STORE_DAMAGED:
-    'A store lacks its first record, or one can not be read. Keep the files; restore a backup, or remove the member and join it anew under an empty path.',
+    'A store lacks its identity record, or has an unreadable record. Keep the files. Restore a backup, or remove the member and join it again with an empty path.',
   TROUPE_RAFT_BACKUP_MISSING:
-    'The file of a backup can not be read: the message says what the file system said. Check the path; nothing was written.',
+    'The backup file cannot be read. The message includes the file system’s error. Nothing was written. Check the path.',
   TROUPE_RAFT_BACKUP_FAILED:
-    'The file of a backup can not be made or written: the message says what the file system said, data.reason its code. Nothing is left of it. Make room, or name a new file in a directory that is there.',
+    'The backup file cannot be created or written, and no partial file was kept. data.reason is the file system’s error code. Free space, or name a new file in an existing directory.',
   TROUPE_RAFT_BACKUP_MALFORMED:
-    'The file is no backup, is of a later version, or is damaged. Take another; nothing was written.',
+    'The file is not a backup, is damaged, or has a newer format. Nothing was written. Use another backup.',
   TROUPE_RAFT_LOSS_NOT_ACCEPTED:
-    'Recovery from a lost quorum may lose what was acknowledged, and was not told to accept that. Bring a quorum of the old members back instead; only if their disks are gone, accept the loss.',
+    'Recovery from a lost quorum may lose acknowledged commands, and acceptLoss was not set. Bring back a quorum of the old members if possible. Accept the loss only if their disks are gone.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
+/** A code in `RAFT_HOST_ERRORS`. */
 export type RaftErrorCode = keyof typeof RAFT_HOST_ERRORS;
 
 export function raftError(

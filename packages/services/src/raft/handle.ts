@@ -1,7 +1,4 @@
-/**
- * A handle to a running cluster. Requests go to whoever leads, and go again until they are answered or their time is over;
- * commands are applied once, whatever happens on the way. It ends what it has started.
- */
+/** The client of a running cluster. */
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import {
@@ -39,14 +36,25 @@ import { type Cluster, Roster } from './roster.ts';
 const STATUS_MILLISECONDS = 1_000;
 const CONSISTENCIES: readonly ReadConsistency[] = ['read-index', 'lease', 'stale'];
 
+/** The options of `handle.read`. */
 export interface ReadOptions extends RequestOptions {
-  /** Default `read-index`. */
+  /**
+   * The guarantee of the read.
+   *
+   * @default 'read-index'
+   */
   readonly consistency?: ReadConsistency;
-  /** Who is to answer a stale read. Default: any. */
+  /** The member that must answer. By default the handle chooses one. */
   readonly node?: string;
 }
 
+/**
+ * A handle to a running cluster, returned by `start` and `attach`. Requests go to the leader and are retried until they
+ * are answered or time out. Each command is applied once, however often it is resent. Closing the handle stops the
+ * members that it started.
+ */
 export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposable {
+  /** The cluster's name. */
   readonly cluster: string;
   private readonly parts: Cluster;
   private readonly closing = new AbortController();
@@ -80,12 +88,12 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return this.parts.host;
   }
 
-  /** How long a tick of log time lasts. */
+  /** The length of one tick of log time. */
   get tickMilliseconds(): number {
     return this.parts.tickMilliseconds;
   }
 
-  /** Members that this handle has started, or found. */
+  /** The members that this handle has started or found. */
   get nodes(): readonly NodeId[] {
     return this.members.ids;
   }
@@ -94,30 +102,30 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return `RaftHandle<${this.cluster}: ${this.nodes.join(', ')}>`;
   }
 
-  /** Who leads, as far as this handle has heard. */
+  /** The leader, as far as this handle knows. */
   get leader(): NodeId | null {
     return this.members.leader;
   }
 
   /**
-   * Has a command applied, once, and gives its result. Commands of one turn go as one request; of those that were not awaited one
-   * after the other, the order is not promised.
+   * Applies a command exactly once and returns its result. Commands proposed in the same turn of the event loop share a
+   * request. Their order is guaranteed only if each is awaited before the next.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_OUTCOME_UNKNOWN, TROUPE_RAFT_CANCELLED,
    * TROUPE_RAFT_OVERLOADED, TROUPE_RAFT_COMMAND_TOO_LARGE, TROUPE_RAFT_COMMAND_MALFORMED, TROUPE_RAFT_RESULT_MALFORMED,
-   * TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_CLOSED
+   * TROUPE_RAFT_APPLY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_CLOSED
    */
   propose(command: Command, options?: RequestOptions): Promise<Result> {
     return this.proposer.propose(command, options) as Promise<Result>;
   }
 
   /**
-   * Asks the machine. By default linearizable: all that was answered before the call is seen.
+   * Queries the machine. By default the read is linearizable: it sees every command that completed before the call.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED, TROUPE_RAFT_OVERLOADED,
-   * TROUPE_RAFT_QUERY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_NO_LEASE, TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_CLOSED;
-   * TROUPE_VALUE_REFUSED, TROUPE_FRAME_TOO_LARGE of an answer that can't be sent; with `node`, what became of asking that one:
-   * TROUPE_ASK_TIMEOUT, TROUPE_NODE_DOWN, TROUPE_DEAD_REF, TROUPE_RAFT_ROLE
+   * TROUPE_RAFT_QUERY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_NO_LEASE, TROUPE_RAFT_MEMBER_UNKNOWN,
+   * TROUPE_RAFT_CLOSED. TROUPE_VALUE_REFUSED or TROUPE_FRAME_TOO_LARGE if the answer cannot be sent. With `node`, also
+   * TROUPE_ASK_TIMEOUT, TROUPE_NODE_DOWN, TROUPE_DEAD_REF and TROUPE_RAFT_ROLE
    */
   async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
     checkRequestOptions('handle.read', options, ['consistency', 'node']);
@@ -134,11 +142,11 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /**
-   * What a member's machine answers, now and whenever more is applied there: of what comes at once, the last answer alone. It
-   * waits without asking, and goes on with another member where one falls silent, so an answer may be older than the last. It
-   * ends with its signal, or where the loop over it does.
+   * Yields the answer to a query now, and again whenever a member has applied more. Several changes may produce one
+   * answer. If the member stops responding, another takes over, so an answer may be older than the previous one. It
+   * ends when its signal aborts or the loop exits.
    *
-   * @throws (rejects) TROUPE_RAFT_NO_LEADER where no member answers for `timeout`; as `read`
+   * @throws (rejects) TROUPE_RAFT_NO_LEADER if no member answers within `timeout`, and the errors of `read`
    */
   follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
     const followed = {
@@ -149,27 +157,34 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return follow(followed, query, (answer) => answerOf(answer, clientErrors) as Answer, options);
   }
 
-  /** What each member says of itself; of one that can't be asked, the error. One that has left, and ended, is none any more. */
+  /**
+   * Returns each member's status, or the error from asking it. Members that were removed and have stopped are omitted.
+   */
   async status(): Promise<ReadonlyMap<NodeId, RaftStatus | Error>> {
     const refs = new Map(this.members.ids.map((id) => [id, this.members.find(id)]));
     const all = [...refs.keys()].map(async (id): Promise<[NodeId, RaftStatus | Error]> => {
       const outcome = await this.members.ask(id, { kind: 'status' }, STATUS_MILLISECONDS);
       if (outcome.kind !== 'replied') return [id, asError(outcome.error)];
       const { reply } = outcome;
-      if (reply.kind !== 'status') return [id, new Error(`Expected a status, got '${reply.kind}'.`)];
+      if (reply.kind !== 'status') return [id, new Error(`${id} answered a status request with '${reply.kind}'.`)];
       this.members.reportLeader(reply.status.leader, reply.status.term);
       return [id, reply.status];
     });
     const statuses = new Map(await Promise.all(all));
     for (const id of goneFrom(statuses, this.leader)) {
       statuses.delete(id);
-      // It may have come again meanwhile.
+      // It may have rejoined in the meantime.
       if (this.members.find(id) === refs.get(id)) this.roster.forget(id);
     }
     return statuses;
   }
 
-  /** Calls back with what members indicate: who leads, configurations, log snapshots. @throws TROUPE_OPTION_INVALID */
+  /**
+   * Calls a listener with the members' events: leader changes, configurations and log snapshots.
+   *
+   * @returns a function that ends the subscription
+   * @throws TROUPE_OPTION_INVALID
+   */
   watch(tell: (event: RaftEvent) => void): Subscription {
     if (typeof tell !== 'function') throw optionInvalid('the argument of handle.watch', 'a function', tell);
     this.watchers.add(tell);
@@ -180,13 +195,13 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /**
-   * Changes who takes part, and resolves once that is committed. Who gets a vote must run here, and as a learner have caught up,
-   * which is waited for: `join` does all of that. Of the voters that are left a quorum must be heard of. Without `force`, all
-   * else is refused, since it may cost the quorum for good.
+   * Changes the membership, and resolves once the change is committed. A new voter must be running and must have caught
+   * up as a learner, which this method waits for. `join` does all these steps. A quorum of the remaining voters must be
+   * responsive. Other changes could cost the quorum permanently, and are rejected unless `force` is set.
    *
-   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_NOT_CAUGHT_UP, TROUPE_RAFT_QUORUM_SILENT,
-   * TROUPE_RAFT_INVALID_CHANGE, TROUPE_RAFT_CHANGE_IN_PROGRESS, TROUPE_RAFT_OUTCOME_UNKNOWN, TROUPE_RAFT_NO_LEADER,
-   * TROUPE_RAFT_CANCELLED
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_NOT_CAUGHT_UP,
+   * TROUPE_RAFT_QUORUM_SILENT, TROUPE_RAFT_INVALID_CHANGE, TROUPE_RAFT_CHANGE_IN_PROGRESS, TROUPE_RAFT_OUTCOME_UNKNOWN,
+   * TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.changeMembership', options, ['force']);
@@ -194,17 +209,17 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /**
-   * Hands the leadership to a voter, or to the one that is furthest. Commands wait meanwhile, for an election timeout at most;
-   * where nobody has taken over by then, it is tried twice more.
+   * Transfers leadership to a voter, by default the most up-to-date one. Commands wait for up to one election timeout
+   * per attempt, and there are at most three attempts.
    *
-   * @returns who leads
-   * @throws (rejects) TROUPE_OPTION_INVALID; TROUPE_RAFT_ROLE of one that can't lead; TROUPE_RAFT_TRANSFER_FAILED where it is
-   * silent or did not take over; TROUPE_RAFT_OUTCOME_UNKNOWN, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
+   * @returns the new leader
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_ROLE if the member cannot lead, TROUPE_RAFT_TRANSFER_FAILED if
+   * it is unresponsive or did not take over, TROUPE_RAFT_OUTCOME_UNKNOWN, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
    */
   async transferLeadership(to: string | null = null, options: RequestOptions = {}): Promise<NodeId> {
     checkRequestOptions('handle.transferLeadership', options);
     const request: RaftRequest = { kind: 'transfer-leadership', to: to === null ? null : nodeId(to) };
-    // Handed to the same one twice, it is handed over once.
+    // A transfer to a named member is idempotent.
     const { leader, term } = (await this.admin.leader(request, { ...options, repeats: to !== null })) as Extract<
       RaftReply,
       { kind: 'leadership-transferred' }
@@ -214,19 +229,19 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /**
-   * Has a member take a log snapshot, and drop the entries before it: of all that is committed, where it hears of a leader within
-   * half of the time. It fails where the member does not catch up with that one.
+   * Makes a member take a log snapshot and drop the entries before it. If the member finds a leader within half of the
+   * timeout, the snapshot covers everything committed, and the call fails if the member cannot catch up.
    *
-   * @returns up to where
+   * @returns the last index in the snapshot
    */
   async takeSnapshot(node: string, options: RequestOptions = {}): Promise<LogIndex> {
     checkRequestOptions('handle.takeSnapshot', options);
     const { timeout = TIMEOUT_DEFAULT } = options;
     const deadline = this.members.now() + timeout;
-    // One that has just come back has applied nothing of its log yet; when it can answer a read, it has.
+    // A restarted member has applied nothing yet. Once it can answer a read, it has caught up.
     const hasApplied: RaftRequest = { kind: 'read', queries: [], consistency: 'read-index' };
     const read = await this.admin.one(nodeId(node), hasApplied, options, timeout / 2).catch((error: unknown) => {
-      // A witness answers no read, and has no machine to be behind.
+      // A witness answers no reads, and has no machine that could be behind.
       if (!isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && !isTroupeError(error, 'TROUPE_RAFT_ROLE')) throw error;
     });
     const take = async (): Promise<LogIndex> => {
@@ -235,18 +250,19 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
       return (reply as Extract<RaftReply, { kind: 'snapshot-taken' }>).lastIncludedIndex;
     };
     const taken = await take();
-    // It may be one that was under way already. The next begins after this call, whoever asks for it.
+    // That snapshot may have been in progress already. The next one starts after this call.
     return read?.kind === 'read' && taken >= read.index ? taken : await take();
   }
 
   /**
-   * Starts a new member, with an empty store of its own, and has it added: as a learner first, then, once it has caught up, as a
-   * voter; each of these steps has the timeout. Nothing is made before a leader has said what is committed. It waits for other
-   * changes of membership. Where it fails before the member is added, or its process ends, it can be called
-   * again; after TROUPE_RAFT_NOT_CAUGHT_UP the member is a learner, and after TROUPE_RAFT_OUTCOME_UNKNOWN it runs on, and
-   * `changeMembership` does what `status` lacks.
+   * Starts a new member with an empty store and adds it to the cluster, first as a learner and, once it has caught up,
+   * as a voter. The timeout applies to each step. It waits for other membership changes, and creates nothing until a
+   * leader has confirmed the commit index.
    *
-   * @throws (rejects) as `changeMembership`; TROUPE_RAFT_STORE_EXISTS
+   * If it fails before the member is added, call it again. After TROUPE_RAFT_NOT_CAUGHT_UP the member is a learner.
+   * After TROUPE_RAFT_OUTCOME_UNKNOWN the member keeps running: check `status`, and finish with `changeMembership`.
+   *
+   * @throws (rejects) TROUPE_RAFT_STORE_EXISTS, and the errors of `changeMembership`
    */
   async join(member: string, options: JoinOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.join', options, ['node', 'as']);
@@ -254,10 +270,10 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /**
-   * Has a member removed, after other changes of membership, and then ends its actor. Its store stays where it is. One that is
-   * no member any more and still runs, as after TROUPE_RAFT_OUTCOME_UNKNOWN, is ended too.
+   * Removes a member and stops its actor, after any other membership change. Its store is kept. It also stops a member
+   * that was removed earlier and still runs, as after TROUPE_RAFT_OUTCOME_UNKNOWN.
    *
-   * @throws (rejects) as `changeMembership`
+   * @throws (rejects) the errors of `changeMembership`
    */
   async remove(member: string, options: RequestOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.remove', options);
@@ -265,12 +281,12 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /**
-   * Writes all that the machine holds, sessions too, into a new file: see `restore`. Whatever was answered before the call is in
-   * it. A follower copies it where there is one, so that the leader goes on.
+   * Writes the machine's whole state, including sessions, to a new file for `restore`. It contains every command that
+   * completed before the call. A follower makes the copy if there is one, so that the leader is not blocked.
    *
-   * @returns the index of the last command in it
-   * @throws (rejects) as `read`; TROUPE_ASK_TIMEOUT where the follower takes longer than `timeout`; TROUPE_RAFT_BACKUP_FAILED where
-   * the file can't be made or written: then there is none
+   * @returns the index of the last command in the backup
+   * @throws (rejects) the errors of `read`, TROUPE_ASK_TIMEOUT if the follower takes longer than `timeout`, or
+   * TROUPE_RAFT_BACKUP_FAILED if the file cannot be written, in which case none is left
    */
   async backup(file: string, options: RequestOptions = {}): Promise<LogIndex> {
     checkRequestOptions('handle.backup', options);
@@ -282,7 +298,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return index;
   }
 
-  /** Ends the members that this handle has started, and its session. What waits fails. */
+  /** Closes the session and stops the members that this handle started. Pending requests fail. */
   async close(): Promise<void> {
     this.ending ??= this.end();
     await this.ending;
@@ -315,7 +331,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return thrown;
   }
 
-  /** @internal What a member says first; or why it was not started. */
+  /** @internal Returns a member's first status, or the reason why it did not start. */
   async firstStatus(id: NodeId): Promise<{ readonly status: RaftStatus } | { readonly error: unknown }> {
     const outcome = await this.members.ask(id, { kind: 'status' }, TIMEOUT_DEFAULT);
     if (outcome.kind !== 'replied') return outcome;
@@ -323,7 +339,10 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     return reply.kind === 'status' ? { status: reply.status } : { error: new Error(`a status, got '${reply.kind}'`) };
   }
 
-  /** @internal Logs where those that were started are not the members: 1. n3 leaves, and n4 joins; 2. a start names those of before. */
+  /**
+   * @internal Logs a warning if the started members differ from the configuration, as when `start` is given an outdated
+   * list.
+   */
   warnIfMisnamed(statuses: readonly RaftStatus[]): void {
     const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
     const members = membersOf(newest.configuration);
@@ -362,7 +381,9 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 }
 
-/** Another handle has had them removed: the leader's configuration lacks them, and their actors are no more. */
+/**
+ * Returns the members that another handle has removed: they have stopped, and the leader's configuration lacks them.
+ */
 function goneFrom(statuses: ReadonlyMap<NodeId, RaftStatus | Error>, leader: NodeId | null): readonly NodeId[] {
   const its = leader === null ? undefined : statuses.get(leader);
   if (its === undefined || its instanceof Error || its.role !== 'leader') return [];

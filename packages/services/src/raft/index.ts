@@ -1,4 +1,4 @@
-/** Raft: the core and its machines, and clusters of it on the nodes of a system. `import * as raft from 'troupe/raft'`. */
+/** Raft clusters on the nodes of a system, with the core and its state machines: `import * as raft from 'troupe/raft'`. */
 
 export * from '@troupe/raft';
 export type { KeyRange, OpenVolume, PutOptions, RequestOptions, WatchOptions } from '@troupe/replication';

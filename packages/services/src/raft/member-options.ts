@@ -1,4 +1,4 @@
-/** Who the members are, and where their stores: checked before anything is made or started. */
+/** Validates member, cluster and directory names before anything is created or started. */
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 
@@ -15,8 +15,8 @@ export function mustBeName(option: string, value: unknown): void {
 }
 
 /**
- * Of a cluster that begins with what another had. Under the same name, a member of that one which comes back would be taken for
- * one of the new, and could have what was committed since replaced.
+ * A restored or recovered cluster needs a new name. Otherwise a returning member of the old cluster would be accepted,
+ * and could overwrite committed entries.
  *
  * @throws TROUPE_OPTION_INVALID
  */

@@ -1,18 +1,18 @@
-/** The core of a member as an actor runs it: Raft's own, with where it keeps its store among its options. */
+/** The Raft core as a member actor runs it, with the store's location and the machine's version among its options. */
 import type { Core, Shape } from '@troupe/protocol';
 import { type Raft, type RaftOptions, raft } from '@troupe/raft';
 import type { StoreLocation } from '@troupe/replication';
 
-/** The machine that runs on a store, as `StateMachine.version` and its definition name it. */
+/** Identifies the machine that runs on a store. */
 export interface MachineMark {
   readonly version: string;
-  /** It may take the place of another. */
+  /** Whether it may replace a different machine. */
   readonly isAccepted: boolean;
 }
 
 export interface RaftMemberOptions extends RaftOptions {
   readonly machine: MachineMark;
-  /** Null: in memory, which ends with the member's thread. */
+  /** Null keeps the log in the memory of the member's thread. */
   readonly place: StoreLocation | null;
 }
 

@@ -1,4 +1,4 @@
-/** Changes of membership as a handle makes them: checked first, and with the start or the end of the member's actor. */
+/** A handle's membership changes: the safety checks, the change itself, and starting or stopping the member's actor. */
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import type { Configuration, MembershipChange, NodeChange, RaftReply, RaftRequest } from '@troupe/raft';
@@ -17,18 +17,30 @@ import type { Roster } from './roster.ts';
 
 const JOIN_AS = ['voter', 'learner', 'witness'] as const;
 
+/** The options of `handle.changeMembership`. */
 export interface ChangeOptions extends RequestOptions {
   /**
-   * Gives a vote also to one that this handle does not run, or that lacks what is committed, and leaves voters of whom too few are
-   * heard: the quorum may be lost by it.
+   * Skips the safety checks. It allows a voter that is not running or not caught up, and a change that leaves no
+   * responsive quorum. The quorum may be lost permanently.
+   *
+   * @default false
    */
   readonly force?: boolean;
 }
 
+/** The options of `handle.join`. */
 export interface JoinOptions extends RequestOptions {
-  /** Of the system. Default: that of the member's name. */
+  /**
+   * The system node to run the member on.
+   *
+   * @default the node with the member's name
+   */
   readonly node?: string;
-  /** Default `voter`. */
+  /**
+   * The member's role.
+   *
+   * @default 'voter'
+   */
   readonly as?: (typeof JOIN_AS)[number];
 }
 
@@ -36,7 +48,7 @@ export class Membership {
   private readonly roster: Roster;
   private readonly members: Members;
   private readonly admin: AdminRequests;
-  /** Those that run, and are yet to be added. */
+  /** The members that are running but not added yet. */
   private readonly joining = new Set<NodeId>();
 
   constructor(roster: Roster, members: Members, admin: AdminRequests) {
@@ -59,7 +71,7 @@ export class Membership {
     if ((await this.roster.running(id)) !== undefined)
       throw raftError(
         'TROUPE_RAFT_INVALID_CHANGE',
-        `Expected a member that does not run yet, got ${id}, which does. handle.changeMembership changes what it takes part in.`,
+        `Cannot join ${id}: it is already running. Use handle.changeMembership to change its role.`,
         { node: id },
       );
     const committed = await committedBefore(this.members, id, its);
@@ -85,26 +97,29 @@ export class Membership {
     return configuration;
   }
 
-  /** The configuration without one that runs here, where its removal was refused as that of no member. @throws (rejects) else the refusal */
+  /**
+   * Returns the configuration if a running member turns out to have been removed already. Otherwise rethrows the
+   * rejection.
+   */
   private async leftAlready(id: NodeId, refusal: unknown, options: RequestOptions): Promise<Configuration> {
     const ref = this.members.find(id);
     if (!isTroupeError(refusal, 'TROUPE_RAFT_INVALID_CHANGE') || ref === undefined || this.joining.has(id))
       throw refusal;
-    // Who has refused may lead no more, and not know that it was added.
+    // The leader that rejected the removal may have been deposed without learning that the member was added.
     const { configuration } = await confirmedWithout(this.members, id, options).catch((error: unknown) => {
       throw isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE') ? refusal : error;
     });
-    // It may have been ended meanwhile, and another of that name started.
+    // The member may have been stopped in the meantime, and another of that name started.
     if (this.members.find(id) !== ref) throw refusal;
     return configuration;
   }
 
-  /** Wanted whatever else changes: it waits for that. */
+  /** Makes a simple change after any change in progress. */
   private changeNode(change: NodeChange, options: RequestOptions): Promise<Configuration> {
     return this.change({ kind: 'simple', change }, options, true);
   }
 
-  /** @param waits for another change that is under way; else that is an error */
+  /** @param waits whether to wait for a change in progress instead of failing */
   async change(
     change: MembershipChange,
     { force = false, ...options }: ChangeOptions,
@@ -121,7 +136,7 @@ export class Membership {
         return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
       } catch (error) {
         if (waits && isTroupeError(error, 'TROUPE_RAFT_CHANGE_IN_PROGRESS')) busy = error;
-        // Its time has gone by waiting, and none was left to ask who leads.
+        // The timeout was spent waiting for the other change, so report that.
         else if (isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && this.members.leader !== null) throw busy ?? error;
         else throw error;
       }
@@ -129,8 +144,8 @@ export class Membership {
   }
 
   /**
-   * For the voters alone that it was checked with. 1. n4 is down, and n2 and n3 are removed at once; 2. each would leave two of three
-   * that live; 3. the second is made after the first, and leaves n1 and n4.
+   * Returns a request that is valid only for the voters that were checked. If n4 is down, removing either n2 or n3 is
+   * safe, but two concurrent removals would leave only n1 and n4.
    */
   private async checked(change: MembershipChange, left: () => RequestOptions): Promise<RaftRequest> {
     for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());

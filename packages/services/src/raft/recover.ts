@@ -1,13 +1,11 @@
 /**
- * Recovery from a lost quorum: when the disks of a majority are gone for good, one survivor's log becomes the beginning of
- * a new cluster of which it is the only voter. It is not Raft's doing, and breaks its promise: what a lost majority
- * had acknowledged, and this survivor never got, is gone. So it says what it found, and wants the loss accepted.
+ * Recovery from a permanently lost quorum. One survivor's log becomes the start of a new cluster in which it is the
+ * only voter. This is outside Raft's guarantees: entries that only the lost majority had are gone, so the caller must
+ * accept the loss.
  *
- * The old store is read and stays as it is. The new one is under another name, so that no old member, should it come back
- * after all, is taken for one of the new cluster.
+ * The old store is not changed. The new cluster has another name, so that a returning old member is rejected.
  *
- * Of many groups in one volume each has a log of its own, and the survivors of one may be furthest in one group and behind in
- * another. So they are recovered one by one, into the same new volume where that is wanted.
+ * Groups that share a volume are recovered one by one, because a different survivor may be furthest ahead in each.
  */
 import { mustBeObject, mustHaveOnly } from '@troupe/actors';
 import type { NodeId, Ticks } from '@troupe/protocol';
@@ -31,23 +29,24 @@ import { GroupStores } from './store/group-storage.ts';
 import { volumes } from './store/locations.ts';
 import { memberStore, RaftStore } from './store/raft-store.ts';
 
+/** The options of `recover`. */
 export interface RecoverOptions {
-  /** Of the cluster whose quorum is lost. */
+  /** The directory of the cluster that lost its quorum. */
   readonly directory: string;
   readonly cluster: string;
-  /** Whose log to go on from. Of several survivors, the one whose last term, then last index, is highest. */
+  /** The member whose log is used. Choose the one with the highest last term, then the highest last index. */
   readonly survivor: string;
-  /** Of many groups (`groupStorage`), the one to recover: the new cluster has it under the same name. */
+  /** With `groupStorage`, the group to recover. It keeps its name in the new cluster. */
   readonly group?: string;
   /** The new cluster's name and directory. */
   readonly newCluster: string;
   readonly newDirectory: string;
-  /** That acknowledged commands may be lost. */
+  /** Must be true, to confirm that acknowledged commands may be lost. */
   readonly acceptLoss: boolean;
   readonly openVolume?: OpenVolume;
 }
 
-/** Names of groups in a message. */
+/** How many group names an error message lists. */
 const SHOWN_MAX = 10;
 
 const OPTIONS: { readonly [K in keyof Required<RecoverOptions>]: true } = {
@@ -61,7 +60,7 @@ const OPTIONS: { readonly [K in keyof Required<RecoverOptions>]: true } = {
   openVolume: true,
 };
 
-/** What a store holds, as far as it can be told without its peers. */
+/** What a store holds, as far as can be known without its peers. */
 export interface StoreSummary {
   readonly cluster: string;
   readonly self: NodeId;
@@ -69,21 +68,23 @@ export interface StoreSummary {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
   readonly snapshotIndex: LogIndex;
-  /** Of the newest configuration in it, committed or not: who has a vote. */
+  /** The voters of its latest configuration, committed or not. */
   readonly voters: readonly NodeId[];
 }
 
+/** The options of `inspectStore`. */
 export interface InspectOptions {
-  /** Of many groups (`groupStorage`), the one to look at. */
+  /** With `groupStorage`, the group to inspect. */
   readonly group?: string;
   readonly openVolume?: OpenVolume;
 }
 
 /**
- * Makes the store of a new cluster of one out of a survivor's. Start it, then `join` others to it.
+ * Creates a single-member cluster from a survivor's store. Start it, then `join` other members.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_LOSS_NOT_ACCEPTED, TROUPE_RAFT_ROLE of a witness,
- * TROUPE_RAFT_STORE_EXISTS; as `inspectStore`
+ * @returns a summary of the survivor's store
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_LOSS_NOT_ACCEPTED, TROUPE_RAFT_ROLE if the survivor is a
+ * witness, TROUPE_RAFT_STORE_EXISTS, and the errors of `inspectStore`
  */
 export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   mustBeObject('what recover is given', options);
@@ -101,13 +102,13 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   if (isOfWitness(durable))
     throw raftError(
       'TROUPE_RAFT_ROLE',
-      `Expected the store of a member that keeps commands, got that of the witness ${survivor}. Take another survivor, or restore a backup.`,
+      `Cannot recover from ${survivor}: it is a witness and keeps no commands. Choose another survivor, or restore a backup.`,
       { node: survivor },
     );
   if (acceptLoss !== true)
     throw raftError(
       'TROUPE_RAFT_LOSS_NOT_ACCEPTED',
-      `Expected the loss to be accepted, got no word of it. ${survivor} has entries up to ${found.lastIndex} (term ${found.lastTerm}); what others had beyond them is lost, and entries of it that were never committed become so.`,
+      `Recovery may lose data, and the loss was not accepted. ${survivor} has entries up to ${found.lastIndex} (term ${found.lastTerm}). Later entries of other members would be lost, and its own uncommitted entries would be committed.`,
       { ...found },
     );
   const term = (Math.max(durable.term, found.lastTerm) + 1) as Term;
@@ -115,7 +116,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   const { snapshot } = durable;
   const index = ((snapshot?.lastIncludedIndex ?? 0) + 1) as LogIndex;
   const previousTerm = snapshot?.lastIncludedTerm ?? (0 as Term);
-  // It counts from the moment that it is in the log: whoever is in it alone elects itself.
+  // A configuration takes effect as soon as it is in the log, so the survivor can elect itself.
   const alone: Entry = { kind: 'configuration', term, time, bytes: 0, data: configurationOf([self]) };
   const place = locationOf(newDirectory, newCluster, self);
   const records: readonly RaftRecord[] = [
@@ -128,7 +129,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   return found;
 }
 
-/** To the volume that an earlier recovery has made for others, or to a new one. */
+/** Adds a group to the volume of an earlier recovery, or to a new one. */
 async function addGroup(
   place: StoreLocation,
   group: string,
@@ -141,10 +142,11 @@ async function addGroup(
     if (groups.keys.includes(group))
       throw raftError(
         'TROUPE_RAFT_STORE_EXISTS',
-        `Expected no group '${group}' at ${place.path} yet, got one. It has been recovered, or begun anew: take another directory.`,
+        `The group '${group}' already exists at ${place.path}. It has been recovered or created before. Use another directory.`,
         { path: place.path, group },
       );
-    // What was retired stays so. With the first group alone: it must end none that is here already.
+    // Retired groups stay retired. Set the floor only with the first group, so that it removes no group that is already
+    // here.
     if (floor !== undefined && groups.floor === undefined && groups.keys.length === 0) await groups.retire(floor);
     await groups.make(group);
     await writeFirst(groups.of(group), place, [place.self], records);
@@ -154,17 +156,17 @@ async function addGroup(
     await volumes.use(place, open, add);
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING')) throw error;
-    // Of another group another survivor may be the first voter.
+    // The volume has no initial voters, because another group may be recovered from another survivor.
     await makeStores([place], [], open);
     await volumes.use(place, open, add);
   }
 }
 
 /**
- * What a member's store holds, or one group of many in it.
+ * Summarizes a stopped member's store, or one group in it.
  *
- * @throws (rejects) TROUPE_RAFT_STORE_MISSING, TROUPE_RAFT_FOREIGN_STORE, TROUPE_RAFT_STORE_DAMAGED, TROUPE_RAFT_GROUP_UNKNOWN,
- * TROUPE_STORAGE_…
+ * @throws (rejects) TROUPE_RAFT_STORE_MISSING, TROUPE_RAFT_FOREIGN_STORE, TROUPE_RAFT_STORE_DAMAGED,
+ * TROUPE_RAFT_GROUP_UNKNOWN, TROUPE_STORAGE_…
  */
 export async function inspectStore(
   directory: string,
@@ -176,7 +178,11 @@ export async function inspectStore(
   return await volumes.use(place, openVolume, (volume) => summaryOf(storeIn(volume, group).load()));
 }
 
-/** Of each group in a member's volume, by name; empty where it holds none. @throws (rejects) as `inspectStore` */
+/**
+ * Summarizes each group in a stopped member's volume, by name.
+ *
+ * @throws (rejects) the errors of `inspectStore`
+ */
 export async function inspectGroups(
   directory: string,
   cluster: string,
@@ -198,7 +204,7 @@ function storeIn(volume: Volume, group: string | undefined): RaftStore {
   const shown = keys.length > SHOWN_MAX ? `${keys.slice(0, SHOWN_MAX).join(', ')}, …` : keys.join(', ');
   throw raftError(
     'TROUPE_RAFT_GROUP_UNKNOWN',
-    `Expected the name of a group in the volume of ${volume.owner}, got ${group === undefined ? 'none' : `'${group}'`}. It has ${keys.length === 0 ? 'none' : `${keys.length}: ${shown}`}.`,
+    `The volume of ${volume.owner} ${group === undefined ? 'holds several groups: name one' : `has no group '${group}'`}. It has ${keys.length === 0 ? 'none' : `${keys.length}: ${shown}`}.`,
     { group, groups: keys },
   );
 }

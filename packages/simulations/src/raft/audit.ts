@@ -1,6 +1,6 @@
 /**
- * Holds the members' logs to Raft's own properties (figure 3), event after event. Only what has changed since is looked at:
- * entries are never mutated, so a log whose length, base and last entry are as they were is the same log.
+ * Checks the members' logs against Raft's properties (figure 3) after each event. It checks only what has changed.
+ * Entries are immutable, so a log with the same length, base and last entry is unchanged.
  */
 import { fingerprint, type NodeId } from '@troupe/protocol';
 import type { Configuration, Entry, Raft, RaftState } from '@troupe/raft';
@@ -25,7 +25,7 @@ export const AUDITED_PROPERTIES = [
 
 export type AuditedProperty = (typeof AUDITED_PROPERTIES)[number];
 
-/** What was last seen of an incarnation of a node. */
+/** The last observed state of one incarnation of a node. */
 interface Seen {
   readonly state: RaftState;
   steps: number;
@@ -35,18 +35,18 @@ interface Seen {
   role: string;
   commitIndex: number;
   lastApplied: number;
-  /** Of a leader: how far it took each other member to be. */
+  /** For a leader, the `matchIndex` of each peer. */
   readonly matches: Map<NodeId, number>;
 }
 
 interface Committed {
   readonly term: number;
-  /** Of the leader that was seen to commit it. */
+  /** The term in which it was seen to be committed. */
   readonly in: number;
 }
 
 export class LogAudit {
-  /** By property: what is wrong. */
+  /** The first violation of each property. */
   readonly #broken: Map<string, string>;
   readonly #reached: Set<string>;
   readonly #seen: Seen[] = [];
@@ -57,8 +57,8 @@ export class LogAudit {
   readonly #hasPast: boolean;
 
   /**
-   * Notes what it finds in what it is given. Without a past it is shown one state alone: what it sees committed may have been so for
-   * long.
+   * Records its findings in `broken` and `reached`. Without `hasPast` it sees a single state, in which entries may have
+   * been committed long ago.
    */
   constructor({ broken, reached }: Pick<RaftObserved, 'broken' | 'reached'>, hasPast = true) {
     this.#broken = broken;
@@ -78,8 +78,9 @@ export class LogAudit {
   }
 
   /**
-   * Somebody has just answered by its lease: nobody may lead a later term yet, nor may a quorum be free to elect one. A lease that is
-   * a little too long, as by drift, is over before such an election is. @paper Ongaro's thesis §6.4.1
+   * Checks a read that was just answered from a lease: no member may lead a later term, and no quorum may be free to
+   * elect one. The second check is needed because a slightly overlong lease usually ends before an election does.
+   * @paper Ongaro's thesis §6.4.1
    */
   lookAtLease(node: NodeId, nodes: readonly NodeView<Raft>[]): void {
     const { durable, volatile } = (nodes.find(({ id }) => id === node) as NodeView<Raft>).state;
@@ -91,7 +92,7 @@ export class LogAudit {
     if (configuration && isQuorum(configuration.voters, configuration.outgoing, (voter) => free.includes(voter)))
       this.#break(
         'a lease keeps others from office',
-        `${node} answers by its lease of term ${term}, and ${free.join(', ')} shield it no more`,
+        `${node} answers by its lease of term ${term}, and ${free.join(', ')} are free to vote`,
       );
     const other = nodes.find(
       ({ isUp, state }) => isUp && state.volatile.role === 'leader' && state.durable.term > term,
@@ -103,7 +104,7 @@ export class LogAudit {
       );
   }
 
-  /** Of an incarnation that was not seen yet, nothing is known. */
+  /** A new incarnation starts with a blank record. */
   #seenOf(at: number, state: RaftState): Seen {
     const known = this.#seen[at];
     if (known?.state === state) return known;
@@ -129,7 +130,7 @@ export class LogAudit {
     seen.lastApplied = volatile.lastApplied;
   }
 
-  /** Terms, commit indices and what is applied. */
+  /** Checks that the term, the commit index and the applied index never decrease. */
   #lookAtSteps({ id, state }: NodeView<Raft>, seen: Seen): void {
     const { durable, volatile } = state;
     if (durable.term < seen.term)
@@ -162,7 +163,7 @@ export class LogAudit {
       this.#reached.add('entries are truncated');
       const { durable, volatile } = node.state;
       if (seen.role === 'leader' && volatile.role === 'leader' && seen.term === durable.term)
-        this.#break('leader append-only', `${node.id} leads term ${seen.term}, and gave up its entry ${firstNew}`);
+        this.#break('leader append-only', `${node.id} leads term ${seen.term}, and dropped its entry ${firstNew}`);
     }
     let previousTerm: number = from === 0 ? base.term : (entries[from - 1] as Entry).term;
     for (let at = from; at < length; at++) {
@@ -177,14 +178,14 @@ export class LogAudit {
     if (inForce !== last && fingerprint(inForce) !== fingerprint(last))
       this.#break(
         'configurations follow one another',
-        `${node.id} goes by ${JSON.stringify(inForce)}, and its log ends with ${JSON.stringify(last)}`,
+        `${node.id} uses ${JSON.stringify(inForce)}, and its log ends with ${JSON.stringify(last)}`,
       );
     seen.base = base.index;
     before.length = 0;
     for (const entry of entries) before.push(entry);
   }
 
-  /** One change after the other; and none before a new leader knows what is committed. */
+  /** Membership changes happen one at a time, and only after the leader has committed an entry of its term. */
   #lookAtChange({ id, state }: NodeView<Raft>, index: number, term: number): void {
     const { durable, volatile } = state;
     const { log } = durable;
@@ -200,11 +201,11 @@ export class LogAudit {
       if (log.entries[at]?.kind === 'configuration')
         this.#break(
           'configurations follow one another',
-          `${id} changes members at ${index}, with another change under way`,
+          `${id} changes members at ${index}, while another change is in progress`,
         );
   }
 
-  /** It has just taken office: a quorum has voted for it on disk, and whatever was committed before is there. */
+  /** A new leader must have a quorum of durable votes, and every committed entry. */
   #lookAtLeader({ id, state }: NodeView<Raft>, nodes: readonly NodeView<Raft>[]): void {
     const { term } = state.durable;
     const configuration = configurationInLog(state);
@@ -241,7 +242,7 @@ export class LogAudit {
     if (volatile.commitIndex > log.base.index + log.entries.length)
       this.#break(
         'state machine safety',
-        `${id} takes ${volatile.commitIndex} for committed, beyond the end of its log`,
+        `${id} considers ${volatile.commitIndex} committed, beyond the end of its log`,
       );
     const known = this.#committed.length - 1;
     for (let index = Math.max(from, log.base.index) + 1; index <= volatile.commitIndex; index++) {
@@ -252,7 +253,7 @@ export class LogAudit {
       else if (committed.term !== entry.term)
         this.#break(
           'state machine safety',
-          `${id} takes its entry ${index} of term ${entry.term} for committed, another one of term ${committed.term}`,
+          `${id} committed entry ${index} of term ${entry.term}, but another member committed one of term ${committed.term}`,
         );
     }
     if (volatile.commitIndex <= known) return;
@@ -277,7 +278,7 @@ export class LogAudit {
       );
   }
 
-  /** By what is on the disks, whatever members believe. */
+  /** Checks the disks themselves, not what members believe. */
   #demandQuorum({ id, state }: NodeView<Raft>, nodes: readonly NodeView<Raft>[]): void {
     const { commitIndex } = state.volatile;
     const { log } = state.durable;
@@ -298,7 +299,10 @@ export class LogAudit {
       this.#reached.add('a witness makes up a quorum');
   }
 
-  /** A member that has not gone on to another term must have on disk what this leader takes for acknowledged. */
+  /**
+   * Every entry that the leader counts as acknowledged must be on the peer's disk, unless the peer has moved to a later
+   * term.
+   */
   #lookAtAcknowledgements({ id, state }: NodeView<Raft>, { matches }: Seen, nodes: readonly NodeView<Raft>[]): void {
     const { log, term } = state.durable;
     for (const { node, matchIndex } of state.leadership?.peers ?? []) {
@@ -310,7 +314,7 @@ export class LogAudit {
       if (!hasDurably(durable, matchIndex, there))
         this.#break(
           'what counts is on disk',
-          `${id} takes entry ${matchIndex} for acknowledged by ${node}, which has not got it on disk`,
+          `${id} counts entry ${matchIndex} as acknowledged by ${node}, which does not have it on disk`,
         );
     }
   }

@@ -1,8 +1,8 @@
-/** Which configuration counts at a member, and which may follow which: as the papers have it, whatever members believe. */
+/** Which configuration is in force, and which may follow it, according to the papers and independently of the core. */
 import type { NodeId } from '@troupe/protocol';
 import type { Configuration, Entry, RaftState } from '@troupe/raft';
 
-/** The last in the log, committed or not: what the thesis says counts, whatever the member takes for it. */
+/** Returns the last configuration in the log, committed or not. */
 export function configurationInLog({ durable, volatile, bootstrap }: RaftState): Configuration {
   const { entries } = durable.log;
   for (let at = entries.length - 1; at >= 0; at--) {
@@ -20,7 +20,7 @@ export function isVoterOf({ voters, outgoing }: Configuration, id: NodeId): bool
   return voters.includes(id) || outgoing.includes(id);
 }
 
-/** One voter more or less, into a joint configuration, or out of it. */
+/** A change adds or removes one voter, enters a joint configuration, or leaves one. */
 export function mayFollow(before: Configuration, after: Configuration): boolean {
   const equal = (some: readonly NodeId[], more: readonly NodeId[]) => some.join() === more.join();
   if (before.outgoing.length > 0) return after.outgoing.length === 0 && equal(before.voters, after.voters);

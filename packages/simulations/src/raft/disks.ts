@@ -1,4 +1,4 @@
-/** What members have on their disks: what they would find if they crashed now. */
+/** Inspects the members' disks: what they would find after a crash now. */
 import type { NodeId } from '@troupe/protocol';
 import { jointCommittedIndex } from '@troupe/quorum';
 import type { Configuration, Raft } from '@troupe/raft';
@@ -6,7 +6,7 @@ import type { NodeView } from '@troupe/sim';
 
 type Nodes = readonly NodeView<Raft>[];
 
-/** Whether a quorum has voted for this one in that term, or has gone on to a later one since. */
+/** Whether a quorum has voted for `id` in `term`, or has since moved to a later term. */
 export function hasVotes({ voters, outgoing }: Configuration, id: NodeId, term: number, nodes: Nodes): boolean {
   return isQuorum(voters, outgoing, (voter) => {
     const durable = durableOf(voter, nodes);
@@ -14,7 +14,7 @@ export function hasVotes({ voters, outgoing }: Configuration, id: NodeId, term: 
   });
 }
 
-/** Whether a quorum has that entry; of witnesses only where they count. */
+/** Whether a quorum has the entry on disk. Witnesses count only if `withWitnesses` is set. */
 export function isOnDisks(
   { voters, outgoing, witnesses }: Configuration,
   { index, term }: { readonly index: number; readonly term: number | undefined },
@@ -28,7 +28,7 @@ export function isOnDisks(
   );
 }
 
-/** Whether it would have that entry if it crashed now, or a log snapshot of it. */
+/** Whether the entry, or a log snapshot that covers it, is durable. */
 export function hasDurably(durable: Raft['Durable'] | undefined, index: number, term: number | undefined): boolean {
   if (durable === undefined) return false;
   const { snapshot, entries } = durable;

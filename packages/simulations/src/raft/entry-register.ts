@@ -1,6 +1,6 @@
 /**
- * Every entry that was ever seen in a log. An entry is named by its index and term; so log matching is: one name, one entry,
- * and one term before it.
+ * Every entry ever seen in a log, by index and term. Log matching holds if each index and term has one entry and one
+ * preceding term.
  *
  * @paper Raft, figure 3
  */
@@ -12,7 +12,7 @@ export class EntryRegister {
   /** By index, then term. */
   readonly #entries: Map<number, { readonly entry: Entry; readonly previousTerm: number }>[] = [];
 
-  /** Takes down an entry of this member. What is wrong with it; undefined where it is as it was elsewhere. */
+  /** Records an entry of a member. Returns a description if it conflicts with an earlier record. */
   objectionTo({ id, state }: NodeView<Raft>, index: number, entry: Entry, previousTerm: number): string | undefined {
     const { term } = entry;
     const isEmpty = entry.kind === 'command' && entry.data === null;

@@ -1,9 +1,8 @@
 /**
- * The small configurations that the explorer goes through. Three members in the middle of the paper's figure 8: n1 has led
- * term 1 and n3 term 2, each with an entry at index 1 that nobody else has got; n2 has an empty log. From there any of them
- * may be elected, in any order of messages, timeouts and writes, as far as the bound on depth lets it. And two members, as n1
- * and n3 are there, to the very end. Log snapshots, changes of members, pre-votes and the check of the quorum are off: each is
- * a timer or a message more.
+ * The small configurations for the explorer. The first has three members in the middle of the paper's figure 8: n1 led
+ * term 1 and n3 led term 2, each has its own entry at index 1, and n2 has an empty log. It is explored up to a depth
+ * limit. The second has only two such members and is explored completely. Log snapshots, membership changes, pre-votes
+ * and quorum checks are off, to keep the state space small.
  *
  * @paper Raft, figure 8 (b)
  */
@@ -15,7 +14,7 @@ import { observer, type RaftObserved } from './observer.ts';
 
 const CLUSTER = 'explored';
 
-/** Of what was told, what was applied where and who has led: no state differs by the rest. */
+/** Remembers only what was applied and who led, so that states do not differ by client history. */
 const remembering: Observer<Raft, RaftObserved> = {
   init: observer.init,
   on: (observed, occurrence, now) => {
@@ -38,7 +37,7 @@ function explorationOf(
         self,
         nodes,
         cluster: CLUSTER,
-        // One way to draw a timeout: there is no time.
+        // The explorer has no clock, so one possible timeout is enough.
         electionTimeoutTicks: 1 as Ticks,
         heartbeatTicks: 1 as Ticks,
         preVote: false,
@@ -77,7 +76,7 @@ function appended(term: number): RaftRecord {
 
 export const exploration = explorationOf(
   { n1: [voted(2, null), appended(1)], n2: [voted(2, 'n3')], n3: [voted(2, 'n3'), appended(2)] },
-  // Two steps beyond where raft-1 shows itself.
+  // Two steps deeper than raft-1 needs.
   { timeouts: 2, maxDepth: 21 },
 );
 
@@ -87,7 +86,7 @@ export const ofTwo = explorationOf(
 );
 
 function holdsInThisState({ nodes, observed }: View<Raft, RaftObserved>): boolean | string {
-  // What it finds is of this state alone.
+  // The findings apply to this state only.
   const broken = new Map(observed.broken);
   new LogAudit({ broken, reached: new Set() }, false).look(nodes);
   const [first] = broken;

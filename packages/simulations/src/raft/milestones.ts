@@ -1,4 +1,4 @@
-/** What a run has to come to, now and then, to show anything: told from how members change from event to event. */
+/** Detects the situations that some runs must reach, from how the members change between events. */
 import type { NodeId } from '@troupe/protocol';
 import { type Configuration, membersOf, type Raft, type RaftState } from '@troupe/raft';
 import type { NodeView } from '@troupe/sim';
@@ -11,13 +11,13 @@ interface Seen {
   readonly term: number;
   readonly hasFailed: boolean;
   readonly incoming: Incoming | null;
-  /** The last that it knows to be committed. */
+  /** The last configuration that it knows to be committed. */
   readonly committed: Configuration | undefined;
   readonly isMember: boolean;
   readonly wasRemoved: boolean;
 }
 
-/** A log snapshot that comes in chunks, and whose the first of them was. */
+/** A log snapshot being received, and the leader that sent its first chunk. */
 interface Incoming {
   readonly of: RaftState['volatile']['incoming'];
   readonly from: NodeId | null;
@@ -60,7 +60,7 @@ export class Milestones {
     });
   }
 
-  /** Also from one incarnation to the next. */
+  /** Tracks membership across incarnations. */
   #membership(id: NodeId, { volatile }: RaftState, known: Seen | undefined) {
     const committed = volatile.configurations[0]?.configuration;
     if (known !== undefined && known.committed === committed) {

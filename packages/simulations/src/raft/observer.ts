@@ -1,7 +1,7 @@
 /**
- * What can be told of a run from outside: who led when, what was applied where, and the history of what clients asked for
- * and were answered. A call begins when its first request reaches a member, and ends with its first answer: that is less
- * time than its client sees, so a history that is linearizable here was so for clients.
+ * Records what is visible from outside: who led each term, what each member applied, and the clients' history. A call
+ * lasts from when its first request reaches a member until its first answer. That interval lies within the client's, so
+ * a history that is linearizable here is linearizable for the clients.
  */
 
 import type { Call, History } from '@troupe/check';
@@ -13,15 +13,15 @@ import type { Observer, Occurrence } from '@troupe/sim';
 /** A command with a unique name, which identifies it across retries and sessions. The machine ignores the name. */
 export type NamedCommand = KeyValueCommand & { readonly name: string };
 
-/** One call of a client, whatever number of requests it took. */
+/** One call of a client, however many requests it took. */
 export interface ClientCall {
   readonly input: Call;
   readonly invoked: number;
   completed: number | undefined;
   output: unknown;
-  /** Requests of it of which nobody knows what has become: where there are none, it did not happen. */
+  /** How many of its requests were not rejected. With none, the call had no effect. */
   open: number;
-  /** One of them was answered with that nobody knows. */
+  /** One of its requests was answered with `outcome-unknown`. */
   isUnknown: boolean;
   /** The session and sequence number under which it was applied. */
   slot: string | undefined;
@@ -37,27 +37,27 @@ interface WaitingRequest {
 
 export interface RaftObserved {
   readonly leaders: Map<number, NodeId>;
-  /** The command that was applied first at each index; null where there was none between two others. */
+  /** The first command applied at each index. Null marks an index between two commands that held none. */
   readonly applied: Map<number, unknown>;
-  /** The last index that each node's incarnation has applied since it began, or was restored. */
+  /** The last index that each node has applied since it started or was restored. */
   readonly appliedUpTo: Map<NodeId, number>;
   readonly calls: ClientCall[];
   /** The call of each command, by its name. */
   readonly commands: Map<string, number>;
   readonly waiting: Map<RequestId, WaitingRequest>;
-  /** Of the history: calls begun and ended. */
+  /** The number of invocations and completions in the history. */
   events: number;
-  /** Clients that have been answered all that they wanted to know, of how many. */
+  /** The clients that have finished. `clients` is their total number. */
   readonly done: Set<string>;
   clients: number;
-  /** By property: what is wrong. */
+  /** The first violation of each property. */
   readonly broken: Map<string, string>;
   readonly reached: Set<string>;
-  /** Who last answered by its lease, and how often anybody has. */
+  /** The member that last answered from its lease, and the number of such answers so far. */
   leased: { readonly node: NodeId; readonly number: number } | undefined;
 }
 
-/** The last thing that each client does: says that it is done, and how many clients there are. */
+/** Each client finally writes this key, with its number and the number of clients. */
 export const DONE_KEY = 'done';
 export const doneValue = (client: number, clients: number): string => `${client}/${clients}`;
 
@@ -200,14 +200,14 @@ function end(observed: RaftObserved, call: ClientCall, output: unknown): void {
 }
 
 function onApplied(observed: RaftObserved, { node, command }: Extract<Occurrence<Raft>, { kind: 'applied' }>): void {
-  // What it goes on from is not known.
+  // The index that it continues from is unknown.
   if (command.kind === 'restore') observed.appliedUpTo.delete(node);
   if (command.kind !== 'apply') return;
   for (const { index, data } of command.commands) {
     const last = observed.appliedUpTo.get(node);
     if (last !== undefined && index <= last)
       observed.broken.set('state machine safety', `${node} applied index ${index} after index ${last}`);
-    // Between two commands stand entries that are none.
+    // The entries between two commands are not commands.
     for (let between = (last ?? index - 1) + 1; between < index; between++) agree(observed, node, between, NO_COMMAND);
     observed.appliedUpTo.set(node, index);
     agree(observed, node, index, data);
@@ -288,7 +288,7 @@ function outputOf(result: KeyValueResult): unknown {
   return result.kind === 'compared' ? result.revision !== null : null;
 }
 
-/** For the checker of linearizability: each call is a process of its own. */
+/** Builds the history for the linearizability checker. Each call is its own process. */
 export function historyOf({ calls, events }: RaftObserved): History<Call, unknown> {
   const operations = calls.map(({ input, invoked, completed, output, open }, index) => ({
     index,

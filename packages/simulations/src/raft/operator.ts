@@ -1,4 +1,7 @@
-/** Changes members, hands leadership over, has log snapshots taken and spreads rumours, as long as there are faults. */
+/**
+ * While faults last, changes the membership, transfers leadership, requests log snapshots and sends hints that members
+ * have stopped.
+ */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
 import {
@@ -82,7 +85,7 @@ export class Operator {
     });
   }
 
-  /** Some members hear that another has ended: true or not, it does no harm. */
+  /** Tells some members that another has stopped. Even a false hint must do no harm. */
   #spreadRumour(): void {
     const { world } = this;
     const { nodes } = world;

@@ -1,7 +1,6 @@
 /**
- * Raft as its users see it, for bugs which the audit of its own rules would find first: nothing looks into a member, and only
- * what a wrong rule leads to counts. So much must go wrong at once for that, that the world is made for it: few members in the
- * middle of a story, hasty elections, and nothing that keeps them quiet.
+ * Worlds in which only the visible consequences of a bug count, not the audit of Raft's rules. Many things must go
+ * wrong together for that, so each world is built for its bug: few members, a prepared history, and frequent elections.
  */
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { configurationOf, type Entry, type LogIndex, type Raft, type RaftRecord, type Term } from '@troupe/raft';
@@ -21,7 +20,7 @@ const always: Properties<Raft, RaftObserved> = Object.fromEntries(
   ]),
 );
 
-/** Members, and what befalls them. Progress is another matter: here they hardly get to it. */
+/** Checks safety only. These worlds rarely allow progress. */
 function seenFromOutside(
   simulation: RaftSimulation,
   nodes: number,
@@ -58,7 +57,7 @@ function seenFromOutside(
   };
 }
 
-/** Three members that vote for one another all the time, and go down in the middle of writing that. */
+/** Three members that vote constantly, and crash while writing their votes. */
 export function votesInDoubt(simulation: RaftSimulation): RaftSimulation {
   const faults: SomeFaults = {
     links: { delayMax: 40 as Ticks, lossPerMille: 0, partitions: false },
@@ -77,8 +76,8 @@ export function votesInDoubt(simulation: RaftSimulation): RaftSimulation {
 }
 
 /**
- * Three members with leases and quick links, of whose clocks one may go almost twice as fast as another, as their options say. The
- * audit looks into these: a lease that is too long is mostly over before another is elected.
+ * Three members with leases and fast links, where one clock may run almost twice as fast as another, as their options
+ * allow. The audit stays on, because a lease that is too long usually ends before another leader is elected.
  */
 export function driftingClocks(simulation: RaftSimulation): RaftSimulation {
   const faults: SomeFaults = {
@@ -102,8 +101,8 @@ export function driftingClocks(simulation: RaftSimulation): RaftSimulation {
 }
 
 /**
- * Three members in the middle of the paper's figure 8: n1 has led term 1 and n3 term 2, each with entries that nobody else has
- * got; n2 has an empty log.
+ * Three members in the middle of the paper's figure 8. n1 led term 1 and n3 led term 2, each with entries that no other
+ * member has. n2 has an empty log.
  *
  * @paper Raft, figure 8 (b)
  */

@@ -1,4 +1,6 @@
-/** Requests that are no commands and no reads: of one member, or of whoever leads. */
+/**
+ * Sends unbatched requests, either to one member or to the leader, such as membership changes and leadership transfers.
+ */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
 import { type Cancel, type RequestOptions, TIMEOUT_DEFAULT, UNRESPONSIVE_MILLISECONDS } from '@troupe/replication';
@@ -8,17 +10,17 @@ import type { Outcome } from './raft-group.ts';
 import { clientErrors, finalRejectionError, type Rejection, rejectionError } from './rejections.ts';
 
 const PAUSE_MILLISECONDS = 10;
-/** A thread that is busy for a moment misses an election timeout, and is no reason to give up; commands wait for each attempt. */
+/** A briefly busy thread can miss one election timeout, so a transfer is retried. Commands wait during each attempt. */
 const TRANSFERS_MAX = 3;
-/** Enough for the commands that have waited. */
+/** Long enough to serve the commands that have waited. */
 const BETWEEN_TRANSFERS_MILLISECONDS = 100;
 
 export interface LeaderRequestOptions extends RequestOptions {
-  /** It goes again though it may have been done. */
+  /** Resends the request even if it may have taken effect. */
   readonly repeats?: boolean;
 }
 
-/** It has not answered, and another leads. */
+/** The member has not answered, and another now leads. */
 interface Replaced {
   readonly kind: 'replaced';
   readonly by: NodeId;
@@ -32,16 +34,16 @@ export class AdminRequests {
   }
 
   /**
-   * What has no effect is asked again while nobody leads.
+   * Asks one member. A read is retried while there is no leader.
    *
-   * @param patience for how long, of all its time @units milliseconds
-   * @throws (rejects) TROUPE_RAFT_CLOSED, TROUPE_RAFT_MEMBER_UNKNOWN; what became of asking it
+   * @param retryFor how long to retry. @units milliseconds
+   * @throws (rejects) TROUPE_RAFT_CLOSED, TROUPE_RAFT_MEMBER_UNKNOWN, and the error of the ask
    */
   async one(
     id: NodeId,
     request: RaftRequest,
     { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
-    patience = timeout,
+    retryFor = timeout,
   ): Promise<RaftReply> {
     const begin = this.members.now();
     const deadline = begin + timeout;
@@ -54,13 +56,13 @@ export class AdminRequests {
       const { reply } = outcome;
       if (reply.kind !== 'refused') return reply;
       const mayGoAgain = request.kind === 'read' && reply.reason === 'not-leader';
-      if (!mayGoAgain || this.members.now() + PAUSE_MILLISECONDS >= begin + patience)
+      if (!mayGoAgain || this.members.now() + PAUSE_MILLISECONDS >= begin + retryFor)
         throw finalRejectionError(reply, id);
       await this.members.pause(PAUSE_MILLISECONDS);
     }
   }
 
-  /** It goes to nobody who is not known to lead; again only where nothing was done, or it may be repeated. */
+  /** Asks the known leader. The request is resent only if it had no effect, or if `repeats` is set. */
   async leader(request: RaftRequest, options: LeaderRequestOptions): Promise<RaftReply> {
     const { timeout = TIMEOUT_DEFAULT, signal, repeats = false } = options;
     const { members } = this;
@@ -81,7 +83,7 @@ export class AdminRequests {
       const outcome = await this.unlessReplaced(to, () => members.askWhileOpen(to, request, left, signal));
       let leader: NodeId | null = null;
       if (outcome.kind === 'replaced') {
-        // Any other was to lead: that one is asked whether it does, and not to hand over once more.
+        // Any successor was acceptable. Confirm that the new leader leads, instead of asking it to hand over again.
         if (request.kind === 'transfer-leadership' && request.to === null)
           return await this.leader(
             { ...request, to: outcome.by },
@@ -111,7 +113,10 @@ export class AdminRequests {
     throw isUnsure ? unsure(request, last) : clientErrors.timedOut(members.whyNoLeader ?? last);
   }
 
-  /** A former leader may hang. It is given a moment: where it has handed over, its successor is heard of before its answer. */
+  /**
+   * Stops waiting for a former leader, which may hang. It gets a grace period, because after a transfer the successor
+   * is reported before the reply arrives.
+   */
   private async unlessReplaced(asked: NodeId, ask: () => Promise<Outcome>): Promise<Outcome | Replaced> {
     const replaced = Promise.withResolvers<Replaced>();
     let cancelTimer: Cancel | undefined;
@@ -131,34 +136,34 @@ export class AdminRequests {
   }
 }
 
-/** Undefined: it may be otherwise soon. What another's role does not do is the leader's own word, and stays so. */
+/** Returns undefined if a retry may succeed. From a leader, `not-for-this-role` is final. */
 function refusalOf(refused: Rejection, leader: NodeId): Error | undefined {
   return refused.reason === 'not-for-this-role'
     ? finalRejectionError(refused, leader)
     : rejectionError(refused, leader);
 }
 
-/** The office went to somebody else than it was to: others may have stood meanwhile. */
+/** Whether a member other than the intended successor won the election. */
 function isAnother(request: RaftRequest, reply: RaftReply): boolean {
   if (request.kind !== 'transfer-leadership' || reply.kind !== 'leadership-transferred') return false;
   return request.to !== null && request.to !== reply.leader;
 }
 
-/** It still leads after it was to hand over. */
+/** The member still leads after all transfer attempts. */
 function notTakenOver(request: RaftRequest, leader: NodeId): Error {
   const to = (request.kind === 'transfer-leadership' ? request.to : null) ?? 'another member';
   return raftError(
     'TROUPE_RAFT_TRANSFER_FAILED',
-    `Expected ${to} to take the leadership over within an election timeout, got none that has in ${TRANSFERS_MAX} attempts. ${leader} leads on: name another, or see by handle.status() what keeps it.`,
+    `The leadership transfer to ${to} timed out ${TRANSFERS_MAX} times, and ${leader} is still the leader. Choose another member, or check handle.status().`,
     { leader, node: to },
   );
 }
 
 function unsure(request: RaftRequest, last: unknown): Error {
-  const said = last instanceof Error ? last.message : 'the leader lost its office.';
+  const said = last instanceof Error ? last.message : 'the leader changed.';
   return raftError(
     'TROUPE_RAFT_OUTCOME_UNKNOWN',
-    `Expected an answer to the ${request.kind}, got none: ${said} It may have been done: look at handle.status().`,
+    `The ${request.kind} request was not answered: ${said} It may have taken effect. Check handle.status().`,
     {},
     unwrapRejection(last),
   );

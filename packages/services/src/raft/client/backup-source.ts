@@ -1,7 +1,7 @@
 /**
- * All that the machine is, for a backup. It takes a member's thread for as long as that takes to copy, and a leader that
- * falls silent for so long is replaced: so a follower does it, which asks the leader up to where it must have applied. One that is
- * still restoring a log snapshot would answer only after that, and one whose disk fails not before that is mended.
+ * Gets the machine's whole state for a backup. Copying blocks a member's thread, which could cost a leader its
+ * leadership, so a follower is asked if possible. Followers that are restoring a log snapshot or have a failing disk
+ * are skipped.
  */
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
@@ -13,7 +13,7 @@ import { clientErrors } from './rejections.ts';
 
 type Copy = Extract<MemberAnswer<unknown>, { kind: 'copy' }>;
 
-/** @throws (rejects) as a read does; TROUPE_ASK_TIMEOUT where the follower takes all the time */
+/** @throws (rejects) the errors of a read, or TROUPE_ASK_TIMEOUT if the follower uses up the timeout */
 export async function copyFrom(
   members: Members,
   leader: RaftReader,
@@ -29,7 +29,7 @@ export async function copyFrom(
     if (outcome.kind === 'replied') {
       if (outcome.reply.kind === 'read') return copyIn(outcome.reply.answers[0] as MemberAnswer<unknown>);
     } else {
-      // With no time left, the leader would fall silent for a copy that nobody waits for.
+      // With no time left, the leader would block its thread for a copy that no caller waits for.
       const isLate = isTroupeError(outcome.error, 'TROUPE_ASK_TIMEOUT');
       if (isLate || isUnsendable(outcome.error) || signal?.aborted === true) throw outcome.error;
     }
@@ -52,5 +52,5 @@ function furthestFollower(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): No
 function copyIn(answer: MemberAnswer<unknown>): Copy {
   if (answer.kind === 'copy') return answer;
   answerOf(answer, clientErrors);
-  throw new TypeError(`Expected a copy, got '${answer.kind}'.`);
+  throw new TypeError(`A member answered a backup request with '${answer.kind}'.`);
 }

@@ -1,7 +1,7 @@
 /**
- * Answers of one member's machine, now and whenever it has applied more: the member tells once, and is then asked again. So it
- * costs nothing while nothing happens, but for a look now and then whether the member still hears what is committed: one whose
- * disk takes nothing, or that can't reach the others, lives and has no news.
+ * Yields a query's answer from one member, now and whenever that member has applied more. The member notifies once and
+ * is then asked again. An idle member is checked periodically with a linearizable read, because one that is partitioned
+ * or has a failing disk also sends no notifications.
  */
 import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
@@ -13,8 +13,8 @@ import type { RaftEvent } from './listener.ts';
 import type { Members } from './members.ts';
 import { isUnsendable, type Outcome } from './raft-group.ts';
 
-/** A member that says nothing for so long is asked; one that does not answer in as much, at first, is given up for another. @units milliseconds */
-const SILENCE_MILLISECONDS = 1_000;
+/** How long a member may be idle before it is checked. Also the initial timeout of each query. @units milliseconds */
+const IDLE_MILLISECONDS = 1_000;
 
 export interface Followed {
   readonly members: Members;
@@ -30,41 +30,41 @@ export async function* follow<Query, Answer>(
 ): AsyncGenerator<Answer, void> {
   checkRequestOptions('handle.follow', options, ['hasMore']);
   const { timeout = TIMEOUT_DEFAULT, signal, hasMore } = options;
-  const news = new News();
+  const updates = new Updates();
   const isOver = (): boolean => signal?.aborted === true;
-  // Whoever has ended it need not ask for more: then nothing else would end the subscription.
-  using subscription = watch((event) => (isOver() ? subscription() : news.take(event)));
+  // After an abort the caller may never call `next` again, so the listener must end the subscription itself.
+  using subscription = watch((event) => (isOver() ? subscription() : updates.take(event)));
   // After the handle's owner has ended no timer fires, so closing must wake the wait.
-  using _closing = onClose(() => news.wakeUp());
+  using _closing = onClose(() => updates.wakeUp());
   let place = 0;
-  let patience = SILENCE_MILLISECONDS;
+  let askTimeout = IDLE_MILLISECONDS;
   let silentSince: number | undefined;
   let consistency: ReadConsistency = 'stale';
   while (!isOver()) {
     members.mustBeOpen();
     const { ids } = members;
     const node = ids[place % ids.length];
-    news.from(node);
+    updates.from(node);
     const askedAt = members.now();
-    const outcome = await askOf(members, node, query(), consistency, patience, signal);
+    const outcome = await askOf(members, node, query(), consistency, askTimeout, signal);
     if (isOver()) return;
-    // It may be the query that is slow, at every member: the next has twice as long as this has taken.
-    const needed = Math.max(SILENCE_MILLISECONDS, 2 * (members.now() - askedAt));
+    // The query may be slow at every member, so allow twice as long as this attempt took.
+    const needed = Math.max(IDLE_MILLISECONDS, 2 * (members.now() - askedAt));
     consistency = 'stale';
     if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
       silentSince = undefined;
-      patience = needed;
+      askTimeout = needed;
       const answer = answerOf(outcome.reply.answers[0] as MemberAnswer<unknown>);
       yield answer;
-      if (hasMore?.(answer) !== true && !(await news.next(members.scheduler, signal))) consistency = 'read-index';
+      if (hasMore?.(answer) !== true && !(await updates.next(members.scheduler, signal))) consistency = 'read-index';
       continue;
     }
     if (outcome.kind !== 'replied' && isUnsendable(outcome.error)) throw outcome.error;
     silentSince ??= members.now();
     const left = silentSince + timeout - members.now();
-    if (left <= 0) throw nobody(outcome);
-    // No less than before: who fails at once says nothing of the query.
-    patience = Math.min(Math.max(patience, needed), Math.max(SILENCE_MILLISECONDS, left));
+    if (left <= 0) throw noAnswer(outcome);
+    // Never shorten the timeout. An immediate failure says nothing about the query's cost.
+    askTimeout = Math.min(Math.max(askTimeout, needed), Math.max(IDLE_MILLISECONDS, left));
     place++;
     await members.pause();
   }
@@ -83,11 +83,11 @@ async function askOf(
   return members.ask(node, { kind: 'read', queries, consistency, tellsNext: true }, timeout, signal);
 }
 
-/** Those after which a member has more to tell, or refuses. Another leader: this one may have ended. */
-const NEWS: ReadonlySet<string> = new Set(['leader-changed', 'applied', 'log-snapshot-installed', 'removed']);
+/** The indications after which the query is repeated. A leader change may mean that the followed member has stopped. */
+const UPDATES: ReadonlySet<string> = new Set(['leader-changed', 'applied', 'log-snapshot-installed', 'removed']);
 
-/** Whether there may be something new to read at one member. */
-class News {
+/** Tracks whether the followed member may have a new answer. */
+class Updates {
   private node: NodeId | undefined;
   private isThere = false;
   private wake: (() => void) | undefined;
@@ -98,7 +98,7 @@ class News {
   }
 
   take({ node, indication: { kind } }: RaftEvent): void {
-    if (!NEWS.has(kind) || (kind !== 'leader-changed' && node !== this.node)) return;
+    if (!UPDATES.has(kind) || (kind !== 'leader-changed' && node !== this.node)) return;
     this.wakeUp();
   }
 
@@ -107,7 +107,7 @@ class News {
     this.wake?.();
   }
 
-  /** At the latest when it is time to see to the member: then there is none. */
+  /** Resolves with true on a notification, or with false when it is time to check the member. */
   async next(scheduler: Scheduler, signal: AbortSignal | undefined): Promise<boolean> {
     if (this.isThere || signal?.aborted === true) return this.isThere;
     await new Promise<void>((resolve) => {
@@ -117,7 +117,7 @@ class News {
         this.wake = undefined;
         resolve();
       };
-      const cancelTimer = scheduler.after(SILENCE_MILLISECONDS, end);
+      const cancelTimer = scheduler.after(IDLE_MILLISECONDS, end);
       signal?.addEventListener('abort', end, { once: true });
       this.wake = end;
     });
@@ -125,13 +125,9 @@ class News {
   }
 }
 
-function nobody(outcome: Outcome): Error {
+function noAnswer(outcome: Outcome): Error {
   const last = outcome.kind === 'replied' ? JSON.stringify(outcome.reply) : String(outcome.error);
-  return raftError(
-    'TROUPE_RAFT_NO_LEADER',
-    `Expected a member to answer in time, got none. The last attempt: ${last}`,
-    {
-      last,
-    },
-  );
+  return raftError('TROUPE_RAFT_NO_LEADER', `No member answered in time. The last attempt: ${last}`, {
+    last,
+  });
 }

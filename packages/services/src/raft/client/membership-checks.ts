@@ -1,7 +1,7 @@
 /**
- * Who is to get a vote runs, and has what is committed. Else the quorum may be lost by that very change, and no other can be
- * made without one: 1. n1 alone adds the voter n2, which does not exist; 2. the quorum of two is n1 and n2; 3. not even the
- * removal of n2 is ever committed. etcd calls it a strict reconfiguration check.
+ * Safety checks before a membership change, like etcd's strict reconfiguration check. A new voter must be running and
+ * caught up. Otherwise the change can cost the quorum permanently: if a single member adds a voter that does not exist,
+ * not even its removal can commit.
  *
  * @paper Ongaro's thesis §4.2.1
  */
@@ -21,19 +21,22 @@ import { raftError } from '../errors.ts';
 import type { Members } from './members.ts';
 import { clientErrors } from './rejections.ts';
 
-/** What is no change at all is for the leader to refuse. */
+/** Tolerates a malformed change, which the leader rejects. */
 function nodeChangesIn(change: MembershipChange): readonly NodeChange[] {
   const { kind, change: one, changes } = (change ?? {}) as { kind?: string; change?: unknown; changes?: unknown };
   const all = kind === 'simple' ? [one] : kind === 'joint' && Array.isArray(changes) ? changes : [];
   return (all as (NodeChange | null | undefined)[]).filter((each) => each != null);
 }
 
-/** Those who get a vote by a change. */
+/** Returns the node changes that add a voter or a witness. */
 export function votesGivenBy(change: MembershipChange): readonly NodeChange[] {
   return nodeChangesIn(change).filter(({ kind }) => kind === 'add-voter' || kind === 'add-witness');
 }
 
-/** @throws (rejects) TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_NOT_CAUGHT_UP, TROUPE_RAFT_CANCELLED; of a witness, why it does not run */
+/**
+ * @throws (rejects) TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_NOT_CAUGHT_UP, TROUPE_RAFT_CANCELLED, or the reason why a
+ * witness is not running
+ */
 export async function mustBeFitToVote(
   members: Members,
   { kind, node }: NodeChange,
@@ -51,10 +54,10 @@ export async function mustBeFitToVote(
 }
 
 /**
- * Of the voters that a change leaves, a quorum is heard of. 1. n3 is down, and n2 is removed; 2. n1 needs n3 to commit that, and tells n2
- * nothing before; 3. n2 needs n1's vote, whose log is longer: nobody leads until n3 is back, if ever.
+ * Checks that a quorum of the remaining voters is responsive. If n3 is down and n2 is removed, n1 cannot commit the
+ * removal. n2 cannot be elected either, because n1's log is longer, so there is no leader until n3 returns.
  *
- * @returns the voters before the change, of whom alone that holds
+ * @returns the voters before the change, for which the check holds
  * @throws (rejects) TROUPE_RAFT_QUORUM_SILENT, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
  */
 export async function mustLeaveQuorum(
@@ -66,31 +69,32 @@ export async function mustLeaveQuorum(
   const given = votesGivenBy(change).map(({ node }) => node);
   let voters: readonly NodeId[] = [];
   let silent: readonly NodeId[] = [];
-  const isLeft = await shown(members, options, ({ self, configuration, progress }) => {
+  const isLeft = await pollLeader(members, options, ({ self, configuration, progress }) => {
     ({ voters } = configuration);
     const kept = voters.filter((voter) => !changes.some(({ node }) => node === voter));
     silent = kept.filter(
       (voter) => voter !== self && !progress.some(({ node, isActive }) => node === voter && isActive),
     );
     const count = kept.length + given.length;
-    // To leave nobody is for the leader to refuse.
+    // The leader rejects a change that leaves no voters.
     return count === 0 || count - silent.length >= majorityOf(count);
   });
   if (isLeft) return voters;
   throw raftError(
     'TROUPE_RAFT_QUORUM_SILENT',
-    `Expected a quorum of the voters that are left to be heard of, got silence from ${silent.join(', ')}. Nothing was changed. Start them again or remove them first; handle.changeMembership does it all the same with 'force'.`,
+    `The change would leave no responsive quorum, because these voters do not answer: ${silent.join(', ')}. Nothing was changed. Restart or remove them first, or pass 'force' to handle.changeMembership.`,
     { silent },
   );
 }
 
 /**
- * What is committed, which a member that joins must be told before it runs: its vote could make a leader of one that lacks it. A leader's
- * own word is not enough, as it may have hung while another has led: a quorum confirms one after the question, as for a read.
+ * Returns the committed position that a joining member must know before it runs. Otherwise its vote could elect a
+ * candidate that lacks committed entries. The leader is confirmed by a quorum, as for a read, because it may have been
+ * deposed while it hung.
  *
- * One that is a member still, and has lost its disk, is refused. 1. n2 votes for n5 in term 3, and loses its disk; 2. n2 joins anew by what
- * n1 has committed in term 1, and has n3 commit in term 2; 3. n4, which lacks that, votes for n5 too: with the old vote of n2 it leads,
- * and has other entries in that place. Who knows that n2 was removed does not vote for one who does not.
+ * A node that is still a member is rejected, even if it has lost its disk. 1. n2 votes for n5 in term 3 and loses its
+ * disk. 2. n2 rejoins, and helps n3 to commit in term 2. 3. n4 also votes for n5, which wins with n2's old vote and
+ * overwrites that entry. A member that knows of n2's removal never votes for a candidate that does not.
  *
  * @throws (rejects) TROUPE_RAFT_INVALID_CHANGE, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
  */
@@ -104,19 +108,19 @@ export async function committedBefore(
 }
 
 /**
- * The status of a leader that a quorum has confirmed, and that has committed that this one is no member.
+ * Returns the status of a leader that a quorum has confirmed, and whose committed configuration excludes `node`.
  *
- * @throws (rejects) TROUPE_RAFT_INVALID_CHANGE where it is one; TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
+ * @throws (rejects) TROUPE_RAFT_INVALID_CHANGE if `node` is a member, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
  */
 export async function confirmedWithout(members: Members, node: NodeId, options: RequestOptions): Promise<RaftStatus> {
   let last: RaftStatus | undefined;
   let before: { readonly term: Term; readonly isIn: boolean; readonly goal: number } | undefined;
-  await shown(members, options, async (status) => {
+  await pollLeader(members, options, async (status) => {
     const { self, term, configuration, lastLogIndex, commitIndex } = status;
     const isIn = membersOf(configuration).includes(node);
     if (before?.term !== term || before.isIn !== isIn) {
       const outcome = await members.ask(self, READ_INDEX, UNRESPONSIVE_MILLISECONDS);
-      // Up to the end of its log: a removal that it shows may yet come to nothing.
+      // Wait for its whole log to commit, because an uncommitted removal may be reverted.
       if (outcome.kind === 'replied' && outcome.reply.kind === 'read')
         before = { term, isIn, goal: Math.max(outcome.reply.index, lastLogIndex) };
       return false;
@@ -133,25 +137,22 @@ export async function confirmedWithout(members: Members, node: NodeId, options: 
 const READ_INDEX: RaftRequest = { kind: 'read', queries: [], consistency: 'read-index' };
 
 async function caughtUp(members: Members, node: NodeId, options: RequestOptions): Promise<void> {
-  // It is always a little behind a busy leader: it has caught up once it has what was committed a look ago.
+  // A learner always trails a busy leader. It has caught up once it has what was committed at the previous poll.
   let goal = Number.POSITIVE_INFINITY;
-  const isThere = await shown(members, options, ({ self, progress, commitIndex }) => {
+  const isThere = await pollLeader(members, options, ({ self, progress, commitIndex }) => {
     const peer = progress.find((each) => each.node === node);
     if (self === node) return true;
-    if (peer === undefined) throw notCaughtUp(node, 'one that is no member yet. Add it as a learner first');
+    if (peer === undefined) throw notCaughtUp(node, 'it is not a member yet. Add it as a learner first');
     if (peer.isActive && peer.matchIndex >= Math.min(goal, commitIndex)) return true;
     goal = commitIndex;
     return false;
   });
   if (isThere) return;
-  throw notCaughtUp(
-    node,
-    'one that lacks some of it, or is silent. See by handle.status() what keeps it, or give more time',
-  );
+  throw notCaughtUp(node, 'it lacks committed entries or is unresponsive. Check handle.status(), or allow more time');
 }
 
-/** Looks at the leader until it is as it should be. False where that does not come in time. */
-async function shown(
+/** Polls the leader's status until `isWell` accepts it. Returns false on timeout. */
+async function pollLeader(
   members: Members,
   { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
   isWell: (leader: RaftStatus) => boolean | Promise<boolean>,
@@ -188,15 +189,13 @@ async function leaderStatus(members: Members): Promise<RaftStatus | undefined> {
 function isMember(node: NodeId): Error {
   return raftError(
     'TROUPE_RAFT_INVALID_CHANGE',
-    `Expected one that is no member yet, got ${node}, which is one. Where it has its store, name it among the nodes of the next start; where it has lost that, handle.remove it first: nobody knows what it has promised.`,
+    `${node} is already a member. If it still has its store, list it in the nodes of the next start. If it has lost its store, call handle.remove first, because its earlier votes are unknown.`,
     { node },
   );
 }
 
 function notCaughtUp(node: NodeId, got: string): Error {
-  return raftError(
-    'TROUPE_RAFT_NOT_CAUGHT_UP',
-    `Expected ${node} to have what is committed before it gets a vote, got ${got}. Nobody's vote has changed.`,
-    { node },
-  );
+  return raftError('TROUPE_RAFT_NOT_CAUGHT_UP', `Cannot make ${node} a voter: ${got}. No votes have changed.`, {
+    node,
+  });
 }

@@ -6,7 +6,7 @@ import type { MachineMark, RaftMember } from '../member.ts';
 import { volumes } from './locations.ts';
 import { memberStore, RaftStore } from './raft-store.ts';
 
-/** Of one group. */
+/** Returns the storage of a member that runs one group. */
 export function diskStorage(
   place: StoreLocation,
   open: OpenVolume | undefined,
@@ -15,7 +15,7 @@ export function diskStorage(
   let isLoaded = false;
   return volumeStorage(volumes, place, open, (volume) => {
     const records = new RaftStore(memberStore(volume));
-    // Opened anew: what the load wrote may have gone with the sync that failed.
+    // After a reopen, the version that `load` wrote may have been lost with the failed sync.
     if (isLoaded && machine !== undefined) records.runs(machine);
     return {
       load() {
@@ -28,7 +28,7 @@ export function diskStorage(
         }
         throw raftError(
           'TROUPE_RAFT_FOREIGN_STORE',
-          `Expected the store of ${place.self} of the cluster ${place.cluster} at ${place.path}, got that of ${self} of ${cluster}. Give each cluster a directory of its own.`,
+          `The store at ${place.path} belongs to ${self} of ${cluster}, not to ${place.self} of the cluster ${place.cluster}. Give each cluster its own directory.`,
           { path: place.path, expected: `${place.cluster}/${place.self}`, got: `${cluster}/${self}` },
         );
       },

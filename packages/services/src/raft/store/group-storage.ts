@@ -1,7 +1,7 @@
 /**
- * Many groups on one node, kept in one volume: each has a store of its own, and one sync serves all that have written meanwhile.
+ * Keeps many groups of one node in one volume. Each group has its own store, and one sync serves all of them.
  *
- * Stores are numbered: a key may be longer than a store's name, and one that was removed may come again, with a new log.
+ * Stores are numbered, because a key may be too long for a store's name, and a removed key may return with a new log.
  */
 import type { CoreStorage } from '@troupe/actors';
 import { assertDefined, type Keyed, type NodeId, RETIRED } from '@troupe/protocol';
@@ -13,18 +13,19 @@ import { isIdentified, memberStore, RaftStore, withRoom } from './raft-store.ts'
 
 type Groups = Keyed<Raft>;
 
+/** The options of `groupStorage`. */
 export interface GroupStorageOptions {
-  /** That in which `bootstrap` has made the stores of the cluster. */
+  /** The directory in which `bootstrap` created the cluster's stores. */
   readonly directory: string;
   readonly cluster: string;
   readonly self: NodeId;
-  /** Default: that of `@troupe/storage`, which is LMDB. */
+  /** @default `openVolume` of `@troupe/storage`, which uses LMDB */
   readonly openVolume?: OpenVolume;
 }
 
 /**
- * Keeps the groups of `keyed(raft)` on disk, coalesced or not: give it to `defineCore` as `storage`. As with one group, nothing is ever
- * made by a start: `bootstrap` the cluster before.
+ * Returns a `storage` for `defineCore` that keeps the groups of `keyed(raft)` on disk, coalesced or not. Call
+ * `bootstrap` first, because a start never creates a volume.
  */
 export function groupStorage<S extends Groups | Coalesced = Coalesced>({
   directory,
@@ -41,7 +42,7 @@ export function groupStorage<S extends Groups | Coalesced = Coalesced>({
 }
 
 const NAME = /^group\/(\d+)$/;
-/** The value under which a store has its key. */
+/** The name of the value that holds a store's group key. */
 const KEY = 'key';
 
 /** The groups in a volume. */
@@ -62,16 +63,16 @@ export class GroupStores implements VolumeRecords<Groups> {
       this.next = Math.max(this.next, Number(number) + 1);
       const store = volume.open(name);
       const key = store.get(KEY);
-      // One that a crash has left without a word has promised nothing; a former version left the stores of removed groups so.
+      // A store without an identity holds no promises. A crash leaves such stores, as did removals in an early version.
       if (key === undefined || !isIdentified(store)) volume.drop(name);
       else this.stores.set(plainFromBytes(key) as string, store);
     }
-    // A crash may have left some. Keys that are not numbered have no floor, and may look like numbers below 0.
+    // A crash may have left retired groups. Unnumbered keys have no floor, though they may look like negative numbers.
     const { floor } = this;
     if (floor !== undefined) this.removeBelow(floor);
   }
 
-  /** Of numbered groups: those below are retired. */
+  /** Numbered groups below this number are retired. */
   get floor(): number | undefined {
     const floor = this.member.get(RETIRED);
     return floor && (plainFromBytes(floor) as number);
@@ -95,7 +96,8 @@ export class GroupStores implements VolumeRecords<Groups> {
         continue;
       }
       const { key } = record;
-      // A member's first record: what is there is another's, whose removal the disk has missed.
+      // This is a member's first record. An existing store belongs to a removed member whose deletion did not reach the
+      // disk.
       const isFirst = record.kind === 'record' && record.record.kind === 'identity';
       if (isFirst || record.kind === 'removed') this.remove(key);
       if (isFirst) await this.make(key);
@@ -119,14 +121,14 @@ export class GroupStores implements VolumeRecords<Groups> {
     return group;
   }
 
-  /** One that a crash leaves without an identity is none. */
+  /** Creates a group's store. If a crash leaves it without an identity, it is dropped. */
   async make(key: string): Promise<void> {
     const store = this.volume.open(`group/${this.next++}`, { create: true });
     await withRoom(store, () => store.write({ values: { [KEY]: plainToBytes(key) } }));
     this.stores.set(key, store);
   }
 
-  /** The floor comes first: a group that is gone without it could come again, and would have forgotten its votes. */
+  /** Writes the floor first. Otherwise a deleted group could be created again, without its votes. */
   async retire(below: number): Promise<void> {
     await withRoom(this.member, () => this.member.write({ values: { [RETIRED]: plainToBytes(below) } }));
     this.removeBelow(below);

@@ -1,6 +1,7 @@
 /**
- * What a member writes down, in a store of `@troupe/storage`: entries are the store's log, term and vote and whose it is are
- * values, a log snapshot is a blob. Its fold is that of the core's records, kept on disk rather than made at each start.
+ * A member's records in a store of `@troupe/storage`. Entries go to the store's log, the identity, term and vote are
+ * values, and a log snapshot is a blob. The store always holds the fold of the core's records, so a start need not
+ * replay them.
  */
 import { isTroupeError, type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import {
@@ -20,14 +21,14 @@ import { raftError } from '../errors.ts';
 import type { MachineMark } from '../member.ts';
 import { TermRuns } from './term-runs.ts';
 
-/** Of a volume with one group. */
+/** The name of the store in a volume with one group. */
 export const STORE_NAME = 'raft';
 const FORMAT = 2;
-/** Is read as it is, but has no blocks that are texts: who knows this one alone would pass over their commands. */
+/** Format 1 is still read. It has no text blocks, and a version that knows only format 1 would skip their commands. */
 const FORMAT_BEFORE = 1;
-/** What an entry takes in a store beside the bytes of its command, and more. @units bytes */
+/** An upper bound of an entry's overhead in a store. @units bytes */
 const ENTRY_HEAD_BYTES = 1_024;
-/** A larger command no volume takes. @units bytes */
+/** The largest command that a volume accepts. @units bytes */
 export const COMMAND_BYTES_MAX: number = VOLUME_BOUNDS.entryBytesMax - ENTRY_HEAD_BYTES;
 
 interface Identity {
@@ -41,7 +42,7 @@ interface Identity {
 type SnapshotPlace = Pick<LogSnapshot, 'lastIncludedIndex' | 'lastIncludedTerm'>;
 
 interface SnapshotHead extends Omit<LogSnapshot, 'data' | 'phase'> {
-  /** A former version wrote none. */
+  /** Absent in stores written by early versions. */
   readonly phase?: number;
   readonly blob: string;
   readonly bytes: number;
@@ -51,10 +52,10 @@ export class RaftStore {
   private readonly store: LogStore;
   private known: TermRuns | undefined;
   private snapshotIndex: number;
-  /** The log snapshot of which parts have been written, and how much. What a crash leaves of one is dropped before the next. */
+  /** The log snapshot being written in parts. Parts left by a crash are dropped before the next snapshot. */
   private begun: { readonly blob: string; readonly size: number; chunks: number; bytes: number } | undefined;
 
-  /** As it is found, or as a new one is. @throws TROUPE_RAFT_STORE_DAMAGED */
+  /** Wraps an existing or a new store. @throws TROUPE_RAFT_STORE_DAMAGED */
   constructor(store: LogStore) {
     this.store = store;
     this.snapshotIndex = readValue<SnapshotHead>(store, 'snapshot')?.lastIncludedIndex ?? 0;
@@ -62,7 +63,7 @@ export class RaftStore {
       throw damaged(`entries from ${this.snapshotIndex + 1} on`, `from ${store.firstIndex} on`);
   }
 
-  /** Of the log's entries, which are read for them once, and by `load` anyway. */
+  /** The terms of the log's entries, computed on first use or by `load`. */
   private get terms(): TermRuns {
     return (this.known ??= this.termsOf(this.readEntries()));
   }
@@ -77,11 +78,11 @@ export class RaftStore {
     return terms;
   }
 
-  /** @throws TROUPE_RAFT_STORE_DAMAGED where nobody has written to it as a member */
+  /** @throws TROUPE_RAFT_STORE_DAMAGED if the store has no identity */
   load(): RaftDurable {
     const { store } = this;
     const identity = readValue<Identity>(store, 'identity');
-    if (identity === undefined) throw damaged('the record that says whose it is', 'none');
+    if (identity === undefined) throw damaged('an identity record', 'none');
     if (identity.format !== FORMAT && identity.format !== FORMAT_BEFORE) throw ofAnotherVersion(identity);
     const hardState = readValue<{ term: Term; vote: NodeId | null }>(store, 'hard-state');
     const entries = this.readEntries();
@@ -98,18 +99,18 @@ export class RaftStore {
     };
   }
 
-  /** The version of the machine that the log was applied by; undefined where none has run on it. */
+  /** The version of the machine that has applied the log, or undefined if none has run. */
   get machine(): string | undefined {
     return readValue<string>(this.store, 'machine');
   }
 
-  /** This machine applies the log from now on. @throws TROUPE_RAFT_OTHER_MACHINE */
+  /** Records the machine that applies the log from now on. @throws TROUPE_RAFT_OTHER_MACHINE */
   runs({ version, isAccepted }: MachineMark): void {
     const known = this.machine;
     if (known !== undefined && known !== version && !isAccepted)
       throw raftError(
         'TROUPE_RAFT_OTHER_MACHINE',
-        `Expected the machine that this store was applied by, ${known}, got ${version}. It would apply the same log with other results than were told. Start it with that; or have all members take a log snapshot by that (handle.takeSnapshot), write nothing more, and start them with acceptMachine: true.`,
+        `This store was applied by the machine ${known}, not ${version}, and the same log could give different results. Start it with the original machine. To switch, call handle.takeSnapshot for every member under the original machine, write nothing more, and start with acceptMachine: true.`,
         { known, version },
       );
     if (known !== version) this.store.write({ values: { machine: plainToBytes(version) } });
@@ -118,7 +119,7 @@ export class RaftStore {
       this.store.write({ values: { identity: plainToBytes({ ...identity, format: FORMAT }) } });
   }
 
-  /** One record, whole or not at all. Durable with the store's next sync. */
+  /** Writes one record atomically. It becomes durable with the store's next sync. */
   write(record: RaftRecord): void {
     switch (record.kind) {
       case 'identity': {
@@ -139,8 +140,8 @@ export class RaftStore {
   }
 
   /**
-   * Records of any size, in order: where more would wait for a sync than may, one comes first. The last ones wait for the next. What is
-   * left of a large log snapshot is brought to the disk in parts: at once it would hold up the thread.
+   * Writes records of any size in order, syncing in between if too much is pending. The last ones wait for the next
+   * sync. A large log snapshot is written in parts, so that it does not block the thread.
    */
   writeAll(records: readonly RaftRecord[]): Promise<void> | undefined {
     const written = records.findIndex(
@@ -156,13 +157,13 @@ export class RaftStore {
     }
   }
 
-  /** All but the last, which comes with the record. */
+  /** Writes all parts but the last, which goes with the snapshot's record. */
   private async writeParts(snapshot: LogSnapshot): Promise<void> {
     const { lastIncludedIndex, lastIncludedTerm, data } = snapshot;
     if (lastIncludedIndex <= this.snapshotIndex) return;
     const size = VOLUME_BOUNDS.chunkBytesMax;
     for (let offset = this.writtenOf(snapshot).bytes; offset + size < data.length; offset += size) {
-      // First: as much as may wait for a sync may have come before.
+      // Sync first, because the pending writes may already be at their limit.
       await this.store.sync();
       const part = data.subarray(offset, offset + size);
       this.writePart({ lastIncludedIndex, lastIncludedTerm, size: data.length, offset, data: part });
@@ -181,7 +182,7 @@ export class RaftStore {
     const isFirst = offset === 0;
     if (isFirst) this.begun = { blob, size, chunks: 0, bytes: 0 };
     const { begun } = this;
-    // One before it has failed.
+    // An earlier part has failed.
     if (begun?.blob !== blob || begun.size !== size || begun.bytes !== offset) return;
     const inUse = readValue<SnapshotHead>(store, 'snapshot')?.blob;
     const dropBlobs = isFirst ? store.blobs().flatMap(({ name }) => (name === inUse ? [] : [name])) : [];
@@ -191,17 +192,17 @@ export class RaftStore {
     begun.bytes += data.length;
   }
 
-  /** What has been written in parts of this one: equal states make equal bytes. */
+  /** Returns how much of this snapshot has been written in parts. Equal states have equal bytes. */
   private writtenOf(snapshot: LogSnapshot): { readonly chunks: number; readonly bytes: number } {
     const { begun } = this;
     return begun?.blob === blobOf(snapshot) && begun.size === snapshot.data.length ? begun : { chunks: 0, bytes: 0 };
   }
 
   private writeEntries({ index, previousTerm, entries }: Extract<RaftRecord, { kind: 'append' }>): void {
-    // A log snapshot whose write was said to have failed may stand here all the same, and be ahead of what is written anew.
+    // A log snapshot whose write was reported as failed may be durable anyway, and cover some of the rewritten entries.
     const covered = Math.max(0, this.snapshotIndex + 1 - index);
     const from = index + covered;
-    // An earlier write has failed that this one builds on.
+    // This write depends on an earlier one that failed.
     if (this.terms.at(from - 1) !== (covered === 0 ? previousTerm : entries[covered - 1]?.term)) return;
     const left = covered === 0 ? entries : entries.slice(covered);
     this.store.write({ append: { from, entries: left.map(entryToBytes) } });
@@ -221,7 +222,7 @@ export class RaftStore {
     const next = index + 1;
     this.store.write({
       compact: next,
-      // The log differs from the snapshot: what stands after it was never committed.
+      // The log conflicts with the snapshot, so its later entries were never committed.
       ...(isKept ? {} : { append: { from: next, entries: [] } }),
       values: { snapshot: plainToBytes(head) },
       dropBlobs: this.store.blobs().flatMap(({ name }) => (written.bytes > 0 && name === blob ? [] : [name])),
@@ -254,8 +255,8 @@ export class RaftStore {
 }
 
 /**
- * That which `bootstrap` or a join has made in a member's volume. Without it the volume may stand where one was lost, and whoever
- * made it did not come to its end: a member that began with that would have forgotten its promises.
+ * Returns the store that `bootstrap` or a join created in a member's volume. A volume without one is incomplete and may
+ * have replaced a lost volume. A member started on it would have forgotten its votes.
  *
  * @throws TROUPE_RAFT_STORE_DAMAGED
  */
@@ -264,12 +265,12 @@ export function memberStore(volume: Volume): LogStore {
   if (store !== undefined && isIdentified(store)) return store;
   throw raftError(
     'TROUPE_RAFT_STORE_DAMAGED',
-    `Expected the store of ${volume.owner}, got one that was never made to its end. If the cluster has never run, remove its directory and bootstrap, restore or recover it again, as before; else remove the member, and join it anew with nothing where its store was.`,
+    `The store of ${volume.owner} was never completely created. If the cluster has never run, remove its directory and bootstrap, restore or recover it again. Otherwise remove the member, clear its store's path, and join it again.`,
     { owner: volume.owner },
   );
 }
 
-/** Whoever it was made for has never voted by it, nor kept anything in it: it has been begun, or only just made. */
+/** Whether a volume is new or incomplete, and holds no vote or entry. */
 export function isUnused(volume: Volume): boolean {
   return volume.stores().every((name) => {
     if (name !== STORE_NAME) return false;
@@ -278,19 +279,19 @@ export function isUnused(volume: Volume): boolean {
   });
 }
 
-/** A member has written to it. */
+/** Whether the store has its identity record. */
 export function isIdentified(store: LogStore): boolean {
   return store.get('identity') !== undefined;
 }
 
-/** Writes; where more would wait for a sync than may, after one. */
+/** Writes, after a sync if too much is pending. */
 export async function withRoom(store: LogStore, write: () => void): Promise<void> {
   if (hasWritten(write)) return;
   await store.sync();
   write();
 }
 
-/** False where more would wait for a sync than may. */
+/** Returns false if too much is pending. */
 function hasWritten(write: () => void): boolean {
   try {
     write();
@@ -342,7 +343,7 @@ function decoded(bytes: Uint8Array): unknown {
 function ofAnotherVersion({ cluster, self, format }: Identity): Error {
   return new TroupeError(
     'TROUPE_STORAGE_VERSION',
-    `Expected the store of ${self} of the cluster ${cluster} in format ${FORMAT}, got format ${format}. Open it with the version that wrote it.`,
+    `The store of ${self} of the cluster ${cluster} has format ${format}, but this version reads format ${FORMAT}. Open it with the version that wrote it.`,
     { data: { cluster, self, expected: FORMAT, format } },
   );
 }
@@ -350,7 +351,7 @@ function ofAnotherVersion({ cluster, self, format }: Identity): Error {
 function damaged(expected: string, got: unknown, cause?: unknown): Error {
   return raftError(
     'TROUPE_RAFT_STORE_DAMAGED',
-    `Expected ${expected} in the store of a member, got ${String(got)}. Keep the files; restore a backup, or remove the member and join it anew.`,
+    `A member's store is damaged: expected ${expected}, got ${String(got)}. Keep the files. Restore a backup, or remove the member and join it again.`,
     { expected, got: String(got) },
     cause,
   );

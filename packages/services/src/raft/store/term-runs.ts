@@ -1,12 +1,12 @@
-/** Which term stands where in a log: few terms, many entries, so runs of them. */
+/** The term of each entry in a log, run-length encoded. */
 import type { LogIndex, Term } from '@troupe/raft';
 
 export class TermRuns {
-  /** From `start` on each has `term`, up to the next. The first is where the log begins: its base. */
+  /** Each run lasts from `start` to the next run. The first starts at the log's base. */
   private runs: { readonly start: number; readonly term: Term }[];
   private last: number;
 
-  /** A log that goes on after `base`, of which only the term is known. */
+  /** Creates an empty log after `base`. */
   constructor(base: LogIndex, term: Term) {
     this.runs = [{ start: base, term }];
     this.last = base;
@@ -18,7 +18,7 @@ export class TermRuns {
     return this.runs.findLast(({ start }) => start <= index)?.term;
   }
 
-  /** In the place of what stood at `index` and after it. */
+  /** Replaces the terms from `index` on. */
   append(index: number, terms: Iterable<Term>): void {
     this.runs = this.runs.filter(({ start }) => start < index);
     this.last = index - 1;
@@ -28,7 +28,7 @@ export class TermRuns {
     }
   }
 
-  /** The log begins after `index`. */
+  /** Drops the terms before `index`, which becomes the base. */
   compact(index: LogIndex, term: Term): void {
     this.runs = [{ start: index, term }, ...this.runs.filter(({ start }) => start > index)];
     this.last = Math.max(this.last, index);
