@@ -14,7 +14,7 @@ import { ELECTION_TIMEOUT_MILLISECONDS, Patient } from './fixtures/patient.ts';
 const NODES = ['n1', 'n2', 'n3'];
 const KILLS = 4;
 
-it('a leader whose thread has ended is followed by another at once', async () => {
+it('a leader whose thread has ended is replaced immediately', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'troupe-fail-over-'));
   await bootstrap({ cluster: 'Patient', nodes: NODES, directory });
   await using system = await createSystem({ nodes: NODES.map((name) => ({ name })), logLevel: 'fatal' });

@@ -87,7 +87,7 @@ async function clusterOf(
   };
 }
 
-it('a hundred groups share three threads and their heartbeats, and each goes on where a thread has ended', async () => {
+it('a hundred groups share three threads and their heartbeats, and all survive the end of a thread', async () => {
   await using system = await createSystem({ nodes: 3, logLevel: 'fatal' });
   const { refs, put, get, end } = await clusterOf(system, Groups);
   await Promise.all(KEYS.map((key) => put(key, `${key}, first`)));
@@ -109,7 +109,7 @@ it('a hundred groups share three threads and their heartbeats, and each goes on 
   expect(await Promise.all(KEYS.map(get))).toEqual(KEYS.map((key) => `${key}, then`));
 });
 
-it('a group that is made under the key of one that was removed has none of its data', async () => {
+it('a group created under the key of a removed one has none of its data', async () => {
   await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const { refs, put } = await clusterOf(system, Groups, { nodes: ['n1'] });
   await put('tenant', 'old');
@@ -117,7 +117,7 @@ it('a group that is made under the key of one that was removed has none of its d
   expect(await put('tenant', 'new')).toMatchObject({ results: [{ revision: 1 }] });
 });
 
-it('groups on disk take part again after the end of a thread, and of all', async () => {
+it('groups on disk resume after one thread ends, and after all do', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'troupe-groups-'));
   process.env[DIRECTORY] = directory;
   await bootstrap({ cluster: 'groups', nodes: ['n1', 'n2', 'n3'], directory });
@@ -153,7 +153,7 @@ it('groups on disk take part again after the end of a thread, and of all', async
   await rm(directory, { recursive: true });
 });
 
-it('a member whose disk is lost takes part in all groups again with an empty one, and loses none of their writes', async () => {
+it('a member that lost its disk rejoins all groups with an empty one, and no write is lost', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'troupe-groups-'));
   process.env[DIRECTORY] = directory;
   await bootstrap({ cluster: 'groups', nodes: ['n1', 'n2', 'n3'], directory });

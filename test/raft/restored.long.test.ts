@@ -14,7 +14,7 @@ import { Store } from './fixtures/store.ts';
 
 const options = { machine: Store, nodes: ['n1', 'n2', 'n3'], storage: 'memory' } as const;
 
-it('goes on from where it was found, under load', async () => {
+it('resumes from a snapshot taken under load', async () => {
   const taken: { readonly done: number; readonly snapshot: SystemSnapshot }[] = [];
   {
     await using system = await createSystem({ nodes: 3 });
@@ -55,7 +55,7 @@ it('goes on from where it was found, under load', async () => {
   }
 });
 
-it('goes on from its disks, where it is on some: they may have gone further since', async () => {
+it('resumes from its disks, which may be ahead of the snapshot', async () => {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'restored-'));
   const onDisk = { ...options, storage: { directory: folder.path } };
   await raft.bootstrap({ cluster: 'Store', nodes: options.nodes, directory: folder.path });
@@ -95,7 +95,7 @@ it('goes on from its disks, where it is on some: they may have gone further sinc
   });
 });
 
-it('is refused where its machine can not read what it was', async () => {
+it('is rejected if its machine cannot read the saved state', async () => {
   const here = { ...options, nodes: { a: 'main' } };
   const snapshot = await (async () => {
     await using system = await createSystem({ nodes: 'inline' });
@@ -114,7 +114,7 @@ it('is refused where its machine can not read what it was', async () => {
   });
 });
 
-it('is led by one that another handle has had join: a handle finds it, in the restored system too', async () => {
+it('finds a leader that another handle added, also in the restored system', async () => {
   const here = { ...options, nodes: { a: 'main', b: 'main' } };
   const restore = await (async () => {
     await using system = await createSystem({ nodes: 'inline' });
@@ -132,12 +132,12 @@ it('is led by one that another handle has had join: a handle finds it, in the re
   expect(store.nodes).toEqual(['a', 'b', 'c']);
 });
 
-it('is found by its members alone', async () => {
+it('cannot be attached to unless its members run', async () => {
   await using system = await createSystem({ nodes: 'inline' });
   await expect(raft.attach(system, options)).rejects.toMatchObject({ code: 'TROUPE_RAFT_MEMBER_UNKNOWN' });
 });
 
-it('is not taken for one of another machine that has its name', async () => {
+it('cannot be attached to with another machine of the same cluster name', async () => {
   await using system = await createSystem({ nodes: 1 });
   const its = { machine: Store, nodes: { a: 'n1' }, storage: 'memory', cluster: 'c' } as const;
   await using _store = await raft.start(system, its);

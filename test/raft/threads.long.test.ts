@@ -77,7 +77,7 @@ async function hang(node: string): Promise<void> {
 }
 
 describe('a cluster on threads', () => {
-  it('forgets a leader that it removed, though others say until its end that it leads', async () => {
+  it('forgets a leader that it removed, although others still name it as leader', async () => {
     const leader = await handle.transferLeadership('n2');
     const { term } = (await handle.status()).get(leader) as RaftStatus;
     let isRemoved = false;
@@ -116,7 +116,7 @@ describe('a cluster on threads', () => {
     expect(await leased.read('all', options)).toEqual([1, 2]);
   });
 
-  it('has many strings of one turn on its disks, once each, though its leader ends while they are under way', async () => {
+  it('stores many strings of one turn once each, although its leader stops while they are in flight', async () => {
     const storage = { directory: join(directory, 'journal') };
     await bootstrap({ cluster: 'Journal', nodes: FIRST, ...storage });
     const options = { machine: Journal, nodes: FIRST, storage };
@@ -149,7 +149,7 @@ describe('a cluster on threads', () => {
     await clients.stop();
   });
 
-  it('goes on within an election’s time while its leader hangs, and takes that back when the watchdog has ended it', async () => {
+  it('continues within an election timeout while its leader hangs, and readmits it after the watchdog restarts it', async () => {
     const clients = load();
     await clients.more(100);
     const leader = await leading();
@@ -166,7 +166,7 @@ describe('a cluster on threads', () => {
     await clients.stop();
   });
 
-  it('is followed on from another member where one is killed, and where one hangs', async () => {
+  it('moves a follow to another member if one is killed or hangs', async () => {
     const clients = load();
     const lengths: number[] = [];
     const following = (async () => {
@@ -189,7 +189,7 @@ describe('a cluster on threads', () => {
     expect(lengths.at(-1)).toBe(clients.acknowledged.length + 1);
   });
 
-  it('takes a new member in under load, which then can lead', async () => {
+  it('adds a member under load, which can then lead', async () => {
     const clients = load();
     await clients.more(100);
     expect((await handle.join('n4')).voters).toEqual(['n1', 'n2', 'n3', 'n4']);
@@ -221,7 +221,7 @@ describe('a cluster on threads', () => {
     expect(await handle.read('all', { node: lagging, consistency: 'stale' })).toHaveLength(clients.acknowledged.length);
   });
 
-  it('takes a member back whose store was still in use when its thread was up again', async () => {
+  it('readmits a member whose store was still locked when its thread restarted', async () => {
     await handle.propose(1);
     // As a thread has it that does not end at once.
     const { promise: isOver, resolve: letGo } = Promise.withResolvers<void>();
@@ -241,7 +241,7 @@ describe('a cluster on threads', () => {
     await until(async () => !((await status()) instanceof Error));
   });
 
-  it('keeps its disks from a second system of the same process, whose threads live on', async () => {
+  it('locks its disks against a second system in the same process, whose threads survive', async () => {
     const ended: unknown[] = [];
     await using second = await createSystem({ nodes: FIRST.length, logLevel: 'fatal' });
     second.onEvent((event) => event.type === 'node-down' && ended.push(event));
@@ -253,7 +253,7 @@ describe('a cluster on threads', () => {
 });
 
 describe('a cluster in memory', () => {
-  it('goes on reading though a follower hangs, and the way to it is full', async () => {
+  it('keeps reading although a follower hangs and its lane is full', async () => {
     // Longer than a read may take.
     const nodes = FIRST.map((name) => ({ name, hangTimeout: 60_000 }));
     await using patient = await createSystem({ nodes, ringBytes: 1 << 16, logLevel: 'fatal' });
@@ -265,7 +265,7 @@ describe('a cluster in memory', () => {
     await patient.kill(node);
   });
 
-  it('does not take a member back that has forgotten what it promised, and takes another in its place', async () => {
+  it('does not readmit a member that has lost its state, and accepts a replacement', async () => {
     await using kept = await start(system, { machine: Ledger, nodes: FIRST, storage: 'memory', cluster: 'in-memory' });
     await kept.propose(1);
     const lost = FIRST.find((id) => id !== kept.leader) as string;

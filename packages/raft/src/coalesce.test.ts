@@ -69,7 +69,7 @@ describe('coalesce', () => {
     expect(count(2)).toBeGreaterThan(2);
   });
 
-  it('has each group do what it would do alone, with heartbeats that come at most an interval later', () => {
+  it('makes each group behave as it would alone, with heartbeats delayed by at most one interval', () => {
     for (const seed of [1, 2, 3]) {
       const sent: { at: number; print: string }[] = [];
       const received: { at: number; print: string }[] = [];
@@ -119,7 +119,7 @@ describe('coalesce', () => {
   it.each([
     { electionTimeoutTicks: 20 as Ticks, heartbeatTicks: 4 as Ticks },
     { electionTimeoutTicks: 60 as Ticks, heartbeatTicks: 40 as Ticks },
-  ])('gathers for no longer than its groups can wait, where nothing is said: %o', (ticks) => {
+  ])('by default delays heartbeats no longer than its groups can tolerate: %o', (ticks) => {
     const net = network(coalesce(keyed(raft)), 3, 2, ticks);
     net.run(600);
     const term = () => net.state(n1).groups.instances.get('g0')?.state.durable.term;
@@ -128,7 +128,7 @@ describe('coalesce', () => {
     expect([leaderOf(net, 'g0'), term()]).toEqual([expect.any(String), elected]);
   });
 
-  it('keeps the rules of cores', () => {
+  it('conforms to the rules for cores', () => {
     const core = coalesce(keyed(raft), { gatherTicks: HEARTBEAT });
     const net = network(core, 5, 3);
     net.run(400);
@@ -139,7 +139,7 @@ describe('coalesce', () => {
     checkCore(core, net.runs);
   });
 
-  it('ignores batches that are none', () => {
+  it('ignores malformed batches', () => {
     const core = coalesce(keyed(raft));
     const state = core.init(optionsFor(n1, [n1, n2]), undefined);
     const out = new EffectRecorder<Coalesced>();
@@ -153,7 +153,7 @@ describe('coalesce', () => {
     for (const junk of [null, 'x', 7, undefined]) expect(ignored(junk)).toBe(1);
   });
 
-  it('refuses an interval that is none', () => {
+  it('rejects an invalid interval', () => {
     expect(() => coalesce(keyed(raft), { gatherTicks: 0 as Ticks })).toThrow('gatherTicks');
   });
 });

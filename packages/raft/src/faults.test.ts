@@ -115,7 +115,7 @@ const vote = (term: number, isTransfer = false): RaftMessage => ({
 });
 
 describe('the disk', () => {
-  it('has term and vote before the vote leaves (raft-6)', () => {
+  it('has the term and vote before the vote is sent (raft-6)', () => {
     const member = new Member();
     const effects = member.hear(vote(4));
     expect(sends(effects)).toMatchObject([{ kind: 'request-vote-reply', voteGranted: true, after: 'hard-state' }]);
@@ -123,7 +123,7 @@ describe('the disk', () => {
     expect(sends(member.hear(vote(4), n3))).toMatchObject([{ voteGranted: false, after: 'hard-state' }]);
   });
 
-  it('has entries before they are acknowledged, and a leader counts itself after (raft-7)', () => {
+  it('has entries before they are acknowledged, or counted by the leader (raft-7)', () => {
     const follower = new Member();
     expect(sends(follower.hear(appendEntries(1, [0, 0], [entry(1, 'a')])))).toEqual([]);
     follower.persisted('hard-state');
@@ -139,7 +139,7 @@ describe('the disk', () => {
     expect(leader.state.volatile.commitIndex).toBe(2);
   });
 
-  it('fails: the leader steps down, nothing more is taken, and all is written again', () => {
+  it('failing at the leader makes it step down, reject proposals and rewrite everything', () => {
     const leader = new Member();
     leader.lead();
     leader.propose(7);
@@ -171,7 +171,7 @@ describe('the disk', () => {
     expect([leader.state.volatile.disk.durableIndex, leader.state.volatile.disk.failure]).toEqual([3, null]);
   });
 
-  it('fails at a follower: a read is refused, which would wait for entries that are not taken', () => {
+  it('failing at a follower makes it reject reads, which would wait for entries', () => {
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], [entry(1, 'a')]));
     member.persisted('hard-state');
@@ -182,7 +182,7 @@ describe('the disk', () => {
     ]);
   });
 
-  it('fails at a follower: heartbeats are answered with what is durable, entries are not taken', () => {
+  it('failing at a follower makes it answer heartbeats with what is durable and ignore entries', () => {
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], [entry(1, 'a')]));
     member.persisted('hard-state');
@@ -197,7 +197,7 @@ describe('the disk', () => {
 });
 
 describe('an append', () => {
-  it('that is late truncates nothing that matches (raft-2)', () => {
+  it('that arrives late truncates no matching entries (raft-2)', () => {
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], [entry(1, 'a'), entry(1, 'b'), entry(1, 'c')]));
     member.hear(appendEntries(1, [0, 0], [entry(1, 'a')]));
@@ -208,7 +208,7 @@ describe('an append', () => {
 });
 
 describe('a log snapshot', () => {
-  it('is restored by the machine in its own time, and the member says so meanwhile', () => {
+  it('is restored asynchronously, and the status reports that', () => {
     const member = new Member();
     const isRestoring = () =>
       replies(member.take({ kind: 'request', id: 1 as never, request: { kind: 'status' } })).map(
@@ -238,7 +238,7 @@ describe('a log snapshot', () => {
 });
 
 describe('a leader', () => {
-  it('is shielded while it is heard, but for an election that it asked for', () => {
+  it('is not deposed while it is heard, except by an election that it requested', () => {
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], []));
     member.persisted('hard-state');
@@ -251,7 +251,7 @@ describe('a leader', () => {
     expect(sends(other.hear(vote(5), n3))).toMatchObject([{ voteGranted: true }]);
   });
 
-  it('is shielded from a late candidate of its own term, and from a later one, as long as it was promised to be', () => {
+  it('is not deposed by a candidate of its own or a later term while stickiness lasts', () => {
     // n1 follows n2 of term 1 without having voted for it; n3 has stood in term 1 as well.
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], []));
@@ -261,7 +261,7 @@ describe('a leader', () => {
     expect([member.state.volatile.isLeaderRecent, member.state.durable.vote]).toEqual([true, null]);
   });
 
-  it('is shielded also by a member that hears of a later term in another way', () => {
+  it('keeps the stickiness of a member that learns of a later term from another message', () => {
     // 1. n1 asks n3 whether it could win; 2. n3 stands in term 2; 3. n2, which still leads term 1, is heard, and may count on
     // n1; 4. n3 answers the question of 1, with its term.
     const member = new Member({ preVote: true });
@@ -280,7 +280,7 @@ describe('a leader', () => {
     expect(sends(member.hear(vote(3), n3))).toMatchObject([{ voteGranted: true }]);
   });
 
-  it('answers by its lease while that holds by its clock, and asks again after (raft-9)', () => {
+  it('answers from its lease while it is valid by its own clock, and confirms again afterwards (raft-9)', () => {
     const leader = new Member({ leaseReads: { driftPerMillionMax: 100_000 } });
     leader.lead();
     const read = (id: number) =>
@@ -300,7 +300,7 @@ describe('a leader', () => {
     expect(replies(ended)).toMatchObject([{ kind: 'refused', reason: 'not-leader', leader: expect.any(String) }]);
   });
 
-  it('has no lease from when it has told another to stand', () => {
+  it('has no lease after it has told another member to campaign', () => {
     const leader = new Member({ leaseReads: { driftPerMillionMax: 0 } });
     leader.lead();
     const [beat] = sends(leader.take({ kind: 'timeout', timer: 'heartbeat' }));
@@ -333,7 +333,7 @@ describe('a leader', () => {
     expect(leader.acknowledge(1, 1).map(({ kind }) => kind)).toContain('apply');
   });
 
-  it('changes no membership before that either (raft-3)', () => {
+  it('changes no membership before an entry of its own term is committed (raft-3)', () => {
     const leader = new Member();
     leader.take({ kind: 'timeout', timer: 'election' });
     leader.persisted('hard-state');
@@ -347,20 +347,20 @@ describe('a leader', () => {
   });
 });
 
-describe('options that can not be meant', () => {
+describe('invalid options', () => {
   it.each([
     ['a message of more entries than a peer takes', { appendEntriesMax: 65_537 }],
     ['more members than a peer takes', { nodes: Array.from({ length: 1_025 }, (_, index) => nodeId(`n${index}`)) }],
     ['a command that no volume takes', { commandBytesMax: 2 ** 26 - 1_023 }],
     ['leases without what they rest on', { leaseReads: { driftPerMillionMax: 0 }, checkQuorum: false }],
     ['a heartbeat that comes too late', { heartbeatTicks: 101 as Ticks }],
-  ])('are refused: %s', (_, options) => {
+  ])('are rejected: %s', (_, options) => {
     expect(() => new Member(options)).toThrow(expect.objectContaining({ code: 'TROUPE_CORE_OPTIONS' }));
   });
 });
 
 describe('a command in the log', () => {
-  it('is what a disk gives back of it, so that a member that was started again applies the same', () => {
+  it('is normalized as a disk would, so that a restarted member applies the same value', () => {
     const leader = new Member();
     leader.lead();
     const data = { text: Buffer.from('hi'), list: new Array(2), part: new Uint8Array(100).subarray(1, 3) };
@@ -370,7 +370,7 @@ describe('a command in the log', () => {
     expect(logged.part.buffer.byteLength).toBe(2);
   });
 
-  it('is one of no more than 64 MiB that were proposed together', () => {
+  it('belongs to a proposal of at most 64 MiB', () => {
     const leader = new Member();
     leader.lead();
     const commands = new Array(9).fill({ data: new ArrayBuffer(8_000_000), bytes: 8 });
@@ -378,7 +378,7 @@ describe('a command in the log', () => {
     expect(replies(effects)).toMatchObject([{ kind: 'refused', reason: 'command-too-large' }]);
   });
 
-  it('is none whose text takes more bytes than an entry of a volume', () => {
+  it('is rejected if its text encodes to more bytes than a volume entry holds', () => {
     const leader = new Member({ commandBytesMax: 1 << 25 });
     leader.lead();
     const commands = [{ data: '語'.repeat(23_000_000), bytes: 8 }];
@@ -386,7 +386,7 @@ describe('a command in the log', () => {
     expect(replies(effects)).toMatchObject([{ kind: 'refused', reason: 'command-too-large' }]);
   });
 
-  it('counts for what it takes, where its proposer says less', () => {
+  it('counts with its real size if the proposer gives less', () => {
     const leader = new Member();
     leader.lead();
     const commands = [{ data: new Uint8Array(1 << 20), bytes: 8 }];
@@ -395,8 +395,8 @@ describe('a command in the log', () => {
   });
 });
 
-describe('requests that can not be meant', () => {
-  it('are refused with what was expected', () => {
+describe('malformed requests', () => {
+  it('are rejected with what was expected', () => {
     const leader = new Member({ commandBytesMax: 100, uncommittedBytesMax: 200 });
     leader.lead();
     const reasonOf = (request: unknown) =>

@@ -62,7 +62,7 @@ describe('raft', () => {
     checkCore(raft, net.runs);
   });
 
-  it('elects a leader though messages take several times as long as an election timeout', () => {
+  it('elects a leader although messages take several election timeouts', () => {
     for (const preVote of [true, false])
       for (let seed = 1; seed <= 20; seed++) {
         const net = network(seed, { preVote }, { delayMax: 200 });
@@ -71,7 +71,7 @@ describe('raft', () => {
       }
   });
 
-  it('does all of it alone as well, where it is the only member', () => {
+  it('works with a single member', () => {
     const net = network(2, { leaseReads: { driftPerMillionMax: 1_000 } }, {}, 1);
     net.run(200);
     const [alone] = net.ids as [NodeId];
@@ -89,7 +89,7 @@ describe('raft', () => {
     expect([leaderOf(net), net.state(alone).volatile.lastApplied]).toEqual([alone, 3]);
   });
 
-  it('goes on with another leader, and loses nothing that was acknowledged', () => {
+  it('continues under another leader, and loses nothing that was acknowledged', () => {
     for (let seed = 0; seed < 6; seed++) {
       const net = network(
         seed,
@@ -140,7 +140,7 @@ describe('raft', () => {
     checkCore(raft, net.runs);
   });
 
-  it('brings a learner up by a log snapshot in chunks, and makes a voter of it', () => {
+  it('catches a learner up with a chunked log snapshot, and promotes it', () => {
     const net = network(
       4,
       { snapshotEntries: 10, retainedEntries: 0, snapshotChunkBytes: 16 },
@@ -166,7 +166,7 @@ describe('raft', () => {
     checkCore(raft, net.runs);
   });
 
-  it('replaces members by a joint configuration, and tells who is out', () => {
+  it('replaces members through a joint configuration, and notifies the removed ones', () => {
     const net = network(5, {}, {}, 4);
     net.run(300);
     const leader = leaderOf(net) as NodeId;
@@ -184,7 +184,7 @@ describe('raft', () => {
     expect(net.state(leader).volatile.role).toBe('learner');
   });
 
-  it('has a witness keep places and terms, and no commands', () => {
+  it('has a witness keep indices and terms, but no commands', () => {
     const net = network(6, { snapshotEntries: 8, retainedEntries: 0 }, {}, 4);
     net.run(300);
     change(net, { kind: 'simple', change: { kind: 'add-witness', node: joiner } });
@@ -203,7 +203,7 @@ describe('raft', () => {
     expect(net.state(joiner).volatile.isBlind).toBe(true);
   });
 
-  it('hands leadership over, and refuses proposals meanwhile', () => {
+  it('transfers leadership, and rejects proposals meanwhile', () => {
     const net = network(7);
     net.run(300);
     const leader = leaderOf(net) as NodeId;
@@ -216,7 +216,7 @@ describe('raft', () => {
     expect(leaderOf(net)).toBe(to);
   });
 
-  it('leaves a quorum that it does not hear, and a member with a higher term is heard (raft-5)', () => {
+  it('steps down without a quorum, and lets a member with a higher term rejoin (raft-5)', () => {
     const net = network(8, { preVote: false });
     net.run(300);
     const leader = leaderOf(net) as NodeId;

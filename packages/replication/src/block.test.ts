@@ -45,7 +45,7 @@ function read(reader: BlockReader, bytes: Block): Content & { readonly isWhole: 
 }
 
 describe('a block of values', () => {
-  it('gives back what went in, whatever its reader has read before', () => {
+  it('round-trips, whatever its reader has read before', () => {
     fc.assert(
       fc.property(fc.array(content, { maxLength: 8 }), fc.infiniteStream(fc.nat()), (contents, draws) => {
         const writer = new BlockWriter('value', 1 << 20);
@@ -60,7 +60,7 @@ describe('a block of values', () => {
     );
   });
 
-  it('that is damaged reads alike at every member, up to where it can be read no further', () => {
+  it('that is damaged is read the same way by every reader, up to the damage', () => {
     const values = Array.from(
       { length: 20 },
       (_, i) => [i, { kind: 'put', key: `k${i}`, value: 'x'.repeat(i) }] as const,
@@ -79,7 +79,7 @@ describe('a block of values', () => {
     );
   });
 
-  it('is a text where it has only short strings in ASCII, whose numbers count up', () => {
+  it('is JSON text if it has only short ASCII strings with consecutive numbers', () => {
     const blockOf = (values: readonly unknown[], numberOf = (at: number) => 5 + at) =>
       written(new BlockWriter('value', 1 << 20), {
         first: 1,
@@ -101,11 +101,11 @@ describe('a block of values', () => {
     ['["1",2,0,"a"]', []],
     ['[1,2,0,"a",null,"b"]', [[0, 'a']]],
     [`[1,2,0,"a",${'['.repeat(100_000)}${']'.repeat(100_000)}]`, [[0, 'a']]],
-  ])('that is a text of anybody gives strings alone, as far as it can be read (%#)', (text, values) => {
+  ])('of arbitrary text yields only strings, as far as it can be read (%#)', (text, values) => {
     expect(read(new BlockReader(), text)).toMatchObject({ values, isWhole: false });
   });
 
-  it('takes no more than its bytes where every character is escaped, and loses none that it took', () => {
+  it('stays within its size limit if every character is escaped, and loses no accepted value', () => {
     const longest = '\0'.repeat(128);
     for (let bytesMax = 16; bytesMax < 12_000; bytesMax += 37) {
       const writer = new BlockWriter('value', bytesMax);
@@ -120,7 +120,7 @@ describe('a block of values', () => {
     }
   });
 
-  it('takes no more than its bytes, and says so', () => {
+  it('stays within its size limit, and reports a value that does not fit', () => {
     const writer = new BlockWriter('value', 1_000);
     writer.begin(1, 0);
     let count = 0;

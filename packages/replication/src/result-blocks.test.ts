@@ -11,7 +11,7 @@ const other = fc.oneof(
 );
 
 describe('the results of blocks', () => {
-  it('arrive as they were, in order, whether all are numbers or not', () => {
+  it('round-trip in order, whether or not all are numbers', () => {
     const block = fc.oneof(fc.array(number), fc.array(other), fc.array(fc.oneof(number, number, number, other)));
     fc.assert(
       fc.property(fc.array(block), (blocks) => {

@@ -12,8 +12,8 @@ function led(setting: Setting = {}): Group {
   return group;
 }
 
-describe('a member that is said to have ended', () => {
-  it('led: the next in line stands at once, and the other helps it, although both have just heard the leader', () => {
+describe('a hint that a member has stopped', () => {
+  it('about the leader starts an immediate election, although the followers have just heard from it', () => {
     const group = led();
     for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
     expect([B, C].map((id) => group.member(id).timer('election'))).toEqual([0, 30]);
@@ -23,7 +23,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(C).status.leader).toBe(B);
   });
 
-  it('led: one that has not been told helps nobody yet, and the next in line stands a heartbeat later', () => {
+  it('about the leader does not affect a follower that missed it, and the next voter campaigns a heartbeat later', () => {
     const group = led();
     group.member(B).request({ kind: 'member-ended', member: A });
     group.member(B).fire('election');
@@ -35,7 +35,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(C).role).toBe('leader');
   });
 
-  it('led: who has more than the others, but asked before they were told, asks again soon', () => {
+  it('about the leader makes the most up-to-date voter retry soon if it asked before the others got the hint', () => {
     const group = new Group([A, B, C], () => TIMING);
     const leader = group.elect(A);
     group.beat(leader);
@@ -57,7 +57,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(B).role).toBe('leader');
   });
 
-  it('led: two that stood at the same time have split the vote, and stand again one after the other', () => {
+  it('about the leader makes two voters that split the vote campaign again in turn', () => {
     const group = led();
     for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
     for (const id of [B, C]) group.member(id).fire('election');
@@ -69,19 +69,22 @@ describe('a member that is said to have ended', () => {
     expect(group.leader()?.id).toBe(B);
   });
 
-  it.each([true, false])('led: who split the vote again and again wait as always in the end; preVote %s', (preVote) => {
-    const group = led({ preVote });
-    for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
-    const timeouts = Array.from({ length: 3 }, () => {
-      for (const id of [B, C]) group.member(id).fire('election');
-      group.deliver();
-      return group.member(B).timer('election');
-    });
-    expect(timeouts[0]).toBe(60);
-    expect(timeouts[2]).toBeGreaterThanOrEqual(150);
-  });
+  it.each([true, false])(
+    'about the leader falls back to normal timeouts after repeated split votes (preVote %s)',
+    (preVote) => {
+      const group = led({ preVote });
+      for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
+      const timeouts = Array.from({ length: 3 }, () => {
+        for (const id of [B, C]) group.member(id).fire('election');
+        group.deliver();
+        return group.member(B).timer('election');
+      });
+      expect(timeouts[0]).toBe(60);
+      expect(timeouts[2]).toBeGreaterThanOrEqual(150);
+    },
+  );
 
-  it('led: who finds nobody that helps, waits as always in the end', () => {
+  it('about the leader falls back to normal timeouts if no other member votes', () => {
     const group = led();
     group.cut.add(C);
     const member = group.member(B);
@@ -93,7 +96,7 @@ describe('a member that is said to have ended', () => {
     expect(timeouts).toEqual([90, 90, expect.toSatisfy((ticks) => ticks >= 150)]);
   });
 
-  it('may have led: one that has just come back, and has heard nobody yet, is helped and helps', () => {
+  it('lets a restarted member that knows no leader vote and campaign', () => {
     const group = led();
     const back = group.restart(C);
     for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
@@ -103,7 +106,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(B).role).toBe('leader');
   });
 
-  it('did not lead: nothing changes', () => {
+  it('changes nothing if that member did not lead', () => {
     const group = led();
     const before = group.member(B).timer('election');
     group.member(B).request({ kind: 'member-ended', member: C });
@@ -113,7 +116,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(A).role).toBe('leader');
   });
 
-  it('led, as is wrongly said: it is heard again, and goes on', () => {
+  it('does no harm if it is false', () => {
     const group = led();
     group.member(B).request({ kind: 'member-ended', member: A });
     group.cut.clear();
@@ -122,7 +125,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(B).timer('election')).toBe(150);
   });
 
-  it('led with leases: what was promised holds, since it may lead again', () => {
+  it('is ignored with leases, because the member may lead again', () => {
     const group = led({ leaseReads: { driftPerMillionMax: 0 } });
     const before = group.member(B).timer('election');
     for (const id of [B, C]) group.member(id).request({ kind: 'member-ended', member: A });
@@ -130,7 +133,7 @@ describe('a member that is said to have ended', () => {
     expect(group.member(B).status.leader).toBe(A);
   });
 
-  it('is no member that anybody could mean: refused', () => {
+  it('is rejected if it names no valid member', () => {
     const member = new Member(A, TIMING);
     const id = member.request({ kind: 'member-ended', member: '' as never });
     expect(member.reply(id, 'refused').detail).toBe('Expected the id of a node, got .');

@@ -39,7 +39,7 @@ describe('log snapshots of several voters', () => {
     // 72 each.
     ['bytes', { snapshotEntries: 10_000, snapshotBytes: ROUND * 72 }],
   ] as const satisfies readonly (readonly [string, Setting])[])
-    it(`are taken in turns, also by one that was started anew and one that got another’s, by ${what}`, () => {
+    it(`are staggered by ${what}, also after a restart or an installed snapshot`, () => {
       const group = new Group([A, B, C], () => ({ ...options, retainedEntries: 0 }));
       group.elect(A);
       go(group, 2 * ROUND);
@@ -52,7 +52,7 @@ describe('log snapshots of several voters', () => {
       expectTurns(group, ROUND);
     });
 
-  it('are taken in turns also once they are to be taken less often', () => {
+  it('stay staggered after the interval is made longer', () => {
     for (let entries = ROUND; entries < 2 * ROUND; entries += 5) {
       const options = { nodes: [A, B, C], retainedEntries: 0 };
       const group = new Group([A, B, C], () => ({ ...options, snapshotEntries: ROUND, snapshotBytes: 0 }));
@@ -67,8 +67,8 @@ describe('log snapshots of several voters', () => {
   });
 });
 
-describe('a log snapshot that takes the machine long', () => {
-  it('is of the index at which it was begun, and the log that came since stays', () => {
+describe('a log snapshot that is slow to serialize', () => {
+  it('covers the index at which it began, and later entries are kept', () => {
     const group = new Group([A, B, C], () => ({ retainedEntries: 0 }));
     const leader = group.elect(A);
     leader.propose('before');
@@ -90,8 +90,8 @@ describe('a log snapshot that takes the machine long', () => {
   });
 });
 
-describe('a log snapshot that takes the disk long', () => {
-  it('holds up a vote for no longer than one part of it takes, and counts once all are there', () => {
+describe('a log snapshot that is slow to write', () => {
+  it('delays a vote by at most one part, and counts once all parts are durable', () => {
     const group = new Group([A, B, C], () => ({ snapshotChunkBytes: 1, retainedEntries: 0 }));
     group.elect(A);
     const member = group.member(B);

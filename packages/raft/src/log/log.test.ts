@@ -33,7 +33,7 @@ const logTerms = fc.array(fc.nat(2), { maxLength: 12 }).map((steps) => {
 });
 
 describe('the log', () => {
-  it('does what an array of all entries would, whatever was compacted', () => {
+  it('behaves like an array of all entries, regardless of compaction', () => {
     const act = fc.oneof(
       fc.record({ do: fc.constant('append' as const), terms: fc.array(fc.nat(2), { maxLength: 4 }) }),
       fc.record({ do: fc.constant('truncate' as const), at: fc.nat(15) }),
@@ -77,7 +77,7 @@ describe('the log', () => {
     );
   });
 
-  it('gives as many entries as both bounds let through, and one at least', () => {
+  it('returns as many entries as both limits allow, and at least one', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 10 }),
@@ -103,7 +103,7 @@ describe('the log', () => {
     );
   });
 
-  it('keeps the last entries within count and bytes, as taking one after the other from the end would', () => {
+  it('retains the last entries within the count and byte limits', () => {
     const size = fc.nat({ max: 100 });
     fc.assert(
       fc.property(fc.array(size, { maxLength: 12 }), fc.nat(12), fc.nat(12), fc.nat(5), fc.nat(800), (...drawn) => {
@@ -122,7 +122,7 @@ describe('the log', () => {
     );
   });
 
-  it('finds the last index up to a term as a walk from the end would', () => {
+  it('finds the last index up to a term, as a linear search would', () => {
     fc.assert(
       fc.property(logTerms, fc.nat(12), fc.nat(15), fc.nat(20), (terms, compacted, index, term) => {
         const log = createLog(
@@ -138,7 +138,7 @@ describe('the log', () => {
     );
   });
 
-  it('finds where two logs part in a round a term', () => {
+  it('finds where two logs diverge in one round per term', () => {
     fc.assert(
       fc.property(logTerms, logTerms, logTerms, (common, left, right) => {
         // Two logs that are equal at first: where they go on in one term, they go on alike.

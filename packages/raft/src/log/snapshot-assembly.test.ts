@@ -2,7 +2,7 @@ import { Random } from '@troupe/protocol/testing';
 import { expect, it } from 'vitest';
 import { addChunk, createAssembly } from './snapshot-assembly.ts';
 
-it('has all bytes in their places with the last chunk, whatever their sizes, and moves few at once', () => {
+it('is complete after the last chunk, for any chunk sizes, and copies little per chunk', () => {
   const random = new Random(1);
   for (let round = 0; round < 2_000; round++) {
     const bytes = Uint8Array.from({ length: 1 + random.below(60) }, (_, at) => at);
@@ -19,7 +19,7 @@ it('has all bytes in their places with the last chunk, whatever their sizes, and
   }
 });
 
-it('takes no memory for what a peer only says', () => {
+it('allocates no memory for a size that a peer only announces', () => {
   const assembly = createAssembly(2 ** 32);
   addChunk(assembly, new Uint8Array(10));
   expect(assembly.whole).toBeNull();

@@ -12,7 +12,7 @@ const put = (index: number, key: string) => ({
 const get = { kind: 'query', queries: [{ kind: 'get', key: 'a' }] } as const;
 
 describe('a state machine as a member runs it', () => {
-  it('applies, answers, and goes on from a log snapshot', () => {
+  it('applies commands, answers queries and restores from a log snapshot', () => {
     const run = machineOf(keyValue());
     expect(run({ kind: 'apply', commands: [put(1, 'a'), put(3, 'b')] })).toEqual({
       kind: 'applied',
@@ -38,7 +38,7 @@ describe('a state machine as a member runs it', () => {
     restore: (data: Uint8Array) => data,
   };
 
-  it('keeps out of a log snapshot what is applied while it is being taken', () => {
+  it('excludes from a log snapshot the commands applied while it is taken', () => {
     const muchBeforeIt = snapshotsAround(
       counter,
       'much',
@@ -53,7 +53,7 @@ describe('a state machine as a member runs it', () => {
     expect(run(get)).toEqual({ kind: 'answered', answers: [0] });
   });
 
-  it('takes nothing but bytes for a log snapshot, and no promise for a state', () => {
+  it('rejects a snapshot that is not bytes, and a restore that returns a promise', () => {
     for (const given of ['{}', new Float64Array(1), Promise.resolve(new Uint8Array(1))]) {
       const run = machineOf({ ...counter, snapshot: () => given as never });
       expect(() => run({ kind: 'snapshot', goesOn: false })).toThrow('snapshot to be a Uint8Array');
@@ -67,7 +67,7 @@ describe('a state machine as a member runs it', () => {
     );
   });
 
-  it('gives an answer that is of one state, whatever is applied before it is sent', () => {
+  it('returns an answer that later commands do not change', () => {
     const create = () => ({
       list: [{ count: 0 }],
       dictionary: Object.assign(Object.create(null) as object, { count: 0 }),
@@ -94,7 +94,7 @@ describe('a state machine as a member runs it', () => {
     expect(answered).toStrictEqual({ kind: 'answered', answers: [create()] });
   });
 
-  it('is apart from others of the same machine', () => {
+  it('shares no state with other instances of the same machine', () => {
     const machine = keyValue();
     const [one, two] = [machineOf(machine), machineOf(machine)];
     one({ kind: 'apply', commands: [put(1, 'a')] });

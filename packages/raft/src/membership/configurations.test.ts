@@ -25,7 +25,7 @@ const entries = (kinds: readonly boolean[], first: number): Entry[] =>
   );
 
 describe('configurations', () => {
-  it('are those of the log, as a walk over all of it would find them', () => {
+  it('match those found by scanning the whole log', () => {
     const act = fc.oneof(
       fc.record({ do: fc.constant('append' as const), kinds: fc.array(fc.boolean(), { maxLength: 4 }) }),
       fc.record({ do: fc.constant('truncate' as const), at: fc.nat(15) }),

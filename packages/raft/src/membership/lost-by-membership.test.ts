@@ -39,14 +39,14 @@ function twoChangesAtOnce(wrong: Partial<Rules>) {
   return { a, b, removal, written, other };
 }
 
-describe('two changes of members at once (raft-3)', () => {
-  it('lose what was acknowledged, where a leader need not have committed an entry of its own', () => {
+describe('two concurrent membership changes (raft-3)', () => {
+  it('lose acknowledged entries if a leader need not commit an entry of its own first', () => {
     const { a, b, written, other } = twoChangesAtOnce({ mayChangeMembership: () => true });
     expect([b.reply(written, 'committed').results, a.reply(other, 'committed').results]).toEqual([[1], [1]]);
     expect([a.applied, b.applied]).toEqual([['other'], ['acknowledged']]);
   });
 
-  it('do not come about, as it is', () => {
+  it('are prevented by the real rules', () => {
     const { a, b, removal, written, other } = twoChangesAtOnce({});
     expect(b.reply(removal, 'refused').reason).toBe('change-in-progress');
     expect(b.replies.has(written)).toBe(false);
@@ -55,7 +55,7 @@ describe('two changes of members at once (raft-3)', () => {
 });
 
 describe('a witness that is being removed', () => {
-  it('does not get the entry that says so before the leader has it on disk: lost there, it would keep all others from office', () => {
+  it('gets its removal only after the leader has it on disk, or it could block every election', () => {
     const group = new Group([A]);
     const a = group.elect(A);
     const witness = group.join(B, { nodes: [A] });
@@ -73,7 +73,7 @@ describe('a witness that is being removed', () => {
     expect(group.elect(A).status.configuration.voters).toEqual([A, B]);
   });
 
-  it('gets it once it is durable, and what is committed then', () => {
+  it('gets its removal once that is durable, and then what is committed', () => {
     const group = new Group([A]);
     const a = group.elect(A);
     const witness = group.join(B, { nodes: [A] });
@@ -113,7 +113,7 @@ function leadsWithItsVote(group: Group): void {
 }
 
 describe('a learner', () => {
-  it('gets what is committed, and no more: nobody could be elected where it alone had the newest entry (seed 1086708)', () => {
+  it('gets only committed entries, or no member could be elected if it alone had the newest (seed 1086708)', () => {
     const group = new Group([A, B, C]);
     const a = group.elect(A);
     const learner = group.join(D, { nodes: [A, B, C] });
@@ -125,7 +125,7 @@ describe('a learner', () => {
     leadsWithItsVote(group);
   });
 
-  it('gets no more than that of one that does not know yet that it has lost its vote for good (seed 83459)', () => {
+  it('gets only committed entries from a leader that does not know yet that its demotion is committed (seed 83459)', () => {
     const group = new Group([A, B, C, D]);
     const a = group.elect(A);
     group.beat(a);
@@ -140,7 +140,7 @@ describe('a learner', () => {
   });
 });
 
-it('a member that is removed together with its leader is told so', () => {
+it('a member that is removed together with the leader is notified', () => {
   const group = new Group([A, B, C, D, E]);
   const a = group.elect(A);
   group.beat(a);
@@ -151,7 +151,7 @@ it('a member that is removed together with its leader is told so', () => {
   for (const node of [A, B]) expect(group.member(node).indications).toContainEqual({ kind: 'removed' });
 });
 
-it('a member that hears of its removal by a log snapshot is told so, and says that it hears of no more', () => {
+it('a member that learns of its removal from a log snapshot indicates it, and rejects requests for notifications', () => {
   const group = new Group([A, B, C, D], () => ({ retainedEntries: 0 }));
   const leader = group.elect(A);
   group.loses = ({ to, message }) => to === D && message.kind === 'append-entries' && message.entries.length > 0;
@@ -166,7 +166,7 @@ it('a member that hears of its removal by a log snapshot is told so, and says th
   removed.reply(removed.read('stale'), 'read');
 });
 
-it('a leader that does not check its quorum knows all the same who is silent, and gives up those that were removed', () => {
+it('a leader without checkQuorum still tracks unresponsive members, and forgets removed ones', () => {
   const group = new Group([A, B, C, D], () => ({ checkQuorum: false }));
   const leader = group.elect(A);
   group.beat(leader);

@@ -105,7 +105,7 @@ function isInOrder(configuration: Configuration): boolean {
 }
 
 describe('every configuration of four nodes', () => {
-  it('becomes by every simple change what the oracle says, and quorums intersect', () => {
+  it('matches the oracle after every simple change, and quorums intersect', () => {
     let accepted = 0;
     for (const before of sound) {
       for (const change of everySimple) {
@@ -120,7 +120,7 @@ describe('every configuration of four nodes', () => {
     expect(accepted).toBeGreaterThan(500);
   });
 
-  it('becomes by every joint change of one or two nodes, and by leaving it, what the oracle says, and quorums intersect', () => {
+  it('matches the oracle after entering and leaving every joint change of one or two nodes, and quorums intersect', () => {
     let accepted = 0;
     for (const before of sound) {
       for (const change of everyJoint) {
@@ -146,7 +146,7 @@ describe('every configuration of four nodes', () => {
     expect(accepted).toBeGreaterThan(5_000);
   });
 
-  it('that is joint names each member once as what it is', () => {
+  it('that is joint lists each member once, in its role', () => {
     for (const before of sound) {
       for (const change of everyJoint) {
         const result = changeConfiguration(before, change);
@@ -175,19 +175,19 @@ describe('a change of configuration', () => {
     change: { kind, node: nodeId(node) },
   });
 
-  it('begins with voters in order, each once', () => {
+  it('starts from sorted voters without duplicates', () => {
     expect(three.voters).toEqual(ids('a', 'b', 'c'));
     expect(isJoint(three)).toBe(false);
   });
 
-  it('leaves the configuration that it is given alone', () => {
+  it('does not mutate its input', () => {
     const before = JSON.stringify(three);
     changed(three, join);
     changed(three, simple('remove', 'a'));
     expect(JSON.stringify(three)).toBe(before);
   });
 
-  it('lets a voter of the old half become a learner only when that is left', () => {
+  it('demotes a voter of the old half only when the joint configuration is left', () => {
     const change: MembershipChange = {
       kind: 'joint',
       changes: [{ kind: 'add-learner', node: nodeId('a') }],
@@ -198,7 +198,7 @@ describe('a change of configuration', () => {
     expect(changed(joint, { kind: 'leave-joint' })).toEqual({ ...configurationOf(ids('b', 'c')), learners: ids('a') });
   });
 
-  it('is refused while joint, but for leaving it', () => {
+  it('is rejected while joint, except for leaving', () => {
     const joint = changed(three, join);
     expect(refusal(joint, simple('remove', 'a'))).toBe(
       'Expected a configuration that is not joint, got one that is. Leave it first.',
@@ -209,7 +209,7 @@ describe('a change of configuration', () => {
     );
   });
 
-  it('is refused where it would leave no voters, or only witnesses in a quorum', () => {
+  it('is rejected if it would leave no voters, or a quorum of only witnesses', () => {
     expect(refusal(configurationOf(ids('a')), simple('remove', 'a'))).toBe('Expected voters to be left, got none.');
     expect(refusal(configurationOf(ids('a')), simple('add-learner', 'a'))).toBe(
       'Expected voters to be left, got none.',
@@ -224,7 +224,7 @@ describe('a change of configuration', () => {
     );
   });
 
-  it('is refused where it names a node that it can do nothing with', () => {
+  it('is rejected if it does not apply to the named node', () => {
     const parts = { ...configurationOf(ids('a', 'b', 'w')), learners: ids('l'), witnesses: ids('w') };
     expect(refusal(parts, simple('remove', 'x'))).toBe('Expected a member to remove, got x, which is none.');
     expect(refusal(parts, simple('add-voter', 'a'))).toBe('Expected a node that is no voter yet, got a, which is one.');
@@ -239,7 +239,7 @@ describe('a change of configuration', () => {
     );
   });
 
-  it('is refused where it is no change at all, or of an unknown kind', () => {
+  it('is rejected if it is empty or of an unknown kind', () => {
     expect(refusal(three, { kind: 'joint', changes: [], autoLeave: true })).toBe(
       'Expected at least one change, got none.',
     );

@@ -9,7 +9,7 @@ const change = (leader: Member, asked: NodeChange) =>
 const progressOf = (leader: Member, node: Member) => leader.status.progress.find((peer) => peer.node === node.id);
 
 describe('a member that was removed, and is added again', () => {
-  it('with an empty disk has nothing, whatever it had before its leader could forget it', () => {
+  it('with an empty disk is treated as having no entries, even if the leader still tracked it', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     for (let n = 0; n < 3; n++) leader.propose(n);
@@ -31,7 +31,7 @@ describe('a member that was removed, and is added again', () => {
   it.each([
     ['with an empty disk', true],
     ['with the disk that it had', false],
-  ])('%s is not told that it was removed before, now or when it comes back', (_, isNew) => {
+  ])('%s is not notified of its earlier removal, now or after a restart', (_, isNew) => {
     const group = new Group([A, B], () => ({ appendEntriesMax: 1 }));
     const leader = group.elect(A);
     const add = () => {
@@ -57,7 +57,7 @@ describe('a member that was removed, and is added again', () => {
     }
   });
 
-  it('is not told that it was removed before by a log snapshot of a time between', () => {
+  it('is not notified of its earlier removal by a log snapshot from in between', () => {
     const group = new Group([A, B], () => ({ appendEntriesMax: 1, retainedEntries: 0 }));
     const leader = group.elect(A);
     change(leader, { kind: 'add-voter', node: C });
@@ -90,7 +90,7 @@ describe('a member that was removed, and is added again', () => {
     expect(again.indications).not.toContainEqual({ kind: 'removed' });
   });
 
-  it('with an empty disk helps nobody to its office who lacks what it had', () => {
+  it('with an empty disk votes for no candidate that lacks its former entries', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(C);
@@ -118,7 +118,7 @@ describe('a member that was removed, and is added again', () => {
     group.elect(A);
   });
 
-  it('with an empty disk does not lead itself before it has what it had', () => {
+  it('with an empty disk does not lead before it has its former entries', () => {
     const group = new Group([A, B, C], () => ({ appendEntriesMax: 1 }));
     // So the log says who is in the cluster before it says more.
     group.join(D, { nodes: [] });
@@ -155,7 +155,7 @@ describe('a member that was removed, and is added again', () => {
     group.elect(B);
   });
 
-  it('with an empty disk acknowledges nothing to a leader that it had helped to depose', () => {
+  it('with an empty disk acknowledges nothing to a leader that it helped to depose', () => {
     const group = new Group([A, B, C]);
     group.loses = ({ to, message }) => to === B && message.kind === 'append-entries';
     const deposed = group.elect(A);
@@ -178,7 +178,7 @@ describe('a member that was removed, and is added again', () => {
   it.each([
     ['a term that one of the others is beyond', 2, ['other']],
     ['a term later than those of all others', 4, ['acknowledged']],
-  ])('with an empty disk, and %s, has an old vote of it count or not', (_, joinedIn, kept) => {
+  ])('with an empty disk, and %s, has its old vote counted only if that is safe', (_, joinedIn, kept) => {
     const group = new Group([A, B, C, D, E]);
     group.beat(group.elect(A));
     const late: Sent[] = [];
@@ -219,7 +219,7 @@ describe('a member that was removed, and is added again', () => {
     expect(group.member(D).applied).toEqual(kept);
   });
 
-  it('otherwise than as the witness that it was in between applies nothing that follows what it left out', () => {
+  it('after being a witness applies nothing that follows the commands it skipped', () => {
     const member = new Member(C, { nodes: [A, B] });
     const configuration = (...witnesses: (typeof C)[]): Entry => ({
       kind: 'configuration',
@@ -255,7 +255,7 @@ describe('a member that was removed, and is added again', () => {
 });
 
 describe('a member that joins', () => {
-  it('takes no log snapshot before it knows who is in its cluster: one that lags could not be brought up by that', () => {
+  it('takes no log snapshot before it knows the configuration, because a lagging member could not install it', () => {
     const member = new Member(C, { nodes: [], snapshotEntries: 2, retainedEntries: 0 });
     const hear = (after: number, entries: readonly Entry[]) => {
       const place = { prevLogIndex: at(after), prevLogTerm: term(after === 0 ? 0 : 1) };

@@ -192,8 +192,8 @@ function live(happenings: readonly Happening[], checkQuorum: boolean): void {
   }
 }
 
-describe('a member whose peers say whatever they like', () => {
-  it('takes nothing for committed that a leader had it drop again', () => {
+describe('a member that receives arbitrary messages', () => {
+  it('does not commit entries that a leader has made it drop', () => {
     const append = (entries: readonly Entry[], prevLogIndex: number, leaderCommit: number): Happening => {
       const place = { prevLogIndex: prevLogIndex as LogIndex, prevLogTerm: prevLogIndex as Term };
       const said = { kind: 'append-entries', term: 2 as Term, ...place, entries, round: 0 } as const;
@@ -203,7 +203,7 @@ describe('a member whose peers say whatever they like', () => {
     live([{ kind: 'sync' }, append([1, 1, 1, 1].map(entry), 0, 0), append([entry(2)], 1, 3)], false);
   });
 
-  it('leads on, and others after it, where one has named the last of all terms', () => {
+  it('keeps leading, and lets others lead later, after a message with the highest possible term', () => {
     const group = new Group([A, B, C]);
     const a = group.elect(A);
     a.receive(C, { kind: 'request-vote-reply', term: (RAFT_NUMBERS_MAX - 1) as Term, voteGranted: false });
@@ -211,7 +211,7 @@ describe('a member whose peers say whatever they like', () => {
     expect(group.elect(B).term).toBe(2);
   });
 
-  it('goes on', { timeout: 30_000 }, () => {
+  it('does not crash', { timeout: 30_000 }, () => {
     const begun: Happening[] = [{ kind: 'sync' }];
     fc.assert(
       fc.property(

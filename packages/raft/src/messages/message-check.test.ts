@@ -63,12 +63,12 @@ const junk = fc.oneof(
   fc.anything(),
 );
 
-describe('messages of peers', () => {
-  it('are known by their fields', () => {
+describe('messages from peers', () => {
+  it('are accepted if their fields are valid', () => {
     for (const message of messages) expect([message.kind, isRaftMessage(message)]).toEqual([message.kind, true]);
   });
 
-  it('are none where a field is missing or is of another type', () => {
+  it('are rejected if a field is missing or has the wrong type', () => {
     for (const message of messages) {
       for (const field of Object.keys(message)) {
         for (const wrong of [undefined, null, -1, 'x', {}]) {
@@ -82,7 +82,7 @@ describe('messages of peers', () => {
     }
   });
 
-  it('are none where their fields contradict one another', () => {
+  it('are rejected if their fields are inconsistent', () => {
     const [append, install] = [messages[4], messages[6]] as readonly unknown[] as Record<string, unknown>[];
     const wrong: object[] = [
       { ...append, prevLogTerm: 4 },
@@ -97,7 +97,7 @@ describe('messages of peers', () => {
     for (const message of wrong) expect(isRaftMessage(message as RaftMessage)).toBe(false);
   });
 
-  it('never bring a member down, whatever they say', () => {
+  it('never crash a member', () => {
     const mangled = fc
       .tuple(
         fc.constantFrom(...messages),

@@ -3,7 +3,7 @@ import { A, logOf, Member } from '../by-hand.fixture.ts';
 
 const LOG = Array.from({ length: 25 }, () => 1);
 
-it('a machine is given a long log in small batches: it has its thread to itself for none for long, also where it is slow', () => {
+it('a long log is applied in small batches, so that a slow machine does not block its thread', () => {
   for (const [options, batches] of [
     [{}, [4, 4, 4, 4, 4, 4, 1]],
     [{ appendBytesMax: 3 * 72 }, [3, 3, 3, 3, 3, 3, 3, 3, 1]],
@@ -14,7 +14,7 @@ it('a machine is given a long log in small batches: it has its thread to itself 
   }
 });
 
-it('who proposed more than one batch gets all results, in order', () => {
+it('a proposal that spans several batches gets all its results in order', () => {
   const member = new Member(A, { nodes: [A] }).standForElection();
   const commands = LOG.map((data) => ({ data, bytes: 8 }));
   const id = member.request({ kind: 'propose', commands });

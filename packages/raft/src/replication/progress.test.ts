@@ -23,7 +23,7 @@ function replicating(match: number): Progress {
 }
 
 describe('progress', () => {
-  it('lets one message of a probe go, and the next when it is answered', () => {
+  it('sends one probe at a time', () => {
     const progress = createProgress(nodeId('n2'), at(5), 'appended');
     expect(maySend(progress, window)).toBe(true);
     entriesSent(progress, at(6), 10);
@@ -32,7 +32,7 @@ describe('progress', () => {
     expect([maySend(progress, window), progress.nextIndex]).toEqual([true, 3]);
   });
 
-  it('fills its window by count and by bytes, and a later answer stands for a lost one', () => {
+  it('limits its window by count and by bytes, and lets a later reply stand in for a lost one', () => {
     const progress = replicating(4);
     entriesSent(progress, at(5), 10);
     entriesSent(progress, at(6), 10);
@@ -45,7 +45,7 @@ describe('progress', () => {
     expect(progress.inFlight).toHaveLength(1);
   });
 
-  it('goes back for a refusal that counts, never before what matches, and not for an old one', () => {
+  it('backs up after a current rejection, never below the match index, and ignores a stale one', () => {
     const progress = replicating(4);
     entriesSent(progress, at(9), 10);
     expect(mismatched(progress, at(4), at(1))).toBe(false);
@@ -56,7 +56,7 @@ describe('progress', () => {
     expect(mismatched(progress, at(7), at(1))).toBe(false);
   });
 
-  it('always goes back by one place at least', () => {
+  it('always backs up by at least one entry', () => {
     const progress = createProgress(nodeId('n2'), at(9), 'appended');
     for (let next = 8; next >= 1; next--) {
       expect(mismatched(progress, at(next), at(99))).toBe(true);
@@ -64,7 +64,7 @@ describe('progress', () => {
     }
   });
 
-  it('takes no refusal while a log snapshot is sent', () => {
+  it('ignores rejections while a log snapshot is sent', () => {
     const progress = createProgress(nodeId('n2'), at(3), 'appended');
     becomeSnapshot(progress, { lastIncludedIndex: at(7) } as LogSnapshot);
     expect([maySend(progress, window), progress.nextIndex]).toEqual([false, 8]);

@@ -4,7 +4,7 @@ import type { NodeChange } from '../log/entry.ts';
 import type { RaftMessage } from '../messages/messages.ts';
 
 describe('reads that share a round', () => {
-  it('get each its own answers: a list of queries with a hole is refused', () => {
+  it('each get their own answers, and a sparse list of queries is rejected', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     leader.read();
@@ -16,8 +16,8 @@ describe('reads that share a round', () => {
   });
 });
 
-describe('a read of a member that does not lead', () => {
-  it('is answered also where a round of heartbeats takes longer than the member waits before it asks again', () => {
+describe('a read at a follower', () => {
+  it('is answered even if a heartbeat round takes longer than the retry interval', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     leader.propose('x');
@@ -43,7 +43,7 @@ describe('a read of a member that does not lead', () => {
     expect(reader.reply(read, 'read').answers).toEqual([['x']]);
   });
 
-  it('is not answered by what its leader told a member of its name, before that was removed and this one joined', () => {
+  it('is not answered by a reply meant for an earlier member of the same name', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     leader.propose('old');

@@ -7,8 +7,8 @@ import { appendBegun, createDisk, logTruncated, writeBegun, writeEnded, writeFai
 const at = (index: number) => index as LogIndex;
 const NOW = ticks(0);
 
-describe('what is on the disk', () => {
-  it('never takes an entry for durable that a crash could take away', () => {
+describe('durability tracking', () => {
+  it('never reports an entry as durable that a crash could lose', () => {
     const act = fc.oneof(
       fc.record({ do: fc.constant('append' as const), at: fc.nat(8), count: fc.integer({ min: 1, max: 3 }) }),
       fc.record({ do: fc.constant('end' as const), fails: fc.boolean(), survives: fc.boolean() }),
@@ -53,7 +53,7 @@ describe('what is on the disk', () => {
     );
   });
 
-  it('takes no acknowledgement of what was replaced by the same entry again (raft-12)', () => {
+  it('ignores the completed write of an entry that was replaced and restored (raft-12)', () => {
     const disk = createDisk(at(4), at(0), true);
     appendBegun(disk, at(5), at(5), NOW, 8);
     logTruncated(disk, at(5));
@@ -68,7 +68,7 @@ describe('what is on the disk', () => {
     expect(disk.durableIndex).toBe(5);
   });
 
-  it('knows term and vote to be durable once the latest record of them is', () => {
+  it('reports the term and vote as durable once their latest record is', () => {
     const disk = createDisk(at(0), at(0), true);
     writeBegun(disk, 'hard-state', at(0), NOW);
     writeBegun(disk, 'hard-state', at(0), NOW);
@@ -78,7 +78,7 @@ describe('what is on the disk', () => {
     expect([disk.isHardStateDurable, disk.failure]).toEqual([true, 'EIO']);
   });
 
-  it('takes an append that follows a log snapshot of less for what it is', () => {
+  it('counts an append that follows a shorter log snapshot', () => {
     const disk = createDisk(at(3), at(0), true);
     appendBegun(disk, at(4), at(6), NOW, 8);
     writeBegun(disk, 'log-snapshot', at(5), NOW);
@@ -87,7 +87,7 @@ describe('what is on the disk', () => {
     expect(disk.durableIndex).toBe(7);
   });
 
-  it('takes a log snapshot for all that it holds, and refuses ends out of order', () => {
+  it('counts a log snapshot for all the entries it covers, and rejects completions out of order', () => {
     const disk = createDisk(at(3), at(0), true);
     appendBegun(disk, at(4), at(6), NOW, 8);
     writeBegun(disk, 'log-snapshot', at(9), NOW);

@@ -35,8 +35,8 @@ function folded(...records: RaftRecord[]): { base: number; terms: number[] } {
   return { base: base?.lastIncludedIndex ?? 0, terms: entries.map(({ term }) => term) };
 }
 
-describe('what is durable', () => {
-  it('takes entries that are written anew, where a log snapshot survived whose write was said to have failed (seed 471)', () => {
+describe('the durable state', () => {
+  it('accepts rewritten entries after a log snapshot survived a write reported as failed (seed 471)', () => {
     // The append of 2 to 4 was lost, the log snapshot of 3 was not, and neither was acknowledged.
     expect(folded(append(1, 0, 1), snapshot(3, 2), append(2, 1, 2, 2, 2))).toEqual({ base: 3, terms: [2] });
     expect(folded(append(1, 0, 1), snapshot(3, 2), append(2, 1, 2), append(3, 2, 2, 2))).toEqual({
@@ -49,13 +49,13 @@ describe('what is durable', () => {
     });
   });
 
-  it('takes nothing that does not go on from what is there', () => {
+  it('ignores entries that do not continue the log', () => {
     expect(folded(append(1, 0, 1), append(3, 1, 1))).toEqual({ base: 0, terms: [1] });
     expect(folded(append(1, 0, 1), append(2, 2, 2))).toEqual({ base: 0, terms: [1] });
     expect(folded(snapshot(3, 2), append(2, 1, 1, 1, 1))).toEqual({ base: 3, terms: [] });
   });
 
-  it('keeps what follows a log snapshot that matches, and nothing where it does not', () => {
+  it('keeps the entries after a matching log snapshot, and none after a conflicting one', () => {
     expect(folded(append(1, 0, 1, 1, 2), snapshot(2, 1))).toEqual({ base: 2, terms: [2] });
     expect(folded(append(1, 0, 1, 1, 2), snapshot(2, 2))).toEqual({ base: 2, terms: [] });
     expect(folded(append(1, 0, 1, 1, 2), snapshot(2, 1), snapshot(1, 1))).toEqual({ base: 2, terms: [2] });

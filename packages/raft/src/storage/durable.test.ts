@@ -42,8 +42,8 @@ function foldAll(records: readonly RaftRecord[]): RaftDurable {
 
 const terms = ({ entries }: RaftDurable) => entries.map(({ term }) => term);
 
-describe('what is durable', () => {
-  it('is the last term and vote, and the log with what was replaced in it', () => {
+describe('the durable state', () => {
+  it('holds the last term and vote, and the log with its replacements', () => {
     const durable = foldAll([
       identity,
       { kind: 'hard-state', term: 1 as Term, vote: n2 },
@@ -54,7 +54,7 @@ describe('what is durable', () => {
     expect([durable.term, durable.vote, terms(durable)]).toEqual([2, null, [1, 2]]);
   });
 
-  it('leaves out what builds on a write that has not survived', () => {
+  it('ignores records that depend on a lost write', () => {
     const whole = [identity, append(1, 0, [1, 1]), append(3, 1, [1]), append(3, 1, [2]), append(4, 2, [2, 2])];
     // The third of them is lost: the entries that follow it must not follow what it has replaced.
     expect(terms(foldAll(whole.filter((_record, place) => place !== 3)))).toEqual([1, 1, 1]);
@@ -62,7 +62,7 @@ describe('what is durable', () => {
     expect(terms(foldAll(whole))).toEqual([1, 1, 2, 2, 2]);
   });
 
-  it('has in any survivors of a row of writes a log that there was at some time', () => {
+  it('is a log that once existed, whichever writes survive', () => {
     const step = fc.record({ keep: fc.nat(6), count: fc.integer({ min: 1, max: 3 }), rises: fc.boolean() });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), fc.infiniteStream(fc.boolean()), (steps, survives) => {
@@ -84,7 +84,7 @@ describe('what is durable', () => {
     );
   });
 
-  it('has a log snapshot in the place of the entries up to it, and never goes back to an earlier one', () => {
+  it('replaces entries with a log snapshot, and never returns to an earlier snapshot', () => {
     const log = [identity, append(1, 0, [1, 1, 2, 2])];
     const kept = foldAll([...log, { kind: 'log-snapshot', snapshot: snapshotAt(3, 2) }]);
     expect([kept.snapshot?.lastIncludedIndex, terms(kept)]).toEqual([3, [2]]);
@@ -96,7 +96,7 @@ describe('what is durable', () => {
     expect(back.snapshot?.lastIncludedIndex).toBe(9);
   });
 
-  it('is what a member begins from, and is committed up to its log snapshot alone', () => {
+  it('starts a member that is committed only up to its log snapshot', () => {
     const durable = foldAll([
       identity,
       { kind: 'hard-state', term: 7 as Term, vote: n2 },
@@ -108,18 +108,18 @@ describe('what is durable', () => {
     expect([volatile.role, volatile.commitIndex, volatile.disk.durableIndex]).toEqual(['follower', 3, 4]);
   });
 
-  it('has voted for nobody in a term that it knows from its log alone', () => {
+  it('has no vote in a term that is known only from the log', () => {
     const durable = foldAll([identity, { kind: 'hard-state', term: 1 as Term, vote: n2 }, append(1, 0, [3])]);
     const { durable: state } = stateFrom(options, durable);
     expect([state.term, state.vote]).toEqual([3, null]);
   });
 
-  it('waits to be added where it is not among the first voters', () => {
+  it('makes a member wait to be added if it is not an initial voter', () => {
     const { bootstrap: begun, volatile } = stateFrom({ ...options, nodes: [n2] }, undefined);
     expect([begun.voters, volatile.role]).toEqual([[], 'learner']);
   });
 
-  it('is refused where it belongs to another member or cluster', () => {
+  it('is rejected if it belongs to another member or cluster', () => {
     for (const foreign of [
       { ...options, cluster: 'other' },
       { ...options, self: n2 },

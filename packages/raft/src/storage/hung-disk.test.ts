@@ -6,7 +6,7 @@ import { STALLED_TIMEOUTS } from '../replication/leader.ts';
 const PATIENCE = STALLED_TIMEOUTS * RAFT_DEFAULTS.electionTimeoutTicks;
 
 describe('a leader whose own disk hangs', () => {
-  it('commits by the others’ disks, but takes no more than its own may owe', () => {
+  it('commits on the followers’ disks, but limits what waits for its own', () => {
     const group = new Group([A, B, C], () => ({ uncommittedBytesMax: 1_000 }));
     const leader = group.elect(A);
     leader.syncs = false;
@@ -25,7 +25,7 @@ describe('a leader whose own disk hangs', () => {
     leader.reply(next, 'committed');
   });
 
-  it('hands over to one whose disk works, and not for a while of slowness', () => {
+  it('transfers leadership to a member with a working disk, but not after a brief delay', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     leader.syncs = false;
@@ -44,7 +44,7 @@ describe('a leader whose own disk hangs', () => {
     expect(next.applied).toEqual(['x', 'y']);
   });
 
-  it('hands over also where it takes a witness, which gets nothing of what that disk lacks', () => {
+  it('transfers leadership even if that needs the vote of a witness, which lacks the newest entries', () => {
     const group = new Group([A, B]);
     const leader = group.elect(A);
     group.join(C, { nodes: [A, B] });
@@ -59,7 +59,7 @@ describe('a leader whose own disk hangs', () => {
     expect([group.leader(), next.applied]).toEqual([next, ['x']]);
   });
 
-  it('stays, and answers reads, where nobody could be elected without its disk', () => {
+  it('keeps leading and answers reads if no member could be elected without it', () => {
     for (const hung of [[A], [A, B]]) {
       const group = new Group(hung.length === 1 ? [A, B] : [A, B, C]);
       const leader = group.elect(A);
@@ -79,7 +79,7 @@ describe('a leader whose own disk hangs', () => {
     }
   });
 
-  it('goes on for as long again where the other does not take over', () => {
+  it('waits as long again after a failed transfer', () => {
     const group = new Group([A, B, C]);
     group.loses = ({ message }) => message.kind === 'timeout-now';
     const leader = group.elect(A);
@@ -100,7 +100,7 @@ describe('a leader whose own disk hangs', () => {
     }
   });
 
-  it('goes on where nobody could take over', () => {
+  it('keeps leading if no member could take over', () => {
     const alone = new Group([A]).elect(A);
     alone.syncs = false;
     alone.propose('x');

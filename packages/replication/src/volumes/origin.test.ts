@@ -31,7 +31,7 @@ describe('the origin of a store', () => {
     await expect(writeOrigin(place, 'id')).rejects.toMatchObject({ code });
   });
 
-  it('is not written before its name is durable', async () => {
+  it('is complete only once its directory entry is durable', async () => {
     const directory = await fs.promises.open(place.path);
     const sync = vi.spyOn(directory, 'sync');
     const open = vi.spyOn(fs.promises, 'open').mockResolvedValue(directory);

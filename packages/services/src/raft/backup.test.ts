@@ -6,7 +6,7 @@ import { BackupFile } from '@troupe/replication';
 import { expect, it, vi } from 'vitest';
 import { BACKUP_FORMAT, readBackup } from './backup.ts';
 
-it('makes durable also the name of a backup, or a loss of power takes it along', async () => {
+it('syncs the directory of a backup, so that its name survives a power loss', async () => {
   const directory = await promises.mkdtemp(join(tmpdir(), 'troupe-backup-'));
   const { open } = promises;
   const synced: unknown[] = [];
@@ -31,7 +31,7 @@ it('makes durable also the name of a backup, or a loss of power takes it along',
   }
 });
 
-it('has its name only once it is whole: what a killed process leaves is not in the way of the next', async () => {
+it('names a backup only once it is complete, so that a killed process does not block the next', async () => {
   await using directory = await promises.mkdtempDisposable(join(tmpdir(), 'troupe-backup-'));
   const path = join(directory.path, 'backup');
   const content = { cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) };

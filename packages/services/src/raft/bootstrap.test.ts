@@ -21,7 +21,7 @@ describe('the store of a member that joins', () => {
     return open;
   };
 
-  it('takes the place of one that a kill has left of an earlier join, which has promised nothing', async () => {
+  it('replaces an unused store left by a killed join', async () => {
     const begun = await left(() => {});
     const opened = await left((volume) => volume.open(STORE_NAME, { create: true }));
     const whole = new MemoryDisk();
@@ -38,7 +38,7 @@ describe('the store of a member that joins', () => {
     }
   });
 
-  it('never takes the place of one that has voted, or keeps anything, or belongs to others', async () => {
+  it('never replaces a store that has a vote, entries or another owner', async () => {
     const exists = { code: 'TROUPE_RAFT_STORE_EXISTS' };
     const disk = new MemoryDisk();
     const open: OpenVolume = ({ path, ...options }) => disk.open(path, options);

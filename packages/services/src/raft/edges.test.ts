@@ -38,7 +38,7 @@ afterEach(async () => {
 });
 
 describe('a machine whose state has no bytes', () => {
-  it('is compacted, started again, and brought to a new member', async () => {
+  it('is compacted, restarted and sent to a new member', async () => {
     const openVolume = Stateless.settings.openVolume;
     if (openVolume === undefined) throw new Error('unreachable');
     const directory = 'stateless';
@@ -57,7 +57,7 @@ describe('a machine whose state has no bytes', () => {
   });
 });
 
-it('a start that names the members of before a change says whom it leaves out, and who has no part any more', async () => {
+it('a start with an outdated list of members logs the missing and the removed ones', async () => {
   const warnings: unknown[] = [];
   const logger = loggerOf((level) => (fields) => void (level === 'warn' && warnings.push(fields)));
   // A handler that the machine holds up would be warned of, too.
@@ -81,7 +81,7 @@ it('a start that names the members of before a change says whom it leaves out, a
 });
 
 describe('a store on disk', () => {
-  it('is gone on from by the machine that it was applied by: with other limits the same log has other results', async () => {
+  it('needs the machine that applied it, because other limits would give other results', async () => {
     const volumes = new MemoryDisk();
     const openVolume: OpenVolume = ({ path, ...options }) => volumes.open(path, options);
     const limited = (valueBytesMax: number, url: string) =>
@@ -107,7 +107,7 @@ describe('a store on disk', () => {
   });
 });
 
-it('a log snapshot that is asked for has all that is committed, though an older one is under way', async () => {
+it('a requested log snapshot covers everything committed, even if an older one is in progress', async () => {
   const begun = Promise.withResolvers<void>();
   let isHeld = true;
   const machine = defineRaft(
@@ -136,8 +136,8 @@ it('a log snapshot that is asked for has all that is committed, though an older 
   expect(await newer).toBe(commitIndex);
 });
 
-describe('a log snapshot that is asked for', () => {
-  it('fails where its member does not catch up in time, rather than lack what is committed', async () => {
+describe('a requested log snapshot', () => {
+  it('fails if its member does not catch up in time, instead of omitting committed entries', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });
     await handle.propose({ kind: 'put', key: 'k', value: 1 });
     await handle.read({ kind: 'leases' }, { node: 'c' });
@@ -149,7 +149,7 @@ describe('a log snapshot that is asked for', () => {
     await expect(handle.takeSnapshot('c', { timeout: 200 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
   });
 
-  it('is of what its member has, where nobody leads', async () => {
+  it('covers what its member has if there is no leader', async () => {
     await using handle = await start(system, { machine: Store, nodes: three, storage: 'memory' });
     for (const id of ['b', 'c']) await system.stop((await system.whereis(`Store/${id}`)) as MemberRef);
     expect(await handle.takeSnapshot('a', { timeout: 1_000 })).toBe(0);
@@ -157,7 +157,7 @@ describe('a log snapshot that is asked for', () => {
 });
 
 describe('a handle', () => {
-  it('starts no member any more once it was closed', async () => {
+  it('starts no member after it is closed', async () => {
     const handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });
     await handle.close();
     await expect(handle.join('d', { node: 'main' })).rejects.toMatchObject({ code: 'TROUPE_RAFT_CLOSED' });
@@ -166,7 +166,7 @@ describe('a handle', () => {
     expect(await system.whereis('Store/d')).toBeUndefined();
   });
 
-  it('ends with its close what waits for a member, however long that was to wait', async () => {
+  it('rejects calls that wait for a member when it closes, regardless of their timeout', async () => {
     const handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });
     await handle.propose({ kind: 'put', key: 'a', value: 1 });
     const joining = handle
@@ -176,7 +176,7 @@ describe('a handle', () => {
     expect(await joining).toMatchObject({ code: 'TROUPE_RAFT_CLOSED' });
   });
 
-  it('ends with its close what it has asked of a member that lives on, however long that was to wait', async () => {
+  it('rejects calls to a member that outlives it when it closes, regardless of their timeout', async () => {
     const raft = { electionTimeoutTicks: ticks(60_000) };
     const machine = defineRaft({ url: 'test:patient' }, 'Patient', keyValue(), { raft });
     const options = { machine, nodes: three, storage: 'memory' } as const;
@@ -202,7 +202,7 @@ describe('a handle', () => {
     });
   });
 
-  it('ends a member that another has joined, and joins one that another has removed', async () => {
+  it('stops a member that another handle added, and adds one that another removed', async () => {
     const options = { machine: Store, nodes: three, storage: 'memory' } as const;
     await using first = await startLed(system, options);
     await using second = await attach(system, options);
@@ -214,7 +214,7 @@ describe('a handle', () => {
     await expect(second.join('d', { node: 'main' })).rejects.toMatchObject({ code: 'TROUPE_RAFT_INVALID_CHANGE' });
   });
 
-  it('knows no more of a member that another has removed, once it has asked for the status', async () => {
+  it('forgets a member that another handle removed, after a status call', async () => {
     const options = { machine: Store, nodes: three, storage: 'memory' } as const;
     await using first = await startLed(system, options);
     await using second = await attach(system, options);
@@ -223,7 +223,7 @@ describe('a handle', () => {
     expect([...first.nodes].sort()).toEqual(['a', 'c']);
   });
 
-  it('finds the members that another has put in the place of all that it knew, also under their names', async () => {
+  it('finds the members with which another handle replaced all that it knew, even under the same names', async () => {
     const options = { machine: Store, nodes: three, storage: 'memory' } as const;
     await using first = await startLed(system, options);
     await using second = await attach(system, options);
@@ -245,7 +245,7 @@ describe('a handle', () => {
     expect(await put(3)).toMatchObject({ revision: 3 });
   });
 
-  it('is kept by nobody once it is closed, though its system goes on', async () => {
+  it('is garbage collected after it closes, while its system runs', async () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
     const options = { machine: Store, nodes: three, storage: 'memory' } as const;
@@ -262,7 +262,7 @@ describe('a handle', () => {
     }, 5_000);
   });
 
-  it('leaves nothing that waits for the end of its system, however many come and go', async () => {
+  it('does not leak a listener on its system for each handle', async () => {
     const waits = vi.spyOn(system.whenEnded, 'then');
     const options = { machine: Store, nodes: three, storage: 'memory' } as const;
     await using _running = await startLed(system, options);
@@ -270,7 +270,7 @@ describe('a handle', () => {
     expect(waits.mock.calls.length).toBeLessThanOrEqual(1);
   });
 
-  it('goes on where a watcher throws, and tells the others', async () => {
+  it('notifies the other watchers if one throws', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });
     let told = 0;
     using _wrong = handle.watch(() => {
@@ -286,7 +286,7 @@ describe('a handle', () => {
 });
 
 describe('the largest command', () => {
-  it('has room for the largest values of a key-value store, whatever they are written in', async () => {
+  it('fits the largest values of a key-value store, in any script', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: ['main'], storage: 'memory' });
     using store = new KeyValueStore(handle);
     const length = KEY_VALUE_DEFAULTS.valueBytesMax - 8;
@@ -301,7 +301,7 @@ describe('the largest command', () => {
     });
   });
 
-  it('is one that a disk takes: a definition that allows more is refused', async () => {
+  it('must fit on a disk, so a definition that allows more is rejected', async () => {
     const define = (commandBytesMax: number) =>
       defineRaft({ url: 'test:largest' }, `To${commandBytesMax}`, keyValue(), { raft: { commandBytesMax } });
     expect(() => define(COMMAND_BYTES_MAX + 1)).toThrow(expect.objectContaining({ code: 'TROUPE_CORE_OPTIONS' }));
@@ -317,8 +317,8 @@ describe('the largest command', () => {
   });
 });
 
-describe('an entry that a disk refuses', () => {
-  it('is not tried for ever: the member ends, says why, and is as before when it is started again', async () => {
+describe('an entry that a disk rejects', () => {
+  it('is not retried forever: the member stops with the reason, and is unchanged after a restart', async () => {
     const { openVolume } = OnMemoryDisk.settings;
     if (openVolume === undefined) throw new Error('unreachable');
     const directory = 'refusing';
@@ -341,7 +341,7 @@ describe('an entry that a disk refuses', () => {
 });
 
 describe('a recovery', () => {
-  it('goes on by the machine that the survivor was applied by', async () => {
+  it('requires the machine that applied the survivor’s log', async () => {
     const volumes = new MemoryDisk();
     const openVolume: OpenVolume = ({ path, ...options }) => volumes.open(path, options);
     const limited = (valueBytesMax: number, url: string) =>
@@ -362,7 +362,7 @@ describe('a recovery', () => {
     expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value } });
   });
 
-  it('from the store of a witness is refused: it has no commands', async () => {
+  it('from the store of a witness is rejected, because it has no commands', async () => {
     const memory = new MemoryDisk();
     const openVolume = ({ path, ...options }: { path: string; owner: string; create?: boolean }): Volume =>
       memory.open(path, options);
@@ -375,8 +375,8 @@ describe('a recovery', () => {
   });
 });
 
-describe('the disk of a member that somebody else has', () => {
-  it('is said to be in use, and is loaded once it is free', async () => {
+describe('a member’s disk that is locked', () => {
+  it('is reported as in use, and is loaded once it is free', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
     await bootstrap({ cluster: 'c', nodes: ['a'], directory });
     const place = locationOf(directory, 'c', nodeId('a'));
@@ -392,7 +392,7 @@ describe('the disk of a member that somebody else has', () => {
   });
 });
 
-it('a store that is gone is not made anew by a second bootstrap, wherever stores are', async () => {
+it('a lost store is not recreated by a second bootstrap, with any kind of volume', async () => {
   const memory = new MemoryDisk();
   const openVolume = ({ path, ...options }: { path: string; owner: string }) => memory.open(path, options);
   const cluster = { cluster: 'c', directory: 'twice', openVolume };
@@ -405,8 +405,8 @@ it('a store that is gone is not made anew by a second bootstrap, wherever stores
   });
 });
 
-describe('the disk of a member that ends', () => {
-  it('is closed also where it was just being opened anew', async () => {
+describe('the disk of a member that stops', () => {
+  it('is closed even if it was being reopened', async () => {
     const place = locationOf('dir', 'c', nodeId('a'));
     const sound = new MemoryDisk();
     const opened: { isClosed: boolean }[] = [];

@@ -42,7 +42,7 @@ async function until(holds: () => unknown): Promise<void> {
 }
 
 describe('a start', () => {
-  it('that fails leaves no member alive: the next one finds the names free', async () => {
+  it('that fails leaves no member running, so the next one finds the names free', async () => {
     const wrong = { a: 'main', b: 'nowhere' };
     await expect(startLed(system, { machine: Store, nodes: wrong, storage: 'memory' })).rejects.toMatchObject({
       code: 'TROUPE_NODE_UNKNOWN',
@@ -51,7 +51,7 @@ describe('a start', () => {
     expect((await handle.propose(put('k', 1))) !== undefined).toBe(true);
   });
 
-  it('refuses a name that a cluster of the system has, and says which option gives another', async () => {
+  it('rejects the name of a running cluster, and names the option that changes it', async () => {
     await using _first = await inMemory();
     await expect(inMemory()).rejects.toMatchObject({
       code: 'TROUPE_NAME_TAKEN',
@@ -61,7 +61,7 @@ describe('a start', () => {
     expect(await second.propose(put('k', 1))).toEqual({ kind: 'put', revision: 1 });
   });
 
-  it('refuses an option that there is not, by its name', async () => {
+  it('rejects an unknown option by name', async () => {
     const misspelt = { machine: Store, nodes: three, storage: 'memory', clustre: 'x' } as never;
     await expect(startLed(system, misspelt)).rejects.toThrow(
       "among machine, nodes, storage, cluster, acceptMachine, got 'clustre'",
@@ -70,7 +70,7 @@ describe('a start', () => {
 });
 
 describe('a cluster in one thread', () => {
-  it('answers what was put, and knows who leads', async () => {
+  it('returns what was written, and knows the leader', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
     expect(await store.put('a', { x: 1 })).toBe(1);
@@ -79,7 +79,7 @@ describe('a cluster in one thread', () => {
     expect(statuses.filter(({ role }) => role === 'leader').map(({ self }) => self)).toEqual([handle.leader]);
   });
 
-  it('gives each of those who get a key at once a value of their own', async () => {
+  it('gives each concurrent reader of a key its own copy', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
     await store.put('k', []);
@@ -125,14 +125,14 @@ describe('a cluster in one thread', () => {
     });
   });
 
-  it('ends leases by itself, although nobody writes', async () => {
+  it('expires leases even without writes', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
     await store.put('held', 1, { lease: await store.grantLease(200) });
     await until(async () => (await store.get('held')) === null);
   });
 
-  it('tells watchers every change in order, whoever leads', async () => {
+  it('delivers every change to watchers in order, across leader changes', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
     const { revision } = await store.range();
@@ -154,7 +154,7 @@ describe('a cluster in one thread', () => {
     for await (const _ of store.watch({ signal: ended.signal })) throw new Error('unreachable');
   });
 
-  it('tells watchers of nothing by a member that was removed, and runs on', async () => {
+  it('does not leave watchers on a removed member that still runs', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
     await store.put('w', 0);
@@ -166,7 +166,7 @@ describe('a cluster in one thread', () => {
     expect((await next).value).toMatchObject({ key: 'w', value: 1 });
   });
 
-  it('follows a machine without asking it while nothing happens', async () => {
+  it('follows a machine without polling it while it is idle', async () => {
     await using handle = await inMemory();
     using store = new KeyValueStore(handle);
     await store.put('f', 0);
@@ -190,7 +190,7 @@ describe('a cluster in one thread', () => {
     await ended;
   });
 
-  it('tells a watcher that changes were dropped, rather than leave some out', async () => {
+  it('tells a watcher that changes were dropped, instead of omitting them', async () => {
     await using handle = await startLed(system, { machine: Short, nodes: { a: 'main' }, storage: 'memory' });
     using store = new KeyValueStore(handle);
     for (let i = 0; i < 5; i++) await store.put('k', i);
@@ -198,7 +198,7 @@ describe('a cluster in one thread', () => {
     await expect(first).rejects.toMatchObject({ code: 'TROUPE_RAFT_COMPACTED', data: { after: 0, oldest: 3 } });
   });
 
-  it('tells what members indicate', async () => {
+  it('reports the members’ events', async () => {
     await using handle = await inMemory();
     const heard = new Set<string>();
     using _watching = handle.watch(({ indication }) => heard.add(indication.kind));
@@ -208,7 +208,7 @@ describe('a cluster in one thread', () => {
     await until(() => heard.has('leader-changed') && heard.has('log-snapshot-taken'));
   });
 
-  it('hands the leadership to whom it is told, and goes on', async () => {
+  it('transfers leadership to the named member, and continues', async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     for (const to of ['a', 'b', 'c']) {
@@ -254,7 +254,7 @@ describe('a join', () => {
     expect(handle.nodes).toEqual(['a', 'b', 'c']);
   });
 
-  it('that fails before the member is added leaves nothing that the next one minds', async () => {
+  it('that fails before the member is added can be repeated', async () => {
     const { openVolume } = OnMemoryDisk.settings;
     if (openVolume === undefined) throw new Error('unreachable');
     const directory = 'joined';
@@ -280,8 +280,8 @@ describe('a join', () => {
   });
 });
 
-describe('what a handle refuses', () => {
-  it('a command that is too large, or no data', async () => {
+describe('a handle rejects', () => {
+  it('a command that is too large or not plain data', async () => {
     await using handle = await inMemory();
     await expect(handle.propose(put('a', 'x'.repeat(1 << 23)))).rejects.toMatchObject({
       code: 'TROUPE_RAFT_COMMAND_TOO_LARGE',
@@ -291,7 +291,7 @@ describe('what a handle refuses', () => {
     expect(await handle.propose(put('a', 1))).toEqual({ kind: 'put', revision: 1 });
   });
 
-  it('changes of membership that make no sense, and a second one at once', async () => {
+  it('invalid membership changes, and a concurrent second one', async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     const bad = [
@@ -314,7 +314,7 @@ describe('what a handle refuses', () => {
     });
   });
 
-  it('members that it does not run, leases that are off, queries that throw', async () => {
+  it('unknown members, lease reads without leases, and queries that throw', async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     const get = { kind: 'get', key: 'a' } as const;
@@ -328,7 +328,7 @@ describe('what a handle refuses', () => {
     expect(await failing.read('well')).toBe('well');
   });
 
-  it('answers and results that are no data: no member ends by them, and others are answered', async () => {
+  it('answers and results that are not plain data, without affecting members or other calls', async () => {
     await using failing = await startLed(system, { machine: Failing, nodes: three, storage: 'memory' });
     await failing.read('well');
     const { leader } = failing;
@@ -345,7 +345,7 @@ describe('what a handle refuses', () => {
     expect(failing.leader).toBe(leader);
   });
 
-  it('what comes after its end, and what waits then', async () => {
+  it('calls after it has closed, and those pending then', async () => {
     const handle = await inMemory();
     await handle.propose(put('a', 1));
     const late = handle.propose(put('a', 2)).catch((error: unknown) => error);
@@ -357,7 +357,7 @@ describe('what a handle refuses', () => {
     await handle[Symbol.asyncDispose]();
   });
 
-  it('what waits when the system ends', async () => {
+  it('calls pending when the system ends', async () => {
     const ended = await createSystem({ logLevel: 'fatal' });
     const handle = await startLed(ended, { machine: Store, nodes: three, storage: 'memory' });
     await handle.propose(put('a', 1));
@@ -368,7 +368,7 @@ describe('what a handle refuses', () => {
     await handle.close();
   });
 
-  it('more than may wait, and asks for a role that a witness does not have', async () => {
+  it('calls beyond its queue limit, and requests that a witness cannot serve', async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     await handle.join('w', { node: 'main', as: 'witness' });
@@ -384,7 +384,7 @@ describe('what a handle refuses', () => {
     expect(codes).toContain('TROUPE_RAFT_OVERLOADED');
   });
 
-  it('says what may have been done and what was not, where there is no quorum', async () => {
+  it('calls without a quorum, and reports whether each may have been applied', async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     const leader = handle.leader as string;
@@ -410,7 +410,7 @@ describe('what a handle refuses', () => {
     );
   });
 
-  it('nothing that only the leader does: it finds out who leads, as a member that is asked says', async () => {
+  it('no request for the leader, which it finds by asking members', async () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     const follower = handle.nodes.find((id) => id !== handle.leader) as string;
@@ -446,7 +446,7 @@ describe('a cluster on disk', () => {
   const onDisk = (at = directory, cluster = 'Store', placed: Readonly<Record<string, string>> = three) =>
     startLed(system, { machine: Store, nodes: placed, storage: { directory: at }, cluster });
 
-  it('stays in a relative directory where the process goes to another', async () => {
+  it('keeps its relative directory after the working directory changes', async () => {
     const before = process.cwd();
     onTestFinished(() => process.chdir(before));
     process.chdir(directory);
@@ -457,7 +457,7 @@ describe('a cluster on disk', () => {
     expect((await readdir('.')).toSorted()).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('is bootstrapped once, and started as often as one likes', async () => {
+  it('is bootstrapped once, and can be started repeatedly', async () => {
     await expect(onDisk()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING' });
     await bootstrap({ cluster: 'Store', nodes, directory });
     const exists = { code: 'TROUPE_RAFT_STORE_EXISTS' };
@@ -482,7 +482,7 @@ describe('a cluster on disk', () => {
     }
   });
 
-  it('makes the store of one that joins anew, where that of a join that failed was removed', async () => {
+  it('creates the store of a joining member after that of a failed join was removed', async () => {
     await bootstrap({ cluster: 'Store', nodes: ['a'], directory });
     await using handle = await onDisk(directory, 'Store', { a: 'main' });
     await expect(handle.join('b', { node: 'nowhere' })).rejects.toMatchObject({ code: 'TROUPE_NODE_UNKNOWN' });
@@ -491,7 +491,7 @@ describe('a cluster on disk', () => {
     expect(await statusOf(handle, 'b')).toMatchObject({ self: 'b' });
   });
 
-  it('is refused to a second user in the same process, and free when the first has ended', async () => {
+  it('is locked against a second user in the same process until the first stops', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     await using other = await createSystem({ logLevel: 'fatal' });
     {
@@ -509,7 +509,7 @@ describe('a cluster on disk', () => {
     expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value: 2 } });
   });
 
-  it('ends for good where its stores are opened by others, and loses nothing that either acknowledged', async () => {
+  it('stops permanently if others open its stores, and loses nothing that either acknowledged', async () => {
     const { openVolume } = OnMemoryDisk.settings;
     if (openVolume === undefined) throw new Error('unreachable');
     await bootstrap({ cluster: 'OnMemoryDisk', nodes, directory, openVolume });
@@ -537,7 +537,7 @@ describe('a cluster on disk', () => {
     expect(answer.kind === 'range' && answer.entries.map(({ key }) => key)).toEqual(acknowledged);
   });
 
-  it('refuses the store of another cluster, and a store that is damaged', async () => {
+  it('rejects the store of another cluster, and a damaged store', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     await expect(onDisk(directory, 'Other')).rejects.toMatchObject({
       code: 'TROUPE_RAFT_FOREIGN_STORE',
@@ -549,7 +549,7 @@ describe('a cluster on disk', () => {
     await expect(onDisk()).rejects.toMatchObject({ code: expect.stringMatching(/TROUPE_STORAGE_(TRUNCATED|CORRUPT)/) });
   });
 
-  it('refuses the store of another cluster of the same name, also where that has joined it', async () => {
+  it('rejects the store of another cluster of the same name, even that of a joined member', async () => {
     const other = join(directory, 'other');
     await bootstrap({ cluster: 'Store', nodes, directory });
     await bootstrap({ cluster: 'Store', nodes: ['a', 'b'], directory: other });
@@ -567,7 +567,7 @@ describe('a cluster on disk', () => {
     }
   });
 
-  it('says whose a store is that has come from a cluster of another name', async () => {
+  it('names the owner of a store from a cluster of another name', async () => {
     const other = join(directory, 'other');
     await bootstrap({ cluster: 'Store', nodes, directory });
     await bootstrap({ cluster: 'Other', nodes, directory: other });
@@ -579,7 +579,7 @@ describe('a cluster on disk', () => {
     });
   });
 
-  it('is not begun in a file, or below one', async () => {
+  it('is not created in or below a file', async () => {
     const file = join(directory, 'file');
     await writeFile(file, '');
     for (const each of [file, join(file, 'below')])
@@ -588,7 +588,7 @@ describe('a cluster on disk', () => {
       });
   });
 
-  it('does not start a member again whose store has gone, and goes on with the others', async () => {
+  it('does not restart a member whose store is gone, and continues with the others', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     {
       await using handle = await onDisk();
@@ -613,7 +613,7 @@ describe('a cluster on disk', () => {
     });
   });
 
-  it('gets no quorum by a new member in the place of one that was lost', async () => {
+  it('gains no quorum from a new member that replaces a lost one', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     {
       await using handle = await onDisk(directory, 'Store', { a: 'main', b: 'main' });
@@ -682,7 +682,7 @@ describe('a cluster on disk', () => {
     });
   });
 
-  it('is made anew from a survivor where the others are lost for good, and only where the loss is accepted', async () => {
+  it('is recovered from a survivor after the others are lost, only if the loss is accepted', async () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     {
       await using handle = await onDisk();
@@ -711,7 +711,7 @@ describe('a cluster on disk', () => {
     expect(await handle.propose(put('new', 1))).toEqual({ kind: 'put', revision: 12 });
   });
 
-  it('is compacted, backed up, restored and recovered where that is more than may wait for one sync', async () => {
+  it('is compacted, backed up, restored and recovered with more data than one sync holds', async () => {
     const { openVolume } = OnMemoryDisk.settings;
     if (openVolume === undefined) throw new Error('unreachable');
     const { unsyncedBytesMax } = VOLUME_BOUNDS;
@@ -753,7 +753,7 @@ describe('a cluster on disk', () => {
     }
   });
 
-  it('waits while its disks are full, says so where that takes too long, and goes on when there is room', async () => {
+  it('waits while its disks are full, reports that on timeout, and continues once there is space', async () => {
     const openVolume = Restless.settings.openVolume;
     if (openVolume === undefined) throw new Error('unreachable');
     await bootstrap({ cluster: 'Restless', nodes, directory, openVolume });

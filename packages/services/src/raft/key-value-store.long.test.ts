@@ -16,7 +16,7 @@ afterEach(async () => {
 
 const inMemory = () => start(system, { machine: Store, nodes: { a: 'main' }, storage: 'memory' });
 
-it('puts what it is given, whatever becomes of that before it is sent', async () => {
+it('writes the value as it was at the call', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   const job = { attempt: 0 };
@@ -28,7 +28,7 @@ it('puts what it is given, whatever becomes of that before it is sent', async ()
   expect((await store.range()).entries.map(({ value }) => value)).toEqual([1, 2, 3].map((attempt) => ({ attempt })));
 });
 
-it('asks what it is given, whatever becomes of that before it is sent', async () => {
+it('sends the query as it was at the call', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   for (const key of ['a', 'b']) await store.put(key, key);
@@ -40,7 +40,7 @@ it('asks what it is given, whatever becomes of that before it is sent', async ()
   expect(await Promise.all(answers)).toMatchObject([{ entry: { value: 'a' } }, { entry: { value: 'b' } }]);
 });
 
-it('gives a Buffer back as what a log snapshot would make of it', async () => {
+it('returns a Buffer as a log snapshot would restore it', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   await store.put('bytes', Buffer.from('ab'));
@@ -49,7 +49,7 @@ it('gives a Buffer back as what a log snapshot would make of it', async () => {
   expect(await store.compareAndSet('bytes', { value: Buffer.from('ab') }, 1)).toMatchObject({ revision: 2 });
 });
 
-it('takes the lease of a key as its entry says it: with that a change keeps it, and without takes it off', async () => {
+it('keeps a key’s lease if it is passed again, and detaches it otherwise', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   const lease = await store.grantLease(60_000);
@@ -65,7 +65,7 @@ it('takes the lease of a key as its entry says it: with that a change keeps it, 
   expect((await store.get('session'))?.lease).toBeNull();
 });
 
-it('goes on within a prefix from where an answer has ended', async () => {
+it('pages through a prefix', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   await Promise.all(['a', 'p/1', 'p/2', 'p/3', 'q'].map((key) => store.put(key, key)));
@@ -80,7 +80,7 @@ it('goes on within a prefix from where an answer has ended', async () => {
   expect(entries.map(({ key }) => key)).toEqual(['p/1']);
 });
 
-it('ends a watch with its signal: nothing comes after it', async () => {
+it('yields nothing after the signal of a watch aborts', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   for (let i = 0; i < 5; i++) await store.put('k', i);
@@ -91,7 +91,7 @@ it('ends a watch with its signal: nothing comes after it', async () => {
   expect(seen).toEqual([1, 2]);
 });
 
-it('ends a watch with its signal also where nobody leads who could say from where on', async () => {
+it('ends a watch on its signal even while there is no leader', async () => {
   // One of two is no quorum.
   await using handle = await start(system, { machine: Store, nodes: { a: 'main', b: 'main' }, storage: 'memory' });
   using store = new KeyValueStore(handle);
@@ -103,7 +103,7 @@ it('ends a watch with its signal also where nobody leads who could say from wher
   expect(await next).toEqual({ done: true, value: undefined });
 });
 
-it('watches on by another member where one lives and hears of nothing, as its disk is full', async () => {
+it('moves a watch to another member if its member’s disk is full', async () => {
   const [directory, nodes] = ['/', { full: 'main', b: 'main', c: 'main' }];
   const { openVolume } = OnMemoryDisk.settings;
   await bootstrap({ cluster: 'OnMemoryDisk', nodes: Object.keys(nodes), directory, openVolume: openVolume as never });
@@ -113,7 +113,7 @@ it('watches on by another member where one lives and hears of nothing, as its di
   expect(await store.watch({ after: 0 }).next()).toMatchObject({ value: { key: 'k', value: 1 } });
 });
 
-it('looks after leases no more once its handle is closed, also where nobody disposes of it', async () => {
+it('stops expiring leases once its handle is closed, even if it is never disposed of', async () => {
   const handle = await inMemory();
   new KeyValueStore(handle);
   await handle.close();
@@ -123,7 +123,7 @@ it('looks after leases no more once its handle is closed, also where nobody disp
   expect(looks).toHaveBeenCalledOnce();
 });
 
-it('refuses options that are none', async () => {
+it('rejects invalid options', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   const none = null as never;
@@ -137,7 +137,7 @@ it('refuses options that are none', async () => {
   for (const call of calls) await expect(call).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
 });
 
-it('does not watch from a revision that the store has yet to come to, as after a restore: it would leave changes out', async () => {
+it('rejects a watch from a future revision, as after a restore, because it would miss changes', async () => {
   await using handle = await inMemory();
   using store = new KeyValueStore(handle);
   const revision = await store.put('k', 1);

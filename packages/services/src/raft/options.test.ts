@@ -36,7 +36,7 @@ describe('a handle', () => {
     backup: (handle, options) => handle.backup('nowhere/at/all', options),
   };
 
-  it('refuses a wrong or misspelt option in every method, and answers those who ask meanwhile', async () => {
+  it('rejects an invalid or misspelt option in every method, and still serves other calls', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: three, storage: 'memory' });
     const wrong = [{ timeout: Number.NaN }, { timeout: '5' }, { timeout: -1 }, { signal: {} }, { timeot: 5 }];
     for (const [name, call] of Object.entries(METHODS))
@@ -49,7 +49,7 @@ describe('a handle', () => {
     expect(handle.nodes).toEqual(['a', 'b', 'c']);
   });
 
-  it('refuses a consistency, a role, a range and a watcher that there is not', async () => {
+  it('rejects an invalid consistency, role, range and watcher', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: { a: 'main' }, storage: 'memory' });
     using store = new KeyValueStore(handle);
     await expect(handle.read(get, { consistency: 'strong' as never })).rejects.toMatchObject(invalid);
@@ -59,7 +59,7 @@ describe('a handle', () => {
     expect(() => handle.watch(undefined as never)).toThrow('a function');
   });
 
-  it('says which part of a command is no plain data', async () => {
+  it('reports which part of a command is not plain data', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: { a: 'main' }, storage: 'memory' });
     const ring: { next?: object } = {};
     ring.next = ring;
@@ -74,7 +74,7 @@ describe('a handle', () => {
     for (const [value, message] of wrong) await expect(handle.propose(put(value))).rejects.toThrow(message);
   });
 
-  it('that was not awaited makes no store', () => {
+  it('that was not awaited is rejected by KeyValueStore', () => {
     expect(() => new KeyValueStore(Promise.resolve() as never)).toThrow('what start resolves with (await it)');
   });
 });
@@ -93,7 +93,7 @@ describe('a cluster', () => {
     await expect(startLed(system, options)).rejects.toMatchObject(invalid);
   });
 
-  it('says what nodes are where it is given how many', async () => {
+  it('explains the option nodes if it is given a number', async () => {
     const options = { machine: Store, nodes: 3, storage: 'memory' } as never;
     await expect(startLed(system, options)).rejects.toThrow("Expected nodes to be names of nodes, ['n1', 'n2'], or");
   });
@@ -104,7 +104,7 @@ describe('a cluster', () => {
     ['a misspelt option', { node: ['a'] }],
     ['no list of members', { nodes: undefined }],
     ['a member whose store would be elsewhere', { nodes: ['a', '../../h'] }],
-  ])('is not bootstrapped with %s, and nothing is made', async (_, wrong) => {
+  ])('is not bootstrapped with %s, and nothing is created', async (_, wrong) => {
     const disk = new MemoryDisk();
     const opened: string[] = [];
     const openVolume = ({ path, ...options }: { path: string; owner: string; create?: boolean }) => {
@@ -116,14 +116,14 @@ describe('a cluster', () => {
     expect(opened).toEqual([]);
   });
 
-  it('is not defined with a setting that there is not', () => {
+  it('is not defined with an unknown setting', () => {
     for (const wrong of [{ snapshotEntries: 1 }, { raft: { snapshotEntry: 1 } }, { sessions: { lifetime: 1 } }])
       expect(() => defineRaft(import.meta, 'Misspelt', keyValue(), wrong as never)).toThrow('among');
   });
 });
 
 describe('a machine', () => {
-  it('is refused where it lacks what would be missed only once its log is long', () => {
+  it('is rejected if it lacks a method that is only needed once the log is long', () => {
     const forgetful = { create: () => null, apply: () => null, query: () => null, restore: () => null };
     expect(() => defineRaft(import.meta, 'Forgetful', forgetful as never)).toThrow('machine.snapshot');
   });

@@ -24,7 +24,7 @@ const change = (kind: NodeChange['kind'], node: string) =>
   ({ kind: 'simple', change: { kind, node: nodeId(node) } }) as const;
 
 describe('a vote', () => {
-  it('is given to nobody who does not run: the only member goes on', async () => {
+  it('is not given to a member that is not running, and the only member continues', async () => {
     for (const kind of ['add-voter', 'add-witness'] as const)
       await expect(handle.changeMembership(change(kind, 'typo'))).rejects.toMatchObject({
         code: 'TROUPE_RAFT_MEMBER_UNKNOWN',
@@ -35,7 +35,7 @@ describe('a vote', () => {
     expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
   });
 
-  it('is given to no learner that has ended, and later to one that has caught up', async () => {
+  it('is not given to a stopped learner, but is to one that has caught up', async () => {
     await handle.join('b', { node: 'main', as: 'learner' });
     await handle.join('c', { node: 'main', as: 'learner' });
     const ended = await system.whereis('Store/b');
@@ -50,7 +50,7 @@ describe('a vote', () => {
     expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
   });
 
-  it('is taken from nobody without whom too few are left that live: the others go on', async () => {
+  it('is not removed if too few responsive voters would remain', async () => {
     for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
     const [down, live] = handle.nodes.filter((id) => id !== handle.leader) as [NodeId, NodeId];
     const ended = await system.whereis(`Store/${down}`);
@@ -70,7 +70,7 @@ describe('a vote', () => {
     expect((await handle.remove(live)).voters).toEqual([handle.leader]);
   });
 
-  it('is taken from nobody before a new leader has heard of those that are left', async () => {
+  it('is not removed before a new leader has heard from the remaining voters', async () => {
     for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
     const [down, next] = handle.nodes.filter((id) => id !== handle.leader) as [NodeId, NodeId];
     const before = handle.leader as NodeId;
@@ -84,7 +84,7 @@ describe('a vote', () => {
     });
   });
 
-  it('is taken from one alone of two at once, where too few would live without both', async () => {
+  it('is removed by only one of two concurrent changes that together would cost the quorum', async () => {
     for (const member of ['b', 'c']) await handle.join(member, { node: 'main' });
     await handle.transferLeadership('b');
     await handle.join('d', { node: 'main' });
@@ -99,7 +99,7 @@ describe('a vote', () => {
     expect(await handle.propose(command)).toMatchObject({ kind: 'put' });
   });
 
-  it('that was taken already leaves a member which a removal ends, and which can join again', async () => {
+  it('that was already removed leaves a member that remove stops, and that can rejoin', async () => {
     await handle.join('b', { node: 'main' });
     // As a removal that was committed after its caller's time was over.
     await handle.changeMembership(change('remove', 'b'));
@@ -110,7 +110,7 @@ describe('a vote', () => {
     expect((await handle.join('b', { node: 'main' })).voters).toEqual(['a', 'b']);
   });
 
-  it('is asked for, and given, at the first try between members that have never heard of one another', async () => {
+  it('is requested and granted at the first attempt between members that have never met', async () => {
     for (const member of ['b', 'c', 'd']) await handle.join(member, { node: 'main' });
     const termOf = async (member: string) => ((await handle.status()).get(nodeId(member)) as RaftStatus).term;
     const before = await termOf('a');
@@ -118,7 +118,7 @@ describe('a vote', () => {
     expect(await termOf('d')).toBe(before + 1);
   });
 
-  it('is given to anybody where that is forced', async () => {
+  it('is given to any node with force', async () => {
     const given = new AbortController();
     const { signal } = given;
     const forced = handle.changeMembership(change('add-voter', 'elsewhere'), { force: true, signal });

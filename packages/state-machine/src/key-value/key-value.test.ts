@@ -116,7 +116,7 @@ function essence(result: ReturnType<typeof machine.apply>): unknown {
 }
 
 describe('the key-value machine', () => {
-  it('does what a Map would, with leases, ranges and changes, before and after a restore', () => {
+  it('behaves like a Map, with leases, ranges and changes, before and after a restore', () => {
     fc.assert(
       fc.property(steps, fc.nat(), key, fc.option(key, { nil: undefined }), (all, restoredAt, from, to) => {
         const oracle = new Oracle();
@@ -150,7 +150,7 @@ describe('the key-value machine', () => {
     );
   });
 
-  it('gives its state as it was, in turns between which it goes on, and takes it back in turns', () => {
+  it('takes a consistent snapshot incrementally while commands are applied, and restores it incrementally', () => {
     // A few of them make a part.
     const large = fc.nat({ max: 9 }).map((digit) => String(digit).repeat(20_000));
     const change = fc.oneof(
@@ -185,7 +185,7 @@ describe('the key-value machine', () => {
     expect(pauses).toBeGreaterThan(100);
   });
 
-  it('gives equal bytes for equal states, whatever way they were reached', () => {
+  it('gives equal bytes for equal states, however they were reached', () => {
     const limits = keyValue({ changesMax: 1 });
     const [one, two] = [limits.create(), limits.create()];
     const put = (key: string, value: unknown): KeyValueCommand => ({ kind: 'put', key, value });
@@ -195,7 +195,7 @@ describe('the key-value machine', () => {
     expect(limits.snapshot(two)).toEqual(limits.snapshot(one));
   });
 
-  it('answers long ranges and many changes in parts', () => {
+  it('answers long ranges and many changes in pages', () => {
     const puts = Array.from({ length: 8 }, (_, i): KeyValueCommand => ({ kind: 'put', key: `k${i}`, value: i }));
     const { ask } = run(puts);
     const first = ask({ kind: 'range', from: 'k1', limit: 3 });
@@ -205,7 +205,7 @@ describe('the key-value machine', () => {
     expect(ask({ kind: 'changes', after: 8 })).toEqual({ kind: 'changes', changes: [], after: 8 });
   });
 
-  it('answers a range of large values in parts, each of one at least', () => {
+  it('answers a range of large values in pages of at least one entry', () => {
     const small = keyValue({ answerBytesMax: 500 });
     const state = small.create();
     for (const [i, length] of [100, 100, 900, 100].entries())
@@ -216,7 +216,7 @@ describe('the key-value machine', () => {
     expect(ask('3')).toMatchObject({ entries: [{ key: '3' }], next: null });
   });
 
-  it('compares alike before and after a restore, also where a Buffer was put', () => {
+  it('compares the same before and after a restore, also if a Buffer was stored', () => {
     const { state } = run([{ kind: 'put', key: 'k', value: Buffer.from('ab') }]);
     const restored = machine.restore(machine.snapshot(state));
     const compare: KeyValueCommand = {
@@ -228,7 +228,7 @@ describe('the key-value machine', () => {
     for (const each of [state, restored]) expect(machine.apply(each, compare, at(2))).toMatchObject({ revision: 2 });
   });
 
-  it('does not look into a large value to compare it with a small one', () => {
+  it('does not walk a large value to compare it with a small one', () => {
     let looks = 0;
     const large = new Proxy(
       { text: 'x'.repeat(1_000) },
@@ -249,7 +249,7 @@ describe('the key-value machine', () => {
     expect(looks).toBe(0);
   });
 
-  it('finds a value as expected where their fingerprints are equal, before and after a restore', () => {
+  it('treats values with equal fingerprints as equal, before and after a restore', () => {
     const leaves: unknown[] = [
       undefined,
       null,
@@ -293,14 +293,14 @@ describe('the key-value machine', () => {
     }
   });
 
-  it('says that changes were dropped, rather than leave some out', () => {
+  it('reports dropped changes instead of omitting them', () => {
     const puts = Array.from({ length: 30 }, (_, i): KeyValueCommand => ({ kind: 'put', key: 'k', value: i }));
     const { ask } = run(puts);
     expect(ask({ kind: 'changes', after: 9 })).toEqual({ kind: 'compacted', oldest: 10 });
     expect(ask({ kind: 'changes', after: 10 })).toMatchObject({ changes: { length: 20 } });
   });
 
-  it('keeps no more changes than its bytes allow', () => {
+  it('keeps no more changes than its byte limit allows', () => {
     const small = keyValue({ changesBytesMax: 500 });
     const state = small.create();
     for (let i = 1; i <= 10; i++) small.apply(state, { kind: 'put', key: 'k', value: 'x'.repeat(100) }, at(i));
@@ -308,7 +308,7 @@ describe('the key-value machine', () => {
     expect(small.query(state, { kind: 'changes', after: 0 })).toMatchObject({ kind: 'compacted' });
   });
 
-  it('ends a lease with the first command past its end, and its keys with it', () => {
+  it('expires a lease and its keys at the first command past its end', () => {
     const state = machine.create();
     machine.apply(state, { kind: 'grant-lease', ticks: 10 as Ticks }, at(1, 100));
     machine.apply(state, { kind: 'put', key: 'held', value: 1, lease: 1 }, at(2, 100));
@@ -323,7 +323,7 @@ describe('the key-value machine', () => {
     });
   });
 
-  it('refuses what goes beyond a bound or is no command, and changes nothing by it', () => {
+  it('rejects malformed commands and those beyond a limit, and changes nothing', () => {
     const small = keyValue({ keyLengthMax: 3, valueBytesMax: 50, storeBytesMax: 180, leasesMax: 1 });
     const state = small.create();
     small.apply(state, { kind: 'put', key: 'a', value: 'x' }, at(1));
@@ -361,7 +361,7 @@ describe('the key-value machine', () => {
       });
   });
 
-  it('refuses what is small in the log, and without end where it is looked through', () => {
+  it('rejects a value that is small to send but endless to walk', () => {
     let value: unknown = 1;
     for (let level = 0; level < 100; level++) value = { left: value, right: [value] };
     const state = machine.create();
@@ -373,11 +373,11 @@ describe('the key-value machine', () => {
       expect(machine.apply(state, command, at(2))).toMatchObject({ reason: 'value-too-large' });
   });
 
-  it('refuses a limit that there is not, by its name', () => {
+  it('rejects an unknown limit by name', () => {
     expect(() => keyValue({ valueByteMax: 5 } as never)).toThrow(/among .*valueBytesMax.*got .*valueByteMax/);
   });
 
-  it('refuses a snapshot of another machine, and bounds that are none', () => {
+  it('rejects the snapshot of another machine, and invalid limits', () => {
     expect(() => machine.restore(new Uint8Array([7, 1, 65]))).toThrow(/log snapshot/);
     expect(() => machine.restore(new Uint8Array())).toThrow(/log snapshot/);
     expect(() => keyValue({ leasesMax: 0 })).toThrow('leasesMax');

@@ -7,7 +7,7 @@ const sorted = (keys: Iterable<string>) => [...keys].sort(compareIds);
 const key = fc.oneof(fc.string({ maxLength: 2 }), fc.nat({ max: 50 }).map(String));
 
 describe('ordered keys', () => {
-  it('are what a sorted set would be', () => {
+  it('behave like a sorted set', () => {
     const act = fc.tuple(fc.boolean(), key);
     fc.assert(
       fc.property(fc.array(act, { maxLength: 300 }), key, (acts, from) => {
@@ -25,7 +25,7 @@ describe('ordered keys', () => {
     );
   });
 
-  it('stay as they were for whoever has kept them', () => {
+  it('do not change a view that was kept', () => {
     const keys = new OrderedKeys();
     for (const each of ['a', 'b', 'c']) keys.append(each);
     const [first, second] = [keys.keep(), keys.keep()];
@@ -39,7 +39,7 @@ describe('ordered keys', () => {
     expect([...keys.from('')]).toEqual(['a', 'aa', 'c', 'd']);
   });
 
-  it('split and shrink blocks, in whatever order keys come and go', () => {
+  it('split and shrink blocks for any order of insertions and deletions', () => {
     const count = 8 * BLOCK_MAX;
     const all = Array.from({ length: count }, (_, at) => String((at * 7_919) % count).padStart(5, '0'));
     const keys = new OrderedKeys();

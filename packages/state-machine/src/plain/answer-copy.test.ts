@@ -11,7 +11,7 @@ describe('the copy of an answer', () => {
     ['a Buffer', Buffer.from('ab')],
     ['a view', new DataView(Uint8Array.of(1, 2, 3).buffer, 1, 1)],
     ['an error', Object.assign(new TypeError('wrong'), { code: 'WRONG' })],
-  ])('is another of the same kind and content: %s', (_, answer) => {
+  ])('is a new object of the same type and content: %s', (_, answer) => {
     const copy = answerCopy(answer);
     expect(copy).not.toBe(answer);
     expect(copy).toEqual(answer);
@@ -19,7 +19,7 @@ describe('the copy of an answer', () => {
     if (ArrayBuffer.isView(answer)) expect((copy as ArrayBufferView).buffer).not.toBe(answer.buffer);
   });
 
-  it('has once what occurs twice, and keeps a cycle', () => {
+  it('preserves shared objects and cycles', () => {
     const list: unknown[] = [];
     list.push(list, list);
     const copy = answerCopy(list) as unknown[];
@@ -27,7 +27,7 @@ describe('the copy of an answer', () => {
     expect(copy.map((item) => item === copy)).toEqual([true, true]);
   });
 
-  it('leaves to whoever sends it what is no data, or throws when it is read', () => {
+  it('leaves values that are not data, or that throw when read, to the sender', () => {
     const instance = new (class Index extends Map {})();
     expect((answerCopy([instance]) as unknown[])[0]).toBe(instance);
     const broken = {

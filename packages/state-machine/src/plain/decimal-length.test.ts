@@ -7,14 +7,14 @@ const expectExact = (value: bigint): void => {
   expect(decimalLength(value)).toBe(value.toString().length);
 };
 
-it('is that of the text, also beside each power of ten', () => {
+it('equals the length of the decimal text, also around each power of ten', () => {
   for (let power = 0n; power <= 400n; power++)
     for (const beside of [-1n, 0n, 1n]) for (const sign of [1n, -1n]) expectExact(sign * (10n ** power + beside));
   for (const beside of [-1n, 0n, 1n]) expectExact(10n ** 50_000n + beside);
   fc.assert(fc.property(fc.bigInt({ min: -(2n ** 4_000n), max: 2n ** 4_000n }), expectExact));
 });
 
-it('holds no member up for an election timeout where a value is a large number', () => {
+it('does not block a member for an election timeout on a very large number', () => {
   const large = 1n << 8_000_000n;
   // By the processor's time: the clock also runs while this thread is held up.
   const before = process.threadCpuUsage();

@@ -25,7 +25,7 @@ const plain = fc.letrec<{ value: unknown }>((tie) => ({
 })).value;
 
 describe('plain data as bytes', () => {
-  it('comes back equal', () => {
+  it('round-trips', () => {
     fc.assert(
       fc.property(plain, (value) => {
         const back = plainFromBytes(plainToBytes(value));
@@ -36,7 +36,7 @@ describe('plain data as bytes', () => {
     );
   });
 
-  it('has a long text as the varints of its code units, whether that is ASCII or not, and reads it back', () => {
+  it('encodes long text as varints of its code units, ASCII or not, and reads it back', () => {
     const other = fc.constantFrom('', 'é', '\u0080', '\u00c3\u00a9', '\ufeff', '\ufffd', '\ud800', '😀');
     const ascii = fc.string({ unit: 'binary-ascii', maxLength: 300, size: 'max' });
     const unitsOf = (text: string) => text.split('').flatMap((unit) => [...plainToBytes(unit).subarray(2)]);
@@ -52,17 +52,17 @@ describe('plain data as bytes', () => {
     );
   });
 
-  it('comes back with its keys in their order: a machine that goes by it does the same on every member', () => {
+  it('preserves key order, so that a machine which depends on it behaves the same everywhere', () => {
     const jobs = { send: 1, bill: 2, toString: { z: 1, a: 2 } };
     expect(JSON.stringify(plainFromBytes(plainToBytes(jobs)))).toBe(JSON.stringify(jobs));
   });
 
-  it('comes back without a prototype where it had none: no key seems to be there that is not', () => {
+  it('preserves a null prototype, so that no inherited keys appear', () => {
     const back = plainFromBytes(plainToBytes(Object.assign(Object.create(null), { a: 1 }))) as Record<string, unknown>;
     expect([back['a'], back['constructor']]).toEqual([1, undefined]);
   });
 
-  it('does not depend on what is shared', () => {
+  it('does not depend on which objects are shared', () => {
     const part = { x: 1 };
     const shared = plainToBytes({ a: part, b: [part, part] });
     expect(plainToBytes({ a: { x: 1 }, b: [{ x: 1 }, { x: 1 }] })).toEqual(shared);
@@ -73,7 +73,7 @@ describe('plain data as bytes', () => {
     );
   });
 
-  it('is copied to what is equal and shares nothing with it', () => {
+  it('is copied to an equal value that shares nothing', () => {
     fc.assert(
       fc.property(plain, (value) => {
         expect(plainToBytes(plainCopy(value)?.copy)).toEqual(plainToBytes(value));
@@ -91,13 +91,13 @@ describe('plain data as bytes', () => {
   it.each([
     ['a list with holes', Object.assign(new Array(3), { 1: 'a' })],
     ['a record without a prototype', Object.groupBy(['a', '__proto__'], (key) => key)],
-  ])('is copied as it comes back from bytes: %s', (_, value) => {
+  ])('is copied as it would be restored from bytes: %s', (_, value) => {
     const [copy, restored] = [plainCopy(value)?.copy, plainFromBytes(plainToBytes(value))];
     expect(copy).toStrictEqual(restored);
     expect(Object.getPrototypeOf(copy)).toBe(Object.getPrototypeOf(restored));
   });
 
-  it('comes back from bytes within others, whose class slices as Buffer does, and shares nothing with them', () => {
+  it('is read from a view of a Buffer without sharing its memory', () => {
     class Sharing extends Uint8Array {
       override slice(start?: number, end?: number): Uint8Array<ArrayBuffer> {
         return this.subarray(start, end) as Uint8Array<ArrayBuffer>;
@@ -111,7 +111,7 @@ describe('plain data as bytes', () => {
     expect(back).toEqual({ view: new Uint8Array([1, 2, 3]) });
   });
 
-  it('refuses bytes that are cut, added to, or of no value, and never hangs', () => {
+  it('rejects truncated, extended or invalid bytes, and never hangs', () => {
     fc.assert(
       fc.property(plain, fc.nat(), fc.nat({ max: 255 }), (value, at, byte) => {
         const bytes = plainToBytes(value);
@@ -130,7 +130,7 @@ describe('plain data as bytes', () => {
     );
   });
 
-  it('refuses what is no plain data, and has no size for it', () => {
+  it('rejects values that are not plain data, and gives them no size', () => {
     const cycle: unknown[] = [];
     // Twice: a walk that went on after the first would double at each level.
     cycle.push(cycle, cycle);
@@ -148,7 +148,7 @@ describe('plain data as bytes', () => {
     }
   });
 
-  it('takes what is as deep as a value with a size may be, with what a snapshot puts around it', () => {
+  it('accepts the deepest value that has a size, inside the levels of a snapshot', () => {
     let value: unknown = 0;
     let deepest: unknown;
     while (plainSize(value) !== null) {
@@ -159,7 +159,7 @@ describe('plain data as bytes', () => {
     expect(plainToBytes(plainFromBytes(plainToBytes(around)))).toEqual(plainToBytes(around));
   });
 
-  it('measures what takes about that many bytes', () => {
+  it('has a size close to its encoded length', () => {
     fc.assert(
       fc.property(fc.string(), fc.uint8Array(), (text, bytes) => {
         const size = plainSize({ text, bytes }) as number;

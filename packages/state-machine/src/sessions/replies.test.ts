@@ -18,7 +18,7 @@ class Naive {
 }
 
 describe('replies', () => {
-  it('are kept from the first that has not arrived on, as a map would keep them', () => {
+  it('are kept from the first unacknowledged one on, as a Map would keep them', () => {
     const step = fc.record({ forgets: fc.boolean(), ahead: fc.oneof(fc.nat({ max: 20 }), fc.nat({ max: 300 })) });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
@@ -43,14 +43,14 @@ describe('replies', () => {
     );
   });
 
-  it('forget nothing that was said to have arrived earlier', () => {
+  it('ignore an acknowledgement below an earlier one', () => {
     const replies = new Replies<object>();
     replies.forget(10);
     replies.forget(5);
     expect(replies.answeredBelow).toBe(10);
   });
 
-  it('end where numbers do', () => {
+  it('work up to the largest safe integer', () => {
     const replies = new Replies<object>();
     const last = Number.MAX_SAFE_INTEGER;
     replies.forget(last);

@@ -41,7 +41,7 @@ const OPENED = Array.from({ length: 3 }, () => ({ session: 0, answeredBelow: 0, 
 const refused = (reason: string) => ({ kind: 'session-refused', reason });
 
 describe('client sessions', () => {
-  it('apply a command once, and answer its copies as the first time', () => {
+  it('apply a command once, and give its duplicates the same result', () => {
     const { apply, applied, restart } = start();
     expect(apply({ kind: 'open-session' })).toEqual({ kind: 'session-opened', session: 1 });
     expect(apply(command(1, 1))).toEqual({ kind: 'done', result: 1 });
@@ -51,7 +51,7 @@ describe('client sessions', () => {
     expect(applied()).toEqual(['1.1', '1.0']);
   });
 
-  it('apply a command whose result is no plain data, say so to each copy, and still make a log snapshot', () => {
+  it('apply a command whose result is not plain data, report that to each duplicate, and can still take a snapshot', () => {
     const dated = withSessions({
       ...list,
       apply: (state, command: string) => [state.push(command), new Date(0)] as never,
@@ -65,7 +65,7 @@ describe('client sessions', () => {
     expect(dated.query(restored, undefined)).toEqual(['1.0']);
   });
 
-  it('let nothing fail unheard where a machine is asynchronous, against all advice: that would end the thread of each member', async () => {
+  it('leave no unhandled rejection from an asynchronous machine, which would end every member’s thread', async () => {
     const fail = async () => await Promise.reject(new Error('too late'));
     const late = withSessions({ ...list, apply: fail as never, query: fail as never });
     const state = late.create();
@@ -83,7 +83,7 @@ describe('client sessions', () => {
     expect(unheard).toEqual([]);
   });
 
-  it('answer a copy as the first time where the machine gives its state for a result, and goes on changing it', () => {
+  it('give a duplicate the original result even if it referred to state that has changed', () => {
     const open = withSessions({
       ...list,
       apply: (state: string[], each: string): readonly string[] => {
@@ -103,7 +103,7 @@ describe('client sessions', () => {
     expect(open.snapshot(live)).toEqual(open.snapshot(restored));
   });
 
-  it('drop replies that have arrived, and refuse late copies of their commands', () => {
+  it('drop acknowledged results, and reject late duplicates of their commands', () => {
     const { apply, applied, restart } = start();
     apply({ kind: 'open-session' });
     for (let sequence = 0; sequence < 4; sequence++) apply(command(1, sequence));
@@ -116,7 +116,7 @@ describe('client sessions', () => {
     expect(applied()).toHaveLength(6);
   });
 
-  it('drop replies that have arrived where nothing but time passes', () => {
+  it('drop acknowledged results on a keep-alive', () => {
     const { apply } = start();
     apply({ kind: 'open-session' });
     apply(command(1, 0));
@@ -127,7 +127,7 @@ describe('client sessions', () => {
     expect(apply(command(1, 1))).toEqual({ kind: 'done', result: 2 });
   });
 
-  it('end when they were silent for too long, and not by a tick before', () => {
+  it('expire when idle for too long, and not a tick earlier', () => {
     const { apply, applied } = start();
     apply({ kind: 'open-session' }, 0);
     expect(apply({ kind: 'keep-session', session: 1 }, 100)).toEqual({ kind: 'session-kept' });
@@ -137,7 +137,7 @@ describe('client sessions', () => {
     expect(applied()).toHaveLength(1);
   });
 
-  it('give way to new ones beyond the bound: that which was silent for longest', () => {
+  it('evict the least recently used session beyond the limit', () => {
     const { apply, restart } = start();
     for (let opened = 0; opened < 3; opened++) apply({ kind: 'open-session' }, 0);
     apply({ kind: 'keep-session', session: 1 }, 1);
@@ -149,7 +149,7 @@ describe('client sessions', () => {
     expect(apply(command(1, 1), 2)).toEqual(refused('session-expired'));
   });
 
-  it('apply nothing of what is no command of theirs', () => {
+  it('apply nothing for a malformed command', () => {
     const { apply, applied } = start();
     apply({ kind: 'open-session' });
     for (const each of [null, 'x', {}, { kind: 'session-command', session: 1 }, { ...command(1, 0), sequence: -1 }])
@@ -157,7 +157,7 @@ describe('client sessions', () => {
     expect(applied()).toEqual([]);
   });
 
-  it('apply commands that stand together as they apply each alone', () => {
+  it('apply a block of commands as they would apply each one', () => {
     const sequences = fc.array(fc.nat({ max: 8 }), { minLength: 1, maxLength: 8 });
     const batch = fc.record({
       session: fc.nat({ max: 4 }),
@@ -185,12 +185,12 @@ describe('client sessions', () => {
     );
   });
 
-  it('refuse the snapshot of another machine, and bounds that are none', () => {
+  it('reject the snapshot of another machine, and invalid limits', () => {
     expect(() => machine.restore(plainToBytes(['sessions 0', [], new Uint8Array()]))).toThrow("expected 'sessions 1'");
     expect(() => withSessions(list, { sessionsMax: 0 })).toThrow('sessionsMax');
   });
 
-  it('whatever copies arrive, in whatever order, apply each command at most once and answer copies alike', () => {
+  it('apply each command at most once and answer duplicates consistently, in any arrival order', () => {
     const step = fc.record({
       session: fc.nat({ max: 3 }),
       sequence: fc.nat({ max: 6 }),

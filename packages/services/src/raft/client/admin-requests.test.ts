@@ -18,8 +18,8 @@ function membersOf(replies: Readonly<Record<string, (request: RaftRequest) => Ra
   return members;
 }
 
-describe('what a leader alone does', () => {
-  it('is asked three times to hand over, and no more, where it says that it leads on', async () => {
+describe('a request for the leader', () => {
+  it('tries a transfer three times if the leader reports that it still leads', async () => {
     let asked = 0;
     const members = membersOf({
       a: () => {
@@ -37,7 +37,7 @@ describe('what a leader alone does', () => {
     expect(members.leader).toBe(a);
   });
 
-  it('is asked again where the office went to somebody else than it was to', async () => {
+  it('is repeated if a member other than the intended one took over', async () => {
     const handed: string[] = [];
     const hands = (from: NodeId, to: NodeId, term: number) => (): RaftReply => {
       handed.push(from);
@@ -50,7 +50,7 @@ describe('what a leader alone does', () => {
     expect(handed).toEqual(['a', 'c']);
   });
 
-  it('is asked of nobody else: who leads is found out first, though a member hangs', async () => {
+  it('goes only to the leader, which is found first even if a member hangs', async () => {
     const status = { kind: 'status', status: { leader: c, term: 2 } as RaftStatus } as const;
     const done: RaftReply = { kind: 'leadership-transferred', leader: b, term: 3 as Term };
     const changes: string[] = [];
@@ -64,7 +64,7 @@ describe('what a leader alone does', () => {
     expect(changes).toEqual(['c']);
   });
 
-  describe('where it hangs, and another is elected', () => {
+  describe('if the leader hangs and another is elected', () => {
     function hung() {
       const asked: RaftRequest[] = [];
       const members: Members = membersOf({
@@ -81,7 +81,7 @@ describe('what a leader alone does', () => {
       return { admin: new AdminRequests(members), asked };
     }
 
-    it.each([b, null])('is asked of that one, if it is a transfer to %s', async (to) => {
+    it.each([b, null])('goes to the new leader if it is a transfer to %s', async (to) => {
       const { admin, asked } = hung();
       const reply = await admin.leader(
         { kind: 'transfer-leadership', to },
@@ -91,7 +91,7 @@ describe('what a leader alone does', () => {
       expect(asked).toEqual([transfer]);
     });
 
-    it('is not waited for, nor asked again, if it is a change of membership', async () => {
+    it('is neither awaited nor repeated if it is a membership change', async () => {
       const { admin, asked } = hung();
       const change: RaftRequest = { kind: 'change-membership', change: { kind: 'leave-joint' } };
       await expect(admin.leader(change, { timeout: 3_600_000 })).rejects.toMatchObject({
@@ -102,7 +102,7 @@ describe('what a leader alone does', () => {
   });
 });
 
-it('a read of one member goes again while nobody leads, for as long as its caller waits', async () => {
+it('a read at one member is retried while there is no leader, until it times out', async () => {
   let asked = 0;
   const refused: RaftReply = { kind: 'refused', reason: 'not-leader', leader: null, detail: 'a leader' };
   const answer = { kind: 'read', index: 1, answers: ['x'] } as unknown as RaftReply;

@@ -8,7 +8,7 @@ import { copyFrom } from './backup-source.ts';
 import { newMembers } from './members.fixture.ts';
 import type { MemberRef } from './members.ts';
 
-it('is made by the follower that is furthest, and by none that is still restoring a log snapshot, or whose disk fails', async () => {
+it('copies from the most up-to-date follower that is not restoring a log snapshot and has a working disk', async () => {
   const members = newMembers();
   const asked: string[] = [];
   const statuses = new Map<NodeId, RaftStatus>();
@@ -40,7 +40,7 @@ it('is made by the follower that is furthest, and by none that is still restorin
   expect(asked).toEqual(['d']);
 });
 
-it('is not begun by the leader once a follower has taken all the time', async () => {
+it('does not ask the leader after a follower has used up the timeout', async () => {
   const members = newMembers();
   const asked: string[] = [];
   const statuses = new Map<NodeId, RaftStatus>();
@@ -58,7 +58,7 @@ it('is not begun by the leader once a follower has taken all the time', async ()
   expect(asked).toEqual(['follower']);
 });
 
-it('holds a store that is larger than any message: a full one has a backup too', () => {
+it('backs up a store that is larger than any message', () => {
   const machine = memberMachine(keyValue(), {});
   const state = machine.create();
   const value = new Uint8Array(10_000);

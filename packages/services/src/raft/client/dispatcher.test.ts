@@ -16,8 +16,8 @@ const member = (request: () => Promise<RaftReply>): MemberRef => ({ ask: { reque
 const answer = (value: unknown): RaftReply => ({ kind: 'read', index: 1 as never, answers: [value] });
 const hangs = (): Promise<never> => new Promise(() => {});
 
-describe('what goes to the leader', () => {
-  it('is not refused by one that was given up, since another leads', async () => {
+describe('a batched request', () => {
+  it('is not failed by a late rejection from a former leader', async () => {
     const late = Promise.withResolvers<RaftReply>();
     const leads = Promise.withResolvers<RaftReply>();
     const members = newMembers();
@@ -41,7 +41,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('has one listener on a signal that many calls share, until the last has ended', async () => {
+  it('adds one listener to a signal that many calls share, until the last one settles', async () => {
     const members = newMembers();
     const replies = [answer({ kind: 'answer' }), answer({ kind: 'answer' })];
     members.add(
@@ -67,7 +67,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('goes again one by one where the answers together are too large to be sent, and the leader stays', async () => {
+  it('is resent call by call if its answers are too large together, and keeps the leader', async () => {
     const members = newMembers();
     const sizes: number[] = [];
     const request = async (asked: RaftRequest): Promise<RaftReply> => {
@@ -92,7 +92,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('is no more than members can work on, however much is asked for at once: the rest waits, and says so', async () => {
+  it('limits the bytes in flight, and reports queued calls as overloaded', async () => {
     const members = newMembers();
     let sent = 0;
     let isOpen = false;
@@ -117,7 +117,7 @@ describe('what goes to the leader', () => {
     await close(proposer);
   });
 
-  it('is given as long for one answer as its caller waits', async () => {
+  it('waits for an answer as long as its caller does', async () => {
     const members = newMembers();
     const given: number[] = [];
     const request = async (_asked: RaftRequest, { timeout }: { timeout: number }): Promise<RaftReply> => {
@@ -131,7 +131,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('has its time from the end of the turn in which it was asked for, however long that is', async () => {
+  it('starts its timeout at the end of the turn in which it was made', async () => {
     const members = newMembers();
     const given: number[] = [];
     const request = async (_asked: RaftRequest, { timeout }: { timeout: number }): Promise<RaftReply> => {
@@ -148,7 +148,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('stays with a leader that refuses for a while, and says that it leads', async () => {
+  it('stays with a leader that rejects it temporarily', async () => {
     const members = newMembers();
     let asked = 0;
     const busy: RaftReply = { kind: 'refused', reason: 'transferring', leader: a, detail: 'it' };
@@ -164,7 +164,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('goes on from a member that hangs while nobody is known to lead, however long its caller would wait', async () => {
+  it('leaves a hung member while no leader is known, regardless of the timeout', async () => {
     const members = newMembers();
     members.add(a, member(hangs));
     members.add(
@@ -176,7 +176,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('goes on from a leader that hangs where it is a stale read, and that one is still known to lead', async () => {
+  it('leaves a hung leader if it is a stale read, without forgetting that leader', async () => {
     const members = newMembers();
     const leader = vi.fn(hangs);
     members.add(a, member(leader));
@@ -197,7 +197,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('leaves a leader that is silent once nobody waits for its answer any more', async () => {
+  it('forgets an unresponsive leader once no caller waits for its answer', async () => {
     const members = newMembers();
     members.add(a, member(hangs));
     members.reportLeader(a, 1 as Term);
@@ -209,7 +209,7 @@ describe('what goes to the leader', () => {
     reader.close(new Error('over'));
   });
 
-  it('takes no room any more once nobody waits for it, though nobody leads', async () => {
+  it('is dropped from the queue after it times out, even without a leader', async () => {
     const members = newMembers();
     members.add(
       a,
@@ -221,7 +221,7 @@ describe('what goes to the leader', () => {
     await close(proposer);
   });
 
-  it('leaves no timer where it is closed before it has a session', async () => {
+  it('leaves no timer if it is closed before it has a session', async () => {
     const members = newMembers();
     members.add(
       a,

@@ -9,7 +9,7 @@ import type { Members } from './members.ts';
 const timers = { scheduler: globalTimers, now: globalTimers.now, pause: () => globalTimers.sleep(10) };
 const onClose = (): Disposable => ({ [Symbol.dispose]() {} });
 
-it('hears no more of a member after its signal, also where nobody asks for more', async () => {
+it('unsubscribes after its signal aborts, even if the caller asks for nothing more', async () => {
   const a = nodeId('a');
   const reply = { kind: 'read', answers: [{ kind: 'answer', answer: 1 }] };
   const members = {
@@ -41,7 +41,7 @@ it.each([
   // The first alone is given up.
   { ids: ['a'], asks: 3 },
   { ids: ['a', 'down'], asks: 4 },
-])('gets the answers of a query that takes longer than a member may be silent: $ids', async ({ ids, asks }) => {
+])('gets the answers of a query that takes longer than the initial timeout: $ids', async ({ ids, asks }) => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const takes = 1_200;

@@ -8,7 +8,7 @@ import { committedBefore } from './membership-checks.ts';
 
 const [a, b, c] = [nodeId('a'), nodeId('b'), nodeId('c')];
 
-it('what is committed is not taken from a leader that was deposed while it hung', async () => {
+it('does not take the commit index from a leader that was deposed while it hung', async () => {
   const members = newMembers();
   const statusOf = (self: string, term: number, index: number): RaftReply => {
     const place = { term, commitTerm: term, commitIndex: index, lastLogIndex: index };
@@ -31,7 +31,7 @@ it('what is committed is not taken from a leader that was deposed while it hung'
   expect(await committedBefore(members, c, {})).toEqual({ index: 9, term: 2 });
 });
 
-it('a removal counts once it is committed, also one that came between two questions', async () => {
+it('counts a removal once it is committed, even if it appeared between two polls', async () => {
   const members = newMembers();
   const looks: readonly (readonly [voters: readonly NodeId[], lastLogIndex: number, commitIndex: number])[] = [
     [[a, b, c], 5, 5],

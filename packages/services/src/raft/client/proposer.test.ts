@@ -68,7 +68,7 @@ describe('the proposals of a handle', () => {
   it.each([
     ['numbers', (i: number) => i],
     ['strings', (i: number) => `${i}`],
-  ])('are applied once each, whatever becomes of the requests that carry them: %s', async (_, commandOf) => {
+  ])('are each applied once, whatever happens to their requests: %s', async (_, commandOf) => {
     let draws = 7;
     const draw = (n: number) => {
       draws = (draws * 48_271) % 0x7fffffff;
@@ -88,7 +88,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('of one turn go as one request', async () => {
+  it('made in one turn share a request', async () => {
     let requests = 0;
     const { proposer } = cluster(() => {
       requests++;
@@ -101,7 +101,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('that no block can carry are refused with the path, and those of the same turn go on', async () => {
+  it('that cannot be encoded are rejected with the path, and others of the same turn proceed', async () => {
     const { world, proposer } = cluster();
     await proposer.propose('before');
     const bad = proposer.propose({ inner: { [Symbol('hidden')]: 1 } });
@@ -120,7 +120,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('whose parts are shared so often that a copy would have no end are refused as too large', async () => {
+  it('that would take exponential time to copy are rejected as too large', async () => {
     const { proposer } = cluster();
     let command: unknown = 1;
     for (let level = 0; level < 100; level++) command = [command, command];
@@ -128,7 +128,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('of one turn that are more than one block may hold go in several, and each gets its own result', async () => {
+  it('that exceed one block are split over several, and each gets its own result', async () => {
     const { world, proposer } = cluster();
     const large = Array.from({ length: 20 }, (_, i) => `${i} `.padEnd(3_000, 'x'));
     const results = await Promise.all(large.map((each) => proposer.propose(each)));
@@ -138,7 +138,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('get each its own result, also where a leader that was given up answers late', async () => {
+  it('each get their own result, even if a former leader answers late', async () => {
     const machine = memberMachine(list, {});
     const state = machine.create();
     let index = 0;
@@ -168,7 +168,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('leave no answers behind in a session whose handle goes silent', async () => {
+  it('leave no results in the session of an idle handle', async () => {
     const { proposer, sessions } = cluster(() => 'none', 30);
     await proposer.propose('a');
     const kept = () => [...sessions.values()].flatMap(({ replies }) => [...replies.all()]);
@@ -177,7 +177,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('get a new session where theirs has expired', async () => {
+  it('open a new session if theirs has expired', async () => {
     const { world, proposer } = cluster();
     await proposer.propose('before');
     world.time = 5_000;
@@ -186,7 +186,7 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('say what kept them from being taken until their time was over', async () => {
+  it('report why they were not accepted before the timeout', async () => {
     for (const [fault, code] of [
       ['disk-failed', 'TROUPE_RAFT_DISK_FAILED'],
       ['too-many-outstanding', 'TROUPE_RAFT_OVERLOADED'],
@@ -203,7 +203,7 @@ describe('the proposals of a handle', () => {
     }
   });
 
-  it('keep a session that lives for a year no more often than a timer must', async () => {
+  it('send no early keep-alive for a session that lasts a year', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     try {
       const { world, proposer } = cluster(undefined, 365 * 86_400_000);
@@ -217,7 +217,7 @@ describe('the proposals of a handle', () => {
     }
   });
 
-  it('are of unknown outcome where the session expired before it could tell', async () => {
+  it('have an unknown outcome if the session expired before a retry', async () => {
     const faults: Fault[] = [];
     let isLate = false;
     const { world, proposer } = cluster(() => {

@@ -45,16 +45,16 @@ async function leftOf(seed: number, retried: (record: RaftRecord) => readonly Ra
 describe('the storage of a member whose disk fails now and then', () => {
   const seeds = Array.from({ length: 50 }, (_, seed) => seed);
 
-  it('keeps all that it acknowledged, since what failed is written anew', async () => {
+  it('keeps everything that it acknowledged, because failed writes are repeated', async () => {
     for (const seed of seeds) expect(await leftOf(seed, (record) => [record]), `seed ${seed}`).toBe(ENTRIES);
   });
 
-  it('would lose some of it, were that only synced again', async () => {
+  it('would lose data if failed writes were only synced again', async () => {
     const left = await Promise.all(seeds.map((seed) => leftOf(seed, () => [])));
     expect(Math.min(...left)).toBeLessThan(ENTRIES);
   });
 
-  it('is given up where another process has it by the time it is opened anew, and stays so', async () => {
+  it('fails permanently if another process owns it when it is reopened', async () => {
     let fault: SyncFault | undefined;
     let isTaken = false;
     const memory = new MemoryDisk({ onSync: () => fault });
@@ -75,7 +75,7 @@ describe('the storage of a member whose disk fails now and then', () => {
     await expect(storage.append([entry(1)])).rejects.toBe(locked);
   });
 
-  it('knows its machine also where the first sync has failed', async () => {
+  it('remembers its machine even if the first sync failed', async () => {
     let fault: SyncFault | undefined;
     const memory = new MemoryDisk({ onSync: () => fault });
     const openVolume: OpenVolume = ({ path, ...options }) => memory.open(path, options);
@@ -90,7 +90,7 @@ describe('the storage of a member whose disk fails now and then', () => {
     await expect(other.load()).rejects.toMatchObject({ code: 'TROUPE_RAFT_OTHER_MACHINE' });
   });
 
-  it('says of a load that it found no room, and loads once there is some', async () => {
+  it('reports a full disk on load, and loads once there is space', async () => {
     let isFull = true;
     const memory = new MemoryDisk();
     const openVolume: OpenVolume = ({ path, ...options }) => {

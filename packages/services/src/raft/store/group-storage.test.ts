@@ -38,7 +38,7 @@ describe('the storage of many groups', () => {
     await bootstrap({ ...place, nodes: [self], openVolume });
   });
 
-  it('holds what the fold of its records is, whatever groups come, go, and come again', async () => {
+  it('holds the fold of its records as groups are added, removed and added again', async () => {
     const long = 'x'.repeat(1_000);
     const turns: readonly (readonly GroupRecord[])[] = [
       [of('one', identity), of(long, identity), of('-1', identity), of('one', votes(1)), of('one', entry(1))],
@@ -58,7 +58,7 @@ describe('the storage of many groups', () => {
     expect([...fold(written)!.keys()].toSorted()).toEqual(['-1', 'one', long]);
   });
 
-  it('keeps which groups are retired, and drops what a crash has left of them', async () => {
+  it('remembers retired groups, and drops what a crash left of them', async () => {
     const disk = storage();
     await disk.load();
     const written = [...['8', '9', '10'].map((key) => of(key, identity)), { kind: 'retired', below: 10 } as const];
@@ -72,7 +72,7 @@ describe('the storage of many groups', () => {
     expect([...fold(written)!.keys()].toSorted()).toEqual(['10', 'retired']);
   });
 
-  it('keeps which groups are retired through a recovery', async () => {
+  it('remembers retired groups through a recovery', async () => {
     const disk = storage();
     await disk.load();
     await disk.append([of('10', identity), of('11', identity), { kind: 'retired', below: 10 }]);
@@ -84,7 +84,7 @@ describe('the storage of many groups', () => {
     expect(durable?.get('retired')).toBe(10);
   });
 
-  it('goes on after a disk that has failed, and takes a group that a crash has left without a word for none', async () => {
+  it('continues after a disk failure, and ignores a group that a crash left without an identity', async () => {
     const disk = storage();
     await disk.load();
     await disk.append([of('one', identity)]);
@@ -99,7 +99,7 @@ describe('the storage of many groups', () => {
     expect(((await storage().load()) as Keyed<Raft>['Durable']).get('two')).toMatchObject({ term: 3 });
   });
 
-  it('begins a group anew whose removal a disk has missed', async () => {
+  it('resets a group whose removal did not reach the disk', async () => {
     const disk = storage();
     await disk.load();
     const written = [of('one', identity), of('one', votes(7)), of('one', entry(1))];
@@ -114,7 +114,7 @@ describe('the storage of many groups', () => {
     expect(found?.get('one')).toMatchObject({ term: 0, vote: null, entries: [] });
   });
 
-  it('leaves nothing of a removed group, nor of one that a crash or a former version has left without a word', async () => {
+  it('leaves nothing of a removed group, or of one without an identity', async () => {
     const [path, owner] = ['groups/a', 'groups/a'];
     {
       const volume = memory.open(path, { owner });
@@ -132,7 +132,7 @@ describe('the storage of many groups', () => {
     expect(memory.open(path, { owner }).stores()).toEqual(['group/9', 'raft']);
   });
 
-  it('holds what a full disk has refused once, however often it is tried again', async () => {
+  it('holds writes rejected by a full disk only once, however often they are retried', async () => {
     let volume: Volume | undefined;
     const disk = groupStorage({ ...place, self, openVolume: (options) => (volume = openVolume(options)) });
     await disk.load();
@@ -167,7 +167,7 @@ describe('the storage of many groups', () => {
     },
   );
 
-  it('makes and removes groups also where as much waits for a sync as may', async () => {
+  it('creates and removes groups even when pending writes are at their limit', async () => {
     let volume: Volume | undefined;
     const disk = groupStorage({ ...place, self, openVolume: (options) => (volume = openVolume(options)) });
     await disk.load();
@@ -179,13 +179,13 @@ describe('the storage of many groups', () => {
     expect(await storage().load()).toEqual(new Map());
   });
 
-  it('does not begin with nothing where a lost volume was being made anew, and a crash came', async () => {
+  it('does not start empty after a crash while a lost volume was being recreated', async () => {
     memory.open('elsewhere/a', { owner: 'groups/a', create: true });
     const elsewhere = groupStorage({ ...place, directory: 'elsewhere', self, openVolume });
     await expect(elsewhere.load()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_DAMAGED' });
   });
 
-  it('is never made by a start', async () => {
+  it('is never created by a start', async () => {
     const elsewhere = groupStorage({ ...place, directory: 'elsewhere', self, openVolume });
     await expect(elsewhere.load()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING' });
   });

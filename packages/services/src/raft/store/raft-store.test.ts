@@ -94,7 +94,7 @@ function recordOf(each: typeof act extends fc.Arbitrary<infer A> ? A : never, du
 const empty = raft.fold?.(undefined, identity) as RaftDurable;
 
 describe('the store of a member', () => {
-  it('holds what the fold of its records is, however often it is opened anew', () => {
+  it('holds the fold of its records, however often it is reopened', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(act, fc.boolean()), { maxLength: 30 }), (acts) => {
         const { store, reopened } = emptyStore();
@@ -114,7 +114,7 @@ describe('the store of a member', () => {
     );
   });
 
-  it('holds after a crash what a prefix of its records makes, with all that was synced', async () => {
+  it('holds a prefix of its records after a crash, including all that were synced', async () => {
     const then = fc.oneof(
       { weight: 4, arbitrary: fc.constant('go on' as const) },
       { weight: 2, arbitrary: fc.constant('sync' as const) },
@@ -149,7 +149,7 @@ describe('the store of a member', () => {
     );
   });
 
-  it('takes a large log snapshot chunk by chunk, and keeps the one before until all of it is there', async () => {
+  it('writes a large log snapshot in chunks, and keeps the previous one until it is complete', async () => {
     const { chunkBytesMax } = VOLUME_BOUNDS;
     Object.assign(VOLUME_BOUNDS, { chunkBytesMax: 8 });
     try {
@@ -183,7 +183,7 @@ describe('the store of a member', () => {
     }
   });
 
-  it('takes a large log snapshot behind as much as may wait for a sync', async () => {
+  it('writes a large log snapshot when pending writes are at their limit', async () => {
     const { chunkBytesMax, unsyncedBytesMax } = VOLUME_BOUNDS;
     Object.assign(VOLUME_BOUNDS, { chunkBytesMax: 1_000, unsyncedBytesMax: 3_000 });
     try {
@@ -198,7 +198,7 @@ describe('the store of a member', () => {
     }
   });
 
-  it('takes each record once, and in order, where one finds as much waiting for a sync as may', async () => {
+  it('writes each record once and in order when pending writes reach their limit', async () => {
     const { unsyncedBytesMax } = VOLUME_BOUNDS;
     Object.assign(VOLUME_BOUNDS, { unsyncedBytesMax: 3_000 });
     try {
@@ -225,7 +225,7 @@ describe('the store of a member', () => {
     }
   });
 
-  it('says so where nobody wrote to it as a member, or a record is no longer what it was', () => {
+  it('reports a missing identity or a corrupt record', () => {
     const { store } = emptyStore();
     expect(() => new RaftStore(store).load()).toThrow(expect.objectContaining({ code: 'TROUPE_RAFT_STORE_DAMAGED' }));
     new RaftStore(store).write(identity);
@@ -233,7 +233,7 @@ describe('the store of a member', () => {
     expect(() => new RaftStore(store).load()).toThrow(expect.objectContaining({ code: 'TROUPE_RAFT_STORE_DAMAGED' }));
   });
 
-  it('reads what the version before has written, and is no longer for that once a machine runs on it', () => {
+  it('reads the previous format, and upgrades it once a machine runs on it', () => {
     const { store } = emptyStore();
     const { kind: _kind, ...its } = identity;
     store.write({ values: { identity: plainToBytes({ format: 1, ...its }) } });
@@ -244,7 +244,7 @@ describe('the store of a member', () => {
     expect(marked()).toEqual({ format: 2, ...its });
   });
 
-  it('refuses what a later version has written', () => {
+  it('rejects a newer format', () => {
     const { store } = emptyStore();
     const { kind: _kind, ...its } = identity;
     store.write({ values: { identity: plainToBytes({ format: 3, ...its }) } });

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { TermRuns } from './term-runs.ts';
 
 describe('runs of terms', () => {
-  it('are what a list of all terms would be', () => {
+  it('behave like a list of all terms', () => {
     const act = fc.record({
       isCompaction: fc.boolean(),
       at: fc.nat({ max: 20 }),
