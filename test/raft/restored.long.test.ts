@@ -143,6 +143,6 @@ it('cannot be attached to with another machine of the same cluster name', async 
   await using _store = await raft.start(system, its);
   await expect(raft.attach(system, { ...its, machine: Patient })).rejects.toMatchObject({
     code: 'TROUPE_OPTION_INVALID',
-    message: expect.stringMatching(/what n1\/c\/a runs, .*#Store, got .*#Patient/),
+    message: expect.stringMatching(/the definition that n1\/c\/a runs, .*#Store, got .*#Patient/),
   });
 });

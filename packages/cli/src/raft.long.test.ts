@@ -40,7 +40,7 @@ test('bootstraps a cluster only once, and shows its stores', async () => {
   expect(await raft(...bootstrap)).toMatchObject({ code: 0, stdout: expect.stringContaining('bootstrapped c') });
   expect(await raft(...bootstrap)).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('TROUPE_RAFT_STORE_EXISTS: Expected no store in'),
+    stderr: expect.stringContaining('TROUPE_RAFT_STORE_EXISTS: Cannot create a cluster in'),
   });
   const { stdout } = await raft('show', directory, '--cluster', 'c', '--node', 'b', '--json');
   expect(JSON.parse(stdout)).toEqual({
@@ -85,7 +85,7 @@ test('shows every group, and recovers groups by name', async () => {
   expect((await raft('show', many, ...of, '--group', 'two')).stdout).toContain('term: 1\n');
   const target = ['--new-cluster', 'd', '--new-directory', anew, '--accept-loss'];
   const unnamed =
-    'TROUPE_RAFT_GROUP_UNKNOWN: Expected the name of a group in the volume of c/a, got none. It has 2: one, two.';
+    'TROUPE_RAFT_GROUP_UNKNOWN: The volume of c/a holds several groups: name one. It has 2: one, two.';
   expect(await raft('recover', many, ...of, ...target)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining(unnamed),

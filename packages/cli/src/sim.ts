@@ -25,6 +25,7 @@ import {
   inSandbox,
   inShell,
   loadSimulation,
+  mustBeReplayable,
   progressText,
   reportText,
   SIMULATION_NAMES,
@@ -140,6 +141,7 @@ async function runSeeds(parsed: Arguments): Promise<number> {
 
 async function replay(parsed: Arguments, file: string): Promise<number> {
   const schedule = readSchedule(read(file));
+  mustBeReplayable(schedule);
   const bug = parsed.bug ?? schedule.bug;
   const { outcome, trace } = await replayInSandbox(inSandbox({ ...parsed, bug }), schedule);
   const { violation } = outcome;

@@ -183,6 +183,7 @@ export class CoreMember<S extends GroupShape> {
     try {
       this.process?.run(step);
     } catch (error) {
+      if (this.process !== undefined) this.process.failure = error;
       throw asFailure(error);
     }
   }

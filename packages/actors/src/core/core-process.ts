@@ -55,6 +55,8 @@ export class CoreProcess<S extends CoreShape> {
   private readonly settings: CoreSettings<S>;
   private readonly machine: unknown;
   private readonly storage: CoreStorage<S>;
+  /** What the core or its machine threw. It becomes the cause of the asks that are lost. */
+  failure: unknown = undefined;
   private readonly lostStorage: (failure: unknown) => void;
   private readonly links: PeerLinks;
   private readonly commit: GroupCommit<S['Record']>;

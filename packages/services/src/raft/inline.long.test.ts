@@ -468,7 +468,7 @@ describe('a cluster on disk', () => {
     // Alone it would be a cluster of its own.
     await expect(bootstrap({ cluster: 'Store', nodes: ['a'], directory })).rejects.toMatchObject({
       ...exists,
-      message: expect.stringMatching(/another takes a directory of its own.*remove the directory.*handle.join it anew/),
+      message: expect.stringMatching(/use another directory.*remove the directory.*handle.join/),
     });
     await expect(onDisk()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING', data: { self: 'a' } });
     await rename(join(directory, 'away'), join(directory, 'a'));
@@ -630,7 +630,7 @@ describe('a cluster on disk', () => {
       await using handle = await onDisk(directory, 'Store', { a: 'main', c: 'main' });
       await expect(handle.join('b', { node: 'main' })).rejects.toMatchObject({
         code: 'TROUPE_RAFT_INVALID_CHANGE',
-        message: expect.stringMatching(/among the nodes of the next start.*handle.remove it first/),
+        message: expect.stringMatching(/in the nodes of the next start.*handle.remove first/),
       });
       await handle.remove('b');
       await handle.join('b', { node: 'main' });
