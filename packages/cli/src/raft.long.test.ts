@@ -84,8 +84,7 @@ test('shows every group, and recovers groups by name', async () => {
   expect((await raft('show', many, ...of)).stdout).toContain('groups:\n  one:\n    term: 0\n');
   expect((await raft('show', many, ...of, '--group', 'two')).stdout).toContain('term: 1\n');
   const target = ['--new-cluster', 'd', '--new-directory', anew, '--accept-loss'];
-  const unnamed =
-    'TROUPE_RAFT_GROUP_UNKNOWN: The volume of c/a holds several groups: name one. It has 2: one, two.';
+  const unnamed = 'TROUPE_RAFT_GROUP_UNKNOWN: The volume of c/a holds several groups: name one. It has 2: one, two.';
   expect(await raft('recover', many, ...of, ...target)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining(unnamed),

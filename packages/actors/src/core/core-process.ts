@@ -292,7 +292,13 @@ export class CoreProcess<S extends CoreShape> {
     for (const timer of this.timers.values()) this.ctx.cell.kernel.timers.cancel(timer);
     const fail = (reply: DeferredReply): void =>
       reply.fail(
-        reason ?? actorError('TROUPE_ASK_LOST', `${this.ctx.cell} stopped or failed before its core replied.`),
+        reason ??
+          actorError(
+            'TROUPE_ASK_LOST',
+            `${this.ctx.cell} stopped or failed before its core replied.`,
+            undefined,
+            this.failure,
+          ),
       );
     for (const { reply } of this.open.values()) fail(reply);
     this.waiting.end(fail);

@@ -70,6 +70,11 @@ export class Dispatcher<Request, Reply, Answer> {
   private readonly inFlight = new Set<Batch>();
   /** Replicas whose answer is overdue, for work that any replica can do. They are skipped while others remain. */
   private readonly unresponsive = new Set<NodeId>();
+  /**
+   * Replicas that have failed a request since the last answer or pause. Followers may keep naming such a replica as leader, and
+   * resending to it without a pause would be a busy loop.
+   */
+  private readonly failed = new Set<NodeId>();
   private outstanding = 0;
   private outstandingBytes = 0;
   private nextTarget = 0;
@@ -221,6 +226,7 @@ export class Dispatcher<Request, Reply, Answer> {
 
   private onAnswered(batch: Batch, reply: Reply): void {
     const wasGivenUp = batch.isGivenUp;
+    if (this.failed.size > 0) this.failed.clear();
     this.giveUp(batch);
     const answers = this.work.answersIn(reply);
     const { items } = batch;
@@ -255,16 +261,18 @@ export class Dispatcher<Request, Reply, Answer> {
   private retry(batch: Batch, cause: unknown, mayBeDone: boolean, leader: NodeId | null): void {
     if (batch.isGivenUp) return;
     this.giveUp(batch);
+    this.failed.add(batch.to);
     this.group.reportFailure(batch.to, leader);
     // A failing disk explains why there is no leader, so keep it as the cause.
     for (const item of batch.items) if (reasonIn(item.last) !== 'disk-failed') item.last = cause;
     this.requeue(batch.items, mayBeDone);
     // Resend immediately to a different known leader. Otherwise give the election time.
     const next = this.group.leader;
-    if (next !== null && next !== batch.to && !this.unresponsive.has(next)) return this.schedule();
+    if (next !== null && !this.failed.has(next) && !this.unresponsive.has(next)) return this.schedule();
     if (next === null) this.group.findLeader();
     this.cancelRetry ??= this.scheduler.after(RETRY_MILLISECONDS, () => {
       this.cancelRetry = undefined;
+      this.failed.clear();
       this.schedule();
     });
   }
@@ -276,8 +284,10 @@ export class Dispatcher<Request, Reply, Answer> {
       this.giveUp(batch);
       this.requeue(batch.items, true);
     }
-    this.cancelRetry?.();
-    this.cancelRetry = undefined;
+    if (!this.failed.has(leader)) {
+      this.cancelRetry?.();
+      this.cancelRetry = undefined;
+    }
     this.schedule();
   }
 

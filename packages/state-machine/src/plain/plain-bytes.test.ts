@@ -117,7 +117,7 @@ describe('plain data as bytes', () => {
         const bytes = plainToBytes(value);
         const cut = bytes.slice(0, at % bytes.length);
         expect(() => plainFromBytes(cut)).toThrow(/^Cannot restore a log snapshot: expected .*, got /);
-        expect(() => plainFromBytes(new Uint8Array([...bytes, byte]))).toThrow(/in a log snapshot/);
+        expect(() => plainFromBytes(new Uint8Array([...bytes, byte]))).toThrow(/Cannot restore a log snapshot/);
         const changed = bytes.slice();
         changed[at % bytes.length] = byte;
         try {
