@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkExamples } from './docstring-examples.ts';
+import { checkDocstrings } from './docstrings.ts';
 import { checkErrorCodes, ERROR_DOCS_PATH, readErrorCodes, renderErrorDocs } from './error-codes.ts';
 import type { Finding } from './finding.ts';
 import { checkHygiene, readCommitted } from './hygiene.ts';
@@ -43,6 +44,7 @@ export const CHECKS: readonly Check[] = [
   { name: 'errors', find: findErrors },
   { name: 'snippets', find: () => checkSnippets(readUtf8().filter(({ path }) => path.endsWith('.md'))) },
   { name: 'examples', find: () => checkExamples(readPackages()) },
+  { name: 'docstrings', find: findMissingDocstrings },
   { name: 'links', find: () => checkLinks(readUtf8()) },
   { name: 'hygiene', find: () => checkHygiene(readCommitted()) },
   { name: 'tests', commands: [['vitest', 'run']] },
@@ -55,6 +57,11 @@ export async function currentErrorDocs(): Promise<string> {
 /** Returns the committed files as UTF-8 text. `readCommitted` has one character per byte. */
 function readUtf8(): SourceFile[] {
   return readCommitted().map(({ path, text }) => ({ path, text: Buffer.from(text, 'latin1').toString('utf8') }));
+}
+
+function findMissingDocstrings(): Finding[] {
+  const packages = readPackages();
+  return checkDocstrings(packages, packages);
 }
 
 function findLayering(): Finding[] {

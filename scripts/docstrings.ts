@@ -1,13 +1,9 @@
-/**
- * `node scripts/docstrings.ts [--all]`: lists the exports of `troupe` that have no docstring, and exits with code 1 if
- * there are any. `--all` includes the entry points of every package.
- */
+/** Finds exports that have no docstring. */
 import { posix } from 'node:path';
-import { parseArgs } from 'node:util';
 import { parseSync } from 'rolldown/utils';
-import { type Finding, show } from './finding.ts';
+import type { Finding } from './finding.ts';
 import { asNode, lineOf, literalOf, type Node, nameOf } from './syntax.ts';
-import { type Package, readPackages } from './workspace.ts';
+import type { Package } from './workspace.ts';
 
 interface Declaration {
   readonly path: string;
@@ -56,7 +52,8 @@ export class ExportReader {
     // A blank line separates a module's header comment from the first declaration.
     const hasDocstring = ({ start }: Node) =>
       comments.some(
-        ({ value, end }) => value.startsWith('*') && end <= start && /^\n? *$/.test(text.slice(end, start)),
+        ({ value, end }) =>
+          value.startsWith('*') && end <= start && /^\n?( *\/\/ biome-ignore.*\n)? *$/.test(text.slice(end, start)),
       );
     const declare = (name: string, node: Node): Declaration => {
       return { path, line: lineOf(text, node.start), name, isDocumented: hasDocstring(node) };
@@ -103,16 +100,4 @@ function declaredNames(statement: Node): string[] {
   const declaration = asNode(statement['declaration']) ?? statement;
   const declarators = (declaration['declarations'] as Node[] | undefined) ?? [declaration];
   return declarators.flatMap(({ id }) => nameOf(id) ?? []);
-}
-
-if (import.meta.main) {
-  const { all } = parseArgs({ options: { all: { type: 'boolean', default: false } } }).values;
-  const packages = readPackages();
-  const findings = checkDocstrings(
-    packages,
-    packages.filter(({ id }) => all || id === 'troupe'),
-  );
-  for (const finding of findings) console.log(show(finding));
-  console.log(`${findings.length} public exports have no docstring.`);
-  process.exitCode = findings.length === 0 ? 0 : 1;
 }

@@ -3,7 +3,7 @@ import { checkErrorCodes, type ErrorCode, readErrorCodes, renderErrorDocs } from
 import { show } from './finding.ts';
 import { readPackages, type SourceFile } from './workspace.ts';
 
-const listed = (code: string, meaning = 'It went wrong. Mend it.', listedBy = '@troupe/a'): ErrorCode => ({
+const listed = (code: string, meaning = 'It went wrong. Fix it.', listedBy = '@troupe/a'): ErrorCode => ({
   code,
   meaning,
   listedBy,
@@ -35,7 +35,7 @@ describe('error codes', () => {
   });
 
   it('refuses a code that two packages list', () => {
-    const twice = [listed('TROUPE_A'), listed('TROUPE_A', 'It differs. Mend it.', '@troupe/b')];
+    const twice = [listed('TROUPE_A'), listed('TROUPE_A', 'It differs. Fix it.', '@troupe/b')];
     expect(check(twice, [thrower, test])).toEqual([expect.stringContaining('which @troupe/a lists already')]);
   });
 
@@ -52,7 +52,7 @@ describe('error codes', () => {
   it('are rendered in order, with bars escaped', () => {
     const table = renderErrorDocs([listed('TROUPE_B', 'a | b.'), listed('TROUPE_A')]);
     expect(table.split('\n').slice(-3)).toEqual([
-      '| `TROUPE_A` | `@troupe/a` | It went wrong. Mend it. |',
+      '| `TROUPE_A` | `@troupe/a` | It went wrong. Fix it. |',
       '| `TROUPE_B` | `@troupe/a` | a \\| b. |',
       '',
     ]);

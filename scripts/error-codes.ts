@@ -1,6 +1,6 @@
 /**
- * The error codes of all packages: one table for the documentation, made from each package's `errors.ts`, and the
- * proof that it is whole: every code that is thrown is listed once, and every code listed is shown by a test.
+ * Builds the error reference from each package's `errors.ts`. Checks that every thrown code is listed once, and that
+ * every listed code appears in a test.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,4 @@
-/** What CI runs, listed from what the repository has: a new example or suite is run without being added here. */
+/** The steps of CI. Examples, protocols and benchmark suites are discovered, so new ones need no entry here. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +37,7 @@ function testStep(name: string, script: readonly string[], env: Readonly<Record<
   };
 }
 
-/** A file that was running when the tests were cut off is a failure of its own. */
+/** Counts a file that was still running when the tests were cut off as a failure. */
 export function countTests({ passed, failures, skipped, running }: TestReport): Tally {
   const cutOff = running.map((file) => ({ what: file, why: 'It was running when the tests were ended.' }));
   return { passed, failures: [...failures, ...cutOff], skipped };
@@ -47,7 +47,7 @@ function buildStep(): Step {
   return { name: 'build, pack, publint, attw, install', command: ['npm', 'run', 'build'], timeoutSeconds: 300 };
 }
 
-/** What it promises, on two cores. */
+/** The time limit of `npm start` on two CPU cores. */
 const MAIN_JOB_SECONDS = 60;
 
 function exampleSteps(): Step[] {
@@ -55,7 +55,7 @@ function exampleSteps(): Step[] {
   const examples = readdirSync(folder).filter((name) => existsSync(join(folder, name, 'main.ts')));
   return examples.sort().map((name) => ({
     name: `example: ${name}`,
-    // The main job is run by its own command, so that this is proven too.
+    // Run through `npm start`, so that the README's command is tested too.
     ...(name === 'index-words'
       ? { command: ['npm', 'start'], timeoutSeconds: MAIN_JOB_SECONDS }
       : { command: ['node', `examples/${name}/main.ts`], timeoutSeconds: 120 }),
@@ -104,7 +104,10 @@ function benchmarkSteps(): Step[] {
 
 const LISTING_SECONDS = 60;
 
-/** A step for each thing that a program lists. Where it fails, hangs, or lists nothing, it is a step itself, that fails. */
+/**
+ * Returns one step per item that a command lists. If the command fails, hangs or lists nothing, returns one failing
+ * step.
+ */
 export function listedSteps(name: string, command: Step['command'], read: (listed: string) => Step[]): Step[] {
   const [program, ...args] = command;
   const { status, stdout } = spawnSync(program, args, {

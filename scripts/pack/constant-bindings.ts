@@ -1,19 +1,19 @@
 /**
- * Makes the top-level names of a joined file constants for V8's optimizing compiler.
+ * Makes the top-level names of a bundled file constants for V8's optimizing compiler.
  *
- * It folds a `const` that stays within its module. What is exported or imported it loads from a cell at each use, and checks,
- * and so a class that the bundler has made a `var`: for `stats[Stat.Ended]++` that is more than the sum itself, and a fifth of a
- * message between two actors. So the code keeps its own names, and only copies of them cross the file's border.
+ * V8 folds a `const` that stays inside its module. It loads and checks an exported or imported binding at each use, and
+ * does the same for a class that the bundler turned into a `var`. That costs about a fifth of a message between two
+ * actors. So each file uses its own local names, and exports and imports only copies.
  *
- * A copy is the same thing where nobody assigns to the name, and where files don't import one another in a ring. Lines stay
- * where they are, so source maps hold.
+ * A copy is equivalent as long as the name is never reassigned and the files have no import cycle. Line numbers do not
+ * change, so source maps stay valid.
  */
 import { parseSync } from 'rolldown/utils';
 
 type Statement = ReturnType<typeof parseSync>['program']['body'][number];
 type Of<Type> = Extract<Statement, { type: Type }>;
 
-/** @throws Error for a file that exports a variable: who imports that would keep a copy of its first value */
+/** @throws Error if the file exports a mutable variable, because importers would keep its first value */
 export function constantBindings(path: string, code: string): string {
   const { body } = parseSync(path, code, { sourceType: 'module' }).program;
   const variables = new Set(body.flatMap(variablesOf));
@@ -30,7 +30,7 @@ export function constantBindings(path: string, code: string): string {
   return made + code.slice(at);
 }
 
-/** Of our own packages only: what others export may change, as Node's modules do under a test's mocks. */
+/** Copies imports from Troupe's own packages only. Other exports may change, for example under a test's mocks. */
 function importing({ source, specifiers }: Of<'ImportDeclaration'>): string | undefined {
   const named = specifiers.filter((specifier) => specifier.type === 'ImportSpecifier');
   if (!/^(\.|@troupe\/)/.test(source.value) || named.length === 0 || named.length < specifiers.length) return undefined;

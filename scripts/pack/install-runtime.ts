@@ -1,4 +1,4 @@
-/** `node scripts/pack/install-runtime.ts FOLDER`: what every thread loads, as a project below FOLDER has it that has installed the packages. */
+/** `node scripts/pack/install-runtime.ts FOLDER` writes the bundled runtime packages to FOLDER/node_modules. */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ROOT, readPackages } from '../workspace.ts';

@@ -1,8 +1,6 @@
 /**
- * Joins the modules of a package into as few files as its entries allow.
- *
- * Every thread of a system evaluates the runtime anew. To find, read and link its two hundred modules takes longer than all
- * else that a node does until it is ready.
+ * Bundles the modules of a package into as few files as its entry points allow. Every thread loads the runtime again,
+ * and resolving two hundred modules would take longer than the rest of a node's startup.
  */
 import { dirname, join, relative } from 'node:path';
 import { rolldown } from 'rolldown';
@@ -10,7 +8,7 @@ import { isTestMaterial, type Package } from '../workspace.ts';
 import { constantBindings } from './constant-bindings.ts';
 import { builtPath } from './publish-manifest.ts';
 
-/** What each thread of a system loads. */
+/** The packages that every thread of a system loads. */
 export const RUNTIME: ReadonlySet<string> = new Set(['protocol', 'clocks', 'codec', 'actors', 'threads']);
 
 export interface BuiltFile {
@@ -21,7 +19,7 @@ export interface BuiltFile {
 
 const LOADED_BY_URL = /new URL\('(\.[^']+\.ts)', import\.meta\.url\)/g;
 
-/** The built modules of a package, with their source maps. What it loads by URL stays where it looks for it. */
+/** Returns the bundled modules of a package with their source maps. Modules that are loaded by URL keep their paths. */
 export async function joinModules({ id, manifest, sources }: Package, root: string): Promise<BuiltFile[]> {
   const folder = `packages/${id}`;
   const exported = Object.values(manifest.exports ?? {}).filter((source) => source !== null);
@@ -44,7 +42,7 @@ export async function joinModules({ id, manifest, sources }: Package, root: stri
     dir: join(root, folder, 'dist'),
     format: 'esm',
     sourcemap: true,
-    // Errors tell the names of classes.
+    // Error messages contain class names.
     keepNames: true,
     comments: { legal: true, annotation: true, jsdoc: false },
     codeSplitting: { groups: [{ name: 'shared', minShareCount: 2 }] },

@@ -1,6 +1,6 @@
 /**
- * `npm run pack`: makes a tarball of every package below `dist/tarballs`, checks each as its users would meet it
- * (publint, are-the-types-wrong), and installs all of them together into a plain JavaScript project that runs.
+ * `npm run pack` writes a tarball of every package to `dist/tarballs`, checks each with publint and
+ * are-the-types-wrong, and runs a plain JavaScript project that installs them all.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -41,7 +41,7 @@ console.log(
 );
 process.exitCode = problems.length === 0 ? 0 : 1;
 
-/** npm packs what `files` says; that it is exactly what was staged is checked here. */
+/** Packs a folder, and checks that the tarball holds exactly the staged files. */
 function packFolder(folder: string, staged: readonly string[]): string {
   const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', TARBALLS];
   const output = execFileSync('npm', args, {

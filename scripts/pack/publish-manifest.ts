@@ -11,8 +11,8 @@ export interface PublishedManifest extends Omit<Manifest, 'exports' | 'scripts' 
 }
 
 /**
- * What is published differs from what the workspace runs: entries are built files instead of sources, and nothing is
- * left that serves development. npm applies `publishConfig.exports` to no tarball, hence this rewriting.
+ * Returns the manifest to publish: entry points name built files, and development fields are removed. The rewrite is
+ * needed because npm does not apply `publishConfig.exports` when it packs.
  */
 export function publishManifest(manifest: Manifest): PublishedManifest {
   const { scripts: _scripts, devDependencies: _tools, private: _private, exports, bin, ...rest } = manifest;

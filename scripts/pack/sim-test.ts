@@ -1,14 +1,13 @@
 /**
- * `simTest` as a stranger has it: in a project where the packages are installed, vitest runs a test of a protocol of the
- * project's own, once wrong and once mended. The wrong one must fail with its seed, its schedule made small and the command
- * that shows it again; the other must pass.
+ * Runs `simTest` in a project that has installed the tarballs, on a faulty and a correct protocol. The faulty one must
+ * fail with its seed, its shrunk schedule and a replay command. The correct one must pass.
  */
 import { spawnSync } from 'node:child_process';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../workspace.ts';
 
-/** n1 hands out a lock, for good. A server that does not look who has it gives it to whoever asks. */
+/** n1 grants a lock that is never released. The faulty server grants it to every requester. */
 const LOCK = `
 import { defineSimulation } from 'troupe/sim';
 
@@ -34,7 +33,7 @@ export const simulationOf = (looks) => defineSimulation({
   nodes: 3,
   options: (self, nodes) => ({ self, nodes }),
   faults: { processes: { crashes: () => 0 } },
-  always: { 'nobody shares it': ({ nodes }) => nodes.filter(({ state }) => state.isHeld).length <= 1 },
+  always: { 'mutual exclusion': ({ nodes }) => nodes.filter(({ state }) => state.isHeld).length <= 1 },
   sometimes: { 'somebody has it': ({ nodes }) => nodes.some(({ state }) => state.isHeld) },
 });
 `;
@@ -43,22 +42,27 @@ const simulation = (looks: boolean) =>
 const TEST = `
 import { simTest } from 'troupe/vitest';
 simTest('wrong', { seeds: 100 }, new URL('./wrong.js', import.meta.url));
-simTest('mended', { seeds: 100 }, new URL('./mended.js', import.meta.url));
+simTest('correct', { seeds: 100 }, new URL('./correct.js', import.meta.url));
 `;
 
-/** What the failing test has to say. */
+/** The expected output of the failing test. */
 const TOLD = [
   /100 seeds of lock to hold/,
-  /Seed \d+ breaks 'nobody shares it'/,
+  /Seed \d+ breaks 'mutual exclusion'/,
   /Shrunk to \d+ events/,
   /n2 ← n1: granted/,
   /npx troupe sim wrong\.js --seed \d+/,
   /1 failed.*1 passed/,
 ];
 
-/** @returns what is wrong */
+/** @returns the problems found */
 export function trySimTest(project: string): string[] {
-  const files = { 'lock.js': LOCK, 'wrong.js': simulation(false), 'mended.js': simulation(true), 'lock.test.js': TEST };
+  const files = {
+    'lock.js': LOCK,
+    'wrong.js': simulation(false),
+    'correct.js': simulation(true),
+    'lock.test.js': TEST,
+  };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
   const installed = join(ROOT, 'node_modules', 'vitest');
   symlinkSync(installed, join(project, 'node_modules', 'vitest'));

@@ -1,7 +1,7 @@
 /**
- * Installs all packed tarballs together into a temporary project outside the workspace, as a user of plain JavaScript
- * would, and looks whether the packages are whole: every entry exports there what its source exports here, its
- * declarations compile in a strict project, the example for plain JavaScript runs, and `simTest` tests a protocol there.
+ * Installs all tarballs into a temporary project outside the workspace. It checks that every entry point exports the
+ * same names as its source, that the declarations compile in strict mode, and that the plain JavaScript example and
+ * `simTest` run.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ export async function smoke(packages: readonly Package[], tarballs: readonly str
   const project = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-smoke-')));
   try {
     cpSync(EXAMPLE, project, { recursive: true, filter: (path) => !path.includes('node_modules') });
-    // The example's own dependencies are what the tarballs replace.
+    // The tarballs replace the example's dependencies.
     const { dependencies: _dependencies, ...manifest } = readJson<Manifest>(join(project, 'package.json'));
     writeFileSync(join(project, 'package.json'), JSON.stringify(manifest));
     const install = [

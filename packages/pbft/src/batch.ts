@@ -32,6 +32,7 @@ export function batchBytesMax(settings: PbftSettings): number {
   return requestFrameBytesMax(settings) + 5 * settings.batchRequestsMax + 32;
 }
 
+/** Decodes and validates a client's request frame, without authenticating it. Returns undefined if it is invalid. */
 export function parseRequest(bytes: unknown, settings: PbftSettings, verifier: Verifier): ClientRequest | undefined {
   if (!(bytes instanceof Uint8Array) || bytes.length > requestFrameBytesMax(settings)) return undefined;
   const frame = decode(bytes, settings.group);
@@ -53,6 +54,7 @@ export function parseRequest(bytes: unknown, settings: PbftSettings, verifier: V
   return { client, session, digest: verifier.digest(frame.body), message, tags, frame: bytes };
 }
 
+/** Encodes requests as one batch and computes its digest. */
 export function makeBatch(time: number, requests: readonly ClientRequest[], verifier: Verifier): Batch {
   const bytes = pack([time, requests.map(({ frame }) => frame)]);
   return { digest: digestOf(time, requests, verifier), time, requests, bytes };

@@ -28,12 +28,14 @@ const FIELDS = new Map<unknown, [name: string, check: (value: unknown) => boolea
 const HEADER_LENGTH = 3;
 const isTags = listOf(isName);
 
+/** Encodes the body of a frame, which is the part that tags authenticate. */
 export function serialize(group: string, sender: string, message: Message): Uint8Array {
   const values: unknown[] = [message.kind, group, sender];
   for (const [name] of FIELDS.get(message.kind) ?? []) values.push((message as Record<string, unknown>)[name]);
   return pack(values);
 }
 
+/** Joins a body, its tags and an optional attachment into a frame. */
 export function encodeFrame(
   body: Uint8Array,
   tags: readonly string[],

@@ -162,6 +162,7 @@ export function pbftSettings(options: PbftOptions): PbftSettings {
   };
 }
 
+/** Returns the primary of a view. */
 export function primaryOf({ nodes }: Pick<GroupOptions, 'nodes'>, view: number): NodeId {
   return nodes[view % nodes.length] as NodeId;
 }

@@ -32,6 +32,7 @@ export function sessionOf(table: SessionTable, { client, session }: ClientReques
   return table.get(client)?.sessions.get(session);
 }
 
+/** Classifies a request by its position in its session. */
 export function verdictOf(table: SessionTable, request: ClientRequest): Verdict {
   const { epoch, timestamp } = request.message;
   const session = sessionOf(table, request);

@@ -16,6 +16,7 @@ import type { Progress } from './replication/progress.ts';
 import type { Lease, RaftState } from './state.ts';
 import { type Disk, logTruncated } from './storage/disk.ts';
 
+/** The decisions of a Raft member that a test can replace with a known mistake. */
 export interface Rules {
   /** Whether the candidate's log is at least as up to date as this member's. @paper Raft §5.4.1 */
   isUpToDate(log: Log, lastLogIndex: LogIndex, lastLogTerm: Term): boolean;
@@ -69,6 +70,7 @@ export interface Rules {
   retainsEntriesFor(peer: Progress): boolean;
 }
 
+/** The correct decisions. */
 export const RULES: Rules = {
   isUpToDate(log, lastLogIndex, lastLogTerm) {
     const own = lastTermOf(log);

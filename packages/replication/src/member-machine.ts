@@ -46,8 +46,10 @@ const FORMAT = 'member 1';
  * session id and `answeredBelow`, and each command's number is its sequence number minus `answeredBelow`.
  */
 export type MemberCommand<Command> = Block | SessionCommand<Command>;
+/** The results of a block of commands, or the result of one session command. */
 export type MemberResult<Result> = readonly SessionResult<Result>[] | SessionResult<Result>;
 
+/** The state machine that `memberMachine` returns. */
 export type MemberMachine<State, Command, Query, Result, Answer> = StateMachine<
   MemberState<State, Result>,
   MemberCommand<Command>,
@@ -56,6 +58,7 @@ export type MemberMachine<State, Command, Query, Result, Answer> = StateMachine<
   MemberAnswer<Answer>
 >;
 
+/** Wraps a user's machine with client sessions, command blocks and backup queries. */
 export function memberMachine<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   sessions: Partial<SessionOptions>,

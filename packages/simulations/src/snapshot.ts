@@ -8,6 +8,7 @@ import { type GlobalSnapshot, type SnapshotReply, type WithSnapshots, withSnapsh
 import { channelsOf, TOPOLOGIES } from './snapshot/topologies.ts';
 import { INITIAL, type TransferState, type Transfers, transfers } from './snapshot/transfers.ts';
 
+/** The shape of the simulated core: money transfers wrapped with global snapshots. */
 export type TransfersWithSnapshots = WithSnapshots<Transfers>;
 type Snapshot = GlobalSnapshot<TransferState, Transfers['Message']>;
 

@@ -157,7 +157,8 @@ export class Batcher {
       const call = batch.calls[at] as PendingCall;
       const result = results[at];
       if (call.isSettled) continue;
-      if (at >= results.length) call.fail(outcomeUnknown('the replicas evicted the session of this handle'));
+      if (outcome.kind === 'session-expired' && this.options.kind === 'query') repeated.push(call);
+      else if (at >= results.length) call.fail(outcomeUnknown('the replicas evicted the session of this handle'));
       else if (!(result instanceof Failure)) call.succeed(result);
       else if (result.isCrowdedOut && this.options.kind === 'query') repeated.push(call);
       else call.fail(machineFailed(this.options.kind, result));

@@ -25,7 +25,9 @@ export type Outcome =
   /** The request may have taken effect, or may still. */
   | { readonly kind: 'unknown'; readonly error: unknown };
 
+/** The shared client's proposer, for Raft's requests and replies. */
 export type RaftProposer = Proposer<RaftRequest, RaftReply>;
+/** The shared client's reader, for Raft's requests and replies. */
 export type RaftReader = Reader<RaftRequest, RaftReply>;
 
 /** Whether the request or its reply could not be encoded, in which case another member would not help. */
