@@ -1,5 +1,6 @@
 /** `node benchmarks/figures.ts FILE …` writes docs/figures.md and the README's table from `npm run bench -- --json FILE`. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { figuresPage } from './harness/figures-page.ts';
 import { ratioTable } from './harness/ratios.ts';
 import type { Document } from './harness/result.ts';
@@ -12,7 +13,7 @@ if (runs.length === 0 || runs.some(({ machine }) => machine.quick)) {
   process.exit(2);
 }
 const { subjects } = await loadSubjects();
-writeFileSync(new URL('../docs/figures.md', import.meta.url), figuresPage(runs, subjects));
-const readme = new URL('../README.md', import.meta.url);
+writeFileSync(join(import.meta.dirname, '../docs/figures.md'), figuresPage(runs, subjects));
+const readme = join(import.meta.dirname, '../README.md');
 const table = `<!-- figures -->\n\n${ratioTable(runs)}\n\n<!-- /figures -->`;
 writeFileSync(readme, readFileSync(readme, 'utf8').replace(/<!-- figures -->.*<!-- \/figures -->/s, table));
