@@ -1,7 +1,7 @@
 /**
- * The thread of the leader ends: the runtime says so to the others, and they elect another without waiting for their
- * election timeouts. Each time it is another pair that has to find one another: whoever was just restarted must get the
- * first message that it is sent.
+ * When the leader's thread exits, the runtime notifies the other members, and they elect a new leader without waiting
+ * for their election timeouts. A different pair of members survives each round, so a member that has just restarted
+ * must receive the first message sent to it.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -20,14 +20,14 @@ it('a leader whose thread has ended is replaced immediately', async () => {
   await using system = await createSystem({ nodes: NODES.map((name) => ({ name })), logLevel: 'fatal' });
   await using handle = await start(system, { machine: Patient, nodes: NODES, storage: { directory } });
   await handle.propose({ kind: 'put', key: 'kill', value: 'none' }, { timeout: 60_000 });
-  // Whoever watches misses nothing, and gets nothing twice, whichever member tells it.
+  // A watcher receives every change exactly once, whichever member sends it.
   using store = new KeyValueStore(handle);
-  // Where the test fails before, its handle ends the watch: that is no second failure.
+  // If the test fails early, closing the handle ends the watch. Do not report that as a second failure.
   const watched = valuesOf(store, KILLS + 1).catch((error: unknown) => error);
   for (let kill = 1; kill <= KILLS; kill++) {
     const leader = handle.leader as string;
     const isUpAgain = system.kill(leader).then(() => system.whenUp(leader));
-    // Less than anybody waits who was told nothing.
+    // Shorter than the election timeout, so this passes only if the followers were notified.
     const timeout = ELECTION_TIMEOUT_MILLISECONDS - 500;
     await handle.propose({ kind: 'put', key: 'kill', value: String(kill) }, { timeout });
     expect(handle.leader).not.toBe(leader);

@@ -25,7 +25,7 @@ const optionsOf = (cluster: string) => ({
   heartbeatTicks: ticks(HEARTBEAT_MILLISECONDS),
 });
 
-/** Members, one on each thread, and whoever leads a group is found. */
+/** Starts one member per thread, and returns helpers that find the leader of each group. */
 async function clusterOf(
   system: System,
   definition: typeof Groups,
@@ -60,7 +60,7 @@ async function clusterOf(
       const reply = await ask(key, { kind: 'read', queries: [{ kind: 'get', key: 'of' }], consistency: 'read-index' });
       return reply.kind === 'read' ? (reply.answers[0] as { entry: { value: unknown } }).entry.value : reply;
     },
-    /** The latest term that a member is in. */
+    /** Returns a member's highest term across all groups. */
     async term(node: string) {
       const replies = KEYS.map((key) =>
         refs.get(node)?.ask.request({ kind: 'request', key, request: { kind: 'status' } }),
@@ -78,7 +78,7 @@ async function clusterOf(
       refs.delete(node);
       leaders.clear();
     },
-    /** Ends a thread, and asks nothing of its member any more. */
+    /** Kills a thread, and stops sending requests to its member. */
     async end(node: string) {
       refs.delete(node);
       leaders.clear();
@@ -97,7 +97,8 @@ it('a hundred groups share three threads and their heartbeats, and all survive t
     const statuses = await Promise.all([...refs.values()].map((ref) => ref.ask.status()));
     return statuses.reduce((sum, status) => sum + status.sent, 0);
   };
-  // Each of a hundred leaders alone would send two an interval, and get two answers. A thread that is held up has groups elect others.
+  // Without coalescing, each of a hundred leaders would send two messages per interval and get two replies. The
+  // measurement is retried because a stalled thread causes elections.
   await until(async () => {
     const before = await sent();
     await wait(10 * HEARTBEAT_MILLISECONDS);
@@ -128,7 +129,7 @@ it('groups on disk resume after one thread ends, and after all do', async () => 
     await Promise.all(KEYS.map((key) => put(key, `${key}, first`)));
     await system.kill('n1');
     await system.whenUp('n1');
-    // Now a quorum needs the one that came back.
+    // A quorum now needs the restarted member.
     await end('n2');
     await Promise.all(KEYS.map((key) => put(key, `${key}, then`)));
     expect(await get('group-0')).toBe('group-0, then');
@@ -138,7 +139,7 @@ it('groups on disk resume after one thread ends, and after all do', async () => 
     const { get } = await clusterOf(system, DurableGroups);
     expect(await Promise.all(KEYS.map(get))).toEqual(KEYS.map((key) => `${key}, then`));
   }
-  // Two disks are gone for good.
+  // Two disks are lost permanently.
   const newDirectory = join(directory, 'anew');
   const lost = { directory, cluster: 'groups', survivor: 'n1', newCluster: 'anew', newDirectory, acceptLoss: true };
   for (const group of KEYS.slice(0, 2)) await recover({ ...lost, group });
@@ -165,7 +166,7 @@ it('a member that lost its disk rejoins all groups with an empty one, and no wri
   await stop('n2');
   await rm(join(directory, 'n2'), { recursive: true });
   const terms = [await term('n1')];
-  // All that is left of those writes is away.
+  // Stops the only member that still has those writes.
   await stop('n1');
   await start('n3');
   terms.push(await term('n3'));
@@ -175,7 +176,7 @@ it('a member that lost its disk rejoins all groups with an empty one, and no wri
   await wait(20 * HEARTBEAT_MILLISECONDS);
   await start('n1');
   expect(await Promise.all(KEYS.map(get))).toEqual(KEYS.map(() => 'acknowledged'));
-  // Now a quorum needs it.
+  // A quorum now needs the member that rejoined.
   await stop('n1');
   await Promise.all(KEYS.map((key) => put(key, 'on')));
   expect(await Promise.all(KEYS.map(get))).toEqual(KEYS.map(() => 'on'));

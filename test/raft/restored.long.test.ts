@@ -1,4 +1,4 @@
-/** A cluster in a snapshot of its system: restored, it goes on with what was committed, and a handle finds it. */
+/** Tests a cluster in a system snapshot. After a restore it has its committed state, and a handle can attach to it. */
 
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ it('resumes from a snapshot taken under load', async () => {
     await using store = await raft.start(system, options);
     let done = 0;
     let isOver = false;
-    // More than 200, so that log snapshots are taken meanwhile.
+    // Writes more than 200 entries, so that the members also take log snapshots.
     const writing = (async () => {
       while (!isOver) {
         await Promise.all(
@@ -42,14 +42,14 @@ it('resumes from a snapshot taken under load', async () => {
     expect(snapshot.suspended).toEqual([]);
     await using system = await createSystem({ nodes: 3, restore: snapshot });
     await using store = await raft.attach(system, options);
-    // All that had been answered when it was taken, and the machine's own count goes on.
+    // Every write acknowledged before the snapshot is present, and the machine's revision count continues.
     const found = await store.read({ kind: 'get', key: 'k49' });
     expect(found).toMatchObject({ kind: 'entry', entry: { value: expect.toSatisfy((value) => value >= done - 1) } });
     const { revision } = (await store.propose({ kind: 'put', key: 'k49', value: 'new' })) as { revision: number };
     expect(revision).toBeGreaterThan(done * 50);
     const statuses = async () => [...(await store.status()).values()] as raft.RaftStatus[];
     await until(async () => (await statuses()).every(({ leader }) => leader === store.leader));
-    // Another takes over, which has the same state.
+    // Another member takes over, and has the same state.
     await store.transferLeadership();
     expect(await store.read({ kind: 'get', key: 'k49' })).toMatchObject({ entry: { value: 'new' } });
   }
@@ -70,13 +70,13 @@ it('resumes from its disks, which may be ahead of the snapshot', async () => {
   const why = 'it has a storage of its own';
   expect(restore.suspended.map((each) => each.why)).toEqual([why, why, why]);
   await using system = await createSystem({ nodes: 3, restore });
-  // So has their time.
+  // The members' clocks have advanced past the snapshot, too.
   const now = performance.timeOrigin + performance.now();
   const { actors } = await system.snapshot({ whenIdle: true });
   for (const { core } of actors) if (core !== undefined) expect(core.now).toBeGreaterThan(now - 100);
   await using store = await raft.attach(system, onDisk);
   expect(await store.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value: 2 } });
-  // Its watchers are told by members that have been restarted since, too.
+  // Watchers also receive events from members that restarted after the restore.
   const told = new Set<string>();
   using _watching = store.watch(({ node }) => told.add(node));
   await system.kill('n1');

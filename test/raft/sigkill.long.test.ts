@@ -1,7 +1,9 @@
 /**
- * A whole process ends by SIGKILL at a random moment, under load or while it opens its stores, and starts again from its disk:
- * nothing that was acknowledged is lost. `TROUPE_KILLS=200` for a long run. What a kill leaves behind is in the page cache, so this shows
- * what a crash of the process does, and not a loss of power: for that, see the tests of `@troupe/storage`.
+ * Kills a whole process with SIGKILL at a random moment, under load or while it opens its stores, and restarts it from
+ * disk. No acknowledged write may be lost. Set `TROUPE_KILLS=200` for a long run.
+ *
+ * The page cache survives a kill, so this tests a process crash and not a power loss. The tests of `@troupe/storage`
+ * cover power loss.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,12 +18,12 @@ import { until } from '../until.ts';
 const KILLS = Number(process.env['TROUPE_KILLS'] ?? 4);
 const CHILD = fileURLToPath(new URL('./fixtures/crash-child.ts', import.meta.url));
 const LIFE_MILLISECONDS_MAX = 400;
-/** From a process' beginning: it opens its stores meanwhile. */
+/** Measured from the start of the process, which opens its stores during this time. */
 const OPENING_MILLISECONDS_MAX = 1_500;
 const SECONDS_PER_KILL = 30;
 
 it(
-  `a process ended by SIGKILL ${KILLS} times under load loses no acknowledged write`,
+  `a process killed with SIGKILL ${KILLS} times under load loses no acknowledged write`,
   async () => {
     const directory = await mkdtemp(join(tmpdir(), 'troupe-sigkill-'));
     await bootstrap({ cluster: 'Store', nodes: ['n1', 'n2', 'n3'], directory });
@@ -30,7 +32,7 @@ it(
     let startMilliseconds = 0;
     let starts = 0;
     let killsWhileOpening = 0;
-    // The last start tells what all before it have left.
+    // One extra start checks the writes of the last run.
     for (let life = 0; starts <= KILLS; life++) {
       const notes = await open(join(directory, `notes-${life}`), 'w+');
       const began = performance.now();
@@ -43,7 +45,7 @@ it(
       child.stdout?.once('data', async () => {
         starts++;
         startMilliseconds += performance.now() - began;
-        // The first has something acknowledged for sure: on a crowded machine all might end before they have.
+        // The first run waits for an acknowledgement. On a busy machine, every run might be killed before it has one.
         const hasWritten = async () =>
           String(await readFile(join(directory, `notes-${life}`))).includes('acknowledged');
         if (life === 0) await until(hasWritten, 'a write to be acknowledged');

@@ -1,6 +1,6 @@
 /**
- * What the kernel sees of a cluster under load: no put is acknowledged before two of its three members have synced it. A killed
- * process could not show that, since the page cache outlives it.
+ * Traces the system calls of a cluster under load, and checks that no put is acknowledged before two of the three
+ * members have synced it. Killing the process cannot show this, because the page cache survives.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +29,7 @@ it.skipIf(!canTrace)(
     const options = ['-f', '-y', '-s', '100000', '-e', CALLS, '-o', trace];
     const child = spawn('strace', [...options, process.execPath, CHILD, directory], {
       stdio: ['ignore', 'ignore', 'inherit', file.fd],
-      // With a group of its own, in which the traced process ends too.
+      // Starts a new process group, so that one signal also kills the traced process.
       detached: true,
     });
     const acknowledged = async () => String(await readFile(notes)).split('\nacknowledged ').length - 1;
@@ -47,16 +47,20 @@ it.skipIf(!canTrace)(
 );
 
 interface Member {
-  /** Puts in what was written to LMDB; in what it has synced since; and what survives a loss of power. */
+  /** A put moves from `written` (to LMDB) to `synced` (by fdatasync) to `durable` (survives a power loss). */
   written: string[];
   synced: string[];
   readonly durable: Set<string>;
 }
 
-/** By the journal, whose descriptor syncs each write; or by LMDB: its pages by fdatasync, and then the meta page that refers to them. */
+/**
+ * Counts the acknowledged puts, and lists those that were not yet durable on a majority. A put is durable once it is
+ * written to the journal, whose descriptor syncs every write. In LMDB, it is durable once fdatasync has synced its
+ * pages and the meta page that refers to them is written.
+ */
 function examined(trace: string): { readonly told: number; readonly early: readonly string[] } {
   const members = new Map(MEMBERS.map((id): [string, Member] => [id, { written: [], synced: [], durable: new Set() }]));
-  /** Descriptors whose writes sync. */
+  /** File descriptors opened with O_DSYNC. */
   const syncing = new Set<string>();
   const begun = new Map<string, string>();
   const early: string[] = [];
@@ -68,7 +72,7 @@ function examined(trace: string): { readonly told: number; readonly early: reado
       told++;
       if ([...members.values()].filter(({ durable }) => durable.has(put)).length < 2) early.push(put);
     }
-    // It is on the disk when the call returns, which may be a line of its own.
+    // Data is on disk only when the call returns, which strace may print on a separate line.
     if (call.endsWith('<unfinished ...>')) {
       begun.set(thread, call);
       continue;
@@ -81,7 +85,8 @@ function examined(trace: string): { readonly told: number; readonly early: reado
       if (opened !== undefined) syncing.add(opened);
       continue;
     }
-    // As its encoder writes a text of 64 bytes. The next put has it too, as what it expects, but only after the acknowledgement.
+    // Matches the encoding of a 64-byte string. The next put contains the same string as its expected value, but is
+    // sent only after the acknowledgement.
     const puts = Array.from(whole.matchAll(/\\331@(\d+) of (k\d+) /g), ([, count, key]) => `${key} ${count}`);
     if (name === 'fdatasync') {
       member.synced.push(...member.written.splice(0));

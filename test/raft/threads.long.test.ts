@@ -1,4 +1,4 @@
-/** A cluster over worker threads, each member with its own disk: threads die and hang, members come and lag behind. */
+/** Tests a cluster on worker threads, with one disk per member. Threads exit and hang, and members join and lag. */
 import { mkdtemp, realpath, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ let handle: LedgerHandle;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
   await bootstrap({ cluster: 'Ledger', nodes: FIRST, directory });
-  // With the usual watchdog: a shorter one ends threads that merely wait for a core.
+  // Keeps the default watchdog timeout. A shorter one would kill threads that are only waiting for a CPU core.
   system = await createSystem({ nodes: 4, logLevel: 'fatal' });
   handle = await start(system, { machine: Ledger, nodes: FIRST, storage: { directory } });
 });
@@ -30,7 +30,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-/** Clients that propose without pause, each line once, and keep what was acknowledged. */
+/** Starts clients that propose unique lines continuously, and record which were acknowledged. */
 function load(clients = 8) {
   const acknowledged: number[] = [];
   const failed: unknown[] = [];
@@ -49,7 +49,7 @@ function load(clients = 8) {
   );
   return {
     acknowledged,
-    /** Waits until so many more were acknowledged. */
+    /** Waits for `count` more acknowledgements. */
     async more(count: number): Promise<void> {
       const enough = acknowledged.length + count;
       await until(() => acknowledged.length >= enough);
@@ -65,7 +65,7 @@ function load(clients = 8) {
   };
 }
 
-/** Who leads; in between nobody is known to. */
+/** Waits until a leader is known, and returns it. */
 async function leading(): Promise<string> {
   await until(() => handle.leader);
   return handle.leader as string;
@@ -176,7 +176,7 @@ describe('a cluster on threads', () => {
       }
     })();
     await clients.more(100);
-    // It begins with the first, and goes on in order.
+    // The follow starts at the first member, and tries the others in order.
     await system.kill('n1');
     await clients.more(100);
     const seen = lengths.length;
@@ -193,7 +193,7 @@ describe('a cluster on threads', () => {
     const clients = load();
     await clients.more(100);
     expect((await handle.join('n4')).voters).toEqual(['n1', 'n2', 'n3', 'n4']);
-    // On a crowded machine another may be elected meanwhile: then it is that one's to hand over.
+    // On a busy machine, another member may be elected during the transfer. The retry then goes to that leader.
     await until(async () => (await handle.transferLeadership('n4')) === 'n4');
     await clients.more(100);
     expect((await handle.remove(FIRST[0] as string)).voters).toEqual(['n2', 'n3', 'n4']);
@@ -209,7 +209,7 @@ describe('a cluster on threads', () => {
     const leader = await leading();
     const lagging = FIRST.find((id) => id !== leader) as string;
     await hang(lagging);
-    // Its thread is ended after a while; meanwhile the others go far beyond what they keep.
+    // The watchdog kills the hung thread after a while. Meanwhile the others compact the entries that it needs.
     await clients.more(2_000);
     await system.whenUp(lagging);
     await until(() => indications.some(({ node, kind }) => node === lagging && kind === 'log-snapshot-installed'));
@@ -223,7 +223,7 @@ describe('a cluster on threads', () => {
 
   it('readmits a member whose store was still locked when its thread restarted', async () => {
     await handle.propose(1);
-    // As a thread has it that does not end at once.
+    // Holds the store's lock, as a thread that is slow to exit would.
     const { promise: isOver, resolve: letGo } = Promise.withResolvers<void>();
     const store = `troupe/raft ${await realpath(join(directory, 'n1'))}`;
     const isHeld = new Promise<void>((resolve) => {

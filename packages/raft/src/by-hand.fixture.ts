@@ -1,6 +1,7 @@
 /**
- * Members that a test moves by hand: it says which timer fires, which message arrives, and when a write ends. Time stands
- * still unless the test lets it pass. Nothing here looks into a core but to find its timers and its state.
+ * Raft members that a test drives step by step. The test decides which timer fires, which message arrives and when a
+ * write completes. Time advances only when the test sets it. The fixture inspects a core only to read its timers and
+ * its state.
  */
 import { CoreDriver, clonePlain, type NodeId, nodeId, type RequestId, type Ticks } from '@troupe/protocol';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
@@ -22,7 +23,7 @@ export interface Sent {
 
 export type Message<K extends RaftMessage['kind']> = Extract<RaftMessage, { kind: K }>;
 
-/** Ids `a`, `b`, … */
+/** Returns the ids `a`, `b`, … */
 export function ids(count: number): readonly NodeId[] {
   return Array.from({ length: count }, (_, index) => nodeId(String.fromCharCode(97 + index)));
 }
@@ -37,12 +38,12 @@ export function at(value: number): LogIndex {
   return value as LogIndex;
 }
 
-/** A command, whose data is its text. */
+/** Returns a command entry. */
 export function command(inTerm: number, data: unknown, bytes = 8): Entry {
   return { kind: 'command', term: term(inTerm), time: 0 as Ticks, bytes, data };
 }
 
-/** Commands of these terms, as the paper's figures draw a log; each says its term and its index. */
+/** Returns one command per given term, as the paper's figures draw a log. Each command's data is `term:index`. */
 export function logOf(...terms: readonly number[]): Entry[] {
   return terms.map((each, index) => command(each, `${each}:${index + 1}`));
 }
@@ -51,14 +52,14 @@ export function votersOnly(...voters: readonly NodeId[]): Configuration {
   return { voters, outgoing: [], learners: [], learnersNext: [], witnesses: [], autoLeave: false };
 }
 
-/** What a member begins with. */
+/** A member's options and initial durable state. */
 export interface Setting extends Partial<RaftOptions> {
   readonly nodes?: readonly NodeId[];
   readonly term?: number;
   readonly vote?: NodeId | null;
   readonly log?: readonly Entry[];
   readonly snapshot?: LogSnapshot;
-  /** Decisions that are wrong. */
+  /** Replaces safety rules, to inject a bug. */
   readonly wrong?: Partial<Rules>;
 }
 
@@ -67,22 +68,22 @@ const CLUSTER = 'test';
 export class Member {
   readonly id: NodeId;
   readonly options: RaftOptions;
-  /** What it said and nobody has taken yet. */
+  /** Sent messages that have not been taken or delivered yet. */
   outbox: Sent[] = [];
-  /** Writes under way; `syncs` says whether they end by themselves. */
+  /** Writes in progress. They complete automatically while `syncs` is true. */
   readonly writes: { readonly sequence: number; readonly record: RaftRecord }[] = [];
   syncs = true;
-  /** What survives a crash. */
+  /** The records that survive a crash. */
   readonly stable: RaftRecord[];
-  /** Data of the commands that its machine was given. Its state is this list. */
+  /** The state of the member's machine: the data of all applied commands. */
   applied: unknown[] = [];
-  /** How many commands its machine was given at a time. */
+  /** The number of commands in each batch that the machine applied. */
   readonly batches: number[] = [];
   readonly replies = new Map<RequestId, RaftReply>();
   readonly indications: RaftIndication[] = [];
-  /** Answers of `choose`, taken in turn; 0 where there is none. */
+  /** The values that `choose` returns, in order. It returns 0 when none is left. */
   readonly choices: number[] = [];
-  /** How often its machine has to be asked again before it gives a log snapshot: each time once the test calls `goOn`. */
+  /** How many times the machine pauses while it takes a log snapshot. `goOn` ends each pause. */
   pauses = 0;
   #paused: (() => void) | undefined;
   #snapshot: Uint8Array = new Uint8Array();
@@ -112,7 +113,7 @@ export class Member {
     this.#settle();
   }
 
-  /** Comes back with what was durable, and nothing else. */
+  /** Returns this member after a restart, with only its durable state. */
   restarted(): Member {
     return new Member(this.id, this.options, [...this.stable]);
   }
@@ -144,7 +145,7 @@ export class Member {
     return this.#driver.ignored;
   }
 
-  /** How long until this timer; undefined where it is not set. */
+  /** Returns the delay with which a timer was set, or undefined if it is not set. */
   timer(name: RaftTimer): number | undefined {
     const set = this.#driver.situation.timers.get(name);
     return set === undefined ? undefined : this.#timers.get(set.ticket);
@@ -158,12 +159,12 @@ export class Member {
     return this.#settle();
   }
 
-  /** The whole election timeout passes. */
+  /** Lets the whole election timeout pass, so that the member campaigns. */
   standForElection(): this {
     return this.missLeader().fire('election');
   }
 
-  /** The least election timeout passes without a word of the leader; it does not stand yet. */
+  /** Lets the minimum election timeout pass without a heartbeat. The member does not campaign yet. */
   missLeader(): this {
     if (this.#driver.state.volatile.isLeaderRecent) this.fire('election');
     return this;
@@ -189,14 +190,14 @@ export class Member {
     return this.request({ kind: 'read', queries: ['all'], consistency });
   }
 
-  /** The reply to a request, of the kind that is expected. */
+  /** Returns the reply to a request. Throws if it is missing or of another kind. */
   reply<K extends RaftReply['kind']>(id: RequestId, kind: K): Extract<RaftReply, { kind: K }> {
     const reply = this.replies.get(id);
     if (reply?.kind !== kind) throw new Error(`Expected a reply of kind ${kind}, got ${JSON.stringify(reply)}.`);
     return reply as Extract<RaftReply, { kind: K }>;
   }
 
-  /** So many writes end well; all of them where it is not said. */
+  /** Completes the oldest `count` writes successfully, by default all of them. */
   sync(count: number = this.writes.length): this {
     for (const { sequence, record } of this.writes.splice(0, count)) {
       this.stable.push(record);
@@ -206,7 +207,7 @@ export class Member {
     return this;
   }
 
-  /** Its machine goes on with the log snapshot that it has paused in. */
+  /** Resumes the machine's paused log snapshot. */
   goOn(): this {
     const paused = this.#paused;
     this.#paused = undefined;
@@ -214,14 +215,14 @@ export class Member {
     return this.#settle();
   }
 
-  /** What it said since the last look, of one kind. */
+  /** Empties the outbox, and returns its messages of the given kind. */
   take<K extends RaftMessage['kind']>(kind: K): { readonly to: NodeId; readonly message: Message<K> }[] {
     const taken = this.outbox;
     this.outbox = [];
     return taken.filter((sent): sent is Sent & { message: Message<K> } => sent.message.kind === kind);
   }
 
-  /** What it said to one other, the latest of its kind; the outbox is emptied. */
+  /** Empties the outbox, and returns its latest message of the given kind to the given member. */
   said<K extends RaftMessage['kind']>(to: NodeId, kind: K): Message<K> {
     const message = this.take(kind).findLast((sent) => sent.to === to)?.message;
     if (message === undefined) throw new Error(`Expected ${this.id} to say ${kind} to ${to}, got none.`);
@@ -261,7 +262,7 @@ export class Member {
     };
   }
 
-  /** A machine that keeps what it was given; a result is the number of commands so far, an answer the whole list. */
+  /** A machine that appends commands to a list. A command returns the new length, and a query the whole list. */
   #apply(given: RaftCommand): RaftResult {
     switch (given.kind) {
       case 'apply':
@@ -279,7 +280,7 @@ export class Member {
   }
 }
 
-/** The bytes of that machine's state. */
+/** Serializes the state of a member's machine. */
 export function bytesOf(state: readonly unknown[]): Uint8Array {
   return plainToBytes(state);
 }
@@ -314,9 +315,9 @@ function foldOf(records: readonly RaftRecord[]): RaftDurable | undefined {
 /** Several members, and the links between them. */
 export class Group {
   readonly members = new Map<NodeId, Member>();
-  /** Those that nothing reaches and that nobody hears. */
+  /** Partitioned members. All messages to and from them are dropped. */
   readonly cut = new Set<NodeId>();
-  /** Messages that never arrive. */
+  /** Selects further messages to drop. */
   loses: (sent: Sent) => boolean = () => false;
 
   constructor(nodes: readonly NodeId[], settings: (id: NodeId) => Setting = () => ({})) {
@@ -329,7 +330,7 @@ export class Group {
     return member;
   }
 
-  /** A new member, which waits to be added. */
+  /** Starts a new member, which waits to be added to the configuration. */
   join(id: NodeId, setting: Setting = {}): Member {
     const member = new Member(id, { nodes: [...this.members.keys()], ...setting });
     this.members.set(id, member);
@@ -342,7 +343,7 @@ export class Group {
     return member;
   }
 
-  /** Messages arrive, and what is said to them, until nothing is under way. */
+  /** Delivers messages and their replies until none is in flight. */
   deliver(): void {
     for (let rounds = 0; rounds < ROUNDS_MAX; rounds++) {
       const sent = [...this.members.values()].flatMap((member) => member.outbox.splice(0));
@@ -355,7 +356,7 @@ export class Group {
     throw new Error('Expected the members to come to rest, got no end of messages.');
   }
 
-  /** This one wins an election, once the others have missed the leader for long enough to let it. */
+  /** Makes the given member win an election, after the others' leader stickiness has expired. */
   elect(id: NodeId): Member {
     for (const member of this.members.values())
       if (!this.cut.has(member.id) && member.role !== 'leader') member.missLeader();
@@ -365,13 +366,13 @@ export class Group {
     return member;
   }
 
-  /** Who leads the latest term that has a leader. */
+  /** Returns the leader with the highest term, if any. */
   leader(): Member | undefined {
     const leaders = [...this.members.values()].filter(({ role }) => role === 'leader');
     return leaders.toSorted((a, b) => b.term - a.term)[0];
   }
 
-  /** A heartbeat of the leader, and what comes of it. */
+  /** Fires the leader's heartbeat timer and delivers the resulting messages. */
   beat(leader: Member): void {
     leader.fire('heartbeat');
     this.deliver();

@@ -64,7 +64,7 @@ describe('coalesce', () => {
       expect(Array.from({ length: groups }, (_, group) => leaderOf(net, `g${group}`))).not.toContain(undefined);
       return sent / 100;
     };
-    // Heartbeats from each node to two others, and the answers to them: at most twelve.
+    // Each node sends heartbeats to two others and gets their replies: at most twelve messages.
     expect(count(40)).toBeLessThanOrEqual(12);
     expect(count(2)).toBeGreaterThan(2);
   });
@@ -74,7 +74,7 @@ describe('coalesce', () => {
       const sent: { at: number; print: string }[] = [];
       const received: { at: number; print: string }[] = [];
       const print = (to: string, message: RaftMessage) => fingerprint([to, message]);
-      // What goes out of a group and into one, below the operator.
+      // Records the messages that each group sends and receives, below the operator.
       const spied = mutate<Raft>(raft, {
         event: (event, state) => {
           if (event.kind === 'message')
@@ -102,7 +102,7 @@ describe('coalesce', () => {
       net.run(600);
       const committed = net.log.filter((entry) => entry.kind === 'reply' && entry.reply.kind === 'committed');
       expect(committed).toHaveLength(20);
-      // Each message that a group sent came to its other side once, and at most an interval and a disk's time late.
+      // Each message arrived once, delayed by at most one interval plus one disk write.
       const late = HEARTBEAT + 2;
       const waiting = new Map<string, number[]>();
       for (const { at, print: key } of sent) waiting.set(key, [...(waiting.get(key) ?? []), at]);

@@ -13,7 +13,7 @@ const at = (index: number) => index as LogIndex;
 
 type Unstamped<E> = E extends unknown ? Omit<E, 'now'> : never;
 
-/** One member, whose clock, disk and peers are the test's. */
+/** A single member. The test controls its clock, disk and peers. */
 class Member {
   now = 0;
   readonly state: Raft['State'];
@@ -46,7 +46,7 @@ class Member {
     return this.take({ kind: 'persist-failed', token, reason: 'input/output error' });
   }
 
-  /** Leads term 1, and has committed its first entry. */
+  /** Makes the member the leader of term 1, with its first entry committed. */
   lead(): void {
     this.take({ kind: 'timeout', timer: 'election' });
     this.persisted('hard-state');
@@ -133,7 +133,7 @@ describe('the disk', () => {
     leader.lead();
     leader.propose(7);
     leader.acknowledge(2);
-    // Two of three have it, and the leader is neither of them.
+    // Only one follower has the entry on disk. The leader's own write is still pending.
     expect(leader.state.volatile.commitIndex).toBe(1);
     leader.persisted('append');
     expect(leader.state.volatile.commitIndex).toBe(2);
@@ -157,12 +157,12 @@ describe('the disk', () => {
         detail: 'This member cannot write to its disk (input/output error).',
       },
     ]);
-    // Nor does it stand for election: so a read is told why nobody may lead.
+    // The member does not campaign either, so a rejected read reports why there may be no leader.
     const read = { kind: 'read', queries: [0], consistency: 'read-index' } as const;
     expect(replies(leader.take({ kind: 'request', id: 9 as never, request: read }))).toMatchObject([
       { kind: 'refused', reason: 'disk-failed' },
     ]);
-    // The second write builds on the first, and says nothing.
+    // The second write depends on the failed one, so its completion does not count.
     leader.persisted('append');
     expect(leader.state.volatile.disk.durableIndex).toBe(1);
     const again = leader.take({ kind: 'timeout', timer: 'retry' });
@@ -252,7 +252,7 @@ describe('a leader', () => {
   });
 
   it('is not deposed by a candidate of its own or a later term while stickiness lasts', () => {
-    // n1 follows n2 of term 1 without having voted for it; n3 has stood in term 1 as well.
+    // n1 follows n2 in term 1 without having voted for it. n3 also campaigned in term 1.
     const member = new Member();
     member.hear(appendEntries(1, [0, 0], []));
     member.persisted('hard-state');
@@ -262,8 +262,10 @@ describe('a leader', () => {
   });
 
   it('keeps the stickiness of a member that learns of a later term from another message', () => {
-    // 1. n1 asks n3 whether it could win; 2. n3 stands in term 2; 3. n2, which still leads term 1, is heard, and may count on
-    // n1; 4. n3 answers the question of 1, with its term.
+    // 1. n1 requests a pre-vote from n3.
+    // 2. n3 campaigns in term 2.
+    // 3. n1 receives an append from n2, which still leads term 1 and may now rely on n1's stickiness.
+    // 4. n3 answers the pre-vote request with its new term.
     const member = new Member({ preVote: true });
     member.hear(appendEntries(1, [0, 0], []));
     member.persisted('hard-state');
@@ -275,7 +277,7 @@ describe('a leader', () => {
     expect(member.state.durable.term).toBe(2);
     expect(sends(member.hear(vote(2), n3))).toMatchObject([{ voteGranted: false }]);
     expect(sends(member.hear(vote(3), n3))).toEqual([]);
-    // The promise ends by the clock.
+    // Only the timer ends the stickiness.
     member.take({ kind: 'timeout', timer: 'election' });
     expect(sends(member.hear(vote(3), n3))).toMatchObject([{ voteGranted: true }]);
   });
@@ -290,12 +292,12 @@ describe('a leader', () => {
     const round = beat?.kind === 'append-entries' ? beat.round : 0;
     leader.now = 1_040;
     leader.acknowledge(1, round);
-    // 100 ticks, less a tenth for the drift, and two: from the sending of the round.
+    // The lease starts when the round is sent. It lasts 100 ticks, minus a tenth for drift, minus two.
     leader.now = 1_087;
     expect(read(1).map(({ kind }) => kind)).toEqual(['apply']);
     leader.now = 1_088;
     expect(sends(read(2)).map(({ kind }) => kind)).toEqual(['append-entries', 'append-entries']);
-    // Whoever waits is told who leads now, and asks there.
+    // The waiting read is rejected with the new leader, so that its caller can retry there.
     const ended = leader.hear(appendEntries(2, [1, 1], []));
     expect(replies(ended)).toMatchObject([{ kind: 'refused', reason: 'not-leader', leader: expect.any(String) }]);
   });

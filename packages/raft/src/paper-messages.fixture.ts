@@ -1,4 +1,4 @@
-/** What members are told in tests of the paper's claims, with what matters not filled in. */
+/** Builds messages for the tests of the paper's claims, with defaults for the fields that do not matter. */
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { expect } from 'vitest';
 import { A, at, B, C, Member, type Setting, term } from './by-hand.fixture.ts';
@@ -31,7 +31,7 @@ export function vote(inTerm: number, voteGranted = true): RaftMessage {
   return { kind: 'request-vote-reply', term: term(inTerm), voteGranted };
 }
 
-/** It leads alone: its voters' answers are made up. */
+/** Returns a leader elected by fabricated votes. The other members do not exist. */
 export function leaderOf(nodes: readonly NodeId[] = [A, B, C], setting: Setting = {}): Member {
   const leader = new Member(A, { nodes, ...setting }).standForElection();
   for (const node of nodes.slice(1)) if (leader.role !== 'leader') leader.receive(node, vote(leader.term));

@@ -1,4 +1,4 @@
-/** What the Raft paper claims of membership (§6), compaction (§7) and clients (§8). */
+/** Tests the Raft paper's claims about membership (§6), compaction (§7) and clients (§8). */
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { describe, expect, test } from 'vitest';
 import {
@@ -47,11 +47,11 @@ describe('§6 cluster membership changes', () => {
   }
 
   test.each([
-    ['a majority of the old alone', [B, C], false],
-    ['a majority of the new alone', [D, E], false],
-    ['all but a majority of the new', [B], false],
+    ['a majority of only the old voters', [B, C], false],
+    ['a majority of only the new voters', [D, E], false],
+    ['only the leader and one other old voter', [B], false],
     ['majorities of both', [B, C, D], true],
-    ['a majority of both, whose member in both counts twice', [C, D], true],
+    ['majorities of both, with the shared voter counted in each', [C, D], true],
   ])('§6 in a joint configuration an entry needs both majorities: %s', (_, acknowledged, isCommitted) => {
     expect(jointLeader(...acknowledged).status.commitIndex).toBe(isCommitted ? 2 : 1);
   });
@@ -73,7 +73,7 @@ describe('§6 cluster membership changes', () => {
     expect(member.status).toMatchObject({ configuration: joint, commitIndex: 0 });
   });
 
-  test('§6 a configuration that is overwritten counts no more', () => {
+  test('§6 a configuration that is overwritten no longer applies', () => {
     const member = new Member(B, { nodes: OLD, term: 1 });
     const entry: Entry = { kind: 'configuration', term: term(1), time: 0 as Ticks, bytes: 8, data: joint };
     member.receive(A, heartbeat(1, { entries: [entry] }));
@@ -88,7 +88,7 @@ describe('§6 cluster membership changes', () => {
     expect([...told].sort()).toEqual([B, C, D, E]);
   });
 
-  test('§6 C_new follows once C_old,new is committed, not before', () => {
+  test('§6 the leader appends C_new only after C_old,new is committed', () => {
     const group = new Group(OLD);
     const leader = group.elect(A);
     group.join(D);
@@ -114,7 +114,7 @@ describe('§6 cluster membership changes', () => {
     for (const node of [A, B, D]) expect(group.member(node).status.configuration).toEqual(votersOnly(A, B, D));
   });
 
-  test('§6 a new server first gets the log without a vote', () => {
+  test('§6 a new server first receives the log as a non-voting member', () => {
     const group = new Group(OLD);
     const leader = group.elect(A);
     leader.propose('x');
@@ -124,7 +124,7 @@ describe('§6 cluster membership changes', () => {
     for (let beats = 0; beats < 4; beats++) group.beat(leader);
     expect(group.member(D).status).toMatchObject({ role: 'learner' });
     expect(group.member(D).applied).toEqual(['x']);
-    // Its acknowledgement commits nothing, and it never stands.
+    // The learner's acknowledgement commits nothing, and it never campaigns.
     group.cut.add(B).add(C);
     const { commitIndex } = leader.status;
     leader.propose('y');
@@ -135,24 +135,24 @@ describe('§6 cluster membership changes', () => {
     expect(learner.take('request-vote')).toEqual([]);
   });
 
-  test('§6 a leader that is not part of C_new leads until that is committed, does not count itself, and steps down', () => {
+  test('§6 a leader outside C_new does not count itself, and steps down once C_new is committed', () => {
     const group = new Group(OLD);
     const leader = group.elect(A);
     group.cut.add(C);
     leader.request({ kind: 'change-membership', change: { kind: 'simple', change: { kind: 'remove', node: A } } });
     group.deliver();
-    // A and B have it; of C_new = {B, C} that is no majority.
+    // A and B have the entry, which is not a majority of C_new = {B, C}.
     expect(leader.status).toMatchObject({ role: 'leader', commitIndex: 1 });
     group.cut.clear();
     for (let beats = 0; beats < 3 && leader.role === 'leader'; beats++) group.beat(leader);
     expect(leader.role).not.toBe('leader');
     expect(leader.status.commitIndex).toBe(2);
-    // Whether it hands over or not, the others go on.
+    // The others continue, whether or not the leader transfers leadership.
     const next = group.leader() ?? group.elect(B);
     expect(next.status.configuration).toEqual(votersOnly(B, C));
   });
 
-  test('§6 a removed server does not depose the leader, while that is heard of', () => {
+  test('§6 a removed server does not depose a leader whose heartbeats still arrive', () => {
     const group = new Group(OLD, () => ({ checkQuorum: true }));
     const leader = group.elect(A);
     leader.request({ kind: 'change-membership', change: { kind: 'simple', change: { kind: 'remove', node: C } } });
@@ -167,7 +167,7 @@ describe('§6 cluster membership changes', () => {
 });
 
 describe('§7 log compaction', () => {
-  /** A leader whose log begins after a log snapshot of five commands. */
+  /** Returns a leader whose log begins after a log snapshot of five commands. */
   function compacted(group: Group): Member {
     const leader = group.elect(A);
     for (let n = 0; n < 5; n++) leader.propose(n);
@@ -179,7 +179,7 @@ describe('§7 log compaction', () => {
 
   const SETTING: Setting = { retainedEntries: 0 };
 
-  test('§7 each member takes snapshots by itself, of what is committed, and its log begins after it', () => {
+  test('§7 each member snapshots its committed entries independently, and its log begins after them', () => {
     const group = new Group([A, B, C], () => SETTING);
     const leader = compacted(group);
     expect(leader.status).toMatchObject({ firstLogIndex: 7, lastLogIndex: 6 });
@@ -189,7 +189,7 @@ describe('§7 log compaction', () => {
     expect(leader.terms).toEqual([1]);
   });
 
-  test('§7 a snapshot keeps the last index, its term and the configuration, and is what a member comes back with', () => {
+  test('§7 a member restarts from its snapshot, which keeps the last index, term and configuration', () => {
     const group = new Group([A, B, C], () => SETTING);
     compacted(group);
     const again = group.restart(A);
@@ -204,7 +204,7 @@ describe('§7 log compaction', () => {
     expect(again.said(B, 'append-entries-reply')).toMatchObject({ success: true, matchIndex: 7 });
   });
 
-  test('§7 a member that needs entries which are gone gets the snapshot, chunk after chunk', () => {
+  test('§7 a member that needs compacted entries receives the snapshot in chunks', () => {
     const group = new Group([A, B, C], () => ({ ...SETTING, snapshotChunkBytes: 4 }));
     group.cut.add(C);
     const leader = compacted(group);
@@ -238,7 +238,7 @@ describe('§7 log compaction', () => {
     };
   };
 
-  test('§7 a snapshot of what the member has not takes the place of its whole log, even of conflicting entries', () => {
+  test('§7 a snapshot whose last entry the member lacks replaces its whole log, including conflicts', () => {
     const member = new Member(A, { log: logOf(1, 1, 2, 2), term: 3 });
     member.receive(B, snapshot(3, 3, 3));
     expect(member.applied).toEqual(['from', 'snapshot']);
@@ -246,14 +246,14 @@ describe('§7 log compaction', () => {
     expect(member.restarted().applied).toEqual(['from', 'snapshot']);
   });
 
-  test('§7 a snapshot of a prefix of the log leaves what follows it', () => {
+  test('§7 a snapshot of a prefix of the log keeps the entries after it', () => {
     const member = new Member(A, { log: logOf(1, 1, 2, 2), term: 3 });
     member.receive(B, snapshot(2, 1, 3));
     expect(member.terms.slice(-2)).toEqual([2, 2]);
     expect(member.status.lastLogIndex).toBe(4);
   });
 
-  test('§7 a snapshot never takes back what is committed, and one of a stale leader is refused', () => {
+  test('§7 a snapshot never rolls back committed entries, and one from a stale leader is rejected', () => {
     const member = new Member(A);
     member.receive(B, heartbeat(3, { entries: logOf(1, 3, 3), leaderCommit: at(3) }));
     member.receive(B, snapshot(2, 3, 3));
@@ -264,7 +264,7 @@ describe('§7 log compaction', () => {
     expect(member.status).toMatchObject({ commitIndex: 3, leader: B });
   });
 
-  test('§7 each chunk puts off the election', () => {
+  test('§7 each chunk resets the election timer', () => {
     const member = new Member(A).receive(B, heartbeat(3)).missLeader();
     const first = snapshot(5, 3, 3);
     if (first.kind === 'install-snapshot') member.receive(B, { ...first, data: first.data.slice(0, 3) });
@@ -275,7 +275,7 @@ describe('§7 log compaction', () => {
 });
 
 describe('§8 client interaction', () => {
-  test('§8 a member that does not lead refuses a command, and says who leads', () => {
+  test('§8 a follower rejects a command and names the leader', () => {
     const group = new Group([A, B, C]);
     group.elect(A);
     const follower = group.member(B);
@@ -283,7 +283,7 @@ describe('§8 client interaction', () => {
     expect(follower.entries).toHaveLength(1);
   });
 
-  test('§8 a new leader begins with a no-op, by which it learns what is committed', () => {
+  test('§8 a new leader appends a no-op to learn which entries are committed', () => {
     const leader = leaderOf([A, B, C], { log: logOf(1, 1), term: 1 });
     expect(leader.entries.at(-1)).toMatchObject({ kind: 'no-op', term: 2 });
     expect(leader.status.commitIndex).toBe(0);
@@ -291,7 +291,7 @@ describe('§8 client interaction', () => {
     expect(leader.status.commitIndex).toBe(3);
   });
 
-  test('§8 a read waits for the no-op, and for heartbeats of a majority after it came', () => {
+  test('§8 a read waits for the no-op, and for a majority to answer heartbeats sent after the read', () => {
     const group = new Group([A, B, C], () => ({ log: logOf(1), term: 1 }));
     group.loses = ({ message }) => message.kind === 'append-entries-reply';
     const leader = group.elect(A);
@@ -300,7 +300,7 @@ describe('§8 client interaction', () => {
     group.loses = () => false;
     for (let beats = 0; beats < 2; beats++) group.beat(leader);
     expect(leader.reply(early, 'read').answers).toEqual([['1:1']]);
-    // Now it leads alone, without knowing: it must not answer.
+    // The leader is partitioned without knowing it, and must not answer.
     group.cut.add(A);
     const late = leader.read();
     group.deliver();
@@ -315,7 +315,7 @@ describe('§8 client interaction', () => {
     expect(leader.replies.get(late)?.kind).toBe('refused');
   });
 
-  test('§8 a command whose leader lost its office has an unknown outcome', () => {
+  test('§8 a command has an unknown outcome if its leader is deposed', () => {
     const leader = leaderOf();
     const id = leader.propose('x');
     leader.receive(B, heartbeat(5));

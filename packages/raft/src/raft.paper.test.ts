@@ -1,4 +1,7 @@
-/** What Ongaro and Ousterhout claim of Raft (extended version), section by section; what the thesis adds is in `raft.thesis.test.ts`. */
+/**
+ * Tests the claims of the Raft paper (Ongaro and Ousterhout, extended version), section by section. The additions from
+ * the thesis are in `raft.thesis.test.ts`.
+ */
 import type { Ticks } from '@troupe/protocol';
 import { describe, expect, test } from 'vitest';
 import { A, at, B, C, command, D, E, Group, ids, logOf, Member, term } from './by-hand.fixture.ts';
@@ -7,7 +10,7 @@ import { acknowledge, heartbeat, leaderOf, requestVote, vote } from './paper-mes
 
 describe('§5.1 Raft basics', () => {
   test.each(['follower', 'candidate', 'leader'])(
-    '§5.1 a %s that hears of a larger term takes it and follows',
+    '§5.1 a %s that sees a higher term adopts it and becomes a follower',
     (role) => {
       const member = role === 'leader' ? leaderOf() : new Member(A);
       if (role === 'candidate') member.standForElection();
@@ -17,12 +20,12 @@ describe('§5.1 Raft basics', () => {
     },
   );
 
-  test('§5.1 a larger term in a reply ends an office too', () => {
+  test('§5.1 a leader also steps down when it sees a higher term in a reply', () => {
     const leader = leaderOf().receive(B, vote(9, false));
     expect(leader.status).toMatchObject({ role: 'follower', term: 9, leader: null });
   });
 
-  test('§5.1 a request with a stale term is rejected, and the answer tells the current one', () => {
+  test('§5.1 a request with a stale term is rejected, and the reply carries the current term', () => {
     const member = new Member(A, { term: 5 });
     member.receive(B, heartbeat(4, { entries: [command(4, 'stale')] }));
     expect(member.entries).toEqual([]);
@@ -38,7 +41,7 @@ describe('§5.2 leader election', () => {
     expect(new Member(A).status).toMatchObject({ role: 'follower', term: 0, leader: null, vote: null });
   });
 
-  test('§5.2 a leader sends heartbeats at once, and again at each interval', () => {
+  test('§5.2 a leader sends heartbeats immediately, and again at each interval', () => {
     const leader = leaderOf([A, B, C], { heartbeatTicks: 30 as Ticks });
     expect(leader.take('append-entries').map(({ to }) => to)).toEqual([B, C]);
     for (let interval = 0; interval < 3; interval++) {
@@ -48,7 +51,7 @@ describe('§5.2 leader election', () => {
     }
   });
 
-  test('§5.2 a follower that hears of its leader does not stand', () => {
+  test('§5.2 a follower that receives heartbeats does not campaign', () => {
     const member = new Member(A, { electionTimeoutTicks: 150 as Ticks });
     for (let beat = 0; beat < 5; beat++) {
       member.receive(B, heartbeat(1));
@@ -57,7 +60,7 @@ describe('§5.2 leader election', () => {
     expect(member.status).toMatchObject({ role: 'follower', term: 1, leader: B });
   });
 
-  test('§5.2 without a word for an election timeout it stands: a new term, a vote for itself, and all are asked', () => {
+  test('§5.2 after an election timeout a follower starts a new term, votes for itself and requests votes', () => {
     const member = new Member(A, { nodes: ids(5), term: 3 }).standForElection();
     expect(member.status).toMatchObject({ role: 'candidate', term: 4, vote: A });
     expect(member.take('request-vote').map(({ to, message }) => [to, message.term])).toEqual([
@@ -68,7 +71,7 @@ describe('§5.2 leader election', () => {
     ]);
   });
 
-  test('§5.2 nobody is asked before term and vote are on disk, nor does the own vote count', () => {
+  test('§5.2 a candidate requests no votes and does not count its own until term and vote are on disk', () => {
     const member = new Member(A, { nodes: [A] });
     member.syncs = false;
     member.standForElection();
@@ -83,7 +86,7 @@ describe('§5.2 leader election', () => {
     expect(asking.take('request-vote')).toHaveLength(2);
   });
 
-  test.each([1, 2, 3, 4, 5, 6, 7])('§5.2 among %i, a majority of votes wins, and nothing less', (size) => {
+  test.each([1, 2, 3, 4, 5, 6, 7])('§5.2 among %i members, winning takes exactly a majority', (size) => {
     const nodes = ids(size);
     const majority = Math.floor(size / 2) + 1;
     const member = new Member(A, { nodes }).standForElection();
@@ -94,7 +97,7 @@ describe('§5.2 leader election', () => {
     expect(member.role).toBe('leader');
   });
 
-  test('§5.2 a vote that comes twice is one, and one of an earlier term is none', () => {
+  test('§5.2 a duplicate vote counts once, and a vote from an earlier term does not count', () => {
     const member = new Member(A, { nodes: ids(5), term: 1 }).standForElection();
     member.receive(B, vote(2)).receive(B, vote(2)).receive(C, vote(1));
     expect(member.role).toBe('candidate');
@@ -102,7 +105,7 @@ describe('§5.2 leader election', () => {
     expect(member.role).toBe('leader');
   });
 
-  test('§5.2 a majority of refusals ends the candidacy', () => {
+  test('§5.2 a candidate that a majority rejects becomes a follower', () => {
     const member = new Member(A, { nodes: ids(5) }).standForElection();
     member.receive(B, vote(1, false)).receive(C, vote(1, false));
     expect(member.role).toBe('candidate');
@@ -110,7 +113,7 @@ describe('§5.2 leader election', () => {
     expect(member.role).toBe('follower');
   });
 
-  test('§5.2 a member votes for one candidate a term, the first that asks', () => {
+  test('§5.2 a member votes for one candidate per term, the first that asks', () => {
     const member = new Member(A);
     member.receive(B, requestVote(1)).receive(C, requestVote(1));
     expect(member.said(B, 'request-vote-reply')).toMatchObject({ voteGranted: true });
@@ -124,7 +127,7 @@ describe('§5.2 leader election', () => {
     expect(member.said(C, 'request-vote-reply')).toMatchObject({ term: 2, voteGranted: true });
   });
 
-  test('§5.2 a vote leaves once it is on disk, and binds the member after a crash', () => {
+  test('§5.2 a vote is sent once it is on disk, and still binds the member after a crash', () => {
     const member = new Member(A, { term: 1 });
     member.syncs = false;
     member.receive(B, requestVote(2));
@@ -136,12 +139,12 @@ describe('§5.2 leader election', () => {
     expect(again.said(C, 'request-vote-reply')).toMatchObject({ voteGranted: false });
   });
 
-  test('§5.2 a candidate that hears of a leader of its own term follows it', () => {
+  test('§5.2 a candidate follows a leader of its own term', () => {
     const member = new Member(A).standForElection().receive(B, heartbeat(1));
     expect(member.status).toMatchObject({ role: 'follower', term: 1, leader: B });
   });
 
-  test('§5.2 a candidate whose election times out stands again, in the next term', () => {
+  test('§5.2 a candidate whose election times out campaigns again in the next term', () => {
     const member = new Member(A).standForElection();
     member.take('request-vote');
     member.fire('election');
@@ -149,9 +152,9 @@ describe('§5.2 leader election', () => {
     expect(member.take('request-vote').map(({ message }) => message.term)).toEqual([2, 2]);
   });
 
-  test('§5.2 election timeouts are drawn anew for each election, from a fixed interval', () => {
+  test('§5.2 each election draws a new random timeout from a fixed interval', () => {
     const draws = [0, 70, 149, 20];
-    // It asks first: elections that nobody wins would make it wait for longer.
+    // PreVote is on because failed elections would otherwise lengthen the timeout.
     const member = new Member(A, { electionTimeoutTicks: 150 as Ticks, preVote: true });
     const timeouts = draws.map((draw) => {
       member.choices.push(draw);
@@ -162,7 +165,7 @@ describe('§5.2 leader election', () => {
 });
 
 describe('§5.3 log replication', () => {
-  test('§5.3 the leader appends a command to its log and sends it to all at once', () => {
+  test('§5.3 the leader appends a command to its log and sends it to all followers in parallel', () => {
     const leader = leaderOf();
     acknowledge(acknowledge(leader, B, 1), C, 1);
     leader.take('append-entries');
@@ -183,7 +186,7 @@ describe('§5.3 log replication', () => {
     [4, 2],
     [5, 2],
     [7, 3],
-  ])('§5.3 among %i, an entry is committed once %i others have it', (size, others) => {
+  ])('§5.3 among %i members, an entry is committed once %i followers have it', (size, others) => {
     const nodes = ids(size);
     const leader = leaderOf(nodes);
     const id = leader.propose('x');
@@ -197,14 +200,14 @@ describe('§5.3 log replication', () => {
     expect(leader.reply(id, 'committed')).toMatchObject({ index: 2, results: [1] });
   });
 
-  test('§5.3 an acknowledgement that comes twice counts once', () => {
+  test('§5.3 a duplicate acknowledgement counts once', () => {
     const nodes = ids(5);
     const leader = leaderOf(nodes);
     acknowledge(acknowledge(leader, B, 1), B, 1);
     expect(leader.status.commitIndex).toBe(0);
   });
 
-  test('§5.3 followers learn of commits from later messages, and apply in the order of the log', () => {
+  test('§5.3 followers learn of commits from later messages, and apply entries in log order', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     for (const data of ['x', 'y', 'z']) leader.propose(data);
@@ -216,7 +219,7 @@ describe('§5.3 log replication', () => {
     }
   });
 
-  test('§5.3 a follower applies nothing that it is not told to be committed, nor more than it has', () => {
+  test('§5.3 a follower applies only entries that it has and knows to be committed', () => {
     const member = new Member(A);
     member.receive(B, heartbeat(1, { entries: logOf(1, 1), leaderCommit: at(1) }));
     expect(member.applied).toEqual(['1:1']);
@@ -224,7 +227,7 @@ describe('§5.3 log replication', () => {
     expect(member.status.commitIndex).toBeLessThanOrEqual(2);
   });
 
-  test('§5.3 entries before a committed one are committed with it, those of earlier leaders too', () => {
+  test('§5.3 committing an entry commits all earlier entries, including those of earlier leaders', () => {
     const leader = leaderOf([A, B, C], { log: logOf(1, 1, 2), term: 2 });
     acknowledge(leader, B, 4);
     expect(leader.status.commitIndex).toBe(4);
@@ -232,9 +235,9 @@ describe('§5.3 log replication', () => {
   });
 
   test.each([
-    ['is not there', 3, 2],
+    ['is missing', 3, 2],
     ['has another term', 2, 2],
-  ])('§5.3 a follower refuses entries where the one before them %s', (_, prevLogIndex, prevLogTerm) => {
+  ])('§5.3 a follower rejects entries if the preceding entry %s', (_, prevLogIndex, prevLogTerm) => {
     const member = new Member(A, { log: logOf(1, 1), term: 2 });
     member.receive(
       B,
@@ -244,14 +247,14 @@ describe('§5.3 log replication', () => {
     expect(member.said(B, 'append-entries-reply')).toMatchObject({ success: false });
   });
 
-  test('§5.3 a conflicting entry goes, and all that follow it', () => {
+  test('§5.3 a follower deletes a conflicting entry and all that follow it', () => {
     const member = new Member(A, { log: logOf(1, 2, 2, 2), term: 3 });
     member.receive(B, heartbeat(3, { prevLogIndex: at(1), prevLogTerm: term(1), entries: [command(3, 'new')] }));
     expect(member.terms).toEqual([1, 3]);
     expect(member.restarted().terms).toEqual([1, 3]);
   });
 
-  test('§5.3 entries that are there already take nothing away, even where more follow them', () => {
+  test('§5.3 receiving entries that are already in the log does not truncate later ones', () => {
     const log = logOf(1, 1, 1, 1);
     const member = new Member(A, { log, term: 1 });
     member.receive(B, heartbeat(1, { entries: log.slice(0, 2) }));
@@ -270,7 +273,7 @@ describe('§5.3 log replication', () => {
     expect(member.said(B, 'append-entries-reply')).toMatchObject({ success: true, matchIndex: 2 });
   });
 
-  // Figure 7: each may be the log of a follower when the leader at the top comes to power.
+  // Figure 7: the logs that a follower may have when the leader at the top of the figure is elected.
   test.each([
     ['a', logOf(1, 1, 1, 4, 4, 5, 5, 6, 6)],
     ['b', logOf(1, 1, 1, 4)],
@@ -287,7 +290,7 @@ describe('§5.3 log replication', () => {
     expect(group.member(B).applied).toEqual(leaders.map(({ data }) => data));
   });
 
-  test('§5.3 a conflict costs one refusal a term, not one an entry', () => {
+  test('§5.3 a conflict costs one rejection per term, not one per entry', () => {
     const leaders = [...logOf(1), ...Array.from({ length: 40 }, () => command(9, 'leader'))];
     const others = [
       ...logOf(1),
@@ -304,7 +307,7 @@ describe('§5.3 log replication', () => {
     expect(refusals).toBeLessThanOrEqual(4);
   });
 
-  test('§5.3 a leader only appends to its own log, whatever it hears', () => {
+  test('§5.3 a leader never overwrites its own log, whatever it receives', () => {
     const leader = leaderOf([A, B, C], { log: logOf(1, 1), term: 1 });
     const before = [...leader.entries];
     leader.receive(B, heartbeat(leader.term, { entries: [command(leader.term, 'other')] }));
@@ -313,7 +316,7 @@ describe('§5.3 log replication', () => {
     expect(leader.role).toBe('leader');
   });
 
-  test('§5.3 a leader goes on sending, also after it has answered, until every follower has every entry', () => {
+  test('§5.3 a leader retries until every follower has every entry, even after answering the client', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(C);
@@ -337,18 +340,18 @@ describe('§5.4 safety', () => {
     [[2], 1, 1, false],
     [[2], 2, 1, false],
     [[1, 2], 3, 1, false],
-  ])('§5.4.1 a log of terms %j votes for one that ends at %i in term %i: %s', (terms, index, lastTerm, isGranted) => {
+  ])('§5.4.1 a log of terms %j votes for a log that ends at %i in term %i: %s', (terms, index, lastTerm, isGranted) => {
     const member = new Member(A, { log: logOf(...terms), term: 3 });
     member.receive(B, requestVote(4, index, lastTerm));
     expect(member.said(B, 'request-vote-reply')).toMatchObject({ term: 4, voteGranted: isGranted });
   });
 
-  test('§5.4.1 a candidate says where its log ends', () => {
+  test('§5.4.1 a candidate sends the index and term of its last entry', () => {
     const member = new Member(A, { log: logOf(1, 1, 3), term: 4 }).standForElection();
     expect(member.said(B, 'request-vote')).toMatchObject({ lastLogIndex: 3, lastLogTerm: 3 });
   });
 
-  test('§5.4.2 an entry of an earlier term is not committed by counting', () => {
+  test('§5.4.2 an entry of an earlier term is not committed by counting replicas', () => {
     const leader = leaderOf([A, B, C], { log: logOf(1, 2), term: 2 });
     leader.propose('x');
     acknowledge(leader, B, 2);
@@ -357,13 +360,14 @@ describe('§5.4 safety', () => {
     expect(leader.status.commitIndex).toBe(3);
   });
 
-  test('§5.4.2 figure 8: what a majority has is not yet safe, and may be overwritten', () => {
-    // S1…S5. (b) S5 has led term 3 and kept its entry to itself; S1 and S2 have an entry of term 2.
+  test('§5.4.2 figure 8: an entry of an earlier term can be overwritten even if a majority has it', () => {
+    // A to E are S1 to S5. (b) S5 led term 3 and did not replicate its entry. S1 and S2 have an entry of term 2.
     const group = new Group(ids(5), (id) => ({
       log: id === E ? logOf(1, 3) : id === A || id === B ? logOf(1, 2) : logOf(1),
       term: 3,
     }));
-    // (c) S1 leads again, and gets the entry of term 2 to S3: a majority has it. The entry of its own term gets nowhere.
+    // (c) S1 leads again and replicates the entry of term 2 to S3, so a majority has it. The entry of S1's own term
+    // reaches no follower.
     group.cut.add(D).add(E);
     group.loses = ({ message }) =>
       message.kind === 'append-entries' && message.entries.some((entry) => entry.term === 4);
@@ -380,11 +384,11 @@ describe('§5.4 safety', () => {
     expect([A, B, C].map((node) => group.member(node).terms[1])).toEqual([2, 2, 2]);
     expect(leader.role).toBe('leader');
     expect(leader.status.commitIndex).toBe(0);
-    // (d) S5 wins, with the votes of those whose logs are not newer, and takes it away everywhere.
+    // (d) S5 wins the votes of the members whose logs are not newer, and overwrites the entry of term 2.
     group.cut.clear();
     group.cut.add(A);
     group.loses = () => false;
-    group.member(E).standForElection(); // In term 4, in which the others have voted.
+    group.member(E).standForElection(); // Fails: the others have already voted in term 4.
     group.deliver();
     const last = group.elect(E);
     group.beat(last);
@@ -392,11 +396,11 @@ describe('§5.4 safety', () => {
       expect(group.member(node).entries[1]).toMatchObject({ term: 3 });
       expect(group.member(node).applied).toEqual(['1:1', '3:2']);
     }
-    // S1 has applied nothing that was taken away.
+    // S1 did not apply the overwritten entry.
     expect(leader.applied).toEqual([]);
   });
 
-  test('§5.4.2 figure 8 (e): once an entry of the leader’s own term is committed, no other can win', () => {
+  test('§5.4.2 figure 8 (e): S5 cannot win once an entry of the leader’s own term is committed', () => {
     const group = new Group(ids(5), (id) => ({
       log: id === E ? logOf(1, 3) : id === A || id === B ? logOf(1, 2) : logOf(1),
       term: 3,
@@ -411,7 +415,7 @@ describe('§5.4 safety', () => {
     expect(group.member(E).role).not.toBe('leader');
   });
 
-  test('§5.4.3 leader completeness: whoever lacks a committed entry can’t win, whichever members are up', () => {
+  test('§5.4.3 leader completeness: a member that lacks a committed entry cannot win an election', () => {
     for (const behind of [A, B, C, D, E]) {
       for (const also of ids(5).filter((node) => node !== behind)) {
         const group = new Group(ids(5));
@@ -429,7 +433,7 @@ describe('§5.4 safety', () => {
     }
   });
 
-  test('§5.4.3 state machine safety: a new leader has what was committed, and nobody applies another command there', () => {
+  test('§5.4.3 state machine safety: all members apply the same commands across a leader change', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(C);
@@ -448,7 +452,7 @@ describe('§5.4 safety', () => {
 });
 
 describe('§5.5 follower and candidate crashes', () => {
-  test('§5.5 a leader sends again what a follower that crashed has not answered', () => {
+  test('§5.5 a leader resends the entries that a crashed follower did not acknowledge', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(B);
@@ -460,7 +464,7 @@ describe('§5.5 follower and candidate crashes', () => {
     expect(group.member(B).applied).toEqual(['x']);
   });
 
-  test('§5.5 requests that come twice do no harm', () => {
+  test('§5.5 duplicate requests are harmless', () => {
     const member = new Member(A);
     const append = heartbeat(1, { entries: logOf(1, 1), leaderCommit: at(1) });
     member.receive(B, append);
@@ -474,7 +478,7 @@ describe('§5.5 follower and candidate crashes', () => {
     expect(member.take('request-vote-reply').map(({ message }) => message.voteGranted)).toEqual([true, true]);
   });
 
-  test('§5.5 a member that comes back has its term, its vote and its log', () => {
+  test('§5.5 a restarted member keeps its term, its vote and its log', () => {
     const member = new Member(A);
     member.receive(B, heartbeat(3, { entries: logOf(1, 3) }));
     member.receive(C, requestVote(4, 2, 3));
@@ -485,7 +489,7 @@ describe('§5.5 follower and candidate crashes', () => {
 });
 
 describe('§5.6 timing and availability', () => {
-  test('§5.6 while heartbeats come within the election timeout, the leader stays', () => {
+  test('§5.6 the leader stays in place while heartbeats arrive within the election timeout', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     for (let beats = 0; beats < 20; beats++) {
@@ -495,7 +499,7 @@ describe('§5.6 timing and availability', () => {
     expect(leader.status).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('§5.6 by default a heartbeat is several times shorter than an election timeout', () => {
+  test('§5.6 the default heartbeat interval is several times shorter than the election timeout', () => {
     const leader = leaderOf();
     const follower = new Member(B).receive(A, heartbeat(1));
     expect(follower.timer('election')! / leader.timer('heartbeat')!).toBeGreaterThanOrEqual(5);

@@ -21,7 +21,7 @@ function network(
     nodes: size,
     options: (self, nodes) => ({
       self,
-      // A fourth is not among the first voters.
+      // The fourth node is not an initial voter.
       nodes: nodes.filter((node) => node !== joiner),
       cluster: 'test',
       electionTimeoutTicks: 50 as Ticks,
@@ -237,7 +237,7 @@ describe('raft', () => {
     net.run(300);
     const leader = leaderOf(net) as NodeId;
     const [low, high] = net.ids.filter((node) => node !== leader) as [NodeId, NodeId];
-    // One falls behind in its log, and ahead in its term, as a member without PreVote would.
+    // One member gets a shorter log and a higher term, as a partitioned member without PreVote would.
     net.connected = (from, to) => from !== high && to !== high;
     propose(net, leader, 'x');
     net.run(40);

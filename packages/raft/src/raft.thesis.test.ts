@@ -1,4 +1,7 @@
-/** What Ongaro's thesis adds to the paper, section by section: leadership transfer, membership, compaction, clients, PreVote. */
+/**
+ * Tests the additions that Ongaro's thesis makes to the paper, section by section: leadership transfer, membership,
+ * compaction, clients and PreVote.
+ */
 import type { NodeId, RequestId, Ticks } from '@troupe/protocol';
 import type { StateMachine } from '@troupe/state-machine';
 import {
@@ -38,7 +41,7 @@ describe('§3.10 leadership transfer', () => {
     return leader.request({ kind: 'transfer-leadership', to });
   }
 
-  test('§3.10 the target stands at once, wins, and the old leader follows', () => {
+  test('§3.10 the target campaigns immediately and wins, and the old leader follows it', () => {
     const group = new Group([A, B, C], () => ({ checkQuorum: true, preVote: true }));
     const leader = group.elect(A);
     const id = transfer(leader);
@@ -49,7 +52,7 @@ describe('§3.10 leadership transfer', () => {
     expect(leader.reply(id, 'leadership-transferred')).toMatchObject({ leader: B, term: 2 });
   });
 
-  test('§3.10 the leader stops accepting commands meanwhile', () => {
+  test('§3.10 the leader rejects commands during a transfer', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     transfer(leader);
@@ -57,7 +60,7 @@ describe('§3.10 leadership transfer', () => {
     expect(leader.reply(refused, 'refused').reason).toBe('transferring');
   });
 
-  test('§3.10 the target first gets all that the leader has', () => {
+  test('§3.10 the leader first brings the target’s log up to date', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(B);
@@ -71,7 +74,7 @@ describe('§3.10 leadership transfer', () => {
     expect(group.member(B).applied).toEqual(['x']);
   });
 
-  test('§3.10 a transfer that takes longer than an election timeout is given up, and commands are accepted again', () => {
+  test('§3.10 a transfer is aborted after an election timeout, and commands are accepted again', () => {
     const group = new Group([A, B, C], () => ({ electionTimeoutTicks: 150 as Ticks }));
     const leader = group.elect(A);
     group.cut.add(B);
@@ -85,11 +88,11 @@ describe('§3.10 leadership transfer', () => {
     expect(leader.reply(id, 'committed').results).toEqual([2]);
   });
 
-  test('§3.10 one that has been silent for an election timeout is refused, and commands go on', () => {
+  test('§3.10 a target that was unresponsive for an election timeout is rejected, and commands continue', () => {
     const group = new Group([A, B, C], () => ({ checkQuorum: true }));
     const leader = group.elect(A);
     group.deliver();
-    // Nobody has been heard of since this moment, and all were just before.
+    // Starts a new check-quorum period. All followers answered in the previous one.
     leader.fire('check-quorum');
     group.cut.add(B);
     group.beat(leader);
@@ -104,7 +107,7 @@ describe('§3.10 leadership transfer', () => {
     expect(group.member(C).role).toBe('leader');
   });
 
-  test('§3.10 without a target it goes to one that has all', () => {
+  test('§3.10 without a target, leadership goes to an up-to-date member', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(B);
@@ -118,7 +121,7 @@ describe('§3.10 leadership transfer', () => {
 });
 
 describe('§4.1 safety of single-server changes', () => {
-  test('§4.1 it takes effect with its entry in the log, on whoever has it', () => {
+  test('§4.1 a change takes effect on each member as soon as its entry is in that member’s log', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.cut.add(B).add(C);
@@ -126,7 +129,7 @@ describe('§4.1 safety of single-server changes', () => {
     change(leader, add(D));
     expect(leader.status.configuration).toEqual(votersOnly(A, B, C, D));
     expect(leader.status.commitIndex).toBe(1);
-    // Two of four are no majority any more.
+    // Two of four voters are not a majority.
     group.deliver();
     beats(group, leader);
     expect(group.member(D).status.configuration).toEqual(votersOnly(A, B, C, D));
@@ -136,14 +139,14 @@ describe('§4.1 safety of single-server changes', () => {
     expect(leader.status.commitIndex).toBe(2);
   });
 
-  test('§4.1 a vote goes to a candidate that is in no configuration which the voter knows', () => {
+  test('§4.1 a member votes for a candidate that is not in its configuration', () => {
     const voter = new Member(B);
     const empty = { lastLogIndex: at(0), lastLogTerm: term(0) };
     voter.receive(D, { kind: 'request-vote', term: term(1), ...empty, isTransfer: false });
     expect(voter.said(D, 'request-vote-reply')).toMatchObject({ term: 1, voteGranted: true });
   });
 
-  test('§4.1 one at a time: the next is refused until the last is committed', () => {
+  test('§4.1 a change is rejected until the previous one is committed', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.join(D);
@@ -155,7 +158,7 @@ describe('§4.1 safety of single-server changes', () => {
     expect(replyOf(leader, change(leader, add(E)))).toBeUndefined();
   });
 
-  test('§4.1 one that was meant for other voters is refused, though the last is committed', () => {
+  test('§4.1 a change meant for another set of voters is rejected, even with no change in progress', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.join(D);
@@ -166,7 +169,7 @@ describe('§4.1 safety of single-server changes', () => {
     expect(replyOf(leader, meantFor(A, B, C, D))).toBeUndefined();
   });
 
-  test('§4.1 none before an entry of the leader’s own term is committed', () => {
+  test('§4.1 a change is rejected until an entry of the leader’s own term is committed', () => {
     const group = new Group([A, B, C], () => ({ log: logOf(1), term: 1 }));
     group.loses = ({ message }) => message.kind === 'append-entries-reply';
     const leader = group.elect(A);
@@ -177,9 +180,9 @@ describe('§4.1 safety of single-server changes', () => {
   });
 
   test.each<[string, NodeChange, string]>([
-    ['a voter that is one', { kind: 'add-voter', node: B }, 'B'],
-    ['a stranger to remove', { kind: 'remove', node: E }, 'E'],
-  ])('§4.1 a change that changes nothing is refused: %s', (_, asked) => {
+    ['adding an existing voter', { kind: 'add-voter', node: B }, 'B'],
+    ['removing a non-member', { kind: 'remove', node: E }, 'E'],
+  ])('§4.1 a change without effect is rejected: %s', (_, asked) => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     const before = leader.entries.length;
@@ -204,7 +207,7 @@ describe('§4.2 availability', () => {
     expect(learner.status).toMatchObject({ role: 'follower', configuration: votersOnly(A, B, C, D) });
   });
 
-  test('§4.2.2 a leader that is removed leads until that is committed, and then another does', () => {
+  test('§4.2.2 a removed leader leads until its removal is committed, and then another member does', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     const id = change(leader, remove(A));
@@ -217,7 +220,7 @@ describe('§4.2 availability', () => {
     expect(next.applied).toEqual(['x']);
   });
 
-  test('§4.2.2 of two, one that has its own removal alone in its log must win again, and then leaves', () => {
+  test('§4.2.2 in a pair, a member that alone has logged its removal is re-elected and then leaves', () => {
     const group = new Group([A, B]);
     const leader = group.elect(A);
     group.beat(leader);
@@ -237,7 +240,7 @@ describe('§4.2 availability', () => {
     expect(group.member(B).status).toMatchObject({ role: 'leader', configuration: votersOnly(B) });
   });
 
-  test('§4.2.3 who hears from a leader within the least election timeout neither votes nor takes a larger term', () => {
+  test('§4.2.3 a follower ignores vote requests for the minimum election timeout after a heartbeat', () => {
     const group = new Group([A, B, C], () => ({ checkQuorum: true }));
     const leader = group.elect(A);
     group.beat(leader);
@@ -263,7 +266,7 @@ describe('§4.2 availability', () => {
     expect(follower.said(C, 'request-vote-reply')).toMatchObject({ term: 9, voteGranted: true });
   });
 
-  test('§4.2.3 a vote that the leader itself has asked for is not shielded', () => {
+  test('§4.2.3 leader stickiness does not apply to the vote requests of a leadership transfer', () => {
     const group = new Group([A, B, C], () => ({ checkQuorum: true }));
     group.beat(group.elect(A));
     const follower = group.member(B);
@@ -279,7 +282,7 @@ describe('§4.2 availability', () => {
 });
 
 describe('§4.3 arbitrary changes by joint consensus', () => {
-  test('§4.3 a joint configuration that does not end by itself ends when that is asked for', () => {
+  test('§4.3 a joint configuration without autoLeave ends on request', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     for (const node of [D, E]) group.join(node);
@@ -299,7 +302,7 @@ describe('§4.3 arbitrary changes by joint consensus', () => {
     expect(leader.reply(id, 'membership-changed').configuration).toEqual(votersOnly(A, B, D, E));
   });
 
-  test('§4.3 a leader that hands over leaves that to its successor, and does it itself where there is none', () => {
+  test('§4.3 during a transfer the successor ends a joint configuration, or the leader does if it fails', () => {
     for (const takesOver of [true, false]) {
       const group = new Group([A, B, C, D]);
       const leader = group.elect(A);
@@ -318,11 +321,11 @@ describe('§4.3 arbitrary changes by joint consensus', () => {
     }
   });
 
-  test('§4.3 a leader that comes to power in a joint configuration ends it', () => {
+  test('§4.3 a leader that is elected in a joint configuration ends it', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     group.join(D);
-    // C_old,new gets everywhere, and the leader falls before it can say that it is committed.
+    // C_old,new reaches every member, and the leader fails before it learns that the entry is committed.
     group.loses = ({ from, message }) => from !== A && message.kind === 'append-entries-reply';
     change(leader, {
       kind: 'joint',
@@ -343,7 +346,7 @@ describe('§4.3 arbitrary changes by joint consensus', () => {
 });
 
 describe('§5 log compaction', () => {
-  test('§5.1.1 each member takes its snapshots by itself: they differ, and what is applied does not', () => {
+  test('§5.1.1 members take snapshots independently at different indices, and reach the same state', () => {
     const entries = new Map([
       [A, 5],
       [B, 3],
@@ -356,14 +359,14 @@ describe('§5 log compaction', () => {
       group.deliver();
     }
     beats(group, leader);
-    // After entry 5; 2, 5 and 8; 3.
+    // A takes a snapshot after entry 5, B after entries 2, 5 and 8, and C after entry 3.
     expect([A, B, C].map((id) => group.member(id).status.firstLogIndex)).toEqual([6, 9, 4]);
     for (const id of [A, B, C]) expect(group.restart(id).status.firstLogIndex).toBeGreaterThan(1);
     beats(group, group.elect(C));
     for (const id of [A, B, C]) expect(group.member(id).applied).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
   });
 
-  test('§5.1.2 a snapshot is taken by itself once so many entries were applied', () => {
+  test('§5.1.2 a snapshot is taken automatically after snapshotEntries entries are applied', () => {
     const group = new Group([A, B, C], () => ({ snapshotEntries: 8, retainedEntries: 0 }));
     const leader = group.elect(A);
     for (let n = 0; n < 7; n++) leader.propose(n);
@@ -372,8 +375,8 @@ describe('§5 log compaction', () => {
     expect(group.restart(A).applied).toEqual([0, 1, 2, 3, 4, 5, 6]);
   });
 
-  test('§5.1.2 and once they take so many bytes; of those behind it, too, no more are kept', () => {
-    // A no-op counts 128, and each command of 8 bytes 72.
+  test('§5.1.2 a snapshot is taken after snapshotBytes, and retainedBytes limits the entries kept', () => {
+    // A no-op counts as 128 bytes, and each 8-byte command as 72.
     const options = { snapshotEntries: 1_000, snapshotBytes: 128 + 6 * 72, retainedBytes: 2 * 72 };
     const group = new Group([A, B, C], () => options);
     const leader = group.elect(A);
@@ -386,7 +389,7 @@ describe('§5 log compaction', () => {
     expect(group.restart(A).applied).toEqual([0, 1, 2, 3, 4, 5]);
   });
 
-  test('§5.1 entries that a follower may still need are kept behind a snapshot', () => {
+  test('§5.1 entries that a follower may still need are retained after a snapshot', () => {
     const group = new Group([A, B, C], () => ({ retainedEntries: 3 }));
     const leader = group.elect(A);
     group.cut.add(C);
@@ -405,7 +408,7 @@ describe('§5 log compaction', () => {
     expect(group.member(C).applied).toEqual([0, 1]);
   });
 
-  test('§5.1 the log goes only once the snapshot is on disk', () => {
+  test('§5.1 the log is discarded only once the snapshot is on disk', () => {
     const member = new Member(A, { nodes: [A], retainedEntries: 0 }).standForElection();
     member.propose('x');
     member.syncs = false;
@@ -419,8 +422,8 @@ describe('§5 log compaction', () => {
   });
 });
 
-describe('§6.2 a leader that has lost its cluster', () => {
-  test('§6.2 it steps down when an election timeout passes without word of a majority', () => {
+describe('§6.2 a leader that has lost its quorum', () => {
+  test('§6.2 it steps down if no majority answers within an election timeout', () => {
     const group = new Group([A, B, C], () => ({ checkQuorum: true, electionTimeoutTicks: 150 as Ticks }));
     const leader = group.elect(A);
     group.beat(leader);
@@ -435,7 +438,7 @@ describe('§6.2 a leader that has lost its cluster', () => {
     expect(leader.reply(id, 'outcome-unknown').leader).toBeNull();
   });
 
-  test('§6.2 learners and strangers do not keep it in office', () => {
+  test('§6.2 it does not count replies from a learner towards the quorum', () => {
     const group = new Group([A, B, C], () => ({ checkQuorum: true }));
     const leader = group.elect(A);
     group.join(D, { checkQuorum: true });
@@ -465,7 +468,7 @@ describe('§6.3 client sessions', () => {
     return { kind: 'session-command', session, sequence, answeredBelow: 0, command: by };
   };
 
-  /** The results of all commands in a member's log, by a machine with sessions. */
+  /** Applies the commands in a member's log to a machine with sessions. Returns their results and the final sum. */
   function resultsOf(member: Member): { readonly results: readonly SessionResult<number>[]; readonly sum: number } {
     const machine = withSessions(counter, { lifetimeTicks: 1_000 as Ticks });
     const state = machine.create();
@@ -475,13 +478,13 @@ describe('§6.3 client sessions', () => {
     return { results, sum: machine.query(state, null) };
   }
 
-  test('§6.3 a command that is proposed again, to another leader, is applied once and answered as it was', () => {
+  test('§6.3 a command that is retried at another leader is applied once and gets the same result', () => {
     const group = new Group([A, B, C]);
     const first = group.elect(A);
     const session = first.reply(openedBy(group, first), 'committed').index;
     first.propose(add(session, 0, 5));
     group.deliver();
-    // Its answer is lost; the client asks the next leader.
+    // The reply is lost, so the client retries at the next leader.
     group.cut.add(A);
     const next = group.elect(B);
     next.propose(add(session, 0, 5));
@@ -496,7 +499,7 @@ describe('§6.3 client sessions', () => {
     ]);
   });
 
-  test('§6.3 a session that was silent for too long is over, by log time, and what comes in it is not applied', () => {
+  test('§6.3 an idle session expires by log time, and its later commands are not applied', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     const session = leader.reply(openedBy(group, leader), 'committed').index;
@@ -526,7 +529,7 @@ describe('§6.4 reads without the log', () => {
     return { group, leader };
   }
 
-  test('§6.4 a read sees all that was committed when it came, and writes nothing', () => {
+  test('§6.4 a read sees everything committed before it arrived, and writes nothing', () => {
     const { group, leader } = ready();
     const records = leader.stable.length;
     const id = leader.read();
@@ -536,7 +539,7 @@ describe('§6.4 reads without the log', () => {
     expect(leader.stable).toHaveLength(records);
   });
 
-  test('§6.4 answers to heartbeats that left before the read came do not count', () => {
+  test('§6.4 replies to heartbeats sent before the read arrived do not count', () => {
     const { group, leader } = ready();
     leader.fire('heartbeat');
     const early = new Map([B, C].map((node) => [node, leader.outbox.find(({ to }) => to === node)?.message]));
@@ -565,7 +568,7 @@ describe('§6.4 reads without the log', () => {
     expect(heartbeats).toBeLessThanOrEqual(4);
   });
 
-  test('§6.4 a member that answers no heartbeat is not sent one for each round of reads', () => {
+  test('§6.4 an unresponsive member is not sent a heartbeat for every round of reads', () => {
     const { group, leader } = ready();
     let sent = 0;
     group.loses = ({ to, message }) => {
@@ -587,7 +590,7 @@ describe('§6.4 reads without the log', () => {
     expect(leader.reply(id, 'read').answers).toEqual([['x']]);
   });
 
-  test('§6.4 a follower asks the leader for the index, learns by that what is committed, and answers', () => {
+  test('§6.4 a follower gets the read index from the leader, applies up to it, and answers', () => {
     const { group } = ready();
     const follower = group.member(B);
     expect(follower.applied).toEqual([]);
@@ -596,7 +599,7 @@ describe('§6.4 reads without the log', () => {
     expect(follower.reply(id, 'read').answers).toEqual([['x']]);
   });
 
-  test('§6.4 what the follower must have applied may come to it as a log snapshot', () => {
+  test('§6.4 a follower can reach the read index by installing a log snapshot', () => {
     const { group, leader } = ready({ retainedEntries: 0 });
     group.loses = ({ to, message }) => to === C && message.kind === 'append-entries' && message.entries.length > 0;
     leader.propose('y');
@@ -609,7 +612,7 @@ describe('§6.4 reads without the log', () => {
     expect(group.member(C).reply(id, 'read').answers).toEqual([['x', 'y']]);
   });
 
-  test('§6.4 a stale read answers from what the member has', () => {
+  test('§6.4 a stale read answers from the member’s local state', () => {
     const { group } = ready();
     const follower = group.member(B);
     expect(follower.reply(follower.read('stale'), 'read').answers).toEqual([[]]);
@@ -640,9 +643,9 @@ describe('§6.4.1 reads by lease', () => {
     expect(leader.outbox).toEqual([]);
   });
 
-  test('§6.4.1 it counts from when the heartbeats left, and is shorter than the election timeout by the drift', () => {
+  test('§6.4.1 a lease starts when the heartbeats are sent, and lasts an election timeout less drift', () => {
     const { leader, group } = leased();
-    // Sent at 0, answered at 100: it lasts until 150 / 1.1.
+    // Sent at 0 and answered at 100, so the lease lasts until 150 / 1.1.
     leader.fire('heartbeat');
     leader.now = 100;
     group.deliver();
@@ -655,7 +658,7 @@ describe('§6.4.1 reads by lease', () => {
     leader.reply(late, 'read');
   });
 
-  test('§6.4.1 a leader that is alone stops answering before another can be elected', () => {
+  test('§6.4.1 a partitioned leader stops answering before another can be elected', () => {
     const { leader, group } = leased();
     group.cut.add(A);
     for (const member of group.members.values()) member.now = 150;
@@ -667,7 +670,7 @@ describe('§6.4.1 reads by lease', () => {
     expect(leader.replies.get(id)?.kind).not.toBe('read');
   });
 
-  test('§6.4.1 a leader that has told another to stand has no lease any more', () => {
+  test('§6.4.1 a leader gives up its lease when it tells another member to campaign', () => {
     const { leader, group } = leased();
     leader.request({ kind: 'transfer-leadership', to: B });
     expect(leader.outbox.some(({ message }) => message.kind === 'timeout-now')).toBe(true);
@@ -676,7 +679,7 @@ describe('§6.4.1 reads by lease', () => {
     group.deliver();
   });
 
-  test('§6.4.1 it rests on a quorum of those who shield a leader, and not on others that answer sooner', () => {
+  test('§6.4.1 only members with leader stickiness count towards a lease, even if others answer sooner', () => {
     const group = new Group([A, B, C], (id) => ({
       ...SETTING,
       checkQuorum: id !== B,
@@ -703,9 +706,9 @@ describe('§6.4.1 reads by lease', () => {
 
   test.each<[string, Setting]>([
     ['do not check their quorum', { checkQuorum: false, leaseReads: null }],
-    ['have leases off, and depose a leader that is said to have ended', { leaseReads: null }],
+    ['have leases off, so they depose a leader that is reported as stopped', { leaseReads: null }],
     ['have shorter election timeouts', { electionTimeoutTicks: 149 as Ticks }],
-  ])('§6.4.1 it is refused, and not held, where too many others %s', (_, others) => {
+  ])('§6.4.1 a lease read is rejected immediately if too many other members %s', (_, others) => {
     const group = new Group([A, B, C], (id) => ({ ...SETTING, ...(id !== A && others) }));
     const leader = group.elect(A);
     leader.propose('x');
@@ -714,13 +717,13 @@ describe('§6.4.1 reads by lease', () => {
     expect(leader.status.leaseUntil).toBeNull();
     const { reason, detail } = leader.reply(leader.read('lease'), 'refused');
     expect([reason, detail]).toEqual(['no-lease', expect.stringContaining('at least 150. These members have less')]);
-    // Another way to ask is open.
+    // A read-index read still works.
     const read = leader.read();
     group.deliver();
     expect(leader.reply(read, 'read').answers).toEqual([['x']]);
   });
 
-  test('§6.4.1 leases are off unless they are asked for', () => {
+  test('§6.4.1 leases are off by default', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     expect(leader.reply(leader.read('lease'), 'refused').reason).toBe('no-lease');
@@ -730,7 +733,7 @@ describe('§6.4.1 reads by lease', () => {
 describe('§9.6 PreVote', () => {
   const SETTING: Setting = { preVote: true };
 
-  test('§9.6 it asks before it stands, and neither its term nor its vote changes by that', () => {
+  test('§9.6 a member requests pre-votes before it campaigns, without changing its term or vote', () => {
     const member = new Member(A, { ...SETTING, term: 3 });
     const records = member.stable.length;
     member.standForElection();
@@ -739,7 +742,7 @@ describe('§9.6 PreVote', () => {
     expect(member.stable).toHaveLength(records);
   });
 
-  test('§9.6 refused for its term, it asks again before one without pre-votes has raised that again (seed 5552)', () => {
+  test('§9.6 a stale term is retried before a member without PreVote can raise it again (seed 5552)', () => {
     const member = new Member(A, { ...SETTING, term: 3, heartbeatTicks: 10 as Ticks }).standForElection();
     member.take('pre-vote');
     member.receive(B, { kind: 'pre-vote-reply', term: term(5), askedIn: term(3), voteGranted: false });
@@ -747,7 +750,7 @@ describe('§9.6 PreVote', () => {
     expect(member.fire('election').said(B, 'pre-vote').term).toBe(5);
   });
 
-  test('§9.6 with a majority it stands', () => {
+  test('§9.6 a member campaigns once it has a majority of pre-votes', () => {
     const member = new Member(A, { ...SETTING, nodes: ids(5) }).standForElection();
     const granted = { kind: 'pre-vote-reply', term: term(0), askedIn: term(0), voteGranted: true } as const;
     member.receive(B, granted).receive(B, granted);
@@ -757,7 +760,7 @@ describe('§9.6 PreVote', () => {
     expect(member.take('request-vote')).toHaveLength(4);
   });
 
-  test('§9.6 it is granted where the log is up to date and no leader was heard of lately; nothing changes by it', () => {
+  test('§9.6 a pre-vote needs an up-to-date log and no recent leader, and changes no state', () => {
     const member = new Member(A, { ...SETTING, log: logOf(1, 2), term: 2 });
     const ask = (from: NodeId, lastLogIndex: number, lastLogTerm: number) => {
       member.receive(from, {
@@ -787,7 +790,7 @@ describe('§9.6 PreVote', () => {
     expect(ask(C, 2, 2)).toBe(true);
   });
 
-  test('§9.6 a member that was cut off does not disturb the cluster when it comes back', () => {
+  test('§9.6 a partitioned member does not disrupt the cluster when it reconnects', () => {
     const group = new Group([A, B, C], () => SETTING);
     const leader = group.elect(A);
     group.cut.add(C);
@@ -806,7 +809,7 @@ describe('§9.6 PreVote', () => {
     expect(group.member(C).applied).toEqual(['x']);
   });
 
-  test('§9.6 a pre-candidate that has a larger term than the others gets them to its term, and is not stuck', () => {
+  test('§9.6 a member with a higher term brings the others to its term, and does not get stuck', () => {
     const group = new Group([A, B, C], (id) => ({ ...SETTING, checkQuorum: true, ...(id === C ? { term: 7 } : {}) }));
     const leader = group.member(A);
     for (let tries = 0; tries < 3 && leader.role !== 'leader'; tries++) {
@@ -823,7 +826,7 @@ describe('§9.6 PreVote', () => {
 });
 
 describe('§10.2.1 writing to the leader’s disk in parallel', () => {
-  test('§10.2.1 entries leave before the leader’s own disk has them, and are committed by the others’', () => {
+  test('§10.2.1 entries are sent before the leader’s disk has them, and commit on the followers’ disks', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     leader.syncs = false;
@@ -833,7 +836,7 @@ describe('§10.2.1 writing to the leader’s disk in parallel', () => {
     expect(leader.reply(id, 'committed').index).toBe(2);
   });
 
-  test('§10.2.1 the leader counts itself only once its disk has them', () => {
+  test('§10.2.1 the leader counts itself only once its disk has the entries', () => {
     const group = new Group([A, B, C]);
     const leader = group.elect(A);
     leader.syncs = false;
@@ -850,7 +853,7 @@ describe('§10.2.1 writing to the leader’s disk in parallel', () => {
     expect(leader.status.commitIndex).toBe(2);
   });
 
-  test('§10.2.1 appends follow one another without waiting, within a window', () => {
+  test('§10.2.1 appends are pipelined within a window', () => {
     const group = new Group([A, B, C], () => ({ inflightMax: 3 }));
     const leader = group.elect(A);
     leader.take('append-entries');

@@ -8,7 +8,7 @@ const value = fc.oneof(
   fc.constant(undefined),
   fc.integer(),
 );
-/** Mostly what makes a text, and now and then what keeps it from being one. */
+/** Mostly strings that fit a text block, and occasionally a value that does not. */
 const string = fc.oneof(
   { weight: 60, arbitrary: fc.string({ unit: 'binary-ascii' }) },
   { weight: 1, arbitrary: fc.constantFrom('é', '\ud800', '\u2028', 'x'.repeat(129), '\0'.repeat(128), null, 7) },

@@ -52,7 +52,7 @@ describe('Raft, explored', () => {
     expect([verdict, violation?.trace.steps.length]).toEqual(['violated', steps]);
   });
 
-  // The length of the shortest trace.
+  // Each number is the length of the shortest trace that shows the bug.
   it.each([
     ['raft-1', 19, 'leader completeness'],
     ['raft-2', 18, 'what counts is on disk'],

@@ -4,7 +4,7 @@ import { A, B, C, Group, Member, type Setting } from '../by-hand.fixture.ts';
 
 const TIMING = { electionTimeoutTicks: 150 as Ticks, heartbeatTicks: 30 as Ticks, preVote: true, checkQuorum: true };
 
-/** A leads, and was heard by all. */
+/** Returns a group in which A leads and every follower has received a heartbeat. */
 function led(setting: Setting = {}): Group {
   const group = new Group([A, B, C], () => ({ ...TIMING, ...setting }));
   group.beat(group.elect(A));

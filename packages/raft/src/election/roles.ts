@@ -117,7 +117,7 @@ export function armElection(step: Step): void {
 }
 
 /**
- * Returns the backoff factor, which doubles with each election that nobody won. When many groups start together,
+ * Returns the backoff factor, which doubles with each failed election. When many groups start together,
  * replies can take longer than an election timeout, and each candidate is overtaken by the next. Every winner appends
  * an entry, so the terms since the last entry count the failed elections.
  */

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { A, B, C, Group, Member, type Setting } from '../by-hand.fixture.ts';
 
-/** Where each member has taken log snapshots, by index of the last entry. */
+/** Returns the last included index of each log snapshot that each member has taken. */
 function taken(group: Group): ReadonlyMap<string, readonly number[]> {
   const indices = (member: Member) =>
     member.indications.flatMap((each) => (each.kind === 'log-snapshot-taken' ? [each.lastIncludedIndex] : []));
   return new Map([...group.members].map(([id, member]) => [id, indices(member)]));
 }
 
-/** Commands, one after the other. */
+/** Commits the given number of commands, one at a time. */
 function go(group: Group, entries: number): void {
   const leader = group.leader() as Member;
   for (let n = 0; n < entries; n++) {
@@ -18,7 +18,7 @@ function go(group: Group, entries: number): void {
   }
 }
 
-/** In ten rounds of the log each takes its turns, and never two of them together. */
+/** Checks that over ten snapshot intervals each member takes its snapshots, never at the same time as another. */
 function expectTurns(group: Group, round: number): void {
   for (const member of group.members.values()) member.indications.length = 0;
   go(group, 10 * round);
@@ -36,7 +36,7 @@ describe('log snapshots of several voters', () => {
 
   for (const [what, options] of [
     ['entries', { snapshotEntries: ROUND }],
-    // 72 each.
+    // Each entry counts as 72 bytes.
     ['bytes', { snapshotEntries: 10_000, snapshotBytes: ROUND * 72 }],
   ] as const satisfies readonly (readonly [string, Setting])[])
     it(`are staggered by ${what}, also after a restart or an installed snapshot`, () => {
@@ -105,7 +105,7 @@ describe('a log snapshot that is slow to write', () => {
     const { term, lastLogIndex } = member.status;
     const vote = { kind: 'request-vote', term: term + 1, lastLogIndex, lastLogTerm: term, isTransfer: false } as const;
     member.receive(C, vote as never).sync(1);
-    // The term, and the vote in it.
+    // One write for the new term, and one for the vote.
     expect(member.writes.map(({ record }) => record.kind)).toEqual(['hard-state', 'hard-state', 'log-snapshot-part']);
     member.sync(2);
     expect(member.said(C, 'request-vote-reply').voteGranted).toBe(true);

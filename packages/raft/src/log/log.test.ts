@@ -26,7 +26,7 @@ const entry = (term: number, bytes = 1): Entry => ({
   data: null,
 });
 
-/** Terms that never fall. */
+/** Non-decreasing terms. */
 const logTerms = fc.array(fc.nat(2), { maxLength: 12 }).map((steps) => {
   let term = 1;
   return steps.map((step) => (term += step));
@@ -141,7 +141,7 @@ describe('the log', () => {
   it('finds where two logs diverge in one round per term', () => {
     fc.assert(
       fc.property(logTerms, logTerms, logTerms, (common, left, right) => {
-        // Two logs that are equal at first: where they go on in one term, they go on alike.
+        // Two logs with a common prefix. Their tails share no term, as the log matching property requires.
         const above = common[common.length - 1] ?? 0;
         const of = (tail: number[], odd: number) => [...common, ...tail.map((term) => above + 2 * term + odd)];
         const [leader, follower] = [of(left, 0), of(right, 1)];

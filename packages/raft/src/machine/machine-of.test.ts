@@ -29,7 +29,7 @@ describe('a state machine as a member runs it', () => {
     expect(run(get)).toMatchObject({ kind: 'answered', answers: [{ entry: { value: 1 } }] });
   });
 
-  /** Its log snapshot is its state, and no copy. */
+  /** Returns its live state as its log snapshot, without copying it. */
   const counter = {
     create: (): Uint8Array => new Uint8Array(1),
     apply: (state: Uint8Array) => state.fill((state[0] as number) + 1),

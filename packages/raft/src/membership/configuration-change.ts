@@ -3,7 +3,7 @@
  * none is in progress and it has committed an entry of its own term. It leaves a joint configuration once that is
  * committed.
  *
- * The entry of its own term prevents this: 1. L1 adds n5 in term 1 and is partitioned before anyone hears. 2. L2 adds
+ * The entry of its own term prevents this: 1. L1 adds n5 in term 1 and is partitioned before replicating. 2. L2 adds
  * n6 in term 2 and commits with a quorum that excludes n5. 3. L1 is elected in term 3 by a quorum of its own
  * configuration, and overwrites what L2 committed.
  *
@@ -172,7 +172,7 @@ function adopt(step: Step, configuration: Configuration): void {
 function leave(step: Step, leadership: Leadership): void {
   const { state, out } = step;
   const { term } = state.durable;
-  // Members removed by the same change must hear it now, because the successor will not contact them.
+  // Members removed by the same change must be notified now, because the successor will not contact them.
   sendShare(step, leadership, 'committed');
   sendHeartbeats(step, leadership);
   const successor = bestSuccessor(step, leadership);

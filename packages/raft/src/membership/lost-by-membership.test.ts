@@ -4,8 +4,11 @@ import type { NodeChange } from '../log/entry.ts';
 import type { Rules } from '../rules.ts';
 
 /**
- * 1. A of term 1 adds E, and is cut off before anyone but E hears; 2. B leads term 2 by the votes of B, C and D, and removes D
- * before it has committed anything; 3. A leads term 3 by the votes of A, D and E. Where 2 is allowed, B commits by B and C alone.
+ * 1. A adds E in term 1, and is partitioned when only E has the change.
+ * 2. B wins term 2 with the votes of B, C and D, and removes D before it has committed anything.
+ * 3. A wins term 3 with the votes of A, D and E.
+ *
+ * If step 2 is allowed, B commits entries with only B and C.
  *
  * @paper Ongaro: bug in single-server membership changes (raft-dev, 2015)
  */
@@ -31,7 +34,7 @@ function twoChangesAtOnce(wrong: Partial<Rules>) {
   group.cut.clear();
   for (const node of [B, C]) group.cut.add(node);
   group.loses = () => false;
-  // From D it hears of term 2.
+  // A learns of term 2 from D.
   group.beat(a);
   group.elect(A);
   const other = a.propose('other');
@@ -89,8 +92,9 @@ describe('a witness that is being removed', () => {
 });
 
 /**
- * 1. A appends that the learner D is a voter, and nobody hears of that; 2. B leads after it, and falls before C has its newest entry;
- * 3. now A needs the vote of D.
+ * 1. A appends the promotion of the learner D, but no other member receives it.
+ * 2. B becomes the leader, and fails before C has its newest entry.
+ * 3. A now needs the vote of D.
  */
 function leadsWithItsVote(group: Group): void {
   const a = group.member(A);

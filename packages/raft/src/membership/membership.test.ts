@@ -9,7 +9,7 @@ const FOUR = ids('a', 'b', 'c', 'd');
 const KINDS = ['add-voter', 'add-learner', 'add-witness', 'remove'] as const;
 const EVERY_NODE_CHANGE: NodeChange[] = FOUR.flatMap((node) => KINDS.map((kind) => ({ kind, node })));
 
-/** Every way to give each of four nodes no part, or that of a voter, a learner or a witness. */
+/** Returns every way to make each of four nodes a voter, a learner, a witness or a non-member. */
 function everyPlainConfiguration(): Configuration[] {
   const configurations: Configuration[] = [];
   for (let code = 0; code < 4 ** FOUR.length; code++) {
@@ -21,7 +21,7 @@ function everyPlainConfiguration(): Configuration[] {
 
 const keeping = ({ voters, witnesses }: Configuration) => voters.filter((node) => !witnesses.includes(node));
 
-/** By enumeration: no quorum is of witnesses alone. */
+/** Checks by enumeration that no quorum consists only of witnesses. */
 function isSound(configuration: Configuration): boolean {
   return quorumsOf(configuration).every((quorum) => quorum.some((node) => !configuration.witnesses.includes(node)));
 }
@@ -61,7 +61,7 @@ function refusal(current: Configuration, change: MembershipChange): string {
   return 'refused' in result ? result.refused : 'not refused';
 }
 
-/** What each node is to be, as a rule of its own says. */
+/** The oracle: computes a node's role after the changes, independently of the implementation. */
 function partAfter(node: NodeId, before: Configuration, changes: readonly NodeChange[]): string {
   const change = changes.find((candidate) => candidate.node === node);
   if (change === undefined) return partOf(node, before);
@@ -73,7 +73,7 @@ function partOf(node: NodeId, { voters, learners, witnesses }: Configuration): s
   return learners.includes(node) ? 'learner' : 'none';
 }
 
-/** From one part to another, as the rules allow it. */
+/** The allowed transitions between roles. */
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   none: ['voter', 'learner', 'witness'],
   learner: ['voter', 'none'],
@@ -91,7 +91,7 @@ function oracle(before: Configuration, changes: readonly NodeChange[]): Configur
   return after.voters.length > 0 && isSound(after) ? after : undefined;
 }
 
-/** Every quorum of the one shares a node with every quorum of the other. */
+/** Checks that every quorum of one configuration shares a node with every quorum of the other. */
 function intersect(one: Configuration, other: Configuration): boolean {
   const quorums = quorumsOf(other);
   return quorumsOf(one).every((some) => quorums.every((more) => some.some((node) => more.includes(node))));
@@ -139,7 +139,7 @@ describe('every configuration of four nodes', () => {
         });
         expect(joint.voters).toEqual(after.voters);
         expect(isInOrder(joint) && isInOrder(after) && isSound(joint)).toBe(true);
-        if (change.autoLeave) continue; // its quorums are the same
+        if (change.autoLeave) continue; // autoLeave does not affect the quorums
         expect(intersect(before, joint) && intersect(joint, after)).toBe(true);
       }
     }

@@ -72,7 +72,7 @@ describe('a member that was removed, and is added again', () => {
     group.member(B).request({ kind: 'take-snapshot' });
     const { commitIndex: index, commitTerm } = leader.status;
     const again = group.join(C, { nodes: [], joinedAfter: { index, term: commitTerm } });
-    // It hears from A of the time when it was a member, and no more.
+    // C receives from A only the entries from the time of its earlier membership.
     group.loses = ({ to, message }) =>
       to === C &&
       message.kind === 'append-entries' &&
@@ -113,14 +113,14 @@ describe('a member that was removed, and is added again', () => {
     expect(behind.role).toBe('candidate');
     group.cut.clear();
     group.cut.add(C);
-    // It hears of C's term.
+    // The leader learns of C's term.
     group.beat(leader);
     group.elect(A);
   });
 
   it('with an empty disk does not lead before it has its former entries', () => {
     const group = new Group([A, B, C], () => ({ appendEntriesMax: 1 }));
-    // So the log says who is in the cluster before it says more.
+    // Adding a learner puts a configuration entry in the log before the entries that matter.
     group.join(D, { nodes: [] });
     change(group.elect(A), { kind: 'add-learner', node: D });
     group.deliver();
@@ -234,12 +234,12 @@ describe('a member that was removed, and is added again', () => {
       member.receive(A, { kind: 'append-entries', term: term(1), ...place, entries, round: 0 });
     };
     hear(0, [command(1, 'a')]);
-    // In the configuration in force when it hears that 'b' is committed, it has no machine.
+    // The member is a witness, without a machine, when it learns that 'b' is committed.
     hear(1, [command(1, 'b'), configuration(C)]);
     hear(3, [configuration(), command(1, 'c')]);
     expect(member.applied).toEqual(['a']);
     expect(member.reply(member.read('stale'), 'refused').reason).toBe('not-for-this-role');
-    // Its log has everything: so has the machine that begins anew.
+    // Its log has every command, so the machine is complete after a restart.
     const again = member.restarted();
     again.receive(A, {
       kind: 'append-entries',

@@ -1,4 +1,4 @@
-/** Peers that say whatever has the form of a message: true or not, in any order. */
+/** Tests a member against peers that send arbitrary well-formed messages, true or false, in any order. */
 import { CoreDriver, type DriverHost, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ import type { RaftMessage } from './messages.ts';
 const [n1, n2, n3, n4] = ['n1', 'n2', 'n3', 'n4'].map(nodeId) as [NodeId, NodeId, NodeId, NodeId];
 const NODES = [n1, n2, n3];
 
-/** Few numbers, so that what one says bears upon what another has said. */
+/** A small range, so that messages from different peers often refer to the same values. */
 const small = fc.nat({ max: 5 });
 const term = fc.integer({ min: 1, max: 3 });
 const early = fc.nat({ max: 2 });
@@ -158,7 +158,7 @@ function live(happenings: readonly Happening[], checkQuorum: boolean): void {
     cancelTimer: (ticket) => void timers.delete(ticket),
     persist: (sequence) => void writes.push(sequence),
     apply: (command, token) => {
-      // What is no snapshot of this machine is the machine's to refuse: here it begins anew.
+      // Rejecting an invalid snapshot is the machine's job. This one just resets itself.
       if (command.kind === 'restore') machine = listMachine();
       const result = command.kind === 'restore' ? ({ kind: 'restored' } as const) : machine(command);
       if (token !== undefined) results.push(() => driver.applied(now as Ticks, token, result));

@@ -52,7 +52,7 @@ describe('progress', () => {
     expect(mismatched(progress, at(10), at(1))).toBe(false);
     expect(mismatched(progress, at(7), at(1))).toBe(true);
     expect([progress.state, progress.nextIndex, progress.inFlight]).toEqual(['probe', 5, []]);
-    // The same refusal, sent twice: the probe that counts asks about another place by now.
+    // A duplicate of the rejection is stale, because the current probe is for another index.
     expect(mismatched(progress, at(7), at(1))).toBe(false);
   });
 

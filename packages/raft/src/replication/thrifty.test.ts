@@ -1,3 +1,4 @@
+/** A "spare" in these tests is a follower outside the quorum to which a thrifty leader sends entries first. */
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { describe, expect, test } from 'vitest';
 import { A, B, C, D, E, Group, Member } from '../by-hand.fixture.ts';
@@ -5,7 +6,7 @@ import { A, B, C, D, E, Group, Member } from '../by-hand.fixture.ts';
 function thrifty(nodes: readonly NodeId[] = [A, B, C], thriftyTicks = 10) {
   const group = new Group(nodes, () => ({ thriftyTicks: thriftyTicks as Ticks, retainedEntries: 0 }));
   const leader = group.elect(A);
-  /** Delivers what the leader has said. @returns who was sent which commands */
+  /** Delivers the leader's pending messages. Returns the recipient and the commands of each append. */
   const sent = () => {
     const appends = leader.outbox.flatMap(({ to, message }) =>
       message.kind === 'append-entries' ? [[to, message.entries.map(({ data }) => data)]] : [],
@@ -24,7 +25,7 @@ function thrifty(nodes: readonly NodeId[] = [A, B, C], thriftyTicks = 10) {
 const to = (node: NodeId, ...commands: readonly string[]) => [node, commands];
 
 describe('a thrifty leader', () => {
-  test('commits by a quorum alone, and sends the spare all of it in one message before its time runs out', () => {
+  test('commits with a bare quorum, and sends the spare one batch before thriftyTicks have passed', () => {
     const { leader, propose } = thrifty();
     expect(propose(1, 'a')).toEqual([to(B, 'a')]);
     expect(propose(4, 'b')).toEqual([to(B, 'b')]);
@@ -33,13 +34,13 @@ describe('a thrifty leader', () => {
     expect(propose(8, 'd')).toEqual([to(B, 'd'), to(C, 'a', 'b', 'c', 'd')]);
   });
 
-  test('sends to the spare the sooner, the longer the pauses are', () => {
+  test('sends to the spare sooner if proposals are further apart', () => {
     const { propose } = thrifty();
     propose(1, 'a');
     expect(propose(5, 'b')).toEqual([to(B, 'b'), to(C, 'a', 'b')]);
   });
 
-  test('spares two of five, and sends to them by a timer where nothing more is proposed', () => {
+  test('has two spares among five members, and sends to them on a timer if proposals stop', () => {
     const { leader, propose, sent } = thrifty([A, B, C, D, E]);
     expect(propose(1, 'a')).toEqual([to(B, 'a'), to(C, 'a')]);
     expect(leader.timer('spares')).toBe(10);
@@ -47,14 +48,14 @@ describe('a thrifty leader', () => {
     expect(sent()).toEqual([to(D, 'a'), to(E, 'a')]);
   });
 
-  test('sends to all after a pause, what is large, and where it is turned off', () => {
+  test('sends to all followers after a pause, for a large entry, and if thriftyTicks is 0', () => {
     const all = [to(B, 'a'), to(C, 'a')];
     expect(thrifty().propose(5, 'a')).toEqual(all);
     expect(thrifty().propose(1, 'a', 4_097)).toEqual(all);
     expect(thrifty([A, B, C], 0).propose(0, 'a')).toEqual(all);
   });
 
-  test('waits for a member that stalls once, and then has the spare in its place', () => {
+  test('waits only once for a stalled follower, and then uses the spare instead', () => {
     const { group, leader, propose, sent } = thrifty();
     group.cut.add(B);
     propose(1, 'a');
@@ -65,14 +66,14 @@ describe('a thrifty leader', () => {
     expect(leader.applied).toEqual(['a', 'b']);
   });
 
-  test('needs both others while its own disk is behind', () => {
+  test('sends to both followers while its own disk lags', () => {
     const { leader, propose } = thrifty();
     leader.syncs = false;
     propose(20, 'a');
     expect(propose(21, 'b')).toEqual([to(B, 'b'), to(C, 'b')]);
   });
 
-  test('does not let a read at a spare wait for the timer', () => {
+  test('serves a read at a spare without waiting for the timer', () => {
     const { group, propose } = thrifty();
     propose(1, 'a');
     const spare = group.member(C);
@@ -82,7 +83,7 @@ describe('a thrifty leader', () => {
     expect(spare.applied).toEqual(['a']);
   });
 
-  test('hands its office to a spare without waiting for the timer', () => {
+  test('transfers leadership to a spare without waiting for the timer', () => {
     const { group, leader, propose } = thrifty();
     propose(1, 'a');
     leader.request({ kind: 'transfer-leadership', to: C });
@@ -90,7 +91,7 @@ describe('a thrifty leader', () => {
     expect(group.leader()?.id).toBe(C);
   });
 
-  test('tells a spare of its removal, also where it is removed with it', () => {
+  test('notifies a spare of its removal, even if the same change removes the leader', () => {
     const { group, leader, propose } = thrifty([A, B, C, D, E]);
     propose(1, 'a');
     const changes = [A, E].map((node) => ({ kind: 'remove', node }) as const);
@@ -108,14 +109,14 @@ describe('a thrifty leader', () => {
     expect(leader.replies.get(id)?.kind).toBe('membership-changed');
   });
 
-  test('sends a spare its entries before a log snapshot takes their place', () => {
+  test('sends a spare its entries before a log snapshot replaces them', () => {
     const { leader, propose, sent } = thrifty();
     propose(1, 'a');
     leader.request({ kind: 'take-snapshot' });
     expect(sent()).toEqual([to(C, 'a')]);
   });
 
-  test('is followed by one that has all that was committed, and not by the spare', () => {
+  test('is succeeded by a member that has all committed entries, not by the spare', () => {
     const { group, propose } = thrifty();
     propose(1, 'a');
     group.cut.add(A);
@@ -123,7 +124,7 @@ describe('a thrifty leader', () => {
     expect(group.elect(B).applied).toEqual(['a']);
   });
 
-  test('may not let spares wait for longer than a heartbeat', () => {
+  test('rejects a thriftyTicks that is longer than the heartbeat interval', () => {
     expect(() => new Member(A, { thriftyTicks: 31 as Ticks })).toThrow('at most options.heartbeatTicks');
   });
 });

@@ -25,7 +25,7 @@ describe('a read at a follower', () => {
     const reader = group.member(B);
     const read = reader.read();
     for (let round = 0; round < 5; round++) {
-      // The question is on its way, then the round, then its answers: and each time another question comes before these.
+      // The follower repeats its read-index request each time before the heartbeat round has been answered.
       leader.receive(B, reader.said(A, 'read-index'));
       const beats = leader.take('append-entries');
       reader.fire('read');

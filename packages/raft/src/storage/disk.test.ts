@@ -16,7 +16,7 @@ describe('durability tracking', () => {
     fc.assert(
       fc.property(fc.array(act, { maxLength: 40 }), (acts) => {
         const disk = createDisk(at(0), at(0), true);
-        // Each entry has a name of its own, in memory and as it is on the disk.
+        // Each entry has a unique number, which identifies it in memory and on the disk.
         let memory: number[] = [];
         let stored: number[] = [];
         const writes: { first: number; before: number | undefined; names: number[] }[] = [];
@@ -38,7 +38,7 @@ describe('durability tracking', () => {
             else writeEnded(disk, 'append');
           }
           expect(disk.appendingBytes).toBe(8 * writes.length);
-          // Whatever prefix of the writes under way survives a crash, those entries are there.
+          // The durable entries must be present whichever prefix of the pending writes survives a crash.
           let survivors = stored;
           for (const write of [undefined, ...writes]) {
             if (write !== undefined && (write.first === 0 || survivors[write.first - 1] === write.before)) {

@@ -37,7 +37,7 @@ function folded(...records: RaftRecord[]): { base: number; terms: number[] } {
 
 describe('the durable state', () => {
   it('accepts rewritten entries after a log snapshot survived a write reported as failed (seed 471)', () => {
-    // The append of 2 to 4 was lost, the log snapshot of 3 was not, and neither was acknowledged.
+    // The append of entries 2 to 4 was lost, and the log snapshot at 3 survived. Neither was acknowledged.
     expect(folded(append(1, 0, 1), snapshot(3, 2), append(2, 1, 2, 2, 2))).toEqual({ base: 3, terms: [2] });
     expect(folded(append(1, 0, 1), snapshot(3, 2), append(2, 1, 2), append(3, 2, 2, 2))).toEqual({
       base: 3,

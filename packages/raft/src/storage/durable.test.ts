@@ -56,7 +56,7 @@ describe('the durable state', () => {
 
   it('ignores records that depend on a lost write', () => {
     const whole = [identity, append(1, 0, [1, 1]), append(3, 1, [1]), append(3, 1, [2]), append(4, 2, [2, 2])];
-    // The third of them is lost: the entries that follow it must not follow what it has replaced.
+    // The third append is lost. Later entries must not be attached to the entry that it replaced.
     expect(terms(foldAll(whole.filter((_record, place) => place !== 3)))).toEqual([1, 1, 1]);
     expect(terms(foldAll(whole.filter((_record, place) => place !== 1)))).toEqual([]);
     expect(terms(foldAll(whole))).toEqual([1, 1, 2, 2, 2]);
@@ -71,7 +71,7 @@ describe('the durable state', () => {
         let log: number[] = [];
         let term = 1;
         for (const { keep, count, rises } of steps) {
-          // A term has one leader, and that only appends.
+          // Each term has one leader, which only appends.
           const kept = rises ? Math.min(keep, log.length) : log.length;
           if (rises) term++;
           records.push(append(kept + 1, log[kept - 1] ?? 0, Array(count).fill(term)));

@@ -17,7 +17,7 @@ describe('a leader whose own disk hangs', () => {
       if (leader.replies.get(id)?.kind === 'committed') taken++;
       else expect(leader.reply(id, 'refused').reason).toBe('too-many-outstanding');
     }
-    // 72 bytes each.
+    // Each entry counts as 72 bytes.
     expect(taken).toBe(14);
     leader.sync();
     const next = leader.propose('x');

@@ -1,4 +1,4 @@
-/** A machine that keeps what it was given; any query is answered with all of it. */
+/** A machine that appends commands to a list, and answers every query with the whole list. */
 
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import type { RaftCommand, RaftResult } from '../machine/machine.ts';

@@ -41,7 +41,7 @@ export interface Work<Request, Reply, Answer> {
   answersIn(reply: Reply): ArrayLike<Answer>;
   /** Settles a call, or returns false to have it resent. `answer` is undefined if the reply was incomplete. */
   done(item: PendingCall, answer: Answer | undefined): boolean;
-  /** Whether the caller must be told when an unanswered call may have taken effect. */
+  /** Whether the caller must be notified when an unanswered call may have taken effect. */
   readonly hasEffects: boolean;
   /**
    * Whether any replica can answer. An unresponsive replica is then skipped, even if it leads.

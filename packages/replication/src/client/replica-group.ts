@@ -3,7 +3,7 @@ import type { NodeId } from '@troupe/protocol';
 import type { Cancel, Scheduler } from '../client-host.ts';
 import type { ClientErrors, FailureReason } from './client-errors.ts';
 
-/** A healthy replica answers a local question well within this time. @units milliseconds */
+/** A healthy replica answers a local request well within this time. @units milliseconds */
 export const UNRESPONSIVE_MILLISECONDS = 250;
 
 /** The result of sending one request to one replica. */

@@ -35,14 +35,14 @@ it('names a backup only once it is complete, so that a killed process does not b
   await using directory = await promises.mkdtempDisposable(join(tmpdir(), 'troupe-backup-'));
   const path = join(directory.path, 'backup');
   const content = { cluster: 'c', index: 1, time: 0, data: new Uint8Array(3) };
-  // As if it ended here.
+  // Simulates a process that was killed after it created the file.
   const left = await BackupFile.create(BACKUP_FORMAT, path);
   {
     await using file = await BackupFile.create(BACKUP_FORMAT, path);
     await file.write(content);
   }
   expect(await readBackup(path)).toMatchObject(content);
-  // One that was whole sooner is not replaced, and nothing is left of the other.
+  // The backup that completed first is not replaced, and the other leaves no file behind.
   await expect(left.write({ ...content, index: 2 })).rejects.toMatchObject({ data: { reason: 'EEXIST' } });
   await left[Symbol.asyncDispose]();
   expect(await promises.readdir(directory.path)).toEqual(['backup']);

@@ -26,7 +26,7 @@ import { COMMAND_BYTES_MAX, RaftStore } from './store/raft-store.ts';
 
 const three = { a: 'main', b: 'main', c: 'main' };
 const nodes = Object.keys(three);
-/** What must come, on a machine that others use too. */
+/** A generous timeout for events that must happen, even on a busy machine. */
 const WAIT = { timeout: 60_000 };
 
 let system: System;
@@ -60,7 +60,7 @@ describe('a machine whose state has no bytes', () => {
 it('a start with an outdated list of members logs the missing and the removed ones', async () => {
   const warnings: unknown[] = [];
   const logger = loggerOf((level) => (fields) => void (level === 'warn' && warnings.push(fields)));
-  // A handler that the machine holds up would be warned of, too.
+  // Disables the slow-handler warnings that a busy machine would cause.
   const never = Number.POSITIVE_INFINITY;
   await using logged = await createSystem({ logger, handleSigterm: false, slowMessage: never, slowHandler: never });
   const openVolume = Stateless.settings.openVolume as OpenVolume;
@@ -128,7 +128,7 @@ it('a requested log snapshot covers everything committed, even if an older one i
   await begun.promise;
   await handle.propose({ kind: 'put', key: 'k', value: 1 });
   const newer = handle.takeSnapshot('main');
-  // These come behind its read, and behind its request.
+  // These reads queue behind the read and the snapshot request of the second call.
   for (let turn = 0; turn < 2; turn++) await handle.read({ kind: 'leases' }, { node: 'main' });
   const { commitIndex } = (await handle.status()).get(nodeId('main')) as RaftStatus;
   isHeld = false;
@@ -229,7 +229,7 @@ describe('a handle', () => {
     await using second = await attach(system, options);
     const put = (value: number) => first.propose({ kind: 'put', key: 'a', value }, { timeout: 5_000 });
     await put(1);
-    // The leader last, so that the others hear of no new one.
+    // The leader is replaced last, so that the others never learn of a new leader.
     for (const [member, next] of [
       ['b', 'd'],
       ['c', 'e'],

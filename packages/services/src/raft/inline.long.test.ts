@@ -180,7 +180,7 @@ describe('a cluster in one thread', () => {
       for await (const answer of handle.follow(query)) values.push(answer.kind === 'entry' && answer.entry?.value);
     })();
     const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
-    // Who leads may be news. One who polls asks much more often.
+    // A leader change may repeat the query. Polling would repeat it much more often.
     await pause(500);
     expect(asked).toBeLessThan(8);
     await store.put('f', 1);
@@ -212,7 +212,7 @@ describe('a cluster in one thread', () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     for (const to of ['a', 'b', 'c']) {
-      // On a crowded machine another may be elected meanwhile.
+      // On a busy machine, another member may be elected during the transfer.
       await until(async () => (await handle.transferLeadership(to)) === to);
       expect(await handle.propose(put('a', to))).toMatchObject({ kind: 'put' });
       await until(async () => (await statusOf(handle, to)).role === 'leader');
@@ -271,7 +271,7 @@ describe('a join', () => {
     expect((await handle.join('b', { node: 'main' })).voters).toEqual(['a', 'b']);
     await handle.remove('b');
     await expect(handle.join('b', { node: 'main' })).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_EXISTS' });
-    // Thesis §4.2.1: one that never catches up is given up, and has no vote meanwhile.
+    // Thesis §4.2.1: the join of a member that never catches up is aborted, and the member never gets a vote.
     await expect(handle.join('full', { node: 'main', timeout: 1_500 })).rejects.toMatchObject({
       code: 'TROUPE_RAFT_NOT_CAUGHT_UP',
     });
@@ -306,7 +306,7 @@ describe('a handle rejects', () => {
       });
     const change = (node: string) =>
       handle.changeMembership({ kind: 'simple', change: { kind: 'add-learner', node: nodeId(node) } });
-    // Under load a leader may lose its office between the two, and both are made, one after the other.
+    // Under load, the leader may change between the two requests. Both then succeed, one after the other.
     let learners = 0;
     await until(async () => {
       const ends = await Promise.allSettled([change(`x${learners++}`), change(`x${learners++}`)]);
@@ -388,7 +388,7 @@ describe('a handle rejects', () => {
     await using handle = await inMemory();
     await handle.propose(put('a', 1));
     const leader = handle.leader as string;
-    // A leader that has lost its followers takes what it can't commit; then it steps down, and nobody takes anything.
+    // A leader without followers accepts a command that it cannot commit. After it steps down, no member accepts any.
     for (const id of handle.nodes) if (id !== leader) await system.stop(await mustFind(`Store/${id}`));
     const first = handle.propose(put('a', 2), { timeout: 300 });
     await expect(first).rejects.toMatchObject({ code: 'TROUPE_RAFT_OUTCOME_UNKNOWN' });
@@ -462,17 +462,17 @@ describe('a cluster on disk', () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     const exists = { code: 'TROUPE_RAFT_STORE_EXISTS' };
     await expect(bootstrap({ cluster: 'Store', nodes, directory })).rejects.toMatchObject(exists);
-    // A store that is gone is not made anew by that: it would have forgotten what it promised.
+    // Bootstrap does not recreate a missing store, because the member would have forgotten its votes and entries.
     await rename(join(directory, 'a'), join(directory, 'away'));
     await expect(bootstrap({ cluster: 'Store', nodes, directory })).rejects.toMatchObject(exists);
-    // Alone it would be a cluster of its own.
+    // Bootstrapping only that member would create a second cluster.
     await expect(bootstrap({ cluster: 'Store', nodes: ['a'], directory })).rejects.toMatchObject({
       ...exists,
       message: expect.stringMatching(/use another directory.*remove the directory.*handle.join/),
     });
     await expect(onDisk()).rejects.toMatchObject({ code: 'TROUPE_RAFT_STORE_MISSING', data: { self: 'a' } });
     await rename(join(directory, 'away'), join(directory, 'a'));
-    // No file system has such a name: the disk refuses the second store.
+    // The second name is too long for any file system, so its store cannot be created.
     const halfway = { cluster: 'Store', nodes: ['a', 'b'.repeat(300)], directory: join(directory, 'halfway') };
     await expect(bootstrap(halfway)).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
     expect(await readdir(halfway.directory)).toEqual([]);
@@ -602,7 +602,7 @@ describe('a cluster on disk', () => {
     });
     await using handle = await onDisk(directory, 'Store', { a: 'main', b: 'main' });
     expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value: 1 } });
-    // One that this handle has never seen.
+    // This handle has never seen member c.
     expect((await handle.remove('c')).voters).toEqual(['a', 'b']);
     expect((await handle.join('c', { node: 'main' })).voters).toEqual(nodes);
     await expect(handle.join('a', { node: 'main' })).rejects.toMatchObject({ code: 'TROUPE_RAFT_INVALID_CHANGE' });
@@ -651,7 +651,7 @@ describe('a cluster on disk', () => {
     expect(await handle.backup(file)).toBeGreaterThan(20);
     const copying = asked.mock.calls.filter(([, { kind }]) => kind === 'read').map(([id]) => id);
     asked.mockRestore();
-    // The leader has other things to do.
+    // The backup is copied from a follower, to keep load off the leader.
     expect(copying).toEqual([expect.not.stringMatching(`^${leader}$`)]);
     await handle.propose(put('k1', 'later'));
     const nowhere = join(directory, 'nowhere', 'backup');
@@ -701,7 +701,7 @@ describe('a cluster on disk', () => {
     });
     const found = await recover({ ...options, acceptLoss: true });
     expect(found).toEqual(await inspectStore(directory, 'Store', 'a'));
-    // Each would lead a cluster of its own, under one name.
+    // A second recovery would create two clusters with the same name.
     await expect(recover({ ...options, survivor: 'b', acceptLoss: true })).rejects.toMatchObject({
       code: 'TROUPE_RAFT_STORE_EXISTS',
     });
@@ -766,7 +766,7 @@ describe('a cluster on disk', () => {
     ] as const) {
       disk.fault = fault;
       const message = expect.stringContaining(said);
-      // The leader takes the first, and hears from its disk only then.
+      // The leader accepts the first command before its disk reports the fault.
       await expect(handle.propose(put('a', fault), { timeout })).rejects.toMatchObject({
         code: 'TROUPE_RAFT_OUTCOME_UNKNOWN',
         message,

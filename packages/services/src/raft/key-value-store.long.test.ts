@@ -92,7 +92,7 @@ it('yields nothing after the signal of a watch aborts', async () => {
 });
 
 it('ends a watch on its signal even while there is no leader', async () => {
-  // One of two is no quorum.
+  // One of two members is not a quorum.
   await using handle = await start(system, { machine: Store, nodes: { a: 'main', b: 'main' }, storage: 'memory' });
   using store = new KeyValueStore(handle);
   await store.put('k', 1);

@@ -17,7 +17,7 @@ afterEach(async () => {
   await system[Symbol.asyncDispose]();
 });
 
-/** What must come, on a machine that others use too. */
+/** A generous timeout for events that must happen, even on a busy machine. */
 const WAIT = { timeout: 60_000 };
 const command: KeyValueCommand = { kind: 'put', key: 'k', value: 1 };
 const change = (kind: NodeChange['kind'], node: string) =>
@@ -56,7 +56,7 @@ describe('a vote', () => {
     const ended = await system.whereis(`Store/${down}`);
     if (ended === undefined) throw new Error('unreachable');
     await system.stop(ended);
-    // It is missed once an election timeout has passed.
+    // The leader marks the member as inactive after an election timeout.
     await vi.waitFor(async () => {
       const leader = (await handle.status()).get(handle.leader as NodeId) as RaftStatus;
       expect(leader.progress.find(({ node }) => node === down)?.isActive).toBe(false);
@@ -89,7 +89,7 @@ describe('a vote', () => {
     await handle.transferLeadership('b');
     await handle.join('d', { node: 'main' });
     await system.stop((await system.whereis('Store/d')) as Ref<never>);
-    // A new leader has not heard of it; of all others it has, once it has committed something.
+    // The new leader gets no reply from d. Committing a command shows that the others have replied.
     await handle.transferLeadership('a');
     await handle.propose(command);
     const removals = await Promise.allSettled(['b', 'c'].map((member) => handle.remove(member, { timeout: 1_500 })));
@@ -101,7 +101,7 @@ describe('a vote', () => {
 
   it('that was already removed leaves a member that remove stops, and that can rejoin', async () => {
     await handle.join('b', { node: 'main' });
-    // As a removal that was committed after its caller's time was over.
+    // Simulates a removal that was committed after its caller timed out.
     await handle.changeMembership(change('remove', 'b'));
     expect((await handle.remove('b')).voters).toEqual(['a']);
     expect(await system.whereis('Store/b')).toBeUndefined();

@@ -34,10 +34,10 @@ const command: fc.Arbitrary<KeyValueCommand> = fc.oneof(
   fc.record({ kind: fc.constant('revoke-lease' as const), lease: fc.nat({ max: 20 }) }),
   fc.constant({ kind: 'pass-time' as const }),
 );
-/** Log time stands still, goes on, or jumps. */
+/** At each step, log time stays the same, advances or jumps. */
 const steps = fc.array(fc.tuple(fc.constantFrom(0, 1, 1, 5), command), { maxLength: 60 });
 
-/** The same machine, as naively as can be: a Map, looked through for everything. */
+/** A naive implementation of the same machine: a Map that every operation scans. */
 class Oracle {
   revision = 0;
   readonly entries = new Map<string, { value: unknown; revision: number; lease: number | null }>();
@@ -108,7 +108,7 @@ class Oracle {
   }
 }
 
-/** What of a result an oracle knows. */
+/** Reduces a result to the part that the oracle computes. */
 function essence(result: ReturnType<typeof machine.apply>): unknown {
   if (result.kind === 'refused') return 'refused';
   if ('revision' in result) return result.revision;
@@ -151,7 +151,7 @@ describe('the key-value machine', () => {
   });
 
   it('takes a consistent snapshot incrementally while commands are applied, and restores it incrementally', () => {
-    // A few of them make a part.
+    // A few of these values fill one snapshot part.
     const large = fc.nat({ max: 9 }).map((digit) => String(digit).repeat(20_000));
     const change = fc.oneof(
       fc.record({ kind: fc.constant('put' as const), key: fc.nat({ max: 20 }).map(String), value: large }),

@@ -16,7 +16,7 @@ it('equals the length of the decimal text, also around each power of ten', () =>
 
 it('does not block a member for an election timeout on a very large number', () => {
   const large = 1n << 8_000_000n;
-  // By the processor's time: the clock also runs while this thread is held up.
+  // Measures CPU time, because wall-clock time also passes while this thread is descheduled.
   const before = process.threadCpuUsage();
   expect(plainSize(large)).toBe(2_408_248);
   const { user, system } = process.threadCpuUsage(before);

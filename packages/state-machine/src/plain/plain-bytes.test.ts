@@ -132,7 +132,7 @@ describe('plain data as bytes', () => {
 
   it('rejects values that are not plain data, and gives them no size', () => {
     const cycle: unknown[] = [];
-    // Twice: a walk that went on after the first would double at each level.
+    // Two references: a traversal that continued after the first failure would double at each level.
     cycle.push(cycle, cycle);
     for (const value of [
       () => 0,

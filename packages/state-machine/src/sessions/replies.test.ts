@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Replies } from './replies.ts';
 
-/** As a map would do it. */
+/** A reference implementation based on a Map. */
 class Naive {
   below = 0;
   readonly kept = new Map<number, object>();

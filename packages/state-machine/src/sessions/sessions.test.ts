@@ -5,7 +5,7 @@ import { plainFromBytes, plainToBytes } from '../plain/plain-bytes.ts';
 import type { LogIndex, StateMachine } from '../state-machine.ts';
 import { type SessionCommand, withSessions } from './sessions.ts';
 
-/** Writes down what it applies: each command twice would be seen. */
+/** Records the commands that it applies, so a command that was applied twice appears twice. */
 const list: StateMachine<string[], string, undefined, number, readonly string[]> = {
   create: () => [],
   apply: (state, command) => state.push(command),
@@ -36,7 +36,7 @@ const command = (session: number, sequence: number, answeredBelow = 0): SessionC
   answeredBelow,
   command: `${session}.${sequence}`,
 });
-/** Each opens one. */
+/** Three steps that each open a session. */
 const OPENED = Array.from({ length: 3 }, () => ({ session: 0, answeredBelow: 0, sequences: [], passed: 0 }));
 const refused = (reason: string) => ({ kind: 'session-refused', reason });
 

@@ -38,7 +38,7 @@ it('unsubscribes after its signal aborts, even if the caller asks for nothing mo
 });
 
 it.each([
-  // The first alone is given up.
+  // Only the first request is abandoned.
   { ids: ['a'], asks: 3 },
   { ids: ['a', 'down'], asks: 4 },
 ])('gets the answers of a query that takes longer than the initial timeout: $ids', async ({ ids, asks }) => {

@@ -16,7 +16,7 @@ it('does not take the commit index from a leader that was deposed while it hung'
     return { kind: 'status', status: status as unknown as RaftStatus };
   };
   const replies = {
-    // It hears of the other by the heartbeats that it sends for a read.
+    // This member learns of the new leader through the heartbeats that it sends for a read.
     a: async ({ kind }: RaftRequest) => {
       if (kind === 'status') return statusOf('a', 1, 5);
       members.reportLeader(b, 2 as Term);

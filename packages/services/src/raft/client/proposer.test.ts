@@ -31,7 +31,7 @@ type Fault =
   | 'outcome unknown'
   | 'lost and unknown';
 
-/** One member that leads, over a machine with sessions; what befalls a request is the test's to say. */
+/** A single leader that runs a machine with sessions. `fault` decides what happens to each request. */
 function cluster(fault: () => Fault = () => 'none', sessionLifetime = 60_000) {
   const machine = memberMachine(list, { lifetimeTicks: ticks(1_000), sessionsMax: 8 });
   const state = machine.create();
@@ -159,7 +159,7 @@ describe('the proposals of a handle', () => {
     while (held.length < 1) await new Promise(setImmediate);
     const second = proposer.propose('second');
     while (held.length < 2) await new Promise(setImmediate);
-    // Both go to b, in one request, in which they stand elsewhere.
+    // Both are resent to b in one request, at different positions than before.
     members.reportLeader(nodeId('b'), 2 as Term);
     while (held.length < 3) await new Promise(setImmediate);
     for (const answer of held) answer();
@@ -226,7 +226,7 @@ describe('the proposals of a handle', () => {
       return faults.shift() ?? 'none';
     });
     await proposer.propose('before');
-    // It is applied, the answer is lost, and so much time passes that the session ends before it is asked again.
+    // The command is applied, the reply is lost, and the session expires before the retry.
     faults.push('reply lost');
     await expect(proposer.propose('perhaps')).rejects.toMatchObject({
       code: 'TROUPE_RAFT_OUTCOME_UNKNOWN',

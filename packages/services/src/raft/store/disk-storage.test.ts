@@ -18,7 +18,7 @@ const entry = (index: number): RaftRecord => ({
   entries: [{ kind: 'command', term: TERM, time: ticks(0), bytes: 1, data: index }],
 });
 
-/** What is left of entries that were acknowledged one by one, each after so many syncs as it took; then power is lost. */
+/** Appends entries one by one, retrying each until it is acknowledged. Returns how many survive a power loss. */
 async function leftOf(seed: number, retried: (record: RaftRecord) => readonly RaftRecord[]): Promise<number> {
   const random = new Random(seed);
   let isSound = true;

@@ -66,7 +66,7 @@ describe('the storage of many groups', () => {
     fault = 'failed';
     await expect(disk.append(written.slice(3))).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
     fault = undefined;
-    // Of what was under way, the first batch survives.
+    // Only the first pending batch survives.
     memory.crash((_label, n) => Math.min(1, n - 1));
     expect(await storage().load()).toEqual(fold(written));
     expect([...fold(written)!.keys()].toSorted()).toEqual(['10', 'retired']);
@@ -91,7 +91,7 @@ describe('the storage of many groups', () => {
     fault = 'failed';
     await expect(disk.append([of('two', identity)])).rejects.toMatchObject({ code: 'TROUPE_STORAGE_FAILED' });
     fault = undefined;
-    // Of what was under way, the two first batches survive: the store, and whose it is.
+    // Only the first two pending batches survive: the store and its owner.
     memory.crash((_label, n) => Math.min(2, n - 1));
     const again = storage();
     expect([...((await again.load()) as Map<string, unknown>).keys()]).toEqual(['one']);

@@ -37,7 +37,7 @@ const entry = (term: number, data: unknown): Entry =>
 const act = fc.oneof(
   fc.record({
     kind: fc.constant('append' as const),
-    /** Also below a log snapshot, whose write was said to have failed. */
+    /** May reach below a log snapshot whose write was reported as failed. */
     back: fc.nat({ max: 8 }),
     isStale: fc.boolean(),
     terms: fc.array(fc.nat({ max: 1 }), { maxLength: 5 }),
@@ -47,13 +47,13 @@ const act = fc.oneof(
     at: fc.integer({ min: -2, max: 6 }),
     isOther: fc.boolean(),
     size: fc.constantFrom<number>(0, 50, 50, 20),
-    /** Of a part. */
+    /** The offset of a snapshot part. */
     offset: fc.constantFrom<number>(0, 0, 10, 20),
   }),
   fc.record({ kind: fc.constant('hard-state' as const), term: fc.nat({ max: 9 }) }),
 );
 
-/** What a core might write next, given what is there: most of it fits, some builds on a write that failed. */
+/** Returns a record that a core might write next. Most fit the durable state, and some depend on a failed write. */
 function recordOf(each: typeof act extends fc.Arbitrary<infer A> ? A : never, durable: RaftDurable): RaftRecord {
   const { snapshot, entries } = durable;
   const base = snapshot?.lastIncludedIndex ?? 0;
@@ -128,7 +128,7 @@ describe('the store of a member', () => {
         records.write(identity);
         await store.sync();
         let durable = raft.fold?.(undefined, identity) as RaftDurable;
-        /** What there may be after a crash: from the last sync on. */
+        /** The states that a crash may leave: every state since the last sync. */
         let possible = [clonePlain(durable)];
         for (const [each, next] of [...acts, [{ kind: 'hard-state', term: 9 }, atLast] as const]) {
           const record = recordOf(each, durable);

@@ -24,7 +24,7 @@ describe('runs of terms', () => {
             oracle = oracle.slice(index - base);
             base = index;
           } else {
-            // Terms never go down along a log.
+            // Terms never decrease along a log.
             term = oracle[index - 1 - base] as number;
             const added = terms.map((more) => (term += more));
             runs.append(index, added as Term[]);
