@@ -100,3 +100,18 @@ it('waits for a partition to heal until the deadline or until the caller gives u
   expect(scripted(healsAt500, wait).run([PUT], () => true)).toEqual([PARTITIONED]);
   expect(scripted(healsAt500, { partitionStrategy: 'fail-fast' }).run([PUT])).toEqual([PARTITIONED]);
 });
+
+it('repeats reads in smaller batches when the reply to a large one cannot be delivered', () => {
+  const read: Result = { kind: 'read', values: ['large'], context: null };
+  const { run } = scripted((request) => (request.operations.length > 16 ? 'no-reply' : replyWith(read, request)));
+  expect(run(new Array(100).fill(GET))).toEqual(new Array(100).fill(read));
+});
+
+it.each([
+  [true, ['a', 'a', 'a']],
+  [false, ['a', 'b', 'c']],
+])('with isSticky %s, sends consecutive batches to %j', (isSticky, members) => {
+  const { run, sent } = scripted((request) => replyWith({ kind: 'written' }, request), { isSticky });
+  for (let batch = 0; batch < 3; batch++) run([PUT]);
+  expect(sent.map(({ member }) => member)).toEqual(members);
+});

@@ -36,6 +36,8 @@ export type BatchOutcome = BatchReply | Failure | 'not-sent' | 'no-reply';
 export interface DhtClientOptions {
   /** The member to use while it is reachable, such as one on the same thread. By default, batches rotate. */
   readonly preferred?: NodeId | undefined;
+  /** Rotates only while a batch is in flight. Reusing one coordinator is faster, because its caches stay warm. */
+  readonly isSticky?: boolean | undefined;
   /** With `'wait'`, the client retries until `waitTicks` have passed. Otherwise it tries each member at most once. */
   readonly partitionStrategy?: PartitionStrategy | undefined;
   /** @default 30000 */
@@ -56,6 +58,8 @@ interface Call {
 }
 
 const BATCH_LENGTH_MAX = 256;
+/** A batch of reads fails if its reply is too large for one message. This many values of the largest size fit. */
+const RETRY_BATCH_LENGTH_MAX = 16;
 const BATCH_BYTES_MAX = 2 ** 18;
 /** The number of members that a call tries in one round. */
 const ATTEMPTS_MAX = 5;
@@ -79,6 +83,7 @@ export class DhtClient {
   #queue: Call[] = [];
   #queuedAt = 0;
   #turn = 0;
+  #inFlight = 0;
   #token = 0;
 
   constructor(ring: Ring, host: DhtClientHost, options: DhtClientOptions = {}) {
@@ -151,8 +156,9 @@ export class DhtClient {
     const calls = this.#queue;
     this.#queue = [];
     for (const [member, until] of this.#avoidedUntil) if (until <= this.#queuedAt) this.#avoidedUntil.delete(member);
-    const { preferred } = this.#options;
-    const first = this.#turn++ % this.#members.length;
+    const { preferred, isSticky = false } = this.#options;
+    if (isSticky && this.#inFlight > 0) this.#turn++;
+    const first = (isSticky ? this.#turn : this.#turn++) % this.#members.length;
     const order = [...this.#members.slice(first), ...this.#members.slice(0, first)];
     if (preferred !== undefined && order.includes(preferred)) order.unshift(preferred);
     const batches = new Map<NodeId, { calls: Call[]; bytes: number }>();
@@ -163,7 +169,8 @@ export class DhtClient {
       const { operation } = call;
       batch.calls.push(call);
       batch.bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0);
-      if (batch.calls.length < BATCH_LENGTH_MAX && batch.bytes < BATCH_BYTES_MAX) continue;
+      const lengthMax = call.tried.length === 0 ? BATCH_LENGTH_MAX : RETRY_BATCH_LENGTH_MAX;
+      if (batch.calls.length < lengthMax && batch.bytes < BATCH_BYTES_MAX) continue;
       batches.delete(member);
       this.#send(member, batch.calls);
     }
@@ -185,7 +192,9 @@ export class DhtClient {
 
   #send(member: NodeId, calls: readonly Call[]): void {
     const operations = calls.map((call) => call.operation);
+    this.#inFlight++;
     this.#host.send(member, { kind: 'batch', operations, token: this.#token, epoch: this.#ring.epoch }, (reply) => {
+      this.#inFlight--;
       if (typeof reply === 'string' || reply.kind === 'failed') {
         this.#avoidedUntil.set(member, this.#host.now() + 10 * this.#retryTicks);
         for (const call of calls) this.#settle(call, member, batchFailure(member, reply, call.operation));
