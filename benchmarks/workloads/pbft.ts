@@ -30,7 +30,7 @@ export const PBFT_LOADS: readonly PbftLoad[] = [
 
 export const VIEW_CHANGE_MILLISECONDS = 200;
 /** V8 needs thousands of rounds of agreement to compile the code that runs once per round. */
-const WARM_ROUNDS = 10_000;
+const WARM_ROUNDS = 20_000;
 /** Reading the clock costs as much as a command, so only every 61st command is timed. */
 const TIMED_EVERY = 61;
 

@@ -9,7 +9,7 @@ import { constantBindings } from './constant-bindings.ts';
 import { builtPath } from './publish-manifest.ts';
 
 /** The packages that every thread of a system loads. */
-export const RUNTIME: ReadonlySet<string> = new Set(['protocol', 'clocks', 'codec', 'actors', 'threads']);
+export const RUNTIME: ReadonlySet<string> = new Set(['protocol', 'clocks', 'codec', 'hash-ring', 'actors', 'threads']);
 
 export interface BuiltFile {
   /** Relative to the package. */

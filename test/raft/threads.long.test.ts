@@ -225,7 +225,7 @@ describe('a cluster on threads', () => {
     await handle.propose(1);
     // Holds the store's lock, as a thread that is slow to exit would.
     const { promise: isOver, resolve: letGo } = Promise.withResolvers<void>();
-    const store = `troupe/raft ${await realpath(join(directory, 'n1'))}`;
+    const store = `troupe/store ${await realpath(join(directory, 'n1'))}`;
     const isHeld = new Promise<void>((resolve) => {
       void locks.request(store, () => {
         resolve();

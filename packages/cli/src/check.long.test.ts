@@ -102,7 +102,7 @@ test.each([
   [[good, '--model', 'register', '--budget', 'soon'], "Expected --budget to be a number above 0, got 'soon'."],
   [
     [good, '--model', 'register', '--format', 'csv'],
-    "Expected --format to be one of auto, jsonl, edn, jepsen-log, got 'csv'.",
+    "Expected --format to be one of auto, jsonl, edn, jepsen-log, jepsen-txt, jepsen-json, got 'csv'.",
   ],
   [[good, '--model', 'register', '--initial', 'a'], "Expected --initial to be JSON, got 'a'"],
   [[good, '--model', 'queue', '--initial', '1'], 'TROUPE_CHECK_OPTIONS'],

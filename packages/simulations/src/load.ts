@@ -69,7 +69,10 @@ function loadedOf(
 export function injectBug<S extends { readonly name: string }>({ simulation, bugs }: Loaded<S>, id: string): S {
   const bug = bugs.find((candidate) => candidate.id === id);
   if (bug !== undefined) return bug.inject(simulation);
-  const known = bugs.length === 0 ? 'none here' : bugs.map((candidate) => candidate.id).join(', ');
+  const known =
+    bugs.length === 0
+      ? "it has none; the bugs of packaged protocols exist only in Troupe's repository"
+      : bugs.map((candidate) => candidate.id).join(', ');
   throw wrong(`a bug of ${simulation.name} (${known})`, `'${id}'`);
 }
 

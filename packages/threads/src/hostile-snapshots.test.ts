@@ -160,7 +160,10 @@ describe('the main node, while taking a snapshot,', () => {
       const taken = (await end) as SystemSnapshot;
       for (const look of ['actors', 'channels', 'suspended', 'definitions'] as const)
         expect(() => taken[look], JSON.stringify(said)).toThrow(
-          expect.objectContaining({ code: 'TROUPE_SNAPSHOT_INVALID', message: expect.stringContaining('n1 recorded') }),
+          expect.objectContaining({
+            code: 'TROUPE_SNAPSHOT_INVALID',
+            message: expect.stringContaining('recorded by n1'),
+          }),
         );
     }
     expect(stage.thrown).toEqual([]);
