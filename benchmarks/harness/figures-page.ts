@@ -29,7 +29,7 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
     '# Figures',
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
     `Each subject runs in its own process and is warmed up first. A figure is the median of ${samplesOf(results)} samples. ` +
-      'Where a workload was run several times, the page shows the median of the runs. An empty cell was not measured. ' +
+      'Where a workload was run several times, the page shows the median of the runs. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
       'Machines differ severalfold, so compare figures within a row only. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
     ...(ratios === '' ? [] : ['## Ratios', 'Each ratio is computed within one run.', ratios]),
