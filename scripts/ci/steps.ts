@@ -31,7 +31,7 @@ function testStep(name: string, script: readonly string[], env: Readonly<Record<
   return {
     name,
     command: ['npm', ...script, '--', '--reporter=default', '--reporter=./scripts/ci/test-reporter.ts'],
-    timeoutSeconds: 1_800,
+    timeoutSeconds: 2_700,
     env: { ...env, [REPORT_VARIABLE]: report },
     count: () => (existsSync(report) ? countTests(readJson(report)) : NOTHING),
   };
