@@ -106,12 +106,3 @@ it('repeats reads in smaller batches when the reply to a large one cannot be del
   const { run } = scripted((request) => (request.operations.length > 16 ? 'no-reply' : replyWith(read, request)));
   expect(run(new Array(100).fill(GET))).toEqual(new Array(100).fill(read));
 });
-
-it.each([
-  [true, ['a', 'a', 'a']],
-  [false, ['a', 'b', 'c']],
-])('with isSticky %s, sends consecutive batches to %j', (isSticky, members) => {
-  const { run, sent } = scripted((request) => replyWith({ kind: 'written' }, request), { isSticky });
-  for (let batch = 0; batch < 3; batch++) run([PUT]);
-  expect(sent.map(({ member }) => member)).toEqual(members);
-});

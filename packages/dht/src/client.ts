@@ -36,8 +36,6 @@ export type BatchOutcome = BatchReply | Failure | 'not-sent' | 'no-reply';
 export interface DhtClientOptions {
   /** The member to use while it is reachable, such as one on the same thread. By default, batches rotate. */
   readonly preferred?: NodeId | undefined;
-  /** Rotates only while a batch is in flight. Reusing one coordinator is faster, because its caches stay warm. */
-  readonly isSticky?: boolean | undefined;
   /** With `'wait'`, the client retries until `waitTicks` have passed. Otherwise it tries each member at most once. */
   readonly partitionStrategy?: PartitionStrategy | undefined;
   /** @default 30000 */
@@ -83,7 +81,6 @@ export class DhtClient {
   #queue: Call[] = [];
   #queuedAt = 0;
   #turn = 0;
-  #inFlight = 0;
   #token = 0;
 
   constructor(ring: Ring, host: DhtClientHost, options: DhtClientOptions = {}) {
@@ -156,9 +153,8 @@ export class DhtClient {
     const calls = this.#queue;
     this.#queue = [];
     for (const [member, until] of this.#avoidedUntil) if (until <= this.#queuedAt) this.#avoidedUntil.delete(member);
-    const { preferred, isSticky = false } = this.#options;
-    if (isSticky && this.#inFlight > 0) this.#turn++;
-    const first = (isSticky ? this.#turn : this.#turn++) % this.#members.length;
+    const { preferred } = this.#options;
+    const first = this.#turn++ % this.#members.length;
     const order = [...this.#members.slice(first), ...this.#members.slice(0, first)];
     if (preferred !== undefined && order.includes(preferred)) order.unshift(preferred);
     const batches = new Map<NodeId, { calls: Call[]; bytes: number }>();
@@ -192,9 +188,7 @@ export class DhtClient {
 
   #send(member: NodeId, calls: readonly Call[]): void {
     const operations = calls.map((call) => call.operation);
-    this.#inFlight++;
     this.#host.send(member, { kind: 'batch', operations, token: this.#token, epoch: this.#ring.epoch }, (reply) => {
-      this.#inFlight--;
       if (typeof reply === 'string' || reply.kind === 'failed') {
         this.#avoidedUntil.set(member, this.#host.now() + 10 * this.#retryTicks);
         for (const call of calls) this.#settle(call, member, batchFailure(member, reply, call.operation));

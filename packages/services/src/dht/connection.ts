@@ -102,7 +102,7 @@ export class Connection {
         send: (member, request, done) => sender.send(member, request, done),
         strong: (operation, done) => void host.detached(() => this.#strong(operation).then(done)),
       },
-      { preferred, isSticky: true, partitionStrategy, waitTicks: waitTimeout },
+      { preferred, partitionStrategy, waitTicks: waitTimeout },
     );
     this.#cleanups = [forget];
     this.#cleanups.push(
