@@ -12,6 +12,8 @@ import {
   VALUE_BYTES,
 } from '../workloads/raft.ts';
 import { askBench } from '../workloads/round-trips.ts';
+import { cluster } from './etcd.cluster.ts';
+import { lock } from './etcd.lock.ts';
 import type { Subject } from './subject.ts';
 
 export const subjects: readonly Subject[] = [
@@ -21,6 +23,8 @@ export const subjects: readonly Subject[] = [
     note: `etcd ${etcdVersion() ?? ''}: three server processes on loopback; puts and gets go to the leader over gRPC`,
     unavailable: () => (etcdVersion() === undefined ? '`etcd` is not on the PATH' : undefined),
     suites: {
+      cluster,
+      lock,
       raft: {
         'put-durable-1': () => puts(1),
         'put-durable-64': () => puts(64),

@@ -2,14 +2,19 @@ import { installedRuntime } from './installed-runtime.ts';
 import type { Subject } from './subject.ts';
 import { check } from './troupe.check.ts';
 import { clocks } from './troupe.clocks.ts';
+import { cluster } from './troupe.cluster.ts';
 import { codec, copy } from './troupe.codec.ts';
+import { commit } from './troupe.commit.ts';
 import { dht } from './troupe.dht.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
 import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
+import { lock } from './troupe.lock.ts';
 import { membership } from './troupe.membership.ts';
+import { paxos } from './troupe.paxos.ts';
 import { pbft } from './troupe.pbft.ts';
 import { raft } from './troupe.raft.ts';
+import { saga } from './troupe.saga.ts';
 import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
 import { start } from './troupe.start.ts';
@@ -38,6 +43,11 @@ export const subjects: readonly Subject[] = [
       'hash-ring': hashRing,
       dht,
       pbft,
+      cluster,
+      commit,
+      saga,
+      lock,
+      paxos,
     },
   },
   {

@@ -1,12 +1,17 @@
 import { CHECK } from './check.ts';
 import { CLOCKS } from './clocks.ts';
+import { CLUSTER } from './cluster.ts';
 import { CODEC } from './codec.ts';
+import { COMMIT } from './commit.ts';
 import { DHT } from './dht.ts';
 import { HASH_RING } from './hash-ring.ts';
 import { LOCAL } from './local.ts';
+import { LOCK } from './lock.ts';
 import { MEMBERSHIP } from './membership.ts';
+import { PAXOS } from './paxos.ts';
 import { PBFT } from './pbft.ts';
 import { RAFT } from './raft.ts';
+import { SAGA } from './saga.ts';
 import { SIM } from './sim.ts';
 import { SNAPSHOT } from './snapshot.ts';
 import { SPAWN } from './spawn.ts';
@@ -30,6 +35,11 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   dht: DHT,
   'hash-ring': HASH_RING,
   membership: MEMBERSHIP,
+  paxos: PAXOS,
+  lock: LOCK,
+  saga: SAGA,
+  commit: COMMIT,
+  cluster: CLUSTER,
 };
 
 export const SUITE_NAMES = Object.keys(SUITES) as readonly SuiteName[];

@@ -44,7 +44,12 @@ export type SuiteName =
   | 'membership'
   | 'hash-ring'
   | 'dht'
-  | 'pbft';
+  | 'pbft'
+  | 'paxos'
+  | 'lock'
+  | 'saga'
+  | 'commit'
+  | 'cluster';
 
 export function rate(name: string, unit: string): Result {
   return { name, unit, better: 'higher' };

@@ -1,0 +1,3 @@
+import type { Prepare } from './subject.ts';
+
+export const commit: Readonly<Record<string, Prepare>> = {};

@@ -1,0 +1,3 @@
+import type { Prepare } from './subject.ts';
+
+export const paxos: Readonly<Record<string, Prepare>> = {};
