@@ -30,6 +30,7 @@ export function decodeExtension(decoder: Decoder, type: number, length: number):
     case Ext.Set:
       return decodeSet(decoder);
     case Ext.Date:
+      decoder.count();
       return decoder.track(new Date(readNumber(decoder)));
     case Ext.RegExp:
       return decodeRegExp(decoder);
@@ -140,6 +141,7 @@ function decodeView(decoder: Decoder): ArrayBufferView {
 function decodeNodeBuffer(decoder: Decoder): Uint8Array {
   // Read the bytes directly, because the encoder did not number them as a separate object.
   if (decoder.uint8() !== Token.Bin32) throw new Malformed('a Buffer without bytes');
+  decoder.count();
   const bytes = decoder.binary(decoder.uint32());
   return decoder.track(NodeBuffer === undefined ? new Uint8Array(bytes) : NodeBuffer.from(bytes));
 }

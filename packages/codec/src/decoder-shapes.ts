@@ -2,7 +2,8 @@
  * The shapes that have been announced to a decoder, each with a function that builds its objects.
  *
  * The function is generated after a few uses, because an object literal is the fastest way to create an object of a
- * known shape. A slower loop is used if the host forbids code generation or too many functions have been generated.
+ * known shape. A slower loop is used if the input is untrusted, the host forbids code generation or too many functions
+ * have been generated.
  */
 
 import type { ByteReader } from './byte-reader.ts';
@@ -29,7 +30,7 @@ export class DecoderShape {
   readonly keys: readonly string[];
   build: ((source: FieldSource) => object) | undefined = undefined;
   uses = 0;
-  private readonly isSparse: boolean;
+  readonly isSparse: boolean;
 
   constructor(keys: readonly string[]) {
     this.keys = keys;
@@ -52,6 +53,12 @@ export class DecoderShapes {
   /** The entries that the current frame changed, with their previous values. */
   private readonly journal: { id: number; before: DecoderShape | undefined }[] = [];
   private generated = 0;
+  /** The number of functions that may be generated and cached. */
+  private readonly codeMax: number;
+
+  constructor(generatesCode: boolean) {
+    this.codeMax = generatesCode ? CODE_MAX : 0;
+  }
 
   get(id: number): DecoderShape | undefined {
     return this.shapes[id];
@@ -76,7 +83,7 @@ export class DecoderShapes {
     const known = this.known.get(name);
     if (known !== undefined) return known;
     const shape = new DecoderShape(keys);
-    if (this.known.size < CODE_MAX) this.known.set(name, shape);
+    if (this.known.size < this.codeMax) this.known.set(name, shape);
     return shape;
   }
 
@@ -103,9 +110,9 @@ export class DecoderShapes {
   /** Builds an object of this shape from the next fields of `source`. */
   build(shape: DecoderShape, source: FieldSource): object {
     if (shape.build !== undefined) return shape.build(source);
-    if (++shape.uses === USES_BEFORE_CODE && this.generated < CODE_MAX) {
-      this.generated++;
-      shape.build = generate(shape.keys);
+    if (++shape.uses === USES_BEFORE_CODE) {
+      if (this.generated++ < this.codeMax) shape.build = generate(shape.keys);
+      if (!shape.isSparse) shape.build ??= fromTemplate(shape.keys);
     }
     const object = {};
     shape.readInto(object, source);
@@ -133,6 +140,22 @@ export function isFarIndex(key: string, count: number): boolean {
 }
 
 type Build = (source: FieldSource) => object;
+
+/**
+ * Returns a builder that needs no generated code. It copies a template and overwrites the fields, which keeps wide
+ * objects out of V8's slow dictionary mode. The keys are own properties of the copy, so `__proto__` stays a field.
+ */
+function fromTemplate(names: readonly string[]): Build {
+  const template = { ...Object.fromEntries(names.map((name) => [name, null])) };
+  // Property keys are interned strings, which makes each store faster.
+  const keys = names.map((name) => Object.keys({ [name]: null })[0] as string);
+  return (source) => {
+    const object: Record<string, unknown> = { ...template };
+    for (let index = 0; index < keys.length; index++) object[keys[index] as string] = source.read();
+    return object;
+  };
+}
+
 /**
  * Generated functions by key list. All decoders in a thread share them, so each is compiled and optimized only once.
  */

@@ -1,6 +1,6 @@
 /** Decoding of the frames that an `Encoder` writes. */
 
-import { TroupeError } from '@troupe/protocol';
+import { assertOption, TroupeError } from '@troupe/protocol';
 import { ByteReader } from './byte-reader.ts';
 import { decodeExtension } from './decode-rare.ts';
 import { type DecoderShape, DecoderShapes, isFarIndex, setOwn } from './decoder-shapes.ts';
@@ -13,7 +13,26 @@ import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, SHAPE_KEYS_MAX, SHAPES_MAX, Token } f
 export interface DecoderOptions {
   /** Turns encoded references back into objects. Without it, a frame that contains a reference is malformed. */
   readonly references?: ReferenceHook;
+  /**
+   * Set this for frames from outside the process. The decoder then generates no code from what it receives, keeps at
+   * most `SHAPES_MAX` shapes between frames, and limits the number of objects in a frame.
+   *
+   * @default false
+   */
+  readonly untrusted?: boolean;
+  /**
+   * The maximum number of objects in one frame, including arrays, collections and buffers. One byte can encode an
+   * object, so this limit bounds the memory that a frame expands to. A frame with more objects is malformed.
+   *
+   * @default 1,000,000 if `untrusted` is set, and no limit otherwise
+   */
+  readonly maxObjects?: number;
 }
+
+const UNTRUSTED_OBJECTS_MAX = 1_000_000;
+/** More objects than fit in a V8 heap. Unlike `Infinity`, it is a small integer, which keeps the counter fast. */
+const NO_LIMIT = 2 ** 30 - 1;
+const CAUSE_SHOWN_MAX = 200;
 
 const NO_TRANSFERS: readonly ArrayBuffer[] = [];
 const NOTHING = new Uint8Array(0);
@@ -23,11 +42,14 @@ const KEPT_BYTES = 1024 * 1024;
 /**
  * Decodes frames. They must be decoded in the order in which their `Encoder` produced them.
  *
- * The input is untrusted. Decoding always terminates with a value or with `TROUPE_FRAME_MALFORMED`. Its stack depth is
+ * Any bytes are safe to decode. Decoding always terminates with a value or with `TROUPE_FRAME_MALFORMED`. Its stack depth is
  * bounded, and its memory use is bounded by the frame's length. Decoded values never share memory with the source.
  *
  * A malformed frame loses only itself and the shapes that it announced. Later frames that use those shapes are
  * rejected, never misread, until the encoder is reset.
+ *
+ * By default, the decoder generates a function for each frequent object shape. Set `untrusted` to prevent that for
+ * frames from the network.
  *
  * Use `decode` and `reset`. The other members serve the codec's own modules.
  */
@@ -35,7 +57,10 @@ export class Decoder extends ByteReader {
   readonly references: ReferenceHook | undefined;
   /** The buffers that were transferred with the current frame. */
   transfers: readonly ArrayBuffer[] = NO_TRANSFERS;
-  private readonly shapes: DecoderShapes = new DecoderShapes();
+  private readonly shapes: DecoderShapes;
+  private readonly maxObjects: number;
+  /** The number of objects decoded from the current frame. */
+  private objects = 0;
   /**
    * The containers decoded so far, in a frame with repeated objects. An entry is `undefined` until `fill` supplies it.
    */
@@ -49,7 +74,11 @@ export class Decoder extends ByteReader {
 
   constructor(options: DecoderOptions = {}) {
     super();
-    this.references = options.references;
+    const { references, untrusted = false, maxObjects = untrusted ? UNTRUSTED_OBJECTS_MAX : NO_LIMIT } = options;
+    assertOption(maxObjects >= 1, 'maxObjects to be at least 1', maxObjects);
+    this.references = references;
+    this.shapes = new DecoderShapes(!untrusted);
+    this.maxObjects = Math.min(maxObjects, NO_LIMIT);
   }
 
   /**
@@ -61,6 +90,7 @@ export class Decoder extends ByteReader {
   decode(source: Uint8Array, start: number, end: number, transfers?: readonly ArrayBuffer[]): unknown {
     if (source !== this.source || transfers !== undefined) this.prepare(source, transfers);
     this.end = end < this.size ? end : this.size;
+    this.objects = 0;
     let value: unknown;
     try {
       value = this.readOutermost(start);
@@ -88,6 +118,7 @@ export class Decoder extends ByteReader {
     }
     this.position = start + 1;
     this.depth = 1;
+    this.objects = 1;
     const object = build(this);
     this.depth = 0;
     return object;
@@ -179,6 +210,12 @@ export class Decoder extends ByteReader {
   /** Enters a container. The caller must call `leave` afterwards, unless it throws. */
   enter(): void {
     if (++this.depth > this.depthMax) throw new Malformed(`more than ${this.depthMax} nested levels`);
+    this.count();
+  }
+
+  /** Counts one object towards `maxObjects`. `enter` does so for containers. */
+  count(): void {
+    if (++this.objects > this.maxObjects) throw new Malformed(`more than ${this.maxObjects} objects`);
   }
 
   leave(): void {
@@ -291,6 +328,7 @@ export class Decoder extends ByteReader {
   }
 
   private readBuffer(length: number): ArrayBuffer {
+    this.count();
     return this.track(this.binary(length));
   }
 
@@ -360,7 +398,7 @@ export class Decoder extends ByteReader {
 }
 
 function malformedError(thrown: unknown, start: number, end: number): TroupeError {
-  const what = thrown instanceof Malformed ? thrown.what : String(thrown);
+  const what = thrown instanceof Malformed ? thrown.what : String(thrown).slice(0, CAUSE_SHOWN_MAX);
   return new TroupeError(
     'TROUPE_FRAME_MALFORMED',
     `Cannot decode the frame in bytes ${start} to ${end}, got ${what}. Skip this frame and continue with the next.`,
