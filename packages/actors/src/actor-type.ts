@@ -14,7 +14,11 @@ import { described } from './option.ts';
 import { Stat } from './stats.ts';
 import { type SupervisionPolicy, supervisionPolicy } from './supervision/policy.ts';
 
-export type HandlerFunction = (state: unknown, payload: unknown, ctx: unknown) => unknown;
+export interface HandlerFunction {
+  (state: unknown, payload: unknown, ctx: unknown): unknown;
+  /** The user's async function, if this handler is the wrapper that runs it in the async scope. */
+  readonly unwrapped?: HandlerFunction;
+}
 type Spec = ActorSpec<readonly unknown[], unknown, Record<string, (...args: never[]) => unknown>>;
 
 /** Internal message kinds, which follow the user's kinds in every handler table. They run like ordinary messages. */
@@ -32,6 +36,7 @@ const PARTS: readonly (keyof Spec)[] = [
   'mailbox',
   'supervision',
   'resume',
+  'rejects',
 ];
 const SIGNALS_HEARD: readonly (keyof Signals<unknown>)[] = ['down', 'exit'];
 
@@ -92,6 +97,12 @@ export class ActorType {
     return kind === this.signals + Signal.Restarted || kind === this.signals + Signal.Started;
   }
 
+  /** Whether the definition's `rejects` option matches an error. @throws the error of a `rejects` function */
+  rejects(error: unknown): boolean {
+    const { rejects = [] } = this.spec;
+    return typeof rejects === 'function' ? Boolean(rejects(error)) : rejects.some((type) => error instanceof type);
+  }
+
   /** @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE */
   static define(url: string, name: string, spec: Spec): ActorType {
     checkSpec(url, name, spec);
@@ -128,7 +139,8 @@ export class ActorType {
  */
 function carried(handler: HandlerFunction): HandlerFunction {
   if (!(handler instanceof asyncFunction)) return handler;
-  return (state, payload, ctx) => (ctx as Context).carry(() => handler(state, payload, ctx));
+  const wrapper: HandlerFunction = (state, payload, ctx) => (ctx as Context).carry(() => handler(state, payload, ctx));
+  return Object.assign(wrapper, { unwrapped: handler });
 }
 
 function signalHandlers({ hooks, signals, resume }: Spec): (HandlerFunction | undefined)[] {
@@ -214,6 +226,7 @@ function checkSpec(url: string, name: string, spec: Spec): void {
   }
   if (spec.resume !== undefined && typeof spec.resume !== 'function')
     throw invalid(where, 'resume to be a function', described(spec.resume));
+  checkRejects(where, spec.rejects);
   checkFunctions(where, 'hooks', spec.hooks, HOOKS);
   checkFunctions(where, 'signals', spec.signals, SIGNALS_HEARD);
   if (spec.init instanceof asyncFunction)
@@ -225,6 +238,19 @@ function checkSpec(url: string, name: string, spec: Spec): void {
     if (handlers === undefined) throw invalid(where, `behaviours.${name} to be an object of functions`, 'undefined');
     checkFunctions(where, `behaviours.${name}`, handlers, kinds);
   }
+}
+
+function checkRejects(where: string, rejects: unknown): void {
+  if (rejects === undefined) return;
+  const expected = 'rejects to be an array of error classes, or a synchronous function that tests an error';
+  if (Array.isArray(rejects)) {
+    for (const type of rejects)
+      if (typeof type !== 'function' || type.prototype === undefined)
+        throw invalid(where, expected, `an array that contains ${described(type)}`);
+  } else if (typeof rejects !== 'function') throw invalid(where, expected, described(rejects));
+  else if (rejects instanceof asyncFunction) throw invalid(where, expected, 'an async function');
+  else if (rejects === Error || rejects.prototype instanceof Error)
+    throw invalid(where, expected, `the class ${rejects.name} without an array`);
 }
 
 /** Also rejects unknown names, because a misspelled hook would never be called. @throws TROUPE_DEFINITION_INVALID */

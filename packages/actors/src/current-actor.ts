@@ -6,12 +6,15 @@
 import type { Question } from './ask/question.ts';
 import { Cell, Flag, type Origin } from './cell.ts';
 import type { Context } from './context.ts';
+import type { Interceptor } from './interceptor.ts';
 import type { Kernel } from './kernel.ts';
 import { type Incarnation, Run } from './lifecycle/incarnation.ts';
 import type { ActorRef } from './ref.ts';
 import { Stat } from './stats.ts';
 
 export class CurrentActor {
+  /** Attaches a context to messages and wraps handlers, if the node is instrumented. */
+  interceptor: Interceptor | undefined = undefined;
   private readonly kernel: Kernel;
   /** Maps an error to the incarnation that started the failed operation. */
   private readonly culprits = new WeakMap<object, Incarnation>();
@@ -49,7 +52,7 @@ export class CurrentActor {
    * alive. Afterwards the incarnation is returned, so that the caller can drop the message.
    */
   acrossAwait(): Context | undefined {
-    if (this.kernel.asyncHandlers === 0) return undefined;
+    if (!this.kernel.hasCarried) return undefined;
     const run = this.run();
     return run?.of.revoked || run?.isAwaited ? (run.of as Context) : undefined;
   }
@@ -119,11 +122,10 @@ export class CurrentActor {
 
   /** Wraps a listener of the application so that it does not run on behalf of the actor that happens to trigger it. */
   outside<T>(listener: (told: T) => void): (told: T) => void {
-    const { host } = this.kernel;
-    return (told) => this.as(undefined, () => host.scope.outside(() => listener(told)));
+    return (told) => this.as(undefined, listener, told);
   }
 
-  /** Runs `body` on behalf of an actor, or of no actor if `cell` is undefined. */
+  /** Runs `body` in an empty async context on behalf of an actor, or of no actor if `cell` is undefined. */
   as<R, A>(cell: Cell | undefined, body: (argument: A) => R, argument?: A): R {
     const { kernel } = this;
     const { running, isStandingIn } = kernel;
@@ -131,7 +133,7 @@ export class CurrentActor {
     // Hooks and timers must not inherit the ask that is currently being handled.
     kernel.isStandingIn = true;
     try {
-      return body(argument as A);
+      return kernel.host.scope.outside(() => body(argument as A));
     } finally {
       kernel.running = running;
       kernel.isStandingIn = isStandingIn;

@@ -110,6 +110,16 @@ export interface ActorSpec<A extends readonly unknown[], S, On> {
    * It does not help an actor that had unawaited work in progress: such an actor cannot be restored.
    */
   resume?(state: NoInfer<S>, interruption: Interruption, ctx: Context): void | Promise<void>;
+  /**
+   * The errors that reject the ask without restarting the actor, as a `Refusal` does: an array of error classes, or a
+   * function that returns true for such an error. The actor keeps its state, including changes that the handler made
+   * before it threw. If the message was a tell, the error is logged as a warning.
+   *
+   * An error from `init`, `hooks.started` or `hooks.restarted` is always a failure.
+   *
+   * @default []
+   */
+  readonly rejects?: readonly (abstract new (...args: never[]) => unknown)[] | ((error: unknown) => boolean);
   /** The mailbox capacity and overflow rules. `spawn` can override them. */
   readonly mailbox?: MailboxOptions<keyof NoInfer<On> & string>;
   /** How this actor supervises its children. */

@@ -4,16 +4,20 @@
  * A turn starts in a microtask. After a slice (a limit on messages and on time), the dispatcher yields with an
  * immediate so that timers and I/O can run.
  *
+ * Turns and timers run in an empty async context, because they do work for many callers.
+ *
  * The clock is read once per batch. Batches grow while messages are fast and shrink to one message when they are slow,
  * so the slow-message log is precise when it matters and cheap otherwise.
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import { type HandlerFunction, Signal } from './actor-type.ts';
 import type { Question } from './ask/question.ts';
 import type { Recorder } from './causal/recorder.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from './cell.ts';
 import { Context } from './context.ts';
 import type { Host, Milliseconds } from './host.ts';
+import { intercept } from './interceptor.ts';
 import type { Kernel } from './kernel.ts';
 import { Suspension } from './lifecycle/incarnation.ts';
 import type { Held } from './mailbox/held.ts';
@@ -146,7 +150,7 @@ export class Dispatcher {
     // No actor was waiting, so none is owed time.
     if (waiting === 0) this.ahead = 0;
     try {
-      fire();
+      this.kernel.host.scope.outside(fire);
     } finally {
       if (waiting > 0 && queue.size > waiting && this.due === 0 && this.ahead === 0) {
         this.due = queue.size - waiting;
@@ -165,17 +169,20 @@ export class Dispatcher {
   /**
    * Runs a turn: handles a batch of messages for each scheduled actor until the queue is empty or the slice is used up.
    * Does nothing while yielding. Called from a microtask or by the host.
-   *
-   * This is deliberately one function, and a closure like `call`. Splitting it slowed down single-message turns, such
-   * as those of an awaited ask.
    */
   readonly runNow = (): void => {
     this.isExpected = false;
     if (!this.isScheduled || this.yielding !== undefined) return this.unstamp();
+    this.kernel.host.scope.outside(this.turn);
+  };
+
+  /**
+   * This is deliberately one function, and a closure like `call`. Splitting it slowed down single-message turns, such
+   * as those of an awaited ask.
+   */
+  private readonly turn = (): void => {
     const { kernel, queue } = this;
     const { stats, host } = kernel;
-    // Leave the calling actor's async scope, or the work of other actors in this turn would be attributed to it.
-    if (kernel.hasCarried && kernel.current.carried() !== undefined) return host.scope.outside(this.runNow);
     (stats[Stat.Turns] as number)++;
     // If several actors are queued, sending or decoding their messages took time that must not be charged to them.
     this.lastLook = queue.size > 1 ? host.clock.now() : this.stamp;
@@ -273,6 +280,8 @@ export class Dispatcher {
   private look(cell: Cell): boolean {
     const now = this.kernel.host.clock.now();
     const took = now - this.lastLook;
+    for (let last = this.kernel.suspended.last; last !== undefined && last.since < 0; last = last.previous)
+      last.since = now;
     if (took > this.kernel.options.slowMessage)
       this.kernel.observers.slow(cell, took, this.sinceLook, 'busy', kindName(cell, this.kind));
     if (this.due > 0) {
@@ -324,11 +333,11 @@ export class Dispatcher {
     ctx.begin(origin, question);
     let result: unknown;
     try {
-      result = (cell.handlers[kind & KIND_MASK] as (state: unknown, payload: unknown, ctx: unknown) => unknown)(
-        cell.state,
-        payload,
-        ctx,
-      );
+      const { interceptor } = this.kernel.current;
+      result =
+        interceptor === undefined
+          ? (cell.handlers[kind & KIND_MASK] as HandlerFunction)(cell.state, payload, ctx)
+          : intercept(interceptor, ctx, kind, payload);
       if (typeof result === 'object' && result !== null) {
         if (typeof (result as PromiseLike<unknown>).then === 'function') {
           this.suspend(cell, ctx, kind, payload, origin, question, result as PromiseLike<unknown>);
@@ -337,12 +346,12 @@ export class Dispatcher {
         if (cell.type.streams[kind & KIND_MASK] === true)
           result = this.kernel.streams.open(cell, ctx, question, result as AsyncGenerator<unknown>);
       }
-      if (question !== undefined && (cell.flags & UNANSWERED) === 0) question.reply(result);
     } catch (error) {
       (stats[Stat.Ended] as number)++;
-      this.thrown(cell, kind, error, question, result);
+      this.thrown(cell, kind, error, question);
       return;
     }
+    if (question !== undefined && (cell.flags & UNANSWERED) === 0) reply(cell, kind, question, result);
     (stats[Stat.Ended] as number)++;
     if ((cell.flags & ~UNEVENTFUL) !== 0) this.afterSegment(cell, kind, payload, origin);
   };
@@ -367,14 +376,15 @@ export class Dispatcher {
     result: PromiseLike<unknown>,
   ): void {
     cell.flags |= Flag.Suspended;
-    const suspension = new Suspension(cell, kind, payload, result === this.kernel.lastCarried);
+    const { run } = ctx;
+    const isCarried = run !== undefined && run.result === result;
+    const suspension = new Suspension(cell, kind, payload, isCarried);
     ctx.suspended = suspension;
+    if (isCarried) run.result = undefined;
     // Work left running by earlier handlers does not belong to this one.
-    if (!suspension.isCarried) ctx.run = undefined;
+    else ctx.run = undefined;
     this.kernel.suspended.add(suspension);
-    this.kernel.lastCarried = undefined;
     if (question !== undefined) question.serving = ctx;
-    const startedAt = this.kernel.host.clock.now();
     const settle = (failed: boolean, value: unknown): void => {
       if (ctx.revoked) {
         (this.kernel.stats[Stat.Revoked] as number)++;
@@ -382,7 +392,8 @@ export class Dispatcher {
       }
       cell.record();
       cell.ended(kind);
-      const took = this.kernel.host.clock.now() - startedAt;
+      const now = this.kernel.host.clock.now();
+      const took = now - suspension.since;
       if (took > this.kernel.options.slowHandler)
         this.kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
       cell.flags &= ~Flag.Suspended;
@@ -394,7 +405,9 @@ export class Dispatcher {
         this.kernel.lifecycle.broken(cell, error);
       }
       ctx.letGo();
+      this.stampTurn(now);
       cell.wake();
+      this.unstamp();
     };
     // A foreign thenable may throw or settle twice.
     const promise = result instanceof Promise ? result : Promise.resolve(result);
@@ -417,41 +430,43 @@ export class Dispatcher {
     value: unknown,
   ): void {
     if (question !== undefined) question.serving = undefined;
-    let error = value;
-    if (!failed) {
-      try {
-        if (question !== undefined && (cell.flags & UNANSWERED) === 0) question.reply(value);
-        ctx.end();
-        this.afterSegment(cell, kind, payload, origin);
-        return;
-      } catch (refused) {
-        error = refused;
-      }
+    if (failed) {
+      this.thrown(cell, kind, value, question);
+      ctx.end();
+      return;
     }
-    this.thrown(cell, kind, error, question, failed ? undefined : value);
+    if (question !== undefined && (cell.flags & UNANSWERED) === 0) reply(cell, kind, question, value);
     ctx.end();
+    this.afterSegment(cell, kind, payload, origin);
   }
 
-  private thrown(cell: Cell, kind: number, thrown: unknown, question: Question | undefined, result: unknown): void {
+  private thrown(cell: Cell, kind: number, thrown: unknown, question: Question | undefined): void {
     cell.flags &= ~UNANSWERED;
-    // The caller used `ask` on a stream. That is the caller's mistake, so the actor does not fail.
-    if (question !== undefined && isAsyncIterable(result)) {
-      question.fail(streamAsked(cell, kind & KIND_MASK, result));
-      this.afterIdle(cell);
-      return;
-    }
     const error = readable(thrown);
-    // The actor does not fail on a `Refusal` (even one passed on from another actor), or if the handler threw because
-    // its ask was cancelled. A `Refusal` from a start hook is a failure, because it leaves the actor half initialized.
-    const isRefusal = isTroupeError(error, 'TROUPE_REFUSED') && !cell.type.isStart(kind & KIND_MASK);
-    if (isRefusal || (cell.ctx as Context).endedBy(error)) {
-      question?.fail(error);
-      this.afterIdle(cell);
-      return;
-    }
-    this.kernel.lifecycle.failed(cell, error, kindName(cell, kind));
+    if (!this.survives(cell, kind, error, question)) this.kernel.lifecycle.failed(cell, error, kindName(cell, kind));
     question?.fail(error);
     this.afterIdle(cell);
+  }
+
+  /** Whether the actor keeps running after its handler threw this error. */
+  private survives(cell: Cell, kind: number, error: unknown, question: Question | undefined): boolean {
+    // The handler threw because its ask was cancelled.
+    if ((cell.ctx as Context).endedBy(error)) return true;
+    // An error in a start hook leaves the actor half initialized.
+    if (cell.type.isStart(kind & KIND_MASK)) return false;
+    // This includes a `Refusal` that was passed on from another actor.
+    if (isTroupeError(error, 'TROUPE_REFUSED')) return true;
+    const { log } = this.kernel.host;
+    try {
+      if (!cell.type.rejects(error)) return false;
+    } catch (err) {
+      log.error({ actor: cell.toString(), in: 'rejects', err }, 'the rejects function of a definition threw');
+      return false;
+    }
+    // A stream step passes the error to its reader.
+    if (question === undefined && (kind & KIND_MASK) !== cell.type.signals + Signal.Step)
+      log.warn({ actor: cell.toString(), in: kindName(cell, kind), err: error }, 'an actor rejected a message');
+    return true;
   }
 
   /** Applies what the finished handler requested, such as stashing its message or stopping the actor. */
@@ -487,6 +502,16 @@ export class Dispatcher {
     if ((cell.flags & Flag.Leaving) !== 0) this.kernel.lifecycle.leave(cell);
     this.kernel.running = running;
     this.kernel.onStack = onStack;
+  }
+}
+
+/** Sends a handler's result. If the result cannot be sent, the ask rejects and the actor keeps running. */
+function reply(cell: Cell, kind: number, question: Question, result: unknown): void {
+  try {
+    question.reply(result);
+  } catch (error) {
+    // The caller may have used `ask` on a stream.
+    question.fail(isAsyncIterable(result) ? streamAsked(cell, kind & KIND_MASK, result) : readable(error));
   }
 }
 

@@ -37,15 +37,15 @@ export interface Turns {
 }
 
 /**
- * Carries the current actor across the `await`s of an async handler, like `AsyncLocalStorage`. Synchronous handlers do
- * not use it.
+ * Carries the current actor across the `await`s of an async handler, like `AsyncLocalStorage`. It also keeps
+ * callers' async contexts out of actors. Hosts on Node.js use `asyncScope()`.
  */
 export interface AsyncScope {
-  /** Runs `body`, and the asynchronous work that it starts, with `value` as the scope. */
+  /** Runs `body`, and the asynchronous work that it starts, in an empty async context with `value` as the scope. */
   run<R>(value: object, body: () => R): R;
   /** Returns the current scope's value. */
   get(): object | undefined;
-  /** Runs `body` outside any scope. */
+  /** Runs `body` in an empty async context: outside any scope and any `AsyncLocalStorage` of the application. */
   outside<R>(body: () => R): R;
   /**
    * Observes asynchronous code until the returned function is called. `begins` is called in the scope of code that is
@@ -66,6 +66,9 @@ export type Choose = (label: string, n: number) => number;
 
 /**
  * Carries frames to other nodes, in order for each pair of nodes and each lane.
+ *
+ * A frame of any type may have an `extra` value, such as a message context or a logical timestamp. It is plain data that
+ * the transport must deliver with the payload.
  *
  * `send` validates and encodes (or copies) the payload before it returns, and throws `TROUPE_VALUE_REFUSED` if it
  * cannot. Sending to a node that is down is not an error. Such frames are returned through

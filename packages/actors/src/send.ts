@@ -3,10 +3,11 @@
  * transport.
  */
 
-import type { Cell } from './cell.ts';
+import { type Cell, HELD } from './cell.ts';
 import { actorError } from './errors.ts';
 import { unknownHandler } from './interface.ts';
-import { FrameType } from './nodes/wire.ts';
+import { TellWithContext } from './mailbox/held.ts';
+import { FrameType, type MessageContext, withContext } from './nodes/wire.ts';
 import type { ActorRef, StreamOptions } from './ref.ts';
 import { StreamIterator } from './stream/reader.ts';
 
@@ -18,14 +19,28 @@ export function tell(ref: ActorRef, kind: number, payload: unknown): void {
   }
   const value = isPrimitive(payload) ? payload : ref.kernel.copy(payload, 'payload');
   let sender = cell.kernel.running;
-  if (sender === undefined && ref.kernel.asyncHandlers > 0) {
+  if (sender === undefined && ref.kernel.hasCarried) {
     const ctx = ref.kernel.current.acrossAwait();
     if (ctx !== undefined) {
       if (ctx.revoked) return ref.kernel.current.dropRevoked(ctx, ref, kind, value);
       sender = ctx.cell;
     }
   }
-  cell.deliver(kind, value, sender);
+  const context = cell.kernel.current.interceptor?.capture();
+  if (context === undefined) cell.deliver(kind, value, sender);
+  else tellWithContext(cell, kind, value, sender, context);
+}
+
+function tellWithContext(
+  cell: Cell,
+  kind: number,
+  payload: unknown,
+  sender: Cell | undefined,
+  context: MessageContext,
+): void {
+  const held = new TellWithContext(sender, false, context);
+  held.postmark = cell.kernel.causality?.sendHere(sender, cell, kind);
+  cell.deliver(kind | HELD, payload, held);
 }
 
 /** Whether a value is immutable and sendable, and so needs no copy. */
@@ -57,7 +72,7 @@ function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
     0,
     0,
     payload,
-    undefined,
+    withContext(kernel.current.interceptor?.capture(), undefined),
   );
   if (!hasRoom && sender !== undefined) kernel.admission.blockOnNode(sender, nodeIndex);
 }

@@ -30,7 +30,7 @@ export class TurnClose {
       }
     };
     if (this.kernel.dispatcher.isServing) this.tasks.push(run);
-    else void Promise.resolve().then(run);
+    else void Promise.resolve().then(() => this.kernel.host.scope.outside(run));
   }
 
   /** Runs the tasks. @returns the elapsed time */

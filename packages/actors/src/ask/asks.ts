@@ -6,7 +6,7 @@
 import { ASK, type Cell } from '../cell.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
-import { FrameType } from '../nodes/wire.ts';
+import { FrameType, withContext } from '../nodes/wire.ts';
 import type { ActorRef, AskOptions } from '../ref.ts';
 import { isPrimitive, laneFull, revoked } from '../send.ts';
 import { Stat } from '../stats.ts';
@@ -50,7 +50,7 @@ export class Asks {
     let asker = kernel.running;
     let parent: Question | undefined;
     if (asker !== undefined) parent = kernel.isStandingIn ? undefined : asker.ctx?.question;
-    else if (kernel.asyncHandlers > 0) {
+    else if (kernel.hasCarried) {
       const ctx = kernel.current.acrossAwait();
       if (ctx?.revoked) {
         (kernel.stats[Stat.Revoked] as number)++;
@@ -108,7 +108,7 @@ export class Asks {
       pending.correlation,
       pending.deadline,
       payload,
-      opens ? { opens: chain ?? [] } : chain,
+      withContext(pending.context, opens ? { opens: chain ?? [] } : chain),
     );
     if (!hasRoom && asker !== undefined) kernel.admission.blockOnNode(asker, target.nodeIndex);
   };

@@ -10,7 +10,7 @@ import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Run } from '../lifecycle/incarnation.ts';
-import { type Address, FrameType } from '../nodes/wire.ts';
+import { type Address, FrameType, type MessageContext } from '../nodes/wire.ts';
 import { mustBeSignal } from '../option.ts';
 import type { ActorRef } from '../ref.ts';
 import { fromRoot } from '../refused-path.ts';
@@ -32,6 +32,7 @@ export class PendingAsk implements Question {
   declare private readonly by: Context | undefined;
   /** The ask that the caller is handling. */
   declare readonly parent: Question | undefined;
+  declare readonly context: MessageContext | undefined;
   declare readonly resolve: (value: unknown) => void;
   declare readonly reject: (error: unknown) => void;
   declare deadline: Milliseconds;
@@ -58,6 +59,7 @@ export class PendingAsk implements Question {
   ) {
     const by = asker === undefined ? undefined : kernel.lifecycle.contextOf(asker);
     const run = by?.run;
+    const context = kernel.current.interceptor?.capture();
     // Keep these assignments together, so that V8 writes each field only once.
     this.kernel = kernel;
     this.target = target;
@@ -66,6 +68,7 @@ export class PendingAsk implements Question {
     this.by = by;
     this.run = run;
     this.parent = parent;
+    this.context = context;
     this.resolve = resolve;
     this.reject = reject;
     this.deadline = 0;
@@ -101,7 +104,7 @@ export class PendingAsk implements Question {
 
   reply(value: unknown): void {
     if (this.settled) return;
-    // Copy before settling. If the copy throws, the ask is still pending and fails with the handler.
+    // Copy before settling. If the copy throws, the ask is still pending and can be rejected.
     const answer = typeof value === 'number' || value === undefined ? value : this.kernel.copy(value, 'reply');
     this.settle();
     this.resolve(answer);
@@ -239,6 +242,7 @@ export class RemoteQuestion implements Question {
   declare readonly correlation: number;
   declare readonly deadline: Milliseconds;
   declare readonly chain: readonly Address[];
+  declare readonly context: MessageContext | undefined;
   serving: Context | undefined = undefined;
   private isOver = false;
 
@@ -249,6 +253,7 @@ export class RemoteQuestion implements Question {
     correlation: number,
     deadline: Milliseconds,
     chain: readonly Address[],
+    context: MessageContext | undefined,
   ) {
     this.kernel = kernel;
     this.node = node;
@@ -256,6 +261,7 @@ export class RemoteQuestion implements Question {
     this.correlation = correlation;
     this.deadline = deadline;
     this.chain = chain;
+    this.context = context;
   }
 
   /** Also true after the deadline, when the caller has timed out and the cancellation is in flight. */

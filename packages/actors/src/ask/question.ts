@@ -2,7 +2,7 @@
 
 import type { Context } from '../context.ts';
 import type { Milliseconds } from '../host.ts';
-import type { Address } from '../nodes/wire.ts';
+import type { Address, MessageContext } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 import type { PendingAsk } from './pending-ask.ts';
 
@@ -25,6 +25,8 @@ export interface Question {
   readonly local: PendingAsk | undefined;
   /** For a remote ask, the chain of actors that wait for it, nearest first. */
   readonly chain: readonly Address[];
+  /** The context that the caller attached, if any. */
+  readonly context?: MessageContext | undefined;
   /** For a stream, the actor that opened it. It is not in `chain`, because it does not wait for the stream to end. */
   readonly opener?: ActorRef | undefined;
 }

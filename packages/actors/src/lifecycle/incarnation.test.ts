@@ -203,8 +203,6 @@ describe('work left running by an incarnation', () => {
     await it.system.spawn(ThrowingHooks, undefined, { restart: 'temporary' });
     await it.system.settle();
     expect(failures).toEqual(['hooks.started']);
-    // The ended incarnation counts once, because it may have unawaited work.
-    expect(it.system.kernel.asyncHandlers).toBe(1);
     expect(it.system.counters().get('main')).toMatchObject({ failed: 1, stopped: 1 });
   });
 

@@ -8,20 +8,10 @@ import type { Question } from '../ask/question.ts';
 import { type Cell, Flag, type Origin } from '../cell.ts';
 import type { Link } from '../chain.ts';
 import { actorError } from '../errors.ts';
-import type { Kernel } from '../kernel.ts';
+import type { Milliseconds } from '../host.ts';
 import type { Held } from '../mailbox/held.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from '../observers/subscription.ts';
 import { revoked } from '../send.ts';
-
-/**
- * The finalizer of an ended incarnation. Unawaited work keeps the incarnation alive, so once it is collected no such
- * work remains.
- */
-const leftBy = (kernel: Kernel): { drop(): void } => ({
-  drop() {
-    kernel.asyncHandlers--;
-  },
-});
 
 /** An async handler that is suspended at an `await`. */
 export class Suspension implements Link<Suspension> {
@@ -30,6 +20,8 @@ export class Suspension implements Link<Suspension> {
   readonly payload: unknown;
   /** Whether the handler runs in the actor's async scope, which is true of async functions. */
   readonly isCarried: boolean;
+  /** The dispatcher's first clock reading after the handler suspended, or -1 until then. */
+  since: Milliseconds = -1;
   previous: Suspension | undefined = undefined;
   next: Suspension | undefined = undefined;
 
@@ -58,6 +50,8 @@ export class Run {
   readonly of: Incarnation;
   /** Set if the call is a step of a stream. */
   stream: Stepping | undefined = undefined;
+  /** The call's return value, until the dispatcher suspends the actor for it. */
+  result: unknown = undefined;
 
   constructor(of: Incarnation) {
     this.of = of;
@@ -98,7 +92,6 @@ export class Incarnation {
    * as the incarnation.
    */
   private lasting: AbortController | undefined = undefined;
-  private hasCarried = false;
   /** Callbacks to run when the incarnation ends. */
   private ends: Set<() => void> | undefined = undefined;
   /** Callbacks that abort waits other than asks when the actor is told to stop. */
@@ -112,12 +105,6 @@ export class Incarnation {
   /** @internal Marks the incarnation as ended and releases its resources. */
   over(): void {
     this.revoked = true;
-    if (this.hasCarried) {
-      // Keep sends checking the async scope, so that late ones are dropped even when no other async handler is running.
-      const { kernel } = this.cell;
-      kernel.asyncHandlers++;
-      kernel.host.dropped?.register(this, leftBy(kernel));
-    }
     const { ends } = this;
     this.ends = undefined;
     if (ends !== undefined) for (const end of ends) end();
@@ -298,9 +285,14 @@ export class Incarnation {
     ended: (result: R) => void,
     failed: (error: unknown) => void,
   ): Promise<void> {
-    const step = this.carry(body).then(ended, failed);
-    (this.run as Run).stream = stream;
-    this.cell.kernel.lastCarried = step;
+    const { interceptor } = this.cell.kernel.current;
+    const { context } = stream;
+    const inContext =
+      interceptor === undefined || context === undefined ? body : () => interceptor.resume(context, body);
+    const step = this.carry(inContext).then(ended, failed);
+    const run = this.run as Run;
+    run.stream = stream;
+    run.result = step;
     return step;
   }
 
@@ -396,28 +388,13 @@ export class Incarnation {
    */
   carry<R>(body: () => R): R {
     const { kernel } = this.cell;
-    kernel.asyncHandlers++;
     kernel.hasCarried = true;
-    this.hasCarried = true;
     // Code called while a handler is suspended (such as an abort listener) or while the actor stops joins the current
     // call.
     const run = this.run?.isAwaited ? this.run : new Run(this);
     this.run = run;
-    let result: R;
-    try {
-      result = kernel.host.scope.run(run, body);
-    } catch (error) {
-      kernel.asyncHandlers--;
-      throw error;
-    }
-    if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') kernel.asyncHandlers--;
-    else {
-      kernel.lastCarried = result;
-      const done = (): void => {
-        kernel.asyncHandlers--;
-      };
-      (result as unknown as PromiseLike<unknown>).then(done, done);
-    }
+    const result = kernel.host.scope.run(run, body);
+    run.result = result;
     return result;
   }
 

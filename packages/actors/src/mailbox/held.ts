@@ -1,12 +1,14 @@
 /** Extra tracking for a queued message. */
 import type { Postmark } from '../causal/postmark.ts';
 import type { Cell } from '../cell.ts';
+import type { MessageContext } from '../nodes/wire.ts';
 
 /**
- * Tracks a queued message that needs more than a sender. For use by hosts. There are three cases:
+ * Tracks a queued message that needs more than a sender. For use by hosts. There are four cases:
  *
  * - The host keeps the message's memory until it is handled, so that it can be redelivered if the node crashes.
  * - The message has a logical timestamp.
+ * - The message has a context (see `Interceptor`).
  * - The message comes from a timer, which may be cancelled.
  *
  * The object is queued as the message's origin, with the `HELD` flag in the kind, so other messages pay nothing.
@@ -18,6 +20,8 @@ export abstract class Held {
   readonly isFromElsewhere: boolean;
   /** The logical timestamp, if the system has a clock or tracing. */
   abstract postmark: Postmark | undefined;
+  /** The context that the sender attached, if any. */
+  context: MessageContext | undefined = undefined;
 
   constructor(origin: Cell | number | undefined, isFromElsewhere = true) {
     this.origin = origin;
@@ -51,4 +55,14 @@ export abstract class Held {
 
   /** Called when the handler has finished or the message is dropped. It may be called more than once. */
   end(): void {}
+}
+
+/** A queued tell that has a context. It holds no host memory. */
+export class TellWithContext extends Held {
+  override postmark: Held['postmark'] = undefined;
+
+  constructor(origin: Held['origin'], isFromElsewhere: boolean, context: MessageContext) {
+    super(origin, isFromElsewhere);
+    this.context = context;
+  }
 }

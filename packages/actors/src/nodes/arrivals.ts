@@ -10,11 +10,11 @@ import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
-import type { Held } from '../mailbox/held.ts';
+import { type Held, TellWithContext } from '../mailbox/held.ts';
 import { Stat } from '../stats.ts';
 import { Opening, opensStream } from '../stream/opening.ts';
 import { chainFrom } from './control-check.ts';
-import { FrameType, NO_ACTOR, packedSender, Verdict } from './wire.ts';
+import { contextIn, FrameType, innerExtra, NO_ACTOR, packedSender, Verdict } from './wire.ts';
 
 /**
  * The overflow allowance (`overdraft`): how many messages, and bytes on the wire, this node accepts beyond the capacity
@@ -71,22 +71,32 @@ export class Arrivals {
     payload: unknown,
     extra: unknown,
   ): Verdict {
-    if (type === FrameType.Tell) return this.tell(from, kind, target, sender, payload);
+    if (type === FrameType.Tell) return this.tell(from, kind, target, sender, payload, extra);
     if (type === FrameType.Ask) return this.question(from, kind, target, correlation, deadline, payload, extra);
     this.replyOrControl(from, type, correlation, payload);
     return Verdict.Taken;
   }
 
   /** This and the other entry points are closures for the same reason as `Dispatcher.call`. */
-  private readonly tell = (from: number, kind: number, target: number, sender: number, payload: unknown): Verdict => {
+  private readonly tell = (
+    from: number,
+    kind: number,
+    target: number,
+    sender: number,
+    payload: unknown,
+    extra: unknown,
+  ): Verdict => {
     const { kernel } = this;
     const cell = kernel.refs.exported(target);
     if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
       return this.stray(from, cell, kind, target, sender, payload, this.offeredBytes);
-    const origin = this.originOf(from, sender);
-    if (!mustWait(cell, kind)) kernel.tellUnattended(cell, kind, payload, origin);
+    const address = this.originOf(from, sender);
+    const context = extra === undefined ? undefined : contextIn(extra);
+    const origin = context === undefined ? address : new TellWithContext(address, true, context);
+    const flagged = context === undefined ? kind : kind | HELD;
+    if (!mustWait(cell, kind)) kernel.tellUnattended(cell, flagged, payload, origin);
     else if (!this.overdraw(cell)) return Verdict.Leave;
-    else cell.enqueue(kind, payload, origin);
+    else cell.enqueue(flagged, payload, origin);
     return Verdict.Taken;
   };
 
@@ -113,7 +123,7 @@ export class Arrivals {
     sender: number,
     payload: unknown,
     hold: (origin: number | undefined) => Held,
-    _extra: unknown,
+    extra: unknown,
   ): Verdict {
     const cell = this.kernel.refs.exported(target);
     if (cell === undefined || kind >= cell.type.signals || cell.type.streams[kind] === true)
@@ -121,6 +131,7 @@ export class Arrivals {
     const isFull = mustWait(cell, kind);
     if (isFull && !this.overdraw(cell)) return Verdict.Leave;
     const held = hold(this.originOf(from, sender));
+    held.context = contextIn(extra);
     if (isFull) cell.enqueue(kind | HELD, payload, held);
     else this.kernel.tellUnattended(cell, kind | HELD, payload, held);
     return Verdict.Held;
@@ -264,14 +275,16 @@ export class Arrivals {
       return this.early(from, kind, target, correlation, deadline, payload, extra);
     const isFull = cell !== undefined && mustWait(cell, kind);
     if (isFull && !this.overdraw(cell)) return Verdict.Leave;
-    const opens = opensStream(extra);
+    const callers = innerExtra(extra);
+    const opens = opensStream(callers);
     const question = new RemoteQuestion(
       kernel,
       from,
       target,
       correlation,
       deadline,
-      chainFrom(opens ? extra.opens : extra),
+      chainFrom(opens ? callers.opens : callers),
+      contextIn(extra),
     );
     questions.add(question);
     if (cell === undefined) question.fail(kernel.dead(kernel.deadRef(target)));
@@ -327,8 +340,17 @@ export class Arrivals {
     extra: unknown,
   ): Verdict {
     const { kernel, offeredBytes } = this;
-    if (offeredBytes === undefined || opensStream(extra)) return Verdict.Leave;
-    const question = new RemoteQuestion(kernel, from, target, correlation, deadline, chainFrom(extra));
+    const callers = innerExtra(extra);
+    if (offeredBytes === undefined || opensStream(callers)) return Verdict.Leave;
+    const question = new RemoteQuestion(
+      kernel,
+      from,
+      target,
+      correlation,
+      deadline,
+      chainFrom(callers),
+      contextIn(extra),
+    );
     if (!kernel.recovery.holdFrom(target, kind | ASK, payload, question, offeredBytes)) return Verdict.Leave;
     this.of(from).add(question);
     return Verdict.Taken;

@@ -64,6 +64,34 @@ export const NO_ACTOR = 0;
 export const packedSender = (node: number, id: number): number | undefined =>
   id === NO_ACTOR ? undefined : node * 2 ** 32 + id;
 
+/** Metadata that travels with a tell or an ask, like the headers of an HTTP request. */
+export type MessageContext = Readonly<Record<string, string>>;
+
+/** The `extra` field of a frame that has a context. */
+interface ExtraWithContext {
+  readonly context: unknown;
+  readonly extra: unknown;
+}
+
+const hasContext = (extra: unknown): extra is ExtraWithContext =>
+  typeof extra === 'object' && extra !== null && Object.hasOwn(extra, 'context');
+
+/** Adds a context to a frame's `extra` field. Returns `extra` unchanged if there is no context. */
+export const withContext = (context: MessageContext | undefined, extra: unknown): unknown =>
+  context === undefined ? extra : ({ context, extra } satisfies ExtraWithContext);
+
+/** Returns a frame's `extra` field without its context. */
+export const innerExtra = (extra: unknown): unknown => (hasContext(extra) ? extra.extra : extra);
+
+/** Returns the context in a frame's `extra` field, or undefined if it is missing or malformed. */
+export function contextIn(extra: unknown): MessageContext | undefined {
+  if (!hasContext(extra)) return undefined;
+  const { context } = extra;
+  if (typeof context !== 'object' || context === null || Object.getPrototypeOf(context) !== Object.prototype)
+    return undefined;
+  return Object.values(context).every((value) => typeof value === 'string') ? (context as MessageContext) : undefined;
+}
+
 /** Returns whether a value is a non-negative safe integer. */
 export const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 export const isId = (value: unknown): value is number => isCount(value) && value > 0 && value <= ID_MAX;
