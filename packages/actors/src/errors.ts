@@ -1,5 +1,6 @@
 /** The errors of `@troupe/actors`. */
 
+import { registerClass } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
 
 /**
@@ -94,7 +95,8 @@ export function actorError(
 
 /**
  * An error that a handler throws to reject a request without failing its actor. The pending `ask` rejects with it, and
- * the actor keeps its state. Any other error fails the actor. Its code is `TROUPE_REFUSED`.
+ * the actor keeps its state. Any other error fails the actor. Its code is `TROUPE_REFUSED`, and the caller receives
+ * an instance of this class on any thread.
  *
  * @example
  * ```ts
@@ -116,6 +118,8 @@ export class Refusal extends TroupeError {
     super('TROUPE_REFUSED', message, data === undefined ? {} : { data });
   }
 }
+
+registerClass('troupe:Refusal', Refusal);
 
 /** The error for a node that has reached one of its per-node limits. */
 export function nodeBusy(node: string, expected: string): Error {

@@ -2,10 +2,11 @@
 
 import type { Copier } from './copier.ts';
 import { addErrorProperty, newError, takeErrorApart } from './error-parts.ts';
+import { newInstance, takeInstanceApart } from './instances.ts';
 import { Kind, NodeBuffer } from './kinds.ts';
 import { Moved, type Shared } from './marks.ts';
 import { checkSize, elementsOf, holes, refuseLateMove } from './rules.ts';
-import { entryNote, PathNote } from './value-path.ts';
+import { ENCODED, entryNote, PathNote } from './value-path.ts';
 
 export function copyRare(copier: Copier, kind: Kind, value: object): object {
   if (kind === Kind.Shared) return copier.keepsMarks ? value : (value as Shared<object>).value;
@@ -15,9 +16,12 @@ export function copyRare(copier: Copier, kind: Kind, value: object): object {
   }
   // A sparse array was already numbered before it was found to be sparse.
   if (kind === Kind.Array) return copySparse(copier, value as unknown[]);
+  if (kind === Kind.Instance) copier.rules.instances.check(value);
   const before = copier.before(value);
   if (before !== undefined) return before;
   switch (kind) {
+    case Kind.Instance:
+      return copyInstance(copier, value);
     case Kind.NullPrototype:
       return copyNullPrototype(copier, value);
     case Kind.Map:
@@ -68,7 +72,21 @@ function copySparse(copier: Copier, value: readonly unknown[]): object {
   return copy;
 }
 
-const withoutPrototype = (value: object): object => Object.assign(Object.create(null) as object, value);
+function withoutPrototype(value: object): object {
+  const copy = Object.create(null) as Record<string, unknown>;
+  for (const key of Object.keys(value)) copy[key] = (value as Record<string, unknown>)[key];
+  return copy;
+}
+
+function copyInstance(copier: Copier, value: object): object {
+  const number = copier.reserve();
+  const { name, data } = takeInstanceApart(value);
+  const level = copier.enter();
+  copier.steps[level] = ENCODED;
+  const copy = copier.rules.instances.within(value, () => copier.part(data));
+  copier.depth = level;
+  return copier.fill(number, newInstance({ name, data: copy }));
+}
 
 function copyNullPrototype(copier: Copier, value: object): object {
   const keys = copier.rules.plainKeys(value);

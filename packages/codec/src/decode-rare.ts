@@ -2,8 +2,10 @@
  * Decodes MessagePack extensions from untrusted bytes. They cover everything other than plain objects and dense arrays.
  */
 
+import { CLASS_NAME_MAX } from './classes.ts';
 import type { Decoder } from './decoder.ts';
-import { addErrorProperty, newError } from './error-parts.ts';
+import { addErrorProperty, newError, type RegisteredAs } from './error-parts.ts';
+import { newInstance } from './instances.ts';
 import { NodeBuffer, VIEW_CLASSES } from './kinds.ts';
 import { Malformed } from './malformed.ts';
 import { holes } from './rules.ts';
@@ -39,7 +41,11 @@ export function decodeExtension(decoder: Decoder, type: number, length: number):
     case Ext.NodeBuffer:
       return decodeNodeBuffer(decoder);
     case Ext.Error:
-      return decodeError(decoder);
+      return decodeError(decoder, undefined);
+    case Ext.RegisteredError:
+      return decodeError(decoder, { name: readClassName(decoder), isExact: decoder.uint8() === Token.True });
+    case Ext.Instance:
+      return decodeInstance(decoder);
     case Ext.Reference:
       return decodeReference(decoder);
     case Ext.Moved:
@@ -146,12 +152,26 @@ function decodeNodeBuffer(decoder: Decoder): Uint8Array {
   return decoder.track(NodeBuffer === undefined ? new Uint8Array(bytes) : NodeBuffer.from(bytes));
 }
 
-function decodeError(decoder: Decoder): Error {
+function readClassName(decoder: Decoder): string {
+  const name = decoder.readKey();
+  if (name.length > CLASS_NAME_MAX) throw new Malformed('a class name that is too long');
+  return name;
+}
+
+function decodeInstance(decoder: Decoder): object {
+  const number = decoder.reserve();
+  decoder.enter();
+  const parts = { name: readClassName(decoder), data: decoder.read() };
+  decoder.leave();
+  return decoder.fill(number, newInstance(parts));
+}
+
+function decodeError(decoder: Decoder, registered: RegisteredAs | undefined): Error {
   const className = decoder.readKey();
   const base = decoder.readKey();
   const name = decoder.read();
   if (name !== undefined && typeof name !== 'string') throw new Malformed('an error whose name is no string');
-  const error = decoder.track(newError({ className, base, name, message: decoder.readKey() }));
+  const error = decoder.track(newError({ registered, className, base, name, message: decoder.readKey() }));
   const count = readCount(decoder, remaining(decoder));
   decoder.enter();
   for (let property = 0; property < count; property++) {

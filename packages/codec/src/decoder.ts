@@ -6,6 +6,7 @@ import { decodeExtension } from './decode-rare.ts';
 import { type DecoderShape, DecoderShapes, isFarIndex, setOwn } from './decoder-shapes.ts';
 import type { ReferenceHook } from './inspector.ts';
 import { Malformed } from './malformed.ts';
+import { Refusal } from './refusal.ts';
 import { DEPTH_MAX, REFERENCE_DEPTH_MAX, sparse } from './rules.ts';
 import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, SHAPE_KEYS_MAX, SHAPES_MAX, Token } from './wire.ts';
 
@@ -398,10 +399,16 @@ export class Decoder extends ByteReader {
 }
 
 function malformedError(thrown: unknown, start: number, end: number): TroupeError {
-  const what = thrown instanceof Malformed ? thrown.what : String(thrown).slice(0, CAUSE_SHOWN_MAX);
+  const { what, cause } = explain(thrown);
   return new TroupeError(
     'TROUPE_FRAME_MALFORMED',
     `Cannot decode the frame in bytes ${start} to ${end}, got ${what}. Skip this frame and continue with the next.`,
-    { data: { start, end, what }, ...(thrown instanceof Malformed ? {} : { cause: thrown }) },
+    { data: { start, end, what }, ...(cause === undefined ? {} : { cause }) },
   );
+}
+
+function explain(thrown: unknown): { readonly what: string; readonly cause?: unknown } {
+  if (thrown instanceof Malformed) return thrown;
+  if (thrown instanceof Refusal) return { what: thrown.got, cause: thrown.cause };
+  return { what: String(thrown).slice(0, CAUSE_SHOWN_MAX), cause: thrown };
 }

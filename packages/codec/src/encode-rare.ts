@@ -2,10 +2,11 @@
 
 import type { Encoder } from './encoder.ts';
 import { takeErrorApart } from './error-parts.ts';
+import { takeInstanceApart } from './instances.ts';
 import { Kind } from './kinds.ts';
 import type { Moved, Shared } from './marks.ts';
 import { checkSize, elementsOf, refuseLateMove } from './rules.ts';
-import { entryNote, PathNote } from './value-path.ts';
+import { ENCODED, entryNote, PathNote } from './value-path.ts';
 import { Ext } from './wire.ts';
 
 export function encodeRare(encoder: Encoder, kind: Kind, value: object, at: number): number {
@@ -14,9 +15,12 @@ export function encodeRare(encoder: Encoder, kind: Kind, value: object, at: numb
   if (kind === Kind.Moved) return encodeMoved(encoder, value as Moved, at);
   // A sparse array was already numbered before it was found to be sparse.
   if (kind === Kind.Array) return encodeSparse(encoder, value as unknown[], at);
+  if (kind === Kind.Instance) encoder.rules.instances.check(value);
   const pointed = encoder.meet(value, at);
   if (pointed !== -1) return pointed;
   switch (kind) {
+    case Kind.Instance:
+      return encodeInstance(encoder, value, at);
     case Kind.NullPrototype:
       return encodeNullPrototype(encoder, value, at);
     case Kind.Map:
@@ -67,6 +71,17 @@ function encodeSparse(encoder: Encoder, value: readonly unknown[], at: number): 
     steps[level] = index;
     end = encoder.write(value[index], out.number(index, end));
   }
+  encoder.depth = level;
+  return out.closeExt(start, end);
+}
+
+function encodeInstance(encoder: Encoder, value: object, at: number): number {
+  const { out } = encoder;
+  const { name, data } = takeInstanceApart(value);
+  const start = out.openExt(Ext.Instance, at);
+  const level = encoder.enter();
+  encoder.steps[level] = ENCODED;
+  const end = encoder.rules.instances.within(value, () => encoder.write(data, out.string(name, start)));
   encoder.depth = level;
   return out.closeExt(start, end);
 }
@@ -163,8 +178,10 @@ function encodeNodeBuffer(encoder: Encoder, value: Uint8Array, at: number): numb
 function encodeError(encoder: Encoder, value: Error, at: number): number {
   const { out, steps } = encoder;
   const parts = takeErrorApart(value);
-  const start = out.openExt(Ext.Error, at);
-  let end = out.string(parts.className, start);
+  const { registered } = parts;
+  const start = out.openExt(registered === undefined ? Ext.Error : Ext.RegisteredError, at);
+  let end = registered === undefined ? start : encoder.write(registered.isExact, out.string(registered.name, start));
+  end = out.string(parts.className, end);
   end = out.string(parts.base, end);
   end = encoder.write(parts.name, end);
   end = encoder.write(parts.message, end);

@@ -1,13 +1,15 @@
 /**
  * Converts errors to serializable fields and back.
  *
- * A built-in error arrives as an instance of its own class. A user-defined class is code and cannot be sent. Its errors
- * arrive as instances of a stand-in class with the same name and the same built-in base. Copies within a thread behave
- * the same way, so the result does not depend on where the receiver runs.
+ * An error of a built-in or registered class arrives as an instance of that class. Any other error arrives as an
+ * instance of a stand-in class with the same name, which extends the nearest registered or built-in ancestor. Copies
+ * within a thread behave the same way, so the result does not depend on where the receiver runs.
  */
 
+import { classNamed, classOf } from './classes.ts';
 import { className, DOMExceptionClass, SuppressedErrorClass } from './kinds.ts';
 import { brokenGetter, Refusal } from './refusal.ts';
+import { shorten } from './value-path.ts';
 
 interface ErrorProperty {
   readonly key: string;
@@ -15,7 +17,15 @@ interface ErrorProperty {
   readonly value: unknown;
 }
 
+/** The nearest registered class in an error's prototype chain. */
+export interface RegisteredAs {
+  readonly name: string;
+  /** Whether it is the error's own class rather than an ancestor. */
+  readonly isExact: boolean;
+}
+
 interface ErrorParts {
+  readonly registered: RegisteredAs | undefined;
   readonly className: string;
   /** The name of the nearest built-in error class in the prototype chain. */
   readonly base: string;
@@ -47,6 +57,8 @@ const INHERITED_KEYS = ['message', 'code', 'cause'] as const;
 const CLASSES_MAX = 1024;
 const NAME_LENGTH_MAX = 256;
 const classes = new Map<string, ErrorClass>();
+/** The prototypes of stand-ins for classes that this thread had not registered. Their errors are sent on unchanged. */
+const unregistered = new WeakMap<object, RegisteredAs>();
 
 /** @throws Refusal if the error has a symbol key or a getter that throws. */
 export function takeErrorApart(error: Error): ErrorParts {
@@ -58,7 +70,7 @@ export function takeErrorApart(error: Error): ErrorParts {
     if (typeof key === 'symbol') {
       // Skip the private symbol with which Node.js marks its SystemErrors.
       if (key.description === 'kIsNodeError') continue;
-      throw new Refusal(`an error with the symbol key ${String(key)}`, 'Use a string key.');
+      throw new Refusal(`an error with the symbol key ${shorten(String(key))}`, 'Use a string key.');
     }
     const descriptor = Object.getOwnPropertyDescriptor(error, key) as PropertyDescriptor;
     // V8 implements `stack` as an own accessor on each error.
@@ -68,6 +80,7 @@ export function takeErrorApart(error: Error): ErrorParts {
   // A DOMException takes its message in the constructor and derives its code from its name.
   if (base !== 'DOMException') properties.push(...inheritedProperties(error, base));
   return {
+    registered: registeredAs(prototype),
     // Node.js errors that have a code define `constructor` as a getter, so they fall back to the built-in's name.
     className: className(prototype, base).slice(0, NAME_LENGTH_MAX),
     base,
@@ -95,6 +108,16 @@ function read(error: Error, key: string): unknown {
     // `brokenGetter` checks only own getters, and this one may be inherited.
     throw brokenGetter(thrown, Object.defineProperty({}, key, { get })) ?? thrown;
   }
+}
+
+function registeredAs(prototype: object): RegisteredAs | undefined {
+  const relayed = unregistered.get(prototype);
+  if (relayed !== undefined) return relayed;
+  for (let at: object | null = prototype; at !== null; at = Object.getPrototypeOf(at) as object | null) {
+    const found = classOf(at);
+    if (found !== undefined && found.codec === undefined) return { name: found.name, isExact: at === prototype };
+  }
+  return undefined;
 }
 
 function baseOf(prototype: object): string {
@@ -142,18 +165,28 @@ function errorBase(base: string): ErrorClass {
   return BASES.get(base) ?? Error;
 }
 
-function errorClass({ className: name, base, name: inherited }: Omit<ErrorParts, 'properties'>): ErrorClass {
-  const parent = errorBase(base);
-  if (name === base && inherited === undefined) return parent;
+function errorClass({
+  registered,
+  className: name,
+  base,
+  name: inherited,
+}: Omit<ErrorParts, 'properties'>): ErrorClass {
+  const found = registered && classNamed(registered.name);
+  const own = found?.codec === undefined ? (found?.type as ErrorClass | undefined) : undefined;
+  const parent = own ?? errorBase(base);
+  if (registered === undefined ? name === base && inherited === undefined : own !== undefined && registered.isExact)
+    return parent;
   if (name.length > NAME_LENGTH_MAX || (inherited !== undefined && inherited.length > NAME_LENGTH_MAX)) return parent;
-  const key = JSON.stringify([base, name, inherited]);
+  const key = JSON.stringify([errorBase(base).name, name, inherited, registered]);
   const known = classes.get(key);
-  if (known !== undefined) return known;
+  // The ancestor may have been registered since the stand-in was created.
+  if (known !== undefined && Object.getPrototypeOf(known) === parent) return known;
   if (classes.size >= CLASSES_MAX) classes.delete(classes.keys().next().value as string);
   const made = { [name]: class extends parent {} }[name] as ErrorClass;
   if (inherited !== undefined) {
     Object.defineProperty(made.prototype, 'name', { value: inherited, writable: true, configurable: true });
   }
+  if (registered !== undefined && own === undefined) unregistered.set(made.prototype, registered);
   classes.set(key, made);
   return made;
 }

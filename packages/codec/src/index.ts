@@ -1,3 +1,4 @@
+export { type ClassCodec, registerClass } from './classes.ts';
 export { Copier, type CopierOptions } from './copier.ts';
 export { Decoder, type DecoderOptions } from './decoder.ts';
 export { ENCODER_DEFAULTS, Encoder, type EncoderOptions } from './encoder.ts';

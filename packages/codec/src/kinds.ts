@@ -5,8 +5,10 @@
  * their internal slots.
  */
 
+import { classOf } from './classes.ts';
 import { Moved, Shared } from './marks.ts';
 import { Refusal } from './refusal.ts';
+import { shorten } from './value-path.ts';
 
 export const Kind = {
   Plain: 0,
@@ -23,6 +25,7 @@ export const Kind = {
   Reference: 11,
   Shared: 12,
   Moved: 13,
+  Instance: 14,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
@@ -116,20 +119,30 @@ export function rareKind(value: object, prototype: object | null): Kind {
     }
     return builtin.kind;
   }
+  if (classOf(prototype, className(prototype))?.codec !== undefined) return Kind.Instance;
   if (isError(value)) return Kind.Error;
+  if (inheritsNothing(prototype)) return rareKind(value, null);
   throw new Refusal(...describeRefused(value, prototype));
+}
+
+/**
+ * Returns whether a prototype is empty and has no prototype itself. Parsers such as Fastify's use one as a faster
+ * `Object.create(null)`, and their objects behave the same.
+ */
+function inheritsNothing(prototype: object): boolean {
+  return Object.getPrototypeOf(prototype) === null && Reflect.ownKeys(prototype).length === 0;
 }
 
 function describeRefused(value: object, prototype: object): [got: string, advice: string] {
   if (typeof SharedArrayBuffer !== 'undefined' && prototype === SharedArrayBuffer.prototype) {
     return ['a SharedArrayBuffer', 'Copy the shared memory into an ArrayBuffer first.'];
   }
-  const name = className(prototype);
+  const name = shorten(className(prototype));
   if (isGenerator(value))
     return ['an async generator', 'To return a stream, declare the handler as `async *name(…) { … }`.'];
   if (prototype === Promise.prototype) return ['a promise', 'Await it and send the result.'];
   if (Array.isArray(value)) return [`an array of class ${name}`, 'Send a plain array: `Array.from(value)`.'];
-  return [`an instance of class ${name}`, 'Send plain data and rebuild the instance in the receiver.'];
+  return [`an instance of class ${name}`, 'Send plain data, such as `{ ...value }`, or call registerClass.'];
 }
 
 /** Returns whether `value` is async iterable, without running user code. */

@@ -3,7 +3,7 @@
  */
 
 import { TroupeError } from '@troupe/protocol';
-import { formatPath, type PathStep } from './value-path.ts';
+import { formatPath, type PathStep, shortenPath } from './value-path.ts';
 
 /**
  * An internal validation failure. It is not an Error, because it never leaves this package and needs no stack trace.
@@ -38,7 +38,7 @@ export function refusedError(refusal: Refusal, root: string, steps: readonly Pat
     () =>
       new TroupeError(
         'TROUPE_VALUE_REFUSED',
-        `Cannot send the value at ${path}, got ${refusal.got}. ${refusal.advice}`,
+        `Cannot send the value at ${shortenPath(path)}, got ${refusal.got}. ${refusal.advice}`,
         {
           data: { path, got: refusal.got },
           ...(refusal.cause === undefined ? {} : { cause: refusal.cause }),

@@ -7,9 +7,11 @@
  */
 
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
+import { isPlaceholder, OpenInstances } from './instances.ts';
 import { Kind, NodeBuffer, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
 import { ArrayModels } from './models.ts';
 import { Refusal } from './refusal.ts';
+import { shorten } from './value-path.ts';
 
 /**
  * The maximum nesting depth of a message, counting the outermost container as 1. The codec is recursive, and this depth
@@ -43,6 +45,7 @@ export class ValueRules {
   declare readonly inspector: ValueInspector;
   declare readonly references: ReferenceHook | undefined;
   declare readonly arrays: ArrayModels;
+  readonly instances: OpenInstances = new OpenInstances();
 
   constructor(inspector: ValueInspector, references: ReferenceHook | undefined) {
     this.inspector = inspector;
@@ -62,6 +65,7 @@ export class ValueRules {
   }
 
   private proxyKind(value: object): Kind {
+    if (isPlaceholder(value)) return Kind.Instance;
     if (this.references?.is(value) === true) return this.referenceKind(value);
     throw new Refusal('a proxy', 'Send a plain copy instead: `{ ...value }`.');
   }
@@ -84,7 +88,7 @@ export class ValueRules {
    */
   plainKeys(value: object): string[] {
     const symbols = getOwnPropertySymbols(value);
-    if (symbols.length !== 0) refuseSymbol(symbols[0] as symbol);
+    if (symbols.length !== 0) checkSymbols(value, symbols);
     const names = getOwnPropertyNames(value);
     if (names.length === 0) checkEmpty(value);
     return names;
@@ -196,8 +200,15 @@ export function refuseDepth(): never {
   throw new Refusal(`more than ${DEPTH_MAX} nested levels`, 'Flatten the value, for example into an array of nodes.');
 }
 
+/** Rejects symbol keys, except the list of sensitive headers that Node.js adds to HTTP/2 headers, which is not sent. */
+function checkSymbols(value: object, symbols: readonly symbol[]): void {
+  const isHeaders = getPrototypeOf(value) === null;
+  for (const key of symbols)
+    if (!isHeaders || key.description?.endsWith('sensitiveHeaders') !== true) refuseSymbol(key);
+}
+
 function refuseSymbol(key: symbol, what = 'a plain object'): never {
-  throw new Refusal(`${what} with the symbol key ${String(key)}`, 'Use a string key instead.');
+  throw new Refusal(`${what} with the symbol key ${shorten(String(key))}`, 'Use a string key instead.');
 }
 
 function refuseExtra(key: string | symbol, what: string): never {

@@ -1,6 +1,6 @@
 /**
- * Compile-time checks for sendable values. Class instances, proxies and non-enumerable keys are rejected only at run
- * time.
+ * Compile-time checks for sendable values. Proxies and non-enumerable keys are rejected only at run time. The methods of
+ * a class count as unsendable, even if the class is registered.
  */
 
 import type { Moved } from './marks.ts';

@@ -12,25 +12,41 @@ export class PathNote {
   }
 }
 
+/** The step from an instance of a registered class to the data that its `encode` function returned. */
+export const ENCODED: PathNote = new PathNote('.<encoded>');
+
 export type PathStep = string | number | PathNote;
 
 const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
 const KEY_SHOWN_MAX = 80;
 
+/** A message shows at most this many characters from each end of a path. */
+const PATH_END_SHOWN = 80;
+
+/** Truncates text that came from a user's value, so that an error message stays short. */
+export function shorten(text: string): string {
+  return text.length > KEY_SHOWN_MAX ? `${text.slice(0, KEY_SHOWN_MAX)}…` : text;
+}
+
+/** Omits the middle of a long path, for an error message. */
+export function shortenPath(path: string): string {
+  return path.length > 2 * PATH_END_SHOWN ? `${path.slice(0, PATH_END_SHOWN)}…${path.slice(-PATH_END_SHOWN)}` : path;
+}
+
 export function formatPath(root: string, steps: readonly PathStep[]): string {
-  let text = root;
-  for (const step of steps) {
-    if (typeof step === 'number') text += `[${step}]`;
-    else if (typeof step !== 'string') text += step.text;
-    else if (IDENTIFIER.test(step)) text += `.${step}`;
-    else text += `[${JSON.stringify(step.slice(0, KEY_SHOWN_MAX))}]`;
-  }
-  return text;
+  return root + steps.map(formatStep).join('');
+}
+
+function formatStep(step: PathStep): string {
+  if (typeof step === 'number') return `[${step}]`;
+  if (typeof step !== 'string') return step.text;
+  const key = shorten(step);
+  return IDENTIFIER.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
 }
 
 /** Returns the path step for a Map entry's value. */
 export function entryNote(key: unknown, index: number): PathNote {
-  if (typeof key === 'string') return new PathNote(`.get(${JSON.stringify(key.slice(0, KEY_SHOWN_MAX))})`);
+  if (typeof key === 'string') return new PathNote(`.get(${JSON.stringify(shorten(key))})`);
   if (typeof key === 'number' || typeof key === 'boolean') return new PathNote(`.get(${key})`);
   return new PathNote(`.<value ${index}>`);
 }

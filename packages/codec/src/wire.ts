@@ -61,6 +61,10 @@ export const Ext = {
   Pointer: 0x0f,
   /** Starts a frame and makes the decoder forget all announced shapes. */
   Reset: 0x10,
+  /** An instance of a registered class: the registered name, then the data. */
+  Instance: 0x11,
+  /** An error with a registered class or ancestor: the registered name, whether it is the class itself, then an `Error`. */
+  RegisteredError: 0x12,
 } as const;
 
 /** The length of an extension whose contents determine its end. Valid for Maps, Sets and null-prototype objects. */

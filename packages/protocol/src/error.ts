@@ -15,8 +15,7 @@ export interface ErrorDetails {
 }
 
 /**
- * An error with a stable `code` and machine-readable `data`. Test for it with `isTroupeError` rather than `instanceof`,
- * which is false for an error that came from another thread.
+ * An error with a stable `code` and machine-readable `data`. Test for it with `isTroupeError`.
  */
 export class TroupeError extends Error {
   override readonly name: string = 'TroupeError';
@@ -33,8 +32,8 @@ export class TroupeError extends Error {
 }
 
 /**
- * Returns whether `error` is a `TroupeError`, and has `code` if one is given. Also recognizes an error from another
- * thread, which has the same fields but is not an instance of this thread's class.
+ * Returns whether `error` is a `TroupeError`, and has `code` if one is given. Unlike `instanceof`, it also
+ * recognizes an error from another copy of Troupe, or from data that an earlier release stored.
  *
  * @example
  * try {

@@ -1,0 +1,122 @@
+/**
+ * The registry of classes whose instances can be sent. Each thread has its own. An encoded instance carries only the
+ * registered name, so decoding never loads or runs code that the receiver has not registered.
+ */
+
+import { TroupeError } from '@troupe/protocol';
+import { shorten } from './value-path.ts';
+
+/** Converts the instances of a class to sendable data and back. See `registerClass`. */
+export interface ClassCodec<T, Data> {
+  /** Returns the data that describes an instance. It must have no side effects, and may run more than once per send. */
+  encode(instance: T): Data;
+  /** Creates an instance from a copy of that data. */
+  decode(data: Data): T;
+}
+
+/** Any class, including one with a private constructor. */
+interface Class<T> {
+  readonly name: string;
+  readonly prototype: T;
+}
+
+export interface Registration {
+  readonly name: string;
+  readonly type: Class<object>;
+  /** Undefined for an error class whose instances are sent with their properties. */
+  readonly codec: ClassCodec<object, unknown> | undefined;
+}
+
+export const CLASS_NAME_MAX = 128;
+/** The prefix of the names that Troupe registers itself. */
+const RESERVED = 'troupe:';
+
+const byName = new Map<string, Registration>();
+const byPrototype = new WeakMap<object, Registration>();
+
+/**
+ * Registers a class, so that its instances can be sent in messages, snapshots and replicated commands and arrive as
+ * instances of the same class.
+ *
+ * Each thread has its own registry. Call this at the top level of a module that both the sender and the receiver
+ * import, such as the module that defines the actor.
+ *
+ * @param name Identifies the class in messages and stored data. Keep it the same across releases.
+ * @param type The class. Register each subclass separately. Subclasses of an error class need no registration, and
+ * arrive as instances of their nearest registered ancestor.
+ * @param codec Converts instances to sendable data and back. Omit it for an error class to send the error's own
+ * properties. The constructor is then not called, so private fields are not restored.
+ * @throws TROUPE_CLASS_INVALID if an argument is invalid, or a different class already has the name.
+ * @example
+ * ```ts
+ * registerClass('URL', URL, { encode: (url) => url.href, decode: (href) => new URL(href) });
+ *
+ * class OutOfStock extends Error {}
+ * registerClass('shop.OutOfStock', OutOfStock);
+ * ```
+ */
+export function registerClass<T extends object, Data>(name: string, type: Class<T>, codec: ClassCodec<T, Data>): void;
+export function registerClass(name: string, type: Class<Error>): void;
+export function registerClass(name: string, type: Class<object>, codec?: ClassCodec<object, unknown>): void {
+  if (typeof name !== 'string' || name === '' || name.length > CLASS_NAME_MAX)
+    throw invalid(`the name must be a string of 1 to ${CLASS_NAME_MAX} characters`);
+  const prototype: unknown = typeof type === 'function' ? (type as Class<object>).prototype : undefined;
+  if (typeof prototype !== 'object' || prototype === null) throw invalid('the second argument must be a class', name);
+  if (isBuiltIn(type)) throw invalid(`instances of ${type.name} can already be sent`, name);
+  const hasCodec = typeof codec?.encode === 'function' && typeof codec.decode === 'function';
+  if (!hasCodec && (codec !== undefined || !(prototype instanceof Error)))
+    throw invalid('the third argument must have the functions encode and decode. Only error classes can omit it', name);
+  const known = byName.get(name);
+  // A module that is evaluated again, as in a test runner, registers a new class with the same class name.
+  const isTaken = known !== undefined && known.type.name !== type.name;
+  if (isTaken) throw invalid(`class ${known.type.name} already has this name. Choose another name`, name);
+  add({ name, type, codec });
+}
+
+function add(registration: Registration): Registration {
+  byName.set(registration.name, registration);
+  byPrototype.set(registration.type.prototype, registration);
+  return registration;
+}
+
+add({ name: `${RESERVED}TroupeError`, type: TroupeError, codec: undefined });
+
+const isBuiltIn = (type: unknown): boolean =>
+  [Object, Array, Map, Set, Date, RegExp, ArrayBuffer, DataView, Error].includes(type as never) ||
+  Object.getPrototypeOf(type) === Object.getPrototypeOf(Uint8Array);
+
+function invalid(problem: string, name?: string): TroupeError {
+  const what = name === undefined ? 'a class' : `the class '${name}'`;
+  return new TroupeError('TROUPE_CLASS_INVALID', `Cannot register ${what}: ${problem}.`, { data: { name } });
+}
+
+/** Web classes that are lists of name-value pairs. They are registered on first use, because `Headers` loads lazily. */
+const PAIR_LISTS: ReadonlySet<string> = new Set(['Headers', 'URLSearchParams']);
+
+function registerPairList(className: string): Registration | undefined {
+  if (!PAIR_LISTS.has(className)) return undefined;
+  const type = Reflect.get(globalThis, className) as (new (pairs: unknown) => object) | undefined;
+  if (type === undefined) return undefined;
+  const encode = (instance: object): unknown => [...(instance as Iterable<unknown>)];
+  return add({ name: RESERVED + className, type, codec: { encode, decode: (pairs) => new type(pairs) } });
+}
+
+/** Returns the registration with this name. */
+export function classNamed(name: string): Registration | undefined {
+  return byName.get(name) ?? (name.startsWith(RESERVED) ? registerPairList(name.slice(RESERVED.length)) : undefined);
+}
+
+/** Returns the registration of exactly this prototype. @param className Pass it to include the web classes. */
+export function classOf(prototype: object, className?: string): Registration | undefined {
+  if (className !== undefined && !byPrototype.has(prototype)) classNamed(RESERVED + className);
+  return byPrototype.get(prototype);
+}
+
+/** Returns the error for using an instance whose class this thread has not registered. */
+export function unknownClass(name: string): TroupeError {
+  return new TroupeError(
+    'TROUPE_CLASS_UNKNOWN',
+    `Cannot use an instance of the class '${shorten(name)}', because this thread has not registered it. Call registerClass in a module that the receiver imports.`,
+    { data: { name } },
+  );
+}
