@@ -4,7 +4,7 @@ import { cancelTimer, setTimer, type TimerOptions } from './actor-timers.ts';
 import type { Cell } from './cell.ts';
 import type { Task, TaskInput } from './compute/task.ts';
 import type { AnyDefinition, Definition } from './definition.ts';
-import type { Logger, Milliseconds } from './host.ts';
+import type { Milliseconds } from './host.ts';
 import { become, unbecome } from './lifecycle/behaviour.ts';
 import { Incarnation } from './lifecycle/incarnation.ts';
 import { NORMAL } from './lifecycle/reason.ts';
@@ -14,6 +14,7 @@ import { offerKey } from './naming/receptionist.ts';
 import { openRouter, type Router, type Routing } from './naming/router.ts';
 import type { Topic } from './naming/topics.ts';
 import { tellNewest, Watches, type Watching } from './naming/watches.ts';
+import type { ActorLogger } from './observers/actor-logger.ts';
 import type { SubscriptionOptions } from './observers/subscription.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from './option.ts';
 import { type AnyRef, mustBeRef, type OwnedRef, type Ref, type SelfRef } from './ref.ts';
@@ -76,8 +77,11 @@ export class Context extends Incarnation {
     return this.cell.ref.name;
   }
 
-  /** The system's logger, with an `actor` field added to every record. */
-  get log(): Logger {
+  /**
+   * Writes to the system's logger, and adds an `actor` field to every record. It accepts pino's calls, such as
+   * `log.warn('text')`, `log.error(error)`, `log.info({ id }, 'took %d ms', ms)` and `log.child({ requestId })`.
+   */
+  get log(): ActorLogger {
     return this.cell.kernel.observers.logOf(this.cell);
   }
 

@@ -7,6 +7,9 @@ import { type Counters, counterName } from '../stats.ts';
 import { type DeadLetter, type DeadLetterReason, REASONS } from './dead-letter.ts';
 import type { DeadLetterList } from './dead-letter-list.ts';
 
+/** The number of letters that `console.log` shows. */
+const SHOWN_MAX = 10;
+
 /**
  * Lists, observes and replays messages that were not delivered to a handler, on any node. Available as
  * `system.deadLetters`.
@@ -77,5 +80,18 @@ export class DeadLetterView {
   get unlisted(): number {
     const all = [...this.counters().values()].reduce((sum, { deadLetters }) => sum + deadLetters, 0);
     return all - this.letters.listed;
+  }
+
+  /** Makes `console.log` show the counts and the newest letters. */
+  [Symbol.for('nodejs.util.inspect.custom')](
+    _depth: number,
+    options: { readonly depth?: number | null },
+    inspect: (value: unknown, options: object) => string,
+  ): string {
+    const newest = this.list()
+      .slice(-SHOWN_MAX)
+      .map(({ target, kind, reason, payload }) => ({ target: `${target}`, kind, reason, payload }));
+    const depth = options.depth === null ? null : (options.depth ?? 2) + 2;
+    return `DeadLetters ${inspect({ counts: this.counts, newest }, { ...options, depth })}`;
   }
 }

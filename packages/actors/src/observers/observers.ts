@@ -1,12 +1,12 @@
 /** A node's event listeners, and the loggers of its actors. */
 
 import type { Cell } from '../cell.ts';
-import type { Logger, Milliseconds } from '../host.ts';
+import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { HOME } from '../nodes/wire.ts';
 import { Stat } from '../stats.ts';
+import { type ActorLogger, actorLogger } from './actor-logger.ts';
 import type { KernelEvent } from './events.ts';
-import { loggerOf } from './logger.ts';
 import { listening } from './subscription.ts';
 
 export class Observers {
@@ -53,9 +53,7 @@ export class Observers {
   }
 
   /** Returns a logger that adds the actor's name to each record. */
-  logOf(cell: Cell): Logger {
-    const { log } = this.kernel.host;
-    const actor = cell.toString();
-    return loggerOf((level) => (fields, text) => log[level]({ actor, ...fields }, text));
+  logOf(cell: Cell): ActorLogger {
+    return actorLogger(this.kernel.host.log, { actor: cell.toString() });
   }
 }
