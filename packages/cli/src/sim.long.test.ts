@@ -224,6 +224,29 @@ describe('troupe sim', () => {
     expect(code).toBe(2);
   });
 
+  test('prints the stack trace of an error once', async () => {
+    const step = "step: function faultyStep() { throw new Error('not today'); }";
+    const path = await module('stack.mjs', `export default { ...simulation, core: { ...core, ${step} } };`);
+    const { code, stdout, stderr } = await sim(path, '--seeds', '1');
+    expect((stdout + stderr).match(/faultyStep/g)).toHaveLength(1);
+    expect(code).toBe(1);
+  });
+
+  test('reports a mutated message as a violation, shrinks it and replays it', async () => {
+    const file = join(folder, 'mutated.json');
+    const { code, stdout } = await sim('snapshot', '--bug', 'snapshot-10', '--workers', '1', '--schedule', file);
+    expect(stdout).toMatch(/Seed \d+ fails with 'TROUPE_SIM_MUTATED'.*Shrunk to.*--bug snapshot-10 --seed \d+/s);
+    expect(code).toBe(1);
+    expect(await sim('snapshot', '--replay', file)).toMatchObject({ code: 1 });
+  });
+
+  test('prints the replay command for a mistake in the definition that a run detects', async () => {
+    const path = await module('vague.mjs', 'export default { ...simulation, always: { vague: () => undefined } };');
+    const { code, stderr } = await sim(path, '--from', '7', '--seeds', '1');
+    expect(stderr).toMatch(/returned undefined.*Replay: npx troupe sim .*vague.mjs --seed 7\n/s);
+    expect(code).toBe(2);
+  });
+
   test('reports an error during setup, with its seed, and exits with code 2', async () => {
     const bad = "(self, nodes, choose) => { if (choose('size', 2) === 1) throw new Error('too large'); }";
     const path = await module('unbegun.mjs', `export default { ...simulation, always: {}, options: ${bad} };`);

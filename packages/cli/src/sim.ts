@@ -5,7 +5,6 @@ import { isTroupeError } from '@troupe/protocol';
 import {
   type BrokenPromise,
   drawAsHtml,
-  drawForTerminal,
   readSchedule,
   replayInSandbox,
   SANDBOX_DEFAULTS,
@@ -21,6 +20,8 @@ import {
 import type { SimulationName } from '@troupe/simulations';
 import {
   commandAgain,
+  definitionErrorText,
+  diagramText,
   failureText,
   inSandbox,
   inShell,
@@ -38,6 +39,8 @@ import { endedBy, endingSignal, exitCodeOf } from './ending-signal.ts';
 import { assertWritable } from './output-file.ts';
 
 const SEEDS_DEFAULT = 1_000;
+/** Some injected bugs need a rare schedule. The search stops at the first violation. */
+const BUG_SEEDS_DEFAULT = 100_000;
 /** Keeps --from plus --seeds within the 32-bit range of seeds. */
 const COUNT_MAX = 2 ** 31;
 /** Below the longest delay of a Node.js timer. */
@@ -49,7 +52,7 @@ const HELP = `Usage: troupe sim PROTOCOL|MODULE [--seeds N | --seed N | --replay
 Runs a simulation under faults, once per seed, until a property is violated. Then shrinks the failing schedule for up
 to a minute and prints it, with a command that replays it. Logs from the simulated code go to standard error.
 
-  --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}.
+  --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}, or ${BUG_SEEDS_DEFAULT} with --bug.
   --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
   --from N        The first seed. Default: 0.
   --seed N        Runs only this seed.
@@ -83,7 +86,7 @@ export const sim: Command = {
       return parsed.replay === undefined ? await runSeeds(parsed) : await replay(parsed, parsed.replay);
     } catch (error) {
       if (isTroupeError(error) && (error.code === 'TROUPE_SIM_DEFINITION' || error.code === 'TROUPE_SIM_SCHEDULE'))
-        throw new UsageError('sim', error.message);
+        throw new UsageError('sim', definitionErrorText(parsed, error));
       throw error;
     }
   },
@@ -160,7 +163,7 @@ async function replay(parsed: Arguments, file: string): Promise<number> {
     process.stdout.write(
       violation === undefined
         ? 'The schedule breaks no property.\n'
-        : `The schedule ${failureText(violation, trace)}\n${drawForTerminal(story, terminal())}`,
+        : `The schedule ${failureText(violation, trace)}\n${diagramText(story, terminal())}`,
     );
   return exitCode(violation);
 }
@@ -294,13 +297,14 @@ function parse(args: readonly string[]): Arguments {
     wholeNumber('sim', `--${name}`, values[name], least, most);
   const seed = count('seed', 0);
   const seconds = wholeNumber('sim', '--seconds', values.seconds, 1, SECONDS_MAX);
+  const seedsDefault = values.bug === undefined ? SEEDS_DEFAULT : BUG_SEEDS_DEFAULT;
   return {
     simulation,
     bug: values.bug,
     list: isList,
     json: values.json === true,
     from: seed ?? count('from', 0) ?? 0,
-    seeds: seed === undefined ? (count('seeds', 1) ?? (seconds === undefined ? SEEDS_DEFAULT : COUNT_MAX)) : 1,
+    seeds: seed === undefined ? (count('seeds', 1) ?? (seconds === undefined ? seedsDefault : COUNT_MAX)) : 1,
     seconds,
     strategy,
     replay: values.replay,

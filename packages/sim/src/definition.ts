@@ -150,9 +150,9 @@ function checkParts(whole: string, given: object, known: Readonly<Record<string,
  *
  * @throws TROUPE_SIM_DEFINITION
  */
-export function rethrowDefinitionError(violation: Violation | undefined): void {
+export function rethrowDefinitionError(violation: Violation | undefined, seed?: number): void {
   if (violation?.property === 'TROUPE_SIM_DEFINITION' || violation?.property === 'TROUPE_CORE_OPTIONS')
-    throw simError('TROUPE_SIM_DEFINITION', violation.message);
+    throw simError('TROUPE_SIM_DEFINITION', violation.message, seed === undefined ? undefined : { data: { seed } });
 }
 
 function checkNodes(nodes: number | readonly [least: number, most: number]): readonly [number, number] {

@@ -18,6 +18,8 @@ export const SIM_ERRORS = {
     'Simulated code ran outside virtual time: an actor awaited real I/O or started a thread, or a core deferred work with a promise, microtask or process.nextTick(). Replace real I/O with a simulated actor, and make a core finish all work within its step.',
   TROUPE_SIM_UNHANDLED:
     'A promise was rejected during a simulation and had no handler. On a real thread this would crash the node. Await the promise or catch its error.',
+  TROUPE_SIM_MUTATED:
+    'A core changed a message after sending it, or while handling it. Copy state before sending it, and copy a received message before changing it.',
   TROUPE_SIM_THREW:
     'Test code (a property, observer, client, state machine or adversary) threw, rather than the code under test. The message says which part to fix.',
   TROUPE_SIM_NONDETERMINISTIC:

@@ -72,8 +72,13 @@ export class PropertyViolation extends Error {
   }
 }
 
-/** Errors caused by a faulty definition. Their stack traces are of no use, so only the message is kept. */
-const PLAIN: ReadonlySet<string> = new Set(['TROUPE_SIM_DEFINITION', 'TROUPE_SIM_ZENO', 'TROUPE_CORE_OPTIONS']);
+/** The stack traces of these errors contain only the simulator's frames, so only the message is kept. */
+const PLAIN: ReadonlySet<string> = new Set([
+  'TROUPE_SIM_DEFINITION',
+  'TROUPE_SIM_MUTATED',
+  'TROUPE_SIM_ZENO',
+  'TROUPE_CORE_OPTIONS',
+]);
 
 /** Converts the error that ended a run into a violation. */
 export function violationOf(error: unknown, where: Pick<Violation, 'at' | 'events' | 'states'>): Violation {

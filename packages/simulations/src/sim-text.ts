@@ -1,4 +1,5 @@
 /** Formats the results of simulations as text. */
+import type { TroupeError } from '@troupe/protocol';
 import {
   type BrokenPromise,
   drawForTerminal,
@@ -30,8 +31,23 @@ export function reportText(
     return `${head}\nSeed ${found.seed} ${failureText(found.violation)}\nReplay: ${commandAgain(asked, `--seed ${found.seed}`)}\n`;
   const { violation, tries, isDone } = shrunk;
   const small = `Shrunk to ${eventsText(shrunk)} from ${found.violation.events}, in ${tries} runs${isDone ? '' : ' (shrinking stopped early)'}.`;
-  const diagram = drawForTerminal(storyOf(asked, name, found.seed, shrunk), terminal);
+  const diagram = diagramText(storyOf(asked, name, found.seed, shrunk), terminal);
   return `${head}\nSeed ${found.seed} ${failureText(violation, shrunk.trace)}\n${small}\n\n${diagram}`;
+}
+
+/** Draws a failure below its `failureText`, which has already printed the stack trace. */
+export function diagramText(story: Story, terminal: TerminalOptions): string {
+  if (story.verdict === undefined) return drawForTerminal(story, terminal);
+  const [message = ''] = story.verdict.message.split(/\n +at /, 1);
+  return drawForTerminal({ ...story, verdict: { ...story.verdict, message } }, terminal);
+}
+
+/** Returns the message of a definition error, with the seed and the replay command if a run detected the mistake. */
+export function definitionErrorText(asked: Asked, { message, data }: TroupeError): string {
+  const { seed } = data;
+  return seed === undefined
+    ? message
+    : `${message}\nFound by seed ${seed}. Replay: ${commandAgain(asked, `--seed ${seed}`)}\n`;
 }
 
 /** Counts the events of the final fault-free phase separately, because they rarely explain the failure. */

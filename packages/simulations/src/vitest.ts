@@ -1,9 +1,10 @@
 /** Runs simulations as Vitest tests. */
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { SANDBOX_DEFAULTS, simulate, type Tally } from '@troupe/sim';
 import { type Asked, inSandbox, type Watch } from './in-sandbox.ts';
-import { reportText } from './sim-text.ts';
+import { definitionErrorText, reportText } from './sim-text.ts';
 
 // Vitest is optional. If it is missing, only `simTest` throws.
 const vitest = await import('vitest').catch((error: Error) => error);
@@ -54,7 +55,11 @@ export function simTest(name: string, options: SimTestOptions, simulation: URL |
 export async function runSeeds(options: SimTestOptions, simulation: URL | string): Promise<void> {
   const { seeds, from = 0, bug, workers, timeout: _ofTheTest, ...watch } = options;
   const asked: Asked = { strategy: 'mixed', ...SANDBOX_DEFAULTS, ...watch, simulation: pathOf(simulation), bug };
-  const report = await simulate({ ...inSandbox(asked), from, seeds, ...(workers === undefined ? {} : { workers }) });
+  const running = simulate({ ...inSandbox(asked), from, seeds, ...(workers === undefined ? {} : { workers }) });
+  const report = await running.catch((error: unknown) => {
+    if (!isTroupeError(error, 'TROUPE_SIM_DEFINITION')) throw error;
+    throw new TroupeError(error.code, definitionErrorText(asked, error), { data: error.data });
+  });
   if (report.found === undefined && !neverReachesSome(report.tally)) return;
   throw new Error(`Expected ${seeds} seeds of ${report.name} to hold, got:\n${reportText(asked, report)}`);
 }

@@ -39,14 +39,36 @@ test.each<[Act, string]>([
   ['crypto.getRandomValues', 'TROUPE_SIM_RANDOM'],
   ['randomBytes', 'TROUPE_SIM_RANDOM'],
   ['randomInt', 'TROUPE_SIM_RANDOM'],
-])('an actor that calls %s fails its run with %s', async (what, code) => {
+  ['DateTimeFormat#format', 'TROUPE_SIM_TIME'],
+  ['DateTimeFormat#formatToParts', 'TROUPE_SIM_TIME'],
+  ['date.constructor', 'TROUPE_SIM_TIME'],
+  ['event.timeStamp', 'TROUPE_SIM_TIME'],
+  ['performance.timeOrigin', 'TROUPE_SIM_TIME'],
+  ['nodeTiming.duration', 'TROUPE_SIM_TIME'],
+  ['process.cpuUsage', 'TROUPE_SIM_TIME'],
+  ['os.loadavg', 'TROUPE_SIM_TIME'],
+  ['new File()', 'TROUPE_SIM_TIME'],
+  ['Atomics.wait', 'TROUPE_SIM_TIMER'],
+  ['process.memoryUsage.rss', 'TROUPE_SIM_RANDOM'],
+  ['randomUUIDv7', 'TROUPE_SIM_RANDOM'],
+  ['ECDH#generateKeys', 'TROUPE_SIM_RANDOM'],
+  ['an ECDSA signature', 'TROUPE_SIM_RANDOM'],
+])('an actor that uses %s fails its run with %s', async (what, code) => {
   const { violation } = await doing(what);
   expect(violation).toMatchObject({ kind: 'error', property: code });
   // The first stack frame is the line to fix.
-  expect(violation?.message).toMatch(/^TroupeError: Cannot call.*\n +at .*guards\.fixture\.ts/);
+  expect(violation?.message).toMatch(/^TroupeError: Cannot (call|read).*\n +at .*guards\.fixture\.ts/);
 });
 
-test.each<Act>(['a date of its own', 'microtask', 'tick'])('an actor may use %s', async (what) => {
+test.each<Act>([
+  'a date of its own',
+  'a date formatter with a date',
+  'a file with a date',
+  'an abort signal',
+  'an Ed25519 signature',
+  'microtask',
+  'tick',
+])('an actor may use %s', async (what) => {
   expect((await doing(what)).violation).toBeUndefined();
 });
 
@@ -111,10 +133,13 @@ test('an unhandled rejection fails its run with TROUPE_SIM_UNHANDLED', async () 
 
 test('the guards are removed after a run', async () => {
   const before = [Date, Date.now, Math.random, setTimeout, fetch, performance.now, process.nextTick];
+  const formatter = new Intl.DateTimeFormat('en');
   await doing('Math.random');
   expect([Date, Date.now, Math.random, setTimeout, fetch, performance.now, process.nextTick]).toEqual(before);
   expect(Object.hasOwn(performance, 'now')).toBe(false);
   expect(Date.now()).toBeGreaterThan(0);
+  expect(new Date(0).constructor).toBe(Date);
+  expect(formatter.format).toBe(formatter.format);
 });
 
 /** Runs one seed on a worker thread. */

@@ -2,9 +2,9 @@
  * Replaces real clocks, timers, randomness and network calls with guards that throw while simulated code runs. Between
  * events the guards forward to the originals, and after the run they are removed.
  */
-import { createRequire, syncBuiltinESMExports } from 'node:module';
-import { scheduler } from 'node:timers/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { simError } from '../errors.ts';
+import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, hasNoDate } from './guarded-apis.ts';
 
 export type GuardCode =
   | 'TROUPE_SIM_TIME'
@@ -24,51 +24,6 @@ export interface Guarded {
    */
   disturb(entry: AnyFunction): void;
 }
-
-const require = createRequire(import.meta.url);
-/** Returns a built-in module's CommonJS exports. Changes to them reach `import` after `syncBuiltinESMExports`. */
-const builtin = (name: string): object => require(name) as object;
-
-/** The guarded functions: their owner's name, the owner, the error code, and the function names. */
-const GUARDED: readonly (readonly [where: string, holder: () => object, code: GuardCode, names: readonly string[]])[] =
-  [
-    ['Math', () => Math, 'TROUPE_SIM_RANDOM', ['random']],
-    ['performance', () => performance, 'TROUPE_SIM_TIME', ['now', 'mark', 'measure', 'eventLoopUtilization']],
-    ['process', () => process, 'TROUPE_SIM_TIME', ['hrtime', 'uptime']],
-    ['AbortSignal', () => AbortSignal, 'TROUPE_SIM_TIMER', ['timeout']],
-    ['', () => globalThis, 'TROUPE_SIM_TIMER', ['setTimeout', 'setInterval', 'setImmediate']],
-    ['', () => globalThis, 'TROUPE_SIM_NETWORK', ['fetch']],
-    ['timers', () => builtin('node:timers'), 'TROUPE_SIM_TIMER', ['setTimeout', 'setInterval', 'setImmediate']],
-    [
-      'timers/promises',
-      () => builtin('node:timers/promises'),
-      'TROUPE_SIM_TIMER',
-      ['setTimeout', 'setInterval', 'setImmediate'],
-    ],
-    ['scheduler', () => scheduler, 'TROUPE_SIM_TIMER', ['wait', 'yield']],
-    ['worker_threads', () => builtin('node:worker_threads'), 'TROUPE_SIM_ESCAPE', ['Worker']],
-    ['crypto', () => globalThis.crypto, 'TROUPE_SIM_RANDOM', ['getRandomValues', 'randomUUID']],
-    ['crypto.subtle', () => globalThis.crypto.subtle, 'TROUPE_SIM_RANDOM', ['generateKey']],
-    [
-      'crypto',
-      () => builtin('node:crypto'),
-      'TROUPE_SIM_RANDOM',
-      [
-        'randomBytes',
-        'randomFill',
-        'randomFillSync',
-        'randomInt',
-        'randomUUID',
-        'getRandomValues',
-        'generateKey',
-        'generateKeySync',
-        'generateKeyPair',
-        'generateKeyPairSync',
-        'generatePrime',
-        'generatePrimeSync',
-      ],
-    ],
-  ];
 
 /**
  * Functions that defer work without real time. Calls are reported to `Guarded.disturb`, which waits for or rejects
@@ -116,7 +71,7 @@ export function installGuards(
 function refuse(what: string, code: GuardCode, entry: AnyFunction): void {
   if (guarding?.guarded.isRunning !== true) return;
   const instead = guarding.instead[code];
-  const error = simError(code, `Cannot call ${what} in a simulated run. ${instead}.`);
+  const error = simError(code, `Cannot ${what} in a simulated run. ${instead}.`);
   Error.captureStackTrace(error, entry);
   guarding.onBreach(error);
   throw error;
@@ -141,14 +96,34 @@ function replaceAll(): () => void {
       else Object.defineProperty(holder, name, own);
     });
   };
-  for (const [where, holder, code, names] of GUARDED) {
-    const at = holder();
+  const replaceGetter = (holder: object, name: string, make: (original: AnyFunction) => AnyFunction): void => {
+    const own = Object.getOwnPropertyDescriptor(holder, name);
+    if (own?.get === undefined || own.configurable === false) return;
+    Object.defineProperty(holder, name, { ...own, get: make(own.get) });
+    undo.push(() => Object.defineProperty(holder, name, own));
+  };
+  for (const [where, holder, code, names, condition] of GUARDED_FUNCTIONS) {
+    const at = holder() ?? {};
     for (const name of names) {
       const what = where === '' ? name : `${where}.${name}`;
-      replace(at, name, (original) => checked(original, (entry) => refuse(what, code, entry)));
+      replace(at, name, (original) => refusing(original, `call ${what}`, code, condition));
     }
   }
+  for (const [where, holder, names] of GUARDED_GETTERS)
+    for (const name of names)
+      replaceGetter(holder(), name, (original) => refusing(original, `read ${where}.${name}`, 'TROUPE_SIM_TIME'));
+  // `format` is a getter that returns a bound function.
+  replaceGetter(
+    Intl.DateTimeFormat.prototype,
+    'format',
+    (original) =>
+      function (this: unknown) {
+        const format = original.call(this) as AnyFunction;
+        return refusing(format, 'call Intl.DateTimeFormat#format without a date', 'TROUPE_SIM_TIME', hasNoDate);
+      },
+  );
   replace(globalThis, 'Date', guardedDate);
+  replace(Date.prototype, 'constructor', () => Date);
   for (const [holder, name] of AWAITED) {
     replace(holder(), name, (original) =>
       checked(original, (entry) => {
@@ -164,7 +139,14 @@ function replaceAll(): () => void {
 }
 
 /** Checks a call. `entry` is the guard function, used to make stack traces start at its caller. */
-type Check = (entry: AnyFunction) => void;
+type Check = (entry: AnyFunction, args: readonly unknown[]) => void;
+
+/** Wraps a function so that simulated code cannot call it, or cannot call it with arguments that meet `condition`. */
+function refusing(original: AnyFunction, what: string, code: GuardCode, condition?: Condition): AnyFunction {
+  return checked(original, (entry, args) => {
+    if (guarding?.guarded.isRunning === true && (condition?.(args) ?? true)) refuse(what, code, entry);
+  });
+}
 
 /**
  * Wraps a function in a proxy, which keeps properties such as `process.hrtime.bigint` and
@@ -173,16 +155,18 @@ type Check = (entry: AnyFunction) => void;
 function checked(original: AnyFunction, check: Check): AnyFunction {
   const handler = {
     apply(target: AnyFunction, self: unknown, args: unknown[]): unknown {
-      check(handler.apply as AnyFunction);
+      check(handler.apply as AnyFunction, args);
       return Reflect.apply(target, self, args);
     },
     construct(target: AnyFunction, args: unknown[], newTarget: AnyFunction): object {
-      check(handler.construct as AnyFunction);
+      check(handler.construct as AnyFunction, args);
       return Reflect.construct(target, args, newTarget) as object;
     },
     get(target: AnyFunction, key: string | symbol, receiver: unknown): unknown {
       const value: unknown = Reflect.get(target, key, receiver);
-      return key === 'bigint' && typeof value === 'function' ? checked(value as AnyFunction, check) : value;
+      return (key === 'bigint' || key === 'rss') && typeof value === 'function'
+        ? checked(value as AnyFunction, check)
+        : value;
     },
   };
   return new Proxy(original, handler);
@@ -190,20 +174,15 @@ function checked(original: AnyFunction, check: Check): AnyFunction {
 
 /** Guards only the uses of `Date` that read the clock. `new Date(value)` is allowed. */
 function guardedDate(original: AnyFunction): unknown {
-  const now = checked((original as unknown as DateConstructor).now as AnyFunction, (entry) =>
-    refuse('Date.now', 'TROUPE_SIM_TIME', entry),
-  );
   const handler = {
     construct(target: AnyFunction, args: unknown[], newTarget: AnyFunction): object {
-      if (args.length === 0) refuse('new Date()', 'TROUPE_SIM_TIME', handler.construct as AnyFunction);
+      if (args.length === 0) refuse('call new Date()', 'TROUPE_SIM_TIME', handler.construct as AnyFunction);
       return Reflect.construct(target, args, newTarget) as object;
     },
     apply(target: AnyFunction, self: unknown, args: unknown[]): unknown {
-      refuse('Date()', 'TROUPE_SIM_TIME', handler.apply as AnyFunction);
+      refuse('call Date()', 'TROUPE_SIM_TIME', handler.apply as AnyFunction);
       return Reflect.apply(target, self, args);
     },
-    get: (target: AnyFunction, key: string | symbol, receiver: unknown): unknown =>
-      key === 'now' ? now : Reflect.get(target, key, receiver),
   };
   return new Proxy(original, handler);
 }

@@ -90,7 +90,7 @@ describe('the same seed', () => {
     };
     const { found } = await runSeeds(coreRunnable({ ...right, core: { ...right.core, step } }), 0, 1, 'random');
     expect(found?.violation).toMatchObject({
-      property: 'TROUPE_SIM_DEFINITION',
+      property: 'TROUPE_SIM_MUTATED',
       message: expect.stringMatching(`Message n.→n. request was mutated ${when}`) as unknown,
     });
   });

@@ -16,7 +16,7 @@ const CLOSELY_EVERY = 1_000;
 /** The maximum number of lines compared in a detailed comparison. */
 const LINES_MAX = 200_000;
 
-/** Reruns the seed if it is due for a check. @returns the nondeterminism or definition error found, if any. */
+/** Reruns the seed if it is due for a check. @returns the nondeterminism, mutation or definition error found, if any. */
 export async function checkAgain(
   runnable: Runnable,
   seed: number,
@@ -26,15 +26,16 @@ export async function checkAgain(
   const isClose = seed % CLOSELY_EVERY === 0;
   // A property that mutates the view can cause a false violation, so rule that out first.
   const mayBeSpoilt = isClose || outcome.violation !== undefined;
-  const spoilt = mayBeSpoilt ? await quietly(() => wrongDefinition(runnable, chooser())) : undefined;
+  const spoilt = mayBeSpoilt ? await quietly(() => findMutation(runnable, chooser())) : undefined;
   if (spoilt !== undefined || seed % AGAIN_EVERY !== 0) return spoilt;
   return await quietly(() => compare(runnable, chooser, outcome, isClose));
 }
 
-/** Reruns with a tracer, which enables the check for properties that mutate the view. */
-async function wrongDefinition(runnable: Runnable, chooser: Chooser): Promise<Violation | undefined> {
+/** Reruns with a tracer, which enables the checks for mutated views and messages. */
+export async function findMutation(runnable: Runnable, chooser: Chooser): Promise<Violation | undefined> {
   const { violation } = await runnable.run(chooser, new Tracer());
-  return violation?.property === 'TROUPE_SIM_DEFINITION' ? violation : undefined;
+  const { property } = violation ?? {};
+  return property === 'TROUPE_SIM_DEFINITION' || property === 'TROUPE_SIM_MUTATED' ? violation : undefined;
 }
 
 async function compare(

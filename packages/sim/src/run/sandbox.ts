@@ -10,6 +10,7 @@ import { Worker } from 'node:worker_threads';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { simError } from '../errors.ts';
+import { keepLoopsInterruptible } from './interruptible-loops.ts';
 import { type Beat, Pulse } from './pulse.ts';
 import { LOAD_MILLISECONDS, type SandboxOptions } from './sandbox-options.ts';
 import type { SimulationWorker, WorkerSetup } from './worker.ts';
@@ -30,15 +31,6 @@ const MEGABYTE = 2 ** 20;
  */
 const HOARD = 8;
 const HOARDING = 4;
-/**
- * Disables on-stack replacement, to prevent this sequence:
- * 1. A handler loops over built-in calls only, as in `for (;;) list.push(new Array(9).fill(0))`.
- * 2. V8 optimizes the running loop and drops its interrupt checks, assuming that the calls have their own. They do not.
- * 3. The thread can neither report its memory use nor be terminated, and the process runs out of memory.
- *
- * Handlers and steps are still optimized between calls.
- */
-const INTERRUPTIBLE_LOOPS = '--no-use-osr';
 /**
  * Works around a V8 crash. Node.js strips types from `.ts` files using WebAssembly. After many calls from WebAssembly
  * to JavaScript, V8 compiles a wrapper, and freeing the wrapper of an exited thread sometimes aborts the process
@@ -77,15 +69,15 @@ export class Sandbox implements AsyncDisposable {
   constructor(options: SandboxOptions, isCareful = false) {
     this.#options = options;
     const { loader, argument, strategy, heapMegabytes } = options;
-    setFlagsFromString(INTERRUPTIBLE_LOOPS);
     setFlagsFromString(GENERIC_WRAPPERS);
     const setup: WorkerSetup = { loader, argument, strategy, pulse: this.#pulse.memory, isCareful };
-    this.#worker = new Worker(new URL(`./worker.${EXTENSION}`, import.meta.url), {
+    this.#worker = new Worker(new URL('./worker.ts', import.meta.url), {
       workerData: setup,
       env: { NODE_COMPILE_CACHE: COMPILED, ...process.env },
       stdout: true,
       resourceLimits: { maxOldGenerationSizeMb: HARD_LIMIT * heapMegabytes, maxYoungGenerationSizeMb: YOUNG_MEGABYTES },
     });
+    keepLoopsInterruptible(this.#worker);
     // Redirect the simulated code's output to stderr, because the caller may be printing JSON to stdout.
     this.#worker.stdout.on('data', (logged: Buffer) => process.stderr.write(logged));
     this.#remote = Comlink.wrap<SimulationWorker>(nodeEndpoint(this.#worker));
@@ -178,6 +170,3 @@ export class Sandbox implements AsyncDisposable {
     return simError('TROUPE_SIM_DEFINITION', `The simulation module exited its thread while loading: ${why}.`);
   }
 }
-
-/** In the workspace, the TypeScript sources run without a build. */
-const EXTENSION = import.meta.url.endsWith('.ts') ? 'ts' : 'js';

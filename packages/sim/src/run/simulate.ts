@@ -65,7 +65,8 @@ type Ran = Awaited<ReturnType<SimulationWorker['run']>>;
  * Runs a simulation with a range of seeds on worker threads, stops at the first failing seed, and shrinks its failure.
  * A property violation is returned in the report, not thrown.
  *
- * @throws TROUPE_SIM_DEFINITION if the simulation does not load or its definition is invalid.
+ * @throws TROUPE_SIM_DEFINITION if the simulation does not load or its definition is invalid. If a run detected the
+ * mistake, `data.seed` is its seed.
  * @throws TROUPE_CORE_OPTIONS if `from`, `seeds` or `workers` is out of range.
  * @example
  * ```ts
@@ -114,7 +115,7 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   };
   await Promise.all(sandboxes.map(work));
   const result = found as Found | undefined;
-  rethrowDefinitionError(result?.violation);
+  rethrowDefinitionError(result?.violation, result?.seed);
   const shown = await shrinkFound(result, options, cut);
   return { name: about.name, tally, ...shown, isCut: signal?.aborted === true };
 }

@@ -12,7 +12,7 @@ import type { ExplorationReport } from '../explore/report.ts';
 import { guardCores } from '../guards/core-code.ts';
 import { type RunOutcome, setupFailure, type Violation } from '../outcome.ts';
 import { type TracedEvent, Tracer } from '../trace.ts';
-import { firstDifference, nondeterministic } from './determinism.ts';
+import { findMutation, firstDifference, nondeterministic } from './determinism.ts';
 import { flushLogs, quietly } from './logs.ts';
 import { Pulse, PulsingChooser } from './pulse.ts';
 import type { ExploreBounds, ExploreWatch, Runnable } from './runnable.ts';
@@ -113,7 +113,10 @@ async function shrinkSeed(
   onProgress: OnShrink,
 ): Promise<Omit<ShrunkRun, 'trace'> | { readonly unlike: Violation }> {
   const recorder = new RecordingChooser(chooserOf(seed, strategy));
-  const among = await runnable();
+  const plain = await runnable();
+  // Only a traced run detects a mutated message.
+  const traced: Runnable = { ...plain, run: (chooser, tracer = new Tracer()) => plain.run(chooser, tracer) };
+  const among = (await findMutation(plain, chooserOf(seed, strategy))) === undefined ? plain : traced;
   const outcome = await among.run(recorder);
   const { violation } = outcome;
   const budget = new ShrinkBudget({ onProgress: (tries, events) => void onProgress(tries, events) });

@@ -78,7 +78,7 @@ export class Delivery<S extends CoreShape> extends NodeEvent<S> {
   #mustBeAsSent(when: string): void {
     if (this.#sent === undefined || this.#sent === wholeTextOf(this.message)) return;
     throw simError(
-      'TROUPE_SIM_DEFINITION',
+      'TROUPE_SIM_MUTATED',
       `Message ${this.label()} was mutated ${when}. Simulated nodes share message objects, so other nodes would see the change. Copy state before sending it, and copy a received message before changing it.`,
     );
   }

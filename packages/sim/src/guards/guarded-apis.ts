@@ -1,0 +1,96 @@
+/** The APIs of Node.js whose results depend on real time, real randomness or the machine's load. */
+import crypto from 'node:crypto';
+import type { GuardCode } from './guards.ts';
+
+/** Returns whether a call with these arguments is nondeterministic. */
+export type Condition = (args: readonly unknown[]) => boolean;
+
+/** `holder` returns `undefined` if this version of Node.js does not have the API. */
+type GuardedFunctions = readonly [
+  where: string,
+  holder: () => object | undefined,
+  code: GuardCode,
+  names: readonly string[],
+  condition?: Condition,
+];
+
+/** Returns a built-in module's CommonJS exports. Changes to them reach `import` after `syncBuiltinESMExports`. */
+const builtin = (name: string) => (): object | undefined => process.getBuiltinModule(name);
+
+export const hasNoDate: Condition = ([date]) => date === undefined;
+const hasNoLastModified: Condition = ([, , options]) =>
+  (options as { lastModified?: number })?.lastModified === undefined;
+
+/** ECDSA, DSA and RSA-PSS signatures contain random values. Ed25519, Ed448 and RSA PKCS #1 signatures do not. */
+function signsRandomly(given: unknown): boolean {
+  const { key = given, padding } = (given ?? {}) as { key?: unknown; padding?: number };
+  const { asymmetricKeyType: type } = key instanceof crypto.KeyObject ? key : crypto.createPrivateKey(given as string);
+  if (type === 'rsa') return padding === crypto.constants.RSA_PKCS1_PSS_PADDING;
+  return type !== 'ed25519' && type !== 'ed448';
+}
+
+const TIME = 'TROUPE_SIM_TIME';
+const TIMER = 'TROUPE_SIM_TIMER';
+const RANDOM = 'TROUPE_SIM_RANDOM';
+const TIMERS = ['setTimeout', 'setInterval', 'setImmediate'];
+
+export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
+  ['Date', () => Date, TIME, ['now']],
+  ['Intl.DateTimeFormat', () => Intl.DateTimeFormat.prototype, TIME, ['formatToParts'], hasNoDate],
+  [
+    'Temporal.Now',
+    () => (globalThis as { Temporal?: { Now: object } }).Temporal?.Now,
+    TIME,
+    ['instant', 'plainDateISO', 'plainDateTimeISO', 'plainTimeISO', 'zonedDateTimeISO'],
+  ],
+  ['performance', () => performance, TIME, ['now', 'mark', 'measure', 'eventLoopUtilization', 'timerify', 'toJSON']],
+  [
+    'perf_hooks',
+    builtin('node:perf_hooks'),
+    TIME,
+    ['PerformanceMark', 'createHistogram', 'eventLoopUtilization', 'monitorEventLoopDelay', 'timerify'],
+  ],
+  ['', () => globalThis, TIME, ['PerformanceMark']],
+  ['', () => globalThis, TIME, ['File'], hasNoLastModified],
+  ['buffer', builtin('node:buffer'), TIME, ['File'], hasNoLastModified],
+  ['process', () => process, TIME, ['hrtime', 'uptime', 'cpuUsage', 'threadCpuUsage', 'resourceUsage']],
+  ['os', builtin('node:os'), TIME, ['uptime', 'loadavg', 'cpus']],
+
+  ['AbortSignal', () => AbortSignal, TIMER, ['timeout']],
+  ['Atomics', () => Atomics, TIMER, ['wait', 'waitAsync']],
+  ['', () => globalThis, TIMER, TIMERS],
+  ['timers', builtin('node:timers'), TIMER, TIMERS],
+  ['timers/promises', builtin('node:timers/promises'), TIMER, TIMERS],
+  ['scheduler', () => process.getBuiltinModule('node:timers/promises').scheduler, TIMER, ['wait', 'yield']],
+
+  ['', () => globalThis, 'TROUPE_SIM_NETWORK', ['fetch']],
+  ['worker_threads', builtin('node:worker_threads'), 'TROUPE_SIM_ESCAPE', ['Worker']],
+
+  ['Math', () => Math, RANDOM, ['random']],
+  ['URL', () => URL, RANDOM, ['createObjectURL']],
+  ['process', () => process, RANDOM, ['memoryUsage', 'availableMemory']],
+  ['os', builtin('node:os'), RANDOM, ['freemem']],
+  ['crypto', () => globalThis.crypto, RANDOM, ['getRandomValues', 'randomUUID']],
+  ['crypto.subtle', () => globalThis.crypto.subtle, RANDOM, ['generateKey']],
+  // Matching by name also covers the functions that later versions of Node.js add.
+  [
+    'crypto',
+    () => crypto,
+    RANDOM,
+    Object.getOwnPropertyNames(crypto).filter((name) => /random|^generate|^p?rng$/i.test(name)),
+  ],
+  ['crypto', () => crypto, RANDOM, ['encapsulate', 'publicEncrypt']],
+  ['crypto', () => crypto, RANDOM, ['createDiffieHellman'], ([prime]) => typeof prime === 'number'],
+  ['crypto', () => crypto, RANDOM, ['sign'], ([, , key]) => signsRandomly(key)],
+  ['Sign', () => crypto.Sign.prototype, RANDOM, ['sign'], ([key]) => signsRandomly(key)],
+  ['ECDH', () => crypto.ECDH.prototype, RANDOM, ['generateKeys']],
+  ['DiffieHellman', () => crypto.DiffieHellman.prototype, RANDOM, ['generateKeys']],
+  ['DiffieHellmanGroup', () => crypto.DiffieHellmanGroup.prototype, RANDOM, ['generateKeys']],
+];
+
+/** Properties that expose the real clock. */
+export const GUARDED_GETTERS: readonly (readonly [where: string, holder: () => object, names: readonly string[]])[] = [
+  ['event', () => Event.prototype, ['timeStamp']],
+  ['performance', () => Object.getPrototypeOf(performance), ['timeOrigin']],
+  ['performance.nodeTiming', () => performance.nodeTiming, Object.getOwnPropertyNames(performance.nodeTiming)],
+];
