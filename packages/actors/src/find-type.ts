@@ -4,6 +4,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { ActorType } from './actor-type.ts';
 import { actorError } from './errors.ts';
 import type { Kernel } from './kernel.ts';
+import { loadAdvice } from './load-advice.ts';
 import { clause, plainError } from './plain-error.ts';
 
 /** Import errors with these codes are rethrown unwrapped, because they are more specific than TROUPE_MODULE_LOAD. */
@@ -35,7 +36,7 @@ export async function findType(kernel: Kernel, key: string, url: string): Promis
     if (isSpecific(error)) throw error;
     throw actorError(
       'TROUPE_MODULE_LOAD',
-      `Node ${kernel.name} failed to import ${url}: ${clause(plainError(error).message)}. Fix the module so that it loads in a worker thread. A module that threw is evaluated again only after system.kill(node).`,
+      `Node ${kernel.name} failed to import ${url}: ${clause(plainError(error).message)}. ${loadAdvice(url, error)} A module that threw is evaluated again only after system.kill(node).`,
       { url, node: kernel.name },
       error,
     );

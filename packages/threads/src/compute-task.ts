@@ -1,4 +1,4 @@
-/** The entry point of a compute pool thread. Loads a task's module, runs the task and returns the encoded result. */
+/** Runs in a compute pool thread. Loads a task's module, runs the task and returns the encoded result. */
 
 import { setImmediate } from 'node:timers/promises';
 import * as util from 'node:util';
@@ -11,7 +11,7 @@ process.setSourceMapsEnabled(true);
 
 const inspector = valueInspector(util);
 
-export default async function work(order: WorkOrder): Promise<WorkBytes> {
+export async function work(order: WorkOrder): Promise<WorkBytes> {
   try {
     await loadModule(order.url);
     return await runWork(order, inspector);

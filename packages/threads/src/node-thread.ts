@@ -96,7 +96,7 @@ export async function loadModule(url: string, limit = LOAD_TIMEOUT): Promise<unk
   }
   throw threadError(
     'TROUPE_SYSTEM_IN_NODE',
-    `Module ${url} called createSystem when node ${node.name} imported it. Move the actors to a separate module, or call createSystem only if isMainThread is true.`,
+    `Module ${url} called createSystem when node ${node.name} imported it. Move the actors to a separate module, or call createSystem only if isMainThread is true. If the program is bundled, use the plugin in 'troupe/bundler'.`,
     { url, node: node.name },
     load.refused,
   );

@@ -3,6 +3,7 @@
  * URL and name.
  */
 
+import { reserveName } from '../definition-names.ts';
 import { actorError, OF_ANOTHER_COPY } from '../errors.ts';
 import { described } from '../option.ts';
 
@@ -83,16 +84,10 @@ export function defineTask<I, O>(
   if (typeof url !== 'string' || url === '' || typeof name !== 'string' || name === '' || typeof run !== 'function') {
     throw actorError(
       'TROUPE_DEFINITION_INVALID',
-      `Expected import.meta, a name and a function, got url ${String(url)}, name ${String(name)} and ${typeof run}, for a task.`,
+      `Expected import.meta, a name and a function, got url ${String(url)}, name ${String(name)} and ${typeof run}, for a task. In a bundle, use the plugin in 'troupe/bundler'.`,
     );
   }
-  if (tasks.has(key)) {
-    throw actorError(
-      'TROUPE_DEFINITION_DUPLICATE',
-      `The task '${name}' is defined twice in ${url}. Give each task in a module a unique name.`,
-      { url, name },
-    );
-  }
+  reserveName('task', url, name, meta);
   const task = new DefinedTask(url, name, run as Run);
   tasks.set(key, task);
   return task as unknown as Task<I, Awaited<O>>;

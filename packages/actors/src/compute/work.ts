@@ -6,6 +6,7 @@
 import { Decoder, Encoder, type ValueInspector } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
 import { actorError } from '../errors.ts';
+import { loadAdvice } from '../load-advice.ts';
 import { clause, plainError } from '../plain-error.ts';
 import { taskOf } from './task.ts';
 
@@ -75,7 +76,7 @@ export function loadFailure(url: string, error: unknown): Error {
   if (isTroupeError(error)) return error;
   return actorError(
     'TROUPE_MODULE_LOAD',
-    `The compute pool failed to import ${url}: ${clause(plainError(error).message)}. Fix the module so that it loads in a worker thread.`,
+    `The compute pool failed to import ${url}: ${clause(plainError(error).message)}. ${loadAdvice(url, error)}`,
     { url },
     error,
   );
