@@ -5,14 +5,13 @@
  * Messages are handled in microtasks, as on other hosts, so `await ref.ask.get()` works without advancing the clock.
  */
 
-import { AsyncLocalStorage } from 'node:async_hooks';
 import * as util from 'node:util';
 import { valueInspector } from '@troupe/codec';
+import { asyncScope } from '../async-scope.ts';
 import { actorError } from '../errors.ts';
 import type { Alarm, AsyncScope, Choose, Clock, Host, Logger, LogLevel, Milliseconds, Turns } from '../host.ts';
 import { loggerOf } from '../observers/logger.ts';
 import { nowhere } from '../one-node.ts';
-import { watchSegments } from '../segments.ts';
 import { uniform } from '../uniform.ts';
 
 /** A log record captured by a test system. */
@@ -85,13 +84,7 @@ export class VirtualHost implements Host {
 
   constructor(seed: number) {
     this.choose = seeded(seed);
-    const storage = new AsyncLocalStorage<object>();
-    this.scope = {
-      run: (value, body) => storage.run(value, body),
-      get: () => storage.getStore(),
-      outside: (body) => storage.exit(body),
-      watch: watchSegments,
-    };
+    this.scope = asyncScope();
     this.log = loggerOf((level) => (fields, text) => {
       this.logs.push({ level, fields, text });
       if (this.logs.length > LOGS_MAX) this.logs.shift();
