@@ -243,3 +243,30 @@ describe('layering', () => {
     ]);
   });
 });
+
+describe('the layers inside the actors package', () => {
+  const problemsOf = (files: Record<string, string>) =>
+    checkLayering({
+      architecture: readArchitecture(),
+      packages: [reach(pack('actors', files))],
+      members: [],
+      tools: [],
+    }).map(({ problem }) => problem);
+
+  it('let an extension import the kernel, and the API import an extension', () => {
+    const files = {
+      'kernel.ts': 'export class Kernel {}',
+      'naming/names.ts': "export { Kernel } from '../kernel.ts';",
+      'system.ts': "export { Kernel } from './naming/names.ts';",
+    };
+    expect(problemsOf(files)).toEqual([]);
+  });
+
+  it.each([
+    ['ask/asks.ts', 'kernel may not import naming'],
+    ['stream/streams.ts', 'streams may not import naming'],
+  ])('reject a type import of an extension from %s', (path, problem) => {
+    const files = { 'naming/names.ts': 'export class A {}', [path]: "import type { A } from '../naming/names.ts';" };
+    expect(problemsOf(files)).toEqual([expect.stringContaining(problem)]);
+  });
+});

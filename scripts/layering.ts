@@ -5,7 +5,7 @@
 import { builtinModules } from 'node:module';
 import { posix } from 'node:path';
 import type { Finding } from './finding.ts';
-import { type Architecture, LAYERS_PATH, layerOf, refusal } from './layers.ts';
+import { type Architecture, innerRefusal, LAYERS_PATH, layerOf, refusal } from './layers.ts';
 import { type ModuleFacts, readModuleFacts, type Use } from './module-facts.ts';
 import { isTestMaterial, type Member, type Package, type SourceFile } from './workspace.ts';
 
@@ -76,12 +76,16 @@ class PackageCheck {
     for (const problem of problems) if (problem !== undefined) this.#found(source.path, use.line, problem);
   }
 
-  #relativeProblems(source: SourceFile, specifier: string, isTest: boolean): string[] {
+  #relativeProblems(source: SourceFile, specifier: string, isTest: boolean): (string | undefined)[] {
     const target = posix.join(posix.dirname(source.path), specifier);
     if (specifier.startsWith('/') || !target.startsWith(`packages/${this.#pack.id}/`))
       return [`${specifier} leaves the package: import other packages by name`];
     if (!/\.(ts|json)$/.test(specifier)) return [`expected a relative import that ends in .ts, got ${specifier}`];
-    return !isTest && isTestMaterial(target) ? [`ships, and imports ${specifier}, which does not`] : [];
+    if (isTest) return [];
+    if (isTestMaterial(target)) return [`ships, and imports ${specifier}, which does not`];
+    const { id } = this.#pack;
+    const below = (path: string): string => posix.relative(`packages/${id}/src`, path);
+    return [innerRefusal(this.#input.architecture.inner[id] ?? [], below(source.path), below(target))];
   }
 
   #packageProblems(path: string, specifier: string, isTest: boolean): (string | undefined)[] {

@@ -12,6 +12,9 @@ export interface Layer {
   readonly packages: readonly string[];
 }
 
+/** The parts of one layer inside a package, each with its path prefixes below `src/`. */
+export type InnerLayer = Readonly<Record<string, readonly string[]>>;
+
 /** The layering rules. Layers are listed from the bottom up, and may import only lower layers. */
 export interface Architecture {
   readonly layers: readonly Layer[];
@@ -19,6 +22,8 @@ export interface Architecture {
   readonly refusals: readonly { readonly importers: readonly string[]; readonly layer: string; readonly why: string }[];
   /** Packages that may import only the listed siblings. */
   readonly only: Readonly<Record<string, readonly string[]>>;
+  /** The layers inside a package, from the bottom up. A file belongs to the part with the longest matching prefix. */
+  readonly inner: Readonly<Record<string, readonly InnerLayer[]>>;
   /** The npm packages that each pure package may import. */
   readonly externals: Readonly<Record<string, readonly string[]>>;
   /** Paths in a `timeless` layer that are host code, and so may use Node.js APIs. */
@@ -48,4 +53,21 @@ export function refusal(architecture: Architecture, importer: string, imported: 
   const only = architecture.only[importer];
   if (only !== undefined && !only.includes(imported)) return `${importer} imports ${only.join(', ')} only`;
   return undefined;
+}
+
+/** Returns why one file of a package may not import another, or undefined if it may. Paths are relative to `src/`. */
+export function innerRefusal(layers: readonly InnerLayer[], importer: string, imported: string): string | undefined {
+  const from = partOf(layers, importer);
+  const to = partOf(layers, imported);
+  if (from === undefined || to === undefined || from.name === to.name || to.level < from.level) return undefined;
+  return `${from.name} may not import ${to.name} (${imported}): imports go down only, also for types`;
+}
+
+function partOf(layers: readonly InnerLayer[], path: string): { name: string; level: number } | undefined {
+  return layers
+    .flatMap((parts, level) =>
+      Object.entries(parts).flatMap(([name, prefixes]) => prefixes.map((prefix) => ({ name, level, prefix }))),
+    )
+    .filter(({ prefix }) => path.startsWith(prefix))
+    .sort((a, b) => b.prefix.length - a.prefix.length)[0];
 }

@@ -1,3 +1,4 @@
+import { Receptionist } from '@troupe/actors/host';
 import type { Ref } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { Member } from './fixtures/member.ts';
@@ -149,7 +150,7 @@ onEveryHost('names and offers', {}, (stage) => {
     });
 
     it('is no longer watched on any node after unwatch, an abort or the end of the watching incarnation', async () => {
-      const watched = () => stage.system.kernel.receptionist.watchedFromElsewhere;
+      const watched = () => stage.system.kernel.use(Receptionist).watchedFromElsewhere;
       await stage.until(() => watched() === 0);
       const watcher = await spawn('w');
       await watcher.ask.report(stage.journal);

@@ -3,6 +3,7 @@
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Snapshots } from '@troupe/actors/host';
 import { createSystem, isTroupeError } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
@@ -68,7 +69,7 @@ describe('a snapshot', () => {
       Array.from({ length: 500_000 }, (_, at) => `item ${at}`),
     );
     const taking = system.snapshot().then(nothing, dataOf);
-    const recordings = system.kernel.snapshots['recordings'];
+    const recordings = system.kernel.use(Snapshots)['recordings'];
     while (recordings.size === 0) await new Promise((resolve) => setImmediate(resolve));
     const { out } = [...recordings.values()][0]!.tools;
     const { written } = out;
@@ -103,7 +104,7 @@ describe('a snapshot with whenIdle', () => {
     await until(() => system.counters().get('n1')?.begun === 1);
     expect((await system.snapshot()).suspended).toMatchObject([{ node: 'n1', why: 'it awaits' }]);
     const taking = system.snapshot({ whenIdle: true });
-    await until(() => system.kernel.snapshots.pauses.size === 1);
+    await until(() => system.kernel.use(Snapshots).pauses.size === 1);
     await writeFile(mayWake, '');
     const idle = await taking;
     expect(idle.suspended).toEqual([]);
@@ -124,7 +125,7 @@ describe('a snapshot with whenIdle', () => {
     const keeper = await system.spawn(Keeper);
     keeper.tell.sleep(60_000);
     const controller = new AbortController();
-    const { snapshots } = system.kernel;
+    const snapshots = system.kernel.use(Snapshots);
     const ends = [controller.signal, undefined].map(async (signal) => {
       const taking = system.snapshot({ whenIdle: true, timeout: 600_000, ...(signal && { signal }) });
       return dataOf(await taking.catch((error) => error))['reason'];

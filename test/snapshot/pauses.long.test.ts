@@ -1,6 +1,7 @@
 /** A snapshot does not stop the system. An actor waits only for its own state to be copied. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Snapshots } from '@troupe/actors/host';
 import { createSystem, defineActor, type Ref } from 'troupe';
 import { messagesNotBegun } from 'troupe/snapshot';
 import { expect, test } from 'vitest';
@@ -114,7 +115,7 @@ test('a snapshot is retried if an external promise resumes an actor before it is
   const count = 1_000;
   for (let at = 0; at < count; at++) (await system.spawn(Giver, keeper)).tell.give();
   while (gates.length < count) await nextTurn();
-  const { takings } = system.kernel.snapshots;
+  const { takings } = system.kernel.use(Snapshots);
   const taking = system.snapshot();
   const [first] = takings.keys();
   while (takings.has(first as string)) {

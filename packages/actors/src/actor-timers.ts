@@ -6,10 +6,9 @@
  * that was busy when a timeout fired, and then reset the timer, does not receive the stale timeout.
  */
 
-import type { Postmark } from './causal/postmark.ts';
 import { type Cell, HELD } from './cell.ts';
 import type { Milliseconds } from './host.ts';
-import { Held } from './mailbox/held.ts';
+import { Held, type Postmark } from './mailbox/held.ts';
 import { optionInvalid } from './option.ts';
 import { kindIndex } from './send.ts';
 import type { Timer } from './timers.ts';

@@ -3,9 +3,8 @@
  * definitions. A kind's index is its position among the handlers in `on`, so it is the same on every node.
  */
 
+import type { Spec } from './actor-spec.ts';
 import type { Context } from './context.ts';
-import type { CoreRunner } from './core/core-record.ts';
-import type { ActorSpec, Hooks, Signals } from './definition.ts';
 import { actorError } from './errors.ts';
 import { Interface, RESERVED_KINDS } from './interface.ts';
 import { type MailboxOptions, type MailboxPolicy, mailboxPolicy } from './mailbox/mailbox-policy.ts';
@@ -19,14 +18,13 @@ export interface HandlerFunction {
   /** The user's async function, if this handler is the wrapper that runs it in the async scope. */
   readonly unwrapped?: HandlerFunction;
 }
-type Spec = ActorSpec<readonly unknown[], unknown, Record<string, (...args: never[]) => unknown>>;
 
 /** Internal message kinds, which follow the user's kinds in every handler table. They run like ordinary messages. */
 export const Signal = { Restarted: 0, Started: 1, Down: 2, Exit: 3, Step: 4, Resume: 5, CoreStep: 6 } as const;
 /** The names of the internal kinds in logs, events and error messages. */
 const SIGNAL_NAMES = ['hooks.restarted', 'hooks.started', 'signals.down', 'signals.exit', 'stream', 'resume', 'core'];
 
-const HOOKS: readonly (keyof Hooks<unknown>)[] = ['started', 'stopped', 'restarted'];
+const HOOKS: readonly (keyof NonNullable<Spec['hooks']>)[] = ['started', 'stopped', 'restarted'];
 const PARTS: readonly (keyof Spec)[] = [
   'init',
   'on',
@@ -38,7 +36,7 @@ const PARTS: readonly (keyof Spec)[] = [
   'resume',
   'rejects',
 ];
-const SIGNALS_HEARD: readonly (keyof Signals<unknown>)[] = ['down', 'exit'];
+const SIGNALS_HEARD: readonly (keyof NonNullable<Spec['signals']>)[] = ['down', 'exit'];
 
 const asyncFunction = Object.getPrototypeOf(async () => {}).constructor;
 const asyncGeneratorFunction = Object.getPrototypeOf(async function* () {}).constructor;
@@ -58,8 +56,8 @@ export class ActorType {
   readonly supervision: SupervisionPolicy;
   /** The index of the first internal kind. */
   readonly signals: number;
-  /** Set if the definition was made by `defineCore`. */
-  core: CoreRunner | undefined = undefined;
+  /** Handles `CoreStep` signals. Set if the definition was made by `defineCore`. */
+  core: { run(state: unknown, step: unknown): void } | undefined = undefined;
 
   private constructor(url: string, name: string, spec: Spec) {
     this.name = name;

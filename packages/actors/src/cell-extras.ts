@@ -8,7 +8,6 @@ import type { StopReason } from './lifecycle/reason.ts';
 import type { LastByKey } from './mailbox/last-by-key.ts';
 import type { MessageQueue } from './mailbox/message-queue.ts';
 import type { ActorRef } from './ref.ts';
-import type { StreamSource } from './stream/source.ts';
 import type { Child } from './supervision/family.ts';
 import type { Supervisor } from './supervision/supervisor.ts';
 
@@ -54,8 +53,6 @@ export class CellExtras {
   isDiscarded = false;
   /** The message of the last failure, kept until the restart. It appears in ask timeout errors. */
   failure: string | undefined = undefined;
-  /** Streams that this incarnation produces. */
-  streams: Set<StreamSource> | undefined = undefined;
-  /** The number of stream steps in the mailbox. */
+  /** The number of `Step` signals in the mailbox. They do not count against its capacity. */
   steps = 0;
 }

@@ -278,13 +278,13 @@ export class Cell implements Child {
 
   /** Lets snapshots in progress record the actor. Call it before changing anything that a snapshot contains. */
   record(): void {
-    if (this.marks !== 0) this.kernel.snapshots.record(this);
+    if (this.marks !== 0) this.kernel.ports.snapshots.record(this);
   }
 
   /** Like `record`, but also finishes an incremental copy of the state. Call it before the actor stops or restarts. */
   recordWhole(): void {
     this.record();
-    if ((this.flags & Flag.Copying) !== 0) this.kernel.snapshots.hurry(this);
+    if ((this.flags & Flag.Copying) !== 0) this.kernel.ports.snapshots.hurry(this);
   }
 
   /** Schedules the actor if it is runnable and has messages or signals. */

@@ -1,45 +1,27 @@
-/** The `ctx` argument of handlers, hooks and signal handlers. */
+/** The kernel's part of the `ctx` argument of handlers, hooks and signal handlers. */
 
 import { cancelTimer, setTimer, type TimerOptions } from './actor-timers.ts';
 import type { Cell } from './cell.ts';
-import type { Task, TaskInput } from './compute/task.ts';
-import type { AnyDefinition, Definition } from './definition.ts';
+import type { AnyDefinition, Definition } from './definition-type.ts';
 import type { Milliseconds } from './host.ts';
 import { become, unbecome } from './lifecycle/behaviour.ts';
 import { Incarnation } from './lifecycle/incarnation.ts';
 import { NORMAL } from './lifecycle/reason.ts';
 import type { SpawnArguments } from './lifecycle/spawn-options.ts';
 import { stash, unstashAll } from './mailbox/stash.ts';
-import { offerKey } from './naming/receptionist.ts';
-import { openRouter, type Router, type Routing } from './naming/router.ts';
-import type { Topic } from './naming/topics.ts';
-import { tellNewest, Watches, type Watching } from './naming/watches.ts';
 import type { ActorLogger } from './observers/actor-logger.ts';
-import type { SubscriptionOptions } from './observers/subscription.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from './option.ts';
 import { type AnyRef, mustBeRef, type OwnedRef, type Ref, type SelfRef } from './ref.ts';
-import { kindIndex, revoked } from './send.ts';
-import type { SystemSnapshot } from './snapshot/system-snapshot.ts';
-import { type SnapshotOptions, takeSnapshot } from './snapshot/take-snapshot.ts';
+import { revoked } from './send.ts';
 
 /** The number of distinct values that `ctx.random()` returns. */
 const RANDOM_STEPS = 2 ** 30;
 /** The largest `n` for `ctx.choose()`. Hosts generate 32 random bits at a time. */
 const CHOICES_MAX = 2 ** 32;
 
-/**
- * Gives a handler access to the runtime: timers, children, links, monitors, discovery, time and randomness. It is the
- * last argument of every handler, hook and signal handler.
- *
- * Read the time and random numbers from the context rather than from `Date` or `Math`, so that tests and simulations
- * can control them.
- *
- * Each incarnation of an actor (the span from a start to the next failure or stop) has its own context. After the
- * incarnation ends, methods that act on behalf of the actor throw `TROUPE_REVOKED`.
- */
+/** The methods of `ctx` that the kernel implements. `api/context.ts` adds those of the extensions. */
 export class Context extends Incarnation {
   private timerSerial = 0;
-  private watches: Watches | undefined = undefined;
 
   /** This actor's own ref. Its message kinds and payloads are not type-checked. */
   get self(): SelfRef {
@@ -150,18 +132,6 @@ export class Context extends Incarnation {
         reject(reason);
       });
     });
-  }
-
-  /**
-   * Runs a CPU-intensive task in the compute pool, so that it does not block this node's event loop. All nodes share
-   * the pool. The task is cancelled when `ctx.signal` aborts.
-   *
-   * @throws (rejects) The task's own error, or TROUPE_COMPUTE_FULL, TROUPE_COMPUTE_CANCELLED, TROUPE_COMPUTE_LOST,
-   * TROUPE_VALUE_REFUSED or TROUPE_MODULE_LOAD.
-   */
-  compute<I, O>(task: Task<I, O>, ...[input]: TaskInput<I>): Promise<O> {
-    if (this.revoked) return this.refuse(revoked());
-    return this.waitFor(this.cell.kernel.compute.run(task, input, this.signal) as Promise<O>);
   }
 
   /**
@@ -308,98 +278,6 @@ export class Context extends Incarnation {
   /** The name of the active behaviour, or undefined if the handlers in `on` are active. */
   get behaviour(): string | undefined {
     return this.cell.more?.behaviour?.at(-1);
-  }
-
-  /**
-   * Looks up an actor by the name given to `spawn`, on any node. Resolves with undefined if there is none. Pass the ref
-   * type as a type argument: `ctx.whereis<RefOf<typeof Counter>>('counter')`.
-   */
-  whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
-    return this.waitFor(this.cell.kernel.names.find(name) as Promise<R | undefined>);
-  }
-
-  /**
-   * Registers this actor with the receptionist until it stops, so that `find`, `watch` and routers can discover it. On
-   * a worker node, the registration takes a moment to become visible.
-   *
-   * @param what A definition or a string key. Defaults to this actor's definition.
-   */
-  offer(what: { readonly key: string } | string = this.cell.type): void {
-    this.live.kernel.receptionist.offer(this.cell, offerKey(what));
-  }
-
-  /** Resolves with the actors that are registered for a definition or a key. See `offer`. */
-  find<P>(what: Definition<never, never, P> | string): Promise<readonly Ref<P>[]> {
-    return this.waitFor(this.cell.kernel.receptionist.find(offerKey(what)) as unknown as Promise<readonly Ref<P>[]>);
-  }
-
-  /**
-   * Sends this actor a `kind` message listing the actors registered for `what`, once now and again shortly after each
-   * change. The watch lasts until `unwatch` is called, `options.signal` aborts, or the actor fails or stops.
-   */
-  watch(what: Definition<never, never, unknown> | string, kind: string, options?: SubscriptionOptions): void {
-    const { kernel } = this.live;
-    const index = kindIndex(this.cell.ref, 'tell', kind);
-    const key = offerKey(what);
-    const begin = (): (() => void) => tellNewest(this.cell, index, (tell) => kernel.receptionist.watch(key, tell));
-    const watches = (this.watches ??= new Watches());
-    const whole = this.until(() => watches.begin({ key, kind: index }, begin, () => whole()), options);
-  }
-
-  /** Cancels all of this actor's watches of a definition or a key. */
-  unwatch(what: Definition<never, never, unknown> | string): void {
-    this.watches?.end(offerKey(what));
-  }
-
-  /** @internal The active watches, for snapshots. */
-  get watching(): readonly Watching[] {
-    return this.watches?.all ?? [];
-  }
-
-  /**
-   * Creates a router, which distributes messages over several actors. It is closed when this actor fails or stops.
-   *
-   * @param routees A list of refs, or a definition or key whose registered actors the router tracks.
-   * @param routing How the router chooses an actor for each message.
-   */
-  router<P>(routees: readonly Ref<P>[] | Definition<never, never, P> | string, routing: Routing): Router<P> {
-    const router = openRouter(this.live.kernel, routees, routing);
-    const { close } = router;
-    const ready = router.ready.bind(router);
-    return Object.assign(router, {
-      close: this.until(() => close),
-      ready: (count?: number) => this.waitWhileWanted(ready(count)),
-    });
-  }
-
-  /**
-   * Takes a snapshot of the whole system, starting on this node. The snapshot lists this actor as suspended, even if no
-   * handler awaits the result.
-   *
-   * @throws (rejects) TROUPE_SNAPSHOT_ABORTED if the snapshot cannot be completed or `ctx.signal` aborts.
-   * @throws (rejects) TROUPE_OPTION_INVALID
-   */
-  snapshot(options: Omit<SnapshotOptions, 'whenIdle'> = {}): Promise<SystemSnapshot> {
-    if (this.revoked) return this.refuse(revoked());
-    return this.waitFor(takeSnapshot(this.cell.kernel, options, this.signal));
-  }
-
-  /**
-   * Sends a payload to all subscribers of a topic, on all nodes. If a subscriber on another node has a full mailbox,
-   * its copy becomes a dead letter.
-   */
-  publish<T>(topic: Topic<T>, payload: T): void {
-    this.live.kernel.topics.publish(topic, payload);
-  }
-
-  /** Sends this actor a `kind` message for each payload published on the topic, until it unsubscribes or stops. */
-  subscribe<T>(topic: Topic<T>, kind: string): void {
-    this.cell.kernel.topics.subscribe(topic, this.live, kindIndex(this.cell.ref, 'tell', kind));
-  }
-
-  /** Cancels this actor's subscription to a topic. */
-  unsubscribe<T>(topic: Topic<T>): void {
-    this.cell.kernel.topics.unsubscribe(topic, this.live);
   }
 
   private setTimer(

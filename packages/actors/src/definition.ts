@@ -6,12 +6,14 @@
  */
 
 import { ActorType } from './actor-type.ts';
-import type { Context } from './context.ts';
+import type { Context } from './api/context.ts';
+import type { Definition } from './definition-type.ts';
 import type { Down, Exit, StopReason } from './lifecycle/reason.ts';
 import type { MailboxOptions } from './mailbox/mailbox-policy.ts';
-import type { Ref } from './ref.ts';
 import type { Interruption } from './snapshot/interruption.ts';
 import type { SupervisionOptions } from './supervision/policy.ts';
+
+export type { AnyDefinition, Definition, ProtocolFrom, RefOf } from './definition-type.ts';
 
 // The method signature is bivariant, which lets a handler narrow the types of `payload` and `ctx`.
 /**
@@ -125,34 +127,6 @@ export interface ActorSpec<A extends readonly unknown[], S, On> {
   /** How this actor supervises its children. */
   readonly supervision?: SupervisionOptions;
 }
-
-declare const protocol: unique symbol;
-
-/** An actor definition, as returned by `defineActor`. Pass it to `spawn`. */
-export interface Definition<A extends readonly unknown[], S, P> {
-  /** The name given to `defineActor`. */
-  readonly name: string;
-  /** The URL of the module that contains the definition. */
-  readonly url: string;
-  /** `url#name`, which identifies the definition on every node. */
-  readonly key: string;
-  readonly [protocol]?: (state: S, argument: A, protocol: P) => P;
-}
-
-/** A definition with any argument, state and protocol. */
-// biome-ignore lint/suspicious/noExplicitAny: any definition at all
-export type AnyDefinition = Definition<any, any, any>;
-
-/** The ref type of a definition: `RefOf<typeof Counter>`. */
-export type RefOf<D> = D extends { readonly [protocol]?: (state: never, argument: never, protocol: never) => infer P }
-  ? Ref<P>
-  : never;
-/** The protocol type of a definition: `ProtocolFrom<typeof Counter>`. */
-export type ProtocolFrom<D> = D extends {
-  readonly [protocol]?: (state: never, argument: never, protocol: never) => infer P;
-}
-  ? P
-  : never;
 
 /**
  * Defines an actor. The types of its messages and replies are inferred from the handlers.

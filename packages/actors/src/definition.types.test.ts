@@ -4,7 +4,7 @@
 
 import { share } from '@troupe/codec';
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import type { Context } from './context.ts';
+import type { Context } from './api/context.ts';
 import { defineActor, type ProtocolFrom, type RefOf } from './definition.ts';
 import type { OwnedRef, Ref } from './ref.ts';
 import { testSystem } from './testkit/index.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import type { Context } from './context.ts';
+import type { Context } from './api/context.ts';
 import type { RefOf } from './definition.ts';
 import { defineActor } from './definition.ts';
 import { Supervisor } from './supervision/supervisor.ts';

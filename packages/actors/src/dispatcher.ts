@@ -13,9 +13,8 @@
 import { isTroupeError } from '@troupe/protocol';
 import { type HandlerFunction, Signal } from './actor-type.ts';
 import type { Question } from './ask/question.ts';
-import type { Recorder } from './causal/recorder.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from './cell.ts';
-import { Context } from './context.ts';
+import type { Context } from './context.ts';
 import type { Host, Milliseconds } from './host.ts';
 import { intercept } from './interceptor.ts';
 import type { Kernel } from './kernel.ts';
@@ -23,9 +22,9 @@ import { Suspension } from './lifecycle/incarnation.ts';
 import type { Held } from './mailbox/held.ts';
 import { MessageQueue, Taken } from './mailbox/message-queue.ts';
 import { readable } from './plain-error.ts';
+import type { HandlerRecorder } from './ports.ts';
 import { Queue } from './queue.ts';
 import { Stat } from './stats.ts';
-import { isAsyncIterable, streamAsked } from './stream/opening.ts';
 import { TurnClose } from './turn-close.ts';
 
 /** Flags that suppress the reply when the handler returns. */
@@ -303,7 +302,7 @@ export class Dispatcher {
     };
   }
 
-  private recorded(recorder: Recorder, handle: Handle): Handle {
+  private recorded(recorder: HandlerRecorder, handle: Handle): Handle {
     return (cell, kind, payload, origin) => {
       // A held message passes through here again without its flag, and a settled ask is not handled.
       if (kind >= HELD || (kind >= ASK && (origin as Question).settled)) return handle(cell, kind, payload, origin);
@@ -321,7 +320,7 @@ export class Dispatcher {
    */
   private readonly call: Handle = (cell, kind, payload, origin) => {
     const stats = this.kernel.stats;
-    const ctx = cell.ctx ?? (cell.ctx = new Context(cell));
+    const ctx = cell.ctx ?? (cell.ctx = new this.kernel.assembly.Context(cell));
     let question: Question | undefined;
     if (kind >= ASK) {
       if (kind >= HELD) return this.handleHeld(cell, ctx, kind, payload, origin as Held);
@@ -344,7 +343,7 @@ export class Dispatcher {
           return;
         }
         if (cell.type.streams[kind & KIND_MASK] === true)
-          result = this.kernel.streams.open(cell, ctx, question, result as AsyncGenerator<unknown>);
+          result = this.kernel.ports.streams.open(cell, ctx, question, result as AsyncGenerator<unknown>);
       }
     } catch (error) {
       (stats[Stat.Ended] as number)++;
@@ -511,7 +510,7 @@ function reply(cell: Cell, kind: number, question: Question, result: unknown): v
     question.reply(result);
   } catch (error) {
     // The caller may have used `ask` on a stream.
-    question.fail(isAsyncIterable(result) ? streamAsked(cell, kind & KIND_MASK, result) : readable(error));
+    question.fail(isAsyncIterable(result) ? cell.kernel.ports.streams.askedInstead(cell, kind & KIND_MASK, result) : readable(error));
   }
 }
 

@@ -6,7 +6,6 @@
 
 import type { ValueInspector } from '@troupe/codec';
 import type { Cell } from './cell.ts';
-import type { ComputePool } from './compute/compute.ts';
 import type { FrameType } from './nodes/wire.ts';
 
 /** A time or duration in milliseconds. It may be fractional. */
@@ -119,8 +118,6 @@ export interface Host {
   readonly transport: Transport;
   /** Creates an alarm that calls `ring` when it is due. */
   alarm(ring: () => void): Alarm;
-  /** The pool that runs tasks. Only the main node has it. Without a pool, tasks run on the main node's thread. */
-  readonly compute?: ComputePool;
   /** Called just before each message's handler. */
   readonly witness?: (actor: Cell, kind: number) => void;
   /** Calls `drop` some time after a registered object is garbage collected. Deterministic hosts omit it. */

@@ -1,4 +1,6 @@
 export type { TimerOptions } from './actor-timers.ts';
+export type { Context } from './api/context.ts';
+export { type Host, Kernel, type KernelSetup } from './api/kernel.ts';
 export { Causality, type CausalitySetup } from './causal/causality.ts';
 export type { ClockKind, ClockOption } from './causal/clock-option.ts';
 export {
@@ -12,7 +14,6 @@ export type { Cell } from './cell.ts';
 export type { ComputePool } from './compute/compute.ts';
 export { type ComputeOptions, defineTask, type Task, type TaskArguments, type TaskInput } from './compute/task.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from './compute/work.ts';
-export type { Context } from './context.ts';
 export { type CoreStorage, memoryStorage } from './core/core-storage.ts';
 export {
   CORE_DEFAULTS,
@@ -21,7 +22,6 @@ export {
   type CoreSettings,
   type CoreStart,
   type CoreStatus,
-  type CoreSubscriber,
   defineCore,
   type GroupShape,
   type Machine,
@@ -32,30 +32,25 @@ export type { DeadLetter, DeadLetterReason } from './dead-letters/dead-letter.ts
 export type { DeadLetterView } from './dead-letters/dead-letter-view.ts';
 export {
   type ActorSpec,
-  type AnyDefinition,
-  type Definition,
   defineActor,
   type Handler,
   type Hooks,
-  type ProtocolFrom,
   type ProtocolOf,
-  type RefOf,
   type Signals,
 } from './definition.ts';
+export type { AnyDefinition, Definition, ProtocolFrom, RefOf } from './definition-type.ts';
 export { ACTOR_ERRORS, type ActorErrorCode, actorError, Refusal } from './errors.ts';
 export type {
   Alarm,
   AsyncScope,
   Choose,
   Clock,
-  Host,
   Logger,
   LogLevel,
   Milliseconds,
   Transport,
   Turns,
 } from './host.ts';
-export { Kernel, type KernelSetup } from './kernel.ts';
 export { KERNEL_DEFAULTS, type KernelOptions, kernelOptions } from './kernel-options.ts';
 export type { Down, Exit, StopReason } from './lifecycle/reason.ts';
 export type { SpawnArguments, SpawnOptions } from './lifecycle/spawn-options.ts';
@@ -84,6 +79,7 @@ export { isRef } from './ref.ts';
 export { watchSegments } from './segments.ts';
 export { ActorAddress } from './snapshot/actor-address.ts';
 export { mustBeRecorded, mustBeSnapshot } from './snapshot/check-snapshot.ts';
+export type { CoreSubscriber } from './snapshot/core-record.ts';
 export type { InterruptedAsk, Interruption } from './snapshot/interruption.ts';
 export { recordedOf, relocated } from './snapshot/record-value.ts';
 export { snapshotOf } from './snapshot/recorded-snapshot.ts';

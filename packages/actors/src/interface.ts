@@ -5,7 +5,7 @@
 
 import { actorError } from './errors.ts';
 import type { ActorRef } from './ref.ts';
-import { openStream, tell } from './send.ts';
+import { tell } from './send.ts';
 
 /** A symbol, so that it cannot collide with the name of a handler. */
 const TARGET: unique symbol = Symbol('target');
@@ -67,7 +67,8 @@ export class Interface {
       'stream',
       (kind) =>
         function (this: Facade, payload: unknown, options: unknown) {
-          return openStream(this[TARGET], kind, payload, options as never);
+          const ref = this[TARGET];
+          return ref.kernel.ports.streams.read(ref, kind, payload, options as never);
         },
     );
   }

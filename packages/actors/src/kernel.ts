@@ -1,19 +1,17 @@
-/** The runtime of one node, which is the same on every host. */
+/** The runtime of one node, which is the same on every host. Features plug into it: see `extension.ts`. */
 
 import { Copier, share } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
 import { Asks } from './ask/asks.ts';
 import { Deadlines } from './ask/deadlines.ts';
 import { Probes } from './ask/probes.ts';
-import type { Causality } from './causal/causality.ts';
-import { StampedArrivals } from './causal/stamped-arrivals.ts';
 import { type Cell, HELD, type Origin } from './cell.ts';
 import { Chain } from './chain.ts';
-import { Compute } from './compute/compute.ts';
 import { CurrentActor } from './current-actor.ts';
 import { DeadLetters } from './dead-letters/dead-letters.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { actorError } from './errors.ts';
+import { type Extension, KernelEvents } from './extension.ts';
 import type { Host, Milliseconds } from './host.ts';
 import { type KernelOptions, kernelOptions } from './kernel-options.ts';
 import type { Suspension } from './lifecycle/incarnation.ts';
@@ -22,13 +20,9 @@ import { SHUTDOWN } from './lifecycle/reason.ts';
 import { Spawning } from './lifecycle/spawning.ts';
 import { Admission } from './mailbox/admission.ts';
 import type { Held } from './mailbox/held.ts';
-import { Followed } from './naming/followed.ts';
-import { Names } from './naming/names.ts';
-import { Receptionist } from './naming/receptionist.ts';
-import { Topics } from './naming/topics.ts';
-import { Arrivals } from './nodes/arrivals.ts';
+import type { Arrivals } from './nodes/arrivals.ts';
 import { Control } from './nodes/control.ts';
-import { controlHandlers } from './nodes/control-handlers.ts';
+import { kernelMessages } from './nodes/control-handlers.ts';
 import { Departures } from './nodes/departures.ts';
 import { Nodes } from './nodes/nodes.ts';
 import { RECOVERY_MAX, Recovery } from './nodes/recovery.ts';
@@ -36,12 +30,10 @@ import { RefTable, UNKNOWN } from './nodes/ref-table.ts';
 import { Refusals } from './nodes/refusals.ts';
 import { HOME } from './nodes/wire.ts';
 import { Observers } from './observers/observers.ts';
+import type { Assembly, ClockPort, Ports } from './ports.ts';
 import type { ActorRef } from './ref.ts';
 import { tell } from './send.ts';
-import { Restoring } from './snapshot/restoring.ts';
-import { Snapshots } from './snapshot/snapshots.ts';
 import { Stat, type StatsBlock, statsBlock } from './stats.ts';
-import { Streams } from './stream/streams.ts';
 import type { Child } from './supervision/family.ts';
 import { Links } from './supervision/links.ts';
 import { Monitors } from './supervision/monitors.ts';
@@ -69,15 +61,10 @@ export interface KernelSetup {
   /** Nodes whose actors have children to restart here. A restarted node waits for them. */
   readonly recoverFrom?: readonly number[];
   /** Set if the system has a logical clock or tracing. */
-  readonly causality?: Causality | undefined;
+  readonly causality?: ClockPort | undefined;
 }
 
-/**
- * One node: its actors, its dispatcher, and its side of the communication with other nodes. For use by hosts.
- *
- * A host passes inbound frames to `arrivals.receive`, and reports the status of other nodes with `nodeUp` and
- * `nodeDown`.
- */
+/** One node: its actors, their dispatcher and supervision, and its side of the communication with other nodes. */
 export class Kernel {
   /** The environment that the node runs in. */
   declare readonly host: Host;
@@ -90,7 +77,13 @@ export class Kernel {
   /** The node's counters. */
   declare readonly stats: StatsBlock;
   /** The logical clock and trace recorder, if the system has either. */
-  declare readonly causality: Causality | undefined;
+  declare readonly causality: ClockPort | undefined;
+  /** The classes that the node was assembled from. */
+  declare readonly assembly: Assembly;
+  /** The extensions that the kernel calls. */
+  declare readonly ports: Ports;
+  /** The listeners of kernel events. */
+  readonly events = new KernelEvents();
   /** Tracks which actor's code is running. */
   declare readonly current: CurrentActor;
   /** Runs the actors that have messages. */
@@ -111,16 +104,6 @@ export class Kernel {
   declare readonly links: Links;
   /** Implements monitors. */
   declare readonly monitors: Monitors;
-  /** Tracks for routers which remote actors have stopped. */
-  declare readonly followed: Followed;
-  /** The open streams. */
-  declare readonly streams: Streams;
-  /** Implements publish and subscribe. */
-  declare readonly topics: Topics;
-  /** The registry of actor names. */
-  declare readonly names: Names;
-  /** The registry of actors by definition or key. */
-  declare readonly receptionist: Receptionist;
   /** Counts and reports dead letters. */
   declare readonly deadLetters: DeadLetters;
   /** The children of local actors that run on other nodes. */
@@ -143,14 +126,8 @@ export class Kernel {
   declare readonly observers: Observers;
   /** The root of the supervision tree. */
   declare readonly root: Root;
-  /** Routes tasks to the compute pool. */
-  declare readonly compute: Compute;
   /** Counts and logs rejected frames. */
   declare readonly refusals: Refusals;
-  /** This node's part in snapshots. */
-  declare readonly snapshots: Snapshots;
-  /** This node's part in a restore. */
-  declare readonly restoring: Restoring;
   /** The async handlers that have not settled. */
   readonly suspended = new Chain<Suspension>();
   /** The value of the `MARKS` bits in the flags of an actor that no snapshot still needs to record. */
@@ -175,9 +152,11 @@ export class Kernel {
   /** The promise that the latest async handler returned. The dispatcher reads it when it suspends the actor. */
   lastCarried: unknown = undefined;
   declare private readonly copier: Copier;
+  private readonly extensions = new Map<Extension<object>, object>();
 
-  constructor(host: Host, setup: KernelSetup) {
+  constructor(host: Host, setup: KernelSetup, assembly: Assembly) {
     this.host = host;
+    this.assembly = assembly;
     this.index = setup.index;
     this.name = setup.nodes[setup.index] ?? `node-${setup.index}`;
     this.options = kernelOptions(setup.options);
@@ -196,26 +175,31 @@ export class Kernel {
     this.spawning = new Spawning(this);
     this.links = new Links(this);
     this.monitors = new Monitors(this);
-    this.followed = new Followed(this);
-    this.streams = new Streams(this);
-    this.topics = new Topics(this);
-    this.names = new Names(this);
-    this.receptionist = new Receptionist(this);
     this.deadLetters = new DeadLetters(this);
     this.remoteChildren = new RemoteChildren(this);
-    this.control = new Control(this, controlHandlers(this));
+    this.control = new Control(this);
+    this.control.register(kernelMessages(this));
     this.nodes = new Nodes(this, setup.nodes);
     this.probes = new Probes(this);
-    this.arrivals = setup.causality === undefined ? new Arrivals(this) : new StampedArrivals(this, setup.causality);
+    this.arrivals = new assembly.Arrivals(this);
     this.departures = new Departures(this);
     this.observers = new Observers(this);
     this.root = new Root(this);
-    this.compute = new Compute(this);
     this.refusals = new Refusals(this);
-    this.snapshots = new Snapshots(this);
-    this.restoring = new Restoring(this);
     this.recovery = new Recovery(this, setup.firstId ?? 1, setup.recoverFrom ?? []);
-    this.causality?.begin(this);
+    for (const part of [this.departures, this.arrivals, this.control, this.recovery]) this.events.listen(part);
+    this.ports = assembly.install(this);
+  }
+
+  /** Returns this node's instance of an extension. The first call creates it and subscribes it to kernel events. */
+  use<T extends object>(extension: Extension<T>): T {
+    let instance = this.extensions.get(extension) as T | undefined;
+    if (instance === undefined) {
+      instance = new extension(this);
+      this.extensions.set(extension, instance);
+      this.events.listen(instance);
+    }
+    return instance;
   }
 
   // --- values and refs
@@ -326,8 +310,7 @@ export class Kernel {
   /** Called by the host when another node has started or restarted. */
   nodeUp(index: number): void {
     this.nodes.up(index);
-    this.followed.onNodeUp(index);
-    this.snapshots.onNodeUp(index);
+    for (const listener of this.events.of('onNodeUp')) listener.onNodeUp(index);
     void this.remoteChildren.startedAgain(index).then(() => {
       if (this.isUp(index)) this.departures.control(index, { op: 'recovered' });
     });
@@ -340,21 +323,13 @@ export class Kernel {
    */
   nodeDown(index: number, reason: string, isFinal: boolean, lost = 0, delay: Milliseconds = 0): void {
     this.nodes.down(index, reason, isFinal);
-    this.snapshots.onNodeDown(index);
-    this.departures.onNodeDown(index);
-    this.arrivals.onNodeDown(index);
-    this.control.onNodeDown(index);
-    this.names.onNodeDown(index);
-    this.recovery.done(index);
-    this.receptionist.onNodeDown(index);
-    this.streams.onNodeDown(index);
-    this.compute.onNodeDown(index);
+    for (const listener of this.events.of('onNodeDown')) listener.onNodeDown(index, isFinal);
+    // Supervision reacts last, because it runs actors' code, which must find the node's names and streams released.
     this.monitors.onNodeDown(index);
     this.links.onNodeDown(index);
-    if (isFinal) this.followed.onNodeGone(index);
     for (const cell of this.guests.toArray() as Cell[]) {
       if ((cell.parent as { node?: number } | undefined)?.node !== index) continue;
-      this.names.forgetTree(cell);
+      this.ports.names.forgetTree(cell);
       this.lifecycle.discard(cell, SHUTDOWN, () => {});
     }
     if (this.index === HOME)
@@ -396,12 +371,9 @@ export class Kernel {
 
   /** Shuts the kernel down. Nothing on this node may run afterwards. */
   close(): void {
-    this.snapshots.close();
+    for (const listener of this.events.of('onStopping')) listener.onStopping();
     this.timers.close();
     this.nodes.close();
-    this.control.close();
-    this.receptionist.end();
-    this.departures.close();
-    this.streams.close();
+    for (const listener of this.events.of('close')) listener.close();
   }
 }

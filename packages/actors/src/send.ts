@@ -8,8 +8,7 @@ import { actorError } from './errors.ts';
 import { unknownHandler } from './interface.ts';
 import { TellWithContext } from './mailbox/held.ts';
 import { FrameType, type MessageContext, withContext } from './nodes/wire.ts';
-import type { ActorRef, StreamOptions } from './ref.ts';
-import { StreamIterator } from './stream/reader.ts';
+import type { ActorRef } from './ref.ts';
 
 export function tell(ref: ActorRef, kind: number, payload: unknown): void {
   const cell = ref.cell;
@@ -82,15 +81,6 @@ function tellAbsent(ref: ActorRef, kind: number, payload: unknown, sender: Cell 
   const { kernel } = ref;
   if (!kernel.recovery.hold(ref, kind, payload, sender, sender))
     kernel.deadLetters.add(ref, kind, payload, kernel.absence(ref.id), sender);
-}
-
-export function openStream(
-  ref: ActorRef,
-  kind: number,
-  payload: unknown,
-  options: StreamOptions | undefined,
-): StreamIterator {
-  return new StreamIterator(ref, kind, payload, options);
 }
 
 /** Looks up a kind by name, for timers, topics and routers, which receive the name at run time. */

@@ -1,20 +1,24 @@
 /** The application's handle to a running actor system. */
 
 import type { ActorType } from './actor-type.ts';
+import type { Kernel } from './api/kernel.ts';
 import { traceOff } from './causal/system-causality.ts';
 import type { SystemTrace } from './causal/system-trace.ts';
 import type { Cell } from './cell.ts';
 import { Flag } from './cell.ts';
+import { Compute } from './compute/compute.ts';
 import type { Task, TaskArguments } from './compute/task.ts';
 import { DeadLetterView } from './dead-letters/dead-letter-view.ts';
-import { type AnyDefinition, type Definition, defineActor } from './definition.ts';
+import { defineActor } from './definition.ts';
+import type { AnyDefinition, Definition } from './definition-type.ts';
 import { actorError } from './errors.ts';
-import type { Kernel } from './kernel.ts';
 import { isAbnormal, type StopReason } from './lifecycle/reason.ts';
+import { offerKey } from './lifecycle/registry-keys.ts';
 import type { SpawnArguments } from './lifecycle/spawn-options.ts';
-import { offerKey } from './naming/receptionist.ts';
+import { Names } from './naming/names.ts';
+import { Receptionist } from './naming/receptionist.ts';
 import { openRouter, type Router, type Routing } from './naming/router.ts';
-import type { Topic } from './naming/topics.ts';
+import { type Topic, Topics } from './naming/topics.ts';
 import type { KernelEvent, SystemEvent } from './observers/events.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from './observers/subscription.ts';
 import { mustBeFunction, mustBeObject, mustHaveOnly, optionInvalid } from './option.ts';
@@ -160,14 +164,14 @@ export class System implements AsyncDisposable {
    * type as a type argument: `system.whereis<RefOf<typeof Counter>>('counter')`.
    */
   whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
-    return this.kernel.names.find(name) as Promise<R | undefined>;
+    return this.kernel.use(Names).find(name) as Promise<R | undefined>;
   }
 
   /**
    * Resolves with the actors registered for a definition or a key by `ctx.offer` or by the `offer` option of `spawn`.
    */
   find<P>(what: Definition<never, never, P> | string): Promise<readonly Ref<P>[]> {
-    return this.kernel.receptionist.find(offerKey(what)) as unknown as Promise<readonly Ref<P>[]>;
+    return this.kernel.use(Receptionist).find(offerKey(what)) as unknown as Promise<readonly Ref<P>[]>;
   }
 
   /**
@@ -183,7 +187,10 @@ export class System implements AsyncDisposable {
   ): Subscription {
     const key = offerKey(what);
     mustBeFunction('the listener', tell);
-    return subscription(() => this.kernel.receptionist.watch(key, this.kernel.current.outside(tell as never)), options);
+    return subscription(
+      () => this.kernel.use(Receptionist).watch(key, this.kernel.current.outside(tell as never)),
+      options,
+    );
   }
 
   /**
@@ -212,7 +219,7 @@ export class System implements AsyncDisposable {
    * dead letter.
    */
   publish<T>(topic: Topic<T>, payload: T): void {
-    this.kernel.topics.publish(topic, payload);
+    this.kernel.use(Topics).publish(topic, payload);
   }
 
   /**
@@ -222,7 +229,7 @@ export class System implements AsyncDisposable {
    */
   subscribe<T>(topic: Topic<T>, listener: (payload: T) => void, options?: SubscriptionOptions): Subscription {
     mustBeFunction('the listener', listener);
-    return subscription(() => this.kernel.topics.listen(topic, this.kernel.current.outside(listener)), options);
+    return subscription(() => this.kernel.use(Topics).listen(topic, this.kernel.current.outside(listener)), options);
   }
 
   /**
@@ -241,7 +248,7 @@ export class System implements AsyncDisposable {
     } catch (error) {
       return Promise.reject(error);
     }
-    return this.kernel.compute.run(task, input, options?.signal) as Promise<O>;
+    return this.kernel.use(Compute).run(task, input, options?.signal) as Promise<O>;
   }
 
   /**

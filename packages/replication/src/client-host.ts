@@ -2,11 +2,11 @@
  * Everything that a client takes from its surroundings: time, timers, randomness and access to actors. A client written against
  * `ClientHost` runs unchanged in the main program, in an actor on any thread, and in the actor simulator.
  */
+
 import {
   actorError,
   type Context,
   type Definition,
-  type Kernel,
   type Logger,
   type OwnedRef,
   optionInvalid,
@@ -15,6 +15,7 @@ import {
   System,
   type Topic,
 } from '@troupe/actors';
+import { type BareKernel, Names, Receptionist, Topics } from '@troupe/actors/host';
 
 /** Cancels a timer or removes a listener. Calling it twice is harmless. */
 export type Cancel = () => void;
@@ -67,7 +68,7 @@ export class ClientHost implements Scheduler {
   readonly node: string;
   readonly log: Logger;
   private readonly owner: ClientOwner;
-  private readonly kernel: Kernel;
+  private readonly kernel: BareKernel;
   private readonly timers = new Set<Cancel>();
   private readonly endListeners = new Set<() => void>();
   private readonly runDetached: (body: () => unknown) => void;
@@ -156,23 +157,25 @@ export class ClientHost implements Scheduler {
 
   /** Finds an actor by the name that it was spawned with. */
   whereis<R = Ref<unknown>>(name: string): Promise<R | undefined> {
-    return this.detached(() => this.kernel.names.find(name) as Promise<R | undefined>);
+    return this.detached(() => this.kernel.use(Names).find(name) as Promise<R | undefined>);
   }
 
   /** Lists the actors registered with the receptionist under a key. */
   find(key: string): Promise<readonly Ref<unknown>[]> {
-    return this.detached(() => this.kernel.receptionist.find(key) as unknown as Promise<readonly Ref<unknown>[]>);
+    return this.detached(() => this.kernel.use(Receptionist).find(key) as unknown as Promise<readonly Ref<unknown>[]>);
   }
 
   /** Calls `listener` with the actors registered under a key, once now or soon, and again shortly after each change. */
   watch(key: string, listener: (refs: readonly Ref<unknown>[]) => void): Cancel {
-    const { receptionist, current } = this.kernel;
+    const { current } = this.kernel;
+    const receptionist = this.kernel.use(Receptionist);
     return this.untilEnd(this.detached(() => receptionist.watch(key, current.outside(listener as never))));
   }
 
   /** Calls `listener` with each payload published on a topic, from any node. */
   subscribe<T>(topic: Topic<T>, listener: (payload: T) => void): Cancel {
-    const { topics, current } = this.kernel;
+    const { current } = this.kernel;
+    const topics = this.kernel.use(Topics);
     return this.untilEnd(this.detached(() => topics.listen(topic, current.outside(listener))));
   }
 

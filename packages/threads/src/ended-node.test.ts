@@ -1,5 +1,6 @@
 /** A node's next incarnation must not inherit the requests, replies or names of the previous one. */
 
+import { Names } from '@troupe/actors/host';
 import * as util from 'node:util';
 import { MessageChannel } from 'node:worker_threads';
 import { type Down, defineActor, FrameType, type Kernel, type Ref } from '@troupe/actors';
@@ -39,7 +40,7 @@ function end(stage: Stage, node: number): void {
   stage.kernel.nodeDown(node, 'it ended', false);
 }
 
-const tableOf = ({ names }: Kernel) => (names as unknown as { readonly table: ReadonlyMap<string, unknown> }).table;
+const tableOf = (kernel: Kernel) => (kernel.use(Names) as unknown as { readonly table: ReadonlyMap<string, unknown> }).table;
 
 it('a reply to a dead node does not reach its next incarnation, which reuses request ids', async () => {
   await using stage = new Stage();

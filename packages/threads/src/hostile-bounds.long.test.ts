@@ -5,6 +5,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { defineActor, defineTopic, FrameType } from '@troupe/actors';
+import { Streams } from '@troupe/actors/host';
 import { describe, expect, it } from 'vitest';
 import { DATA, HostileNode, Stage } from './hostile-node.fixture.ts';
 
@@ -179,7 +180,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     using other = new HostileNode(stage, 1);
     await openStream(stage, other);
     await other.control({ op: 'stream-credit', stream: 1, credit: 2 * REPLIES_WAITING_MAX });
-    await stage.until('the end', () => stage.kernel.streams.source(1, 1) === undefined);
+    await stage.until('the end', () => stage.kernel.use(Streams).source(1, 1) === undefined);
     await stage.until('to be told', () => (told(other).at(-1) as { op?: string } | undefined)?.op === 'stream-end');
     expect(told(other).at(-1)).toMatchObject({ stream: 1, error: { code: 'TROUPE_NODE_BUSY' } });
     expect(stage.counters).toMatchObject({ failed: 0, repliesDropped: 0 });

@@ -6,6 +6,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as util from 'node:util';
 import { defineActor, FrameType, Stat, type SystemSnapshot } from '@troupe/actors';
+import { Snapshots } from '@troupe/actors/host';
 import { Encoder, valueInspector } from '@troupe/codec';
 import { describe, expect, it } from 'vitest';
 import { generator } from './generator.fixture.ts';
@@ -43,7 +44,7 @@ async function taking(
   first: HostileNode,
 ): Promise<{ end: Promise<SystemSnapshot | unknown>; id: string }> {
   const end = stage.system.snapshot({ timeout: 5_000 }).catch((error: unknown) => error);
-  const [id] = stage.kernel.snapshots.takings.keys();
+  const [id] = stage.kernel.use(Snapshots).takings.keys();
   // Match by id, because markers of the previous snapshot may arrive late.
   await stage.until('its marker', () => {
     first.drain();
@@ -104,7 +105,7 @@ describe('the main node, while taking a snapshot,', () => {
     await answers(one, id, [DONE]);
     await answers(two, id, [DONE]);
     expect(((await end) as SystemSnapshot).actors).toHaveLength(1);
-    expect(stage.kernel.snapshots.takings.size).toBe(0);
+    expect(stage.kernel.use(Snapshots).takings.size).toBe(0);
     expect(stage.thrown).toEqual([]);
   });
 
@@ -113,7 +114,7 @@ describe('the main node, while taking a snapshot,', () => {
     using one = new HostileNode(stage, 1);
     using _two = new HostileNode(stage, 2);
     const end = stage.system.snapshot({ timeout: 5_000, maxBytes: 1 << 16 }).catch((error: unknown) => error);
-    const [id] = stage.kernel.snapshots.takings.keys();
+    const [id] = stage.kernel.use(Snapshots).takings.keys();
     const definitions = [{ key: `k#${'K'.repeat(4_000)}`, kinds: [], streams: [] }];
     for (let n = 0; n < 16; n++) await one.control({ ...piece(new Uint8Array(0)), id, definitions });
     expect(await end).toMatchObject({ data: { reason: 'more bytes than allowed', node: 'n1' } });
@@ -173,7 +174,7 @@ describe('the main node, while taking a snapshot,', () => {
     await using stage = new Stage();
     using one = new HostileNode(stage, 1);
     using _two = new HostileNode(stage, 2);
-    const { takings } = stage.kernel.snapshots;
+    const { takings } = stage.kernel.use(Snapshots);
     const tooMany = 'more snapshots at once than a node takes';
     const refusedFor = async (why: string): Promise<void> => {
       await stage.until('an attempt', () => takings.size === 1);

@@ -10,8 +10,8 @@ import { FrameType, withContext } from '../nodes/wire.ts';
 import type { ActorRef, AskOptions } from '../ref.ts';
 import { isPrimitive, laneFull, revoked } from '../send.ts';
 import { Stat } from '../stats.ts';
-import { OPENS, Opening } from '../stream/opening.ts';
 import { cyclePath } from './cycle.ts';
+import { OPENS } from './opens-stream.ts';
 import { checkAskOptions } from './options.ts';
 import { PendingAsk } from './pending-ask.ts';
 import type { Question } from './question.ts';
@@ -123,9 +123,9 @@ function askAbsent(pending: PendingAsk, payload: unknown, opens: boolean): void 
 }
 
 /** Wraps an ask that opens a stream on a local actor, or on one that is about to be restarted here. */
-function openingOf(pending: PendingAsk): Opening {
+function openingOf(pending: PendingAsk): Question {
   const { kernel, target, kind } = pending;
-  return new Opening(kernel, pending, kind, () => target.cell ?? kernel.exported(target.id));
+  return kernel.ports.streams.opening(pending, kind, () => target.cell ?? kernel.exported(target.id));
 }
 
 /** @throws TROUPE_ASK_CYCLE */

@@ -6,9 +6,11 @@ import type { Question } from '../ask/question.ts';
 import type { Cell } from '../cell.ts';
 import type { Transport } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import type { Postmark } from '../mailbox/held.ts';
+import type { ClockPort } from '../ports.ts';
 import type { ClockOption } from './clock-option.ts';
 import { ClockReadings, NodeClock } from './node-clock.ts';
-import { MarkedTell, type Postmark } from './postmark.ts';
+import { MarkedTell } from './postmark.ts';
 import { Recorder } from './recorder.ts';
 import { StampingTransport } from './stamping-transport.ts';
 import type { SystemCausality } from './system-causality.ts';
@@ -33,7 +35,7 @@ export interface CausalitySetup {
 }
 
 /** A node's logical clock, message timestamps and trace recorder. For use by hosts. */
-export class Causality {
+export class Causality implements ClockPort {
   /** The node's logical clock. */
   readonly clock: NodeClock;
   /** The trace recorder, if tracing is enabled. */
@@ -51,6 +53,11 @@ export class Causality {
     const { clock, names } = setup;
     const readings = new ClockReadings(setup.readings, names.length);
     this.clock = new NodeClock(clock, setup, readings, () => this.kernel?.host.clock.now() ?? 0);
+  }
+
+  /** Returns the node's instance, if the system has a clock or tracing. */
+  static of({ causality }: Pick<Kernel, 'causality'>): Causality | undefined {
+    return causality as Causality | undefined;
   }
 
   /** Wraps a transport so that every outbound frame gets a timestamp. */

@@ -6,16 +6,8 @@
  * with or without it.
  */
 
-import { Held } from '../mailbox/held.ts';
+import { Held, type Postmark } from '../mailbox/held.ts';
 import type { Times } from './system-clock.ts';
-
-export interface Postmark {
-  /** The index of the sending node. */
-  readonly node: number;
-  readonly lamport: number;
-  /** The times of the send. Empty if the Lamport time is the only number. */
-  readonly times: Times;
-}
 
 /**
  * Encodes a postmark as a frame's `extra` field: the Lamport time alone, or all times, or `[lamport, times, extra]` if

@@ -2,12 +2,12 @@
 
 import { ASK, type Cell, KIND_MASK } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
+import type { Postmark } from '../mailbox/held.ts';
 import { FrameType, NO_ACTOR } from '../nodes/wire.ts';
 import type { KernelEvent } from '../observers/events.ts';
 import { plainError } from '../plain-error.ts';
 import type { ActorRef } from '../ref.ts';
 import type { NodeClock } from './node-clock.ts';
-import type { Postmark } from './postmark.ts';
 import type { Times } from './system-clock.ts';
 import { type RecordedKind, type TraceMemory, Word } from './trace-memory.ts';
 import { CODES, TraceWriter } from './trace-writer.ts';

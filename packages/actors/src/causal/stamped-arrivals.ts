@@ -6,11 +6,11 @@
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
-import type { Held } from '../mailbox/held.ts';
+import type { Held, Postmark } from '../mailbox/held.ts';
 import { Arrivals } from '../nodes/arrivals.ts';
 import { FrameType, Verdict } from '../nodes/wire.ts';
-import type { Causality } from './causality.ts';
-import { besideMark, MarkedTell, type Postmark } from './postmark.ts';
+import { Causality } from './causality.ts';
+import { besideMark, MarkedTell } from './postmark.ts';
 import { NO_TIMES, type Times } from './system-clock.ts';
 
 export class StampedArrivals extends Arrivals {
@@ -25,9 +25,9 @@ export class StampedArrivals extends Arrivals {
   private lamport = 0;
   private times: Times = NO_TIMES;
 
-  constructor(kernel: Kernel, causality: Causality) {
+  constructor(kernel: Kernel) {
     super(kernel);
-    this.causality = causality;
+    this.causality = Causality.of(kernel) as Causality;
     for (let node = 0; node < kernel.nodes.count; node++) this.last.push(-1);
   }
 

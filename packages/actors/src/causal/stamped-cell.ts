@@ -2,11 +2,11 @@
 
 import type { Question } from '../ask/question.ts';
 import { ASK, Cell, HELD, type Origin } from '../cell.ts';
-import type { Kernel } from '../kernel.ts';
+import { Causality } from './causality.ts';
 
-class StampedCell extends Cell {
+export class StampedCell extends Cell {
   override deliver(kind: number, payload: unknown, origin: Origin): void {
-    const { causality } = this.kernel;
+    const causality = Causality.of(this.kernel);
     // A message from another node already has its timestamp.
     if (causality === undefined || kind >= HELD || typeof origin === 'number')
       return super.deliver(kind, payload, origin);
@@ -19,6 +19,3 @@ class StampedCell extends Cell {
     super.deliver(kind, payload, question);
   }
 }
-
-/** Returns the `Cell` class that a node uses. */
-export const cellClass = ({ causality }: Kernel): typeof Cell => (causality === undefined ? Cell : StampedCell);

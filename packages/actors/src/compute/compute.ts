@@ -4,8 +4,12 @@
  */
 
 import { actorError } from '../errors.ts';
+import type { KernelListener } from '../extension.ts';
+import type { Host } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
-import { HOME } from '../nodes/wire.ts';
+import type { Channel } from '../nodes/control.ts';
+import { asked, type Fields, listOf, record, text } from '../nodes/control-check.ts';
+import { HOME, isCount } from '../nodes/wire.ts';
 import { mustBeSignal } from '../option.ts';
 import { type AnyTask, asTask } from './task.ts';
 import { encodeWork, outcomeOf, runWork, type WorkBytes, type WorkOrder } from './work.ts';
@@ -20,14 +24,43 @@ export interface ComputePool {
   run(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes>;
 }
 
-export class Compute {
-  private readonly kernel: Kernel;
+/** A host that may have a compute pool. */
+export interface ComputeHost extends Host {
+  /** The pool that runs tasks. Only the main node has it. Without a pool, tasks run on the main node's thread. */
+  readonly compute?: ComputePool;
+}
+
+type ComputeMessage =
+  | ({ readonly op: 'compute'; readonly id: number } & WorkOrder)
+  | { readonly op: 'compute-cancel'; readonly id: number };
+
+const WORK: Fields = [
+  ['bytes', (value) => value instanceof Uint8Array],
+  ['moved', listOf((value) => value instanceof ArrayBuffer)],
+];
+
+type ComputeKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp'>;
+
+export class Compute implements KernelListener {
+  private readonly kernel: ComputeKernel;
+  private readonly channel: Channel<ComputeMessage>;
   private serial = 0;
   /** On the main node: the tasks in progress for other nodes, by node and task number. */
   private readonly orders = new Map<string, AbortController>();
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: ComputeKernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register<ComputeMessage>({
+      compute: {
+        fields: [...asked, ['id', isCount], ['url', text], ['name', text], ...WORK],
+        reply: record(WORK),
+        handle: (from, { id, url, name, bytes, moved }) => this.orderFrom(from, id, { url, name, bytes, moved }),
+      },
+      'compute-cancel': {
+        fields: [['id', isCount]],
+        handle: (from, { id }) => this.orders.get(`${from}/${id}`)?.abort(),
+      },
+    });
   }
 
   /**
@@ -56,7 +89,7 @@ export class Compute {
   }
 
   /** On the main node: runs a task for another node. */
-  async orderFrom(node: number, id: number, order: WorkOrder): Promise<WorkBytes> {
+  private async orderFrom(node: number, id: number, order: WorkOrder): Promise<WorkBytes> {
     const key = `${node}/${id}`;
     const controller = new AbortController();
     this.orders.set(key, controller);
@@ -65,10 +98,6 @@ export class Compute {
     } finally {
       this.orders.delete(key);
     }
-  }
-
-  cancelFrom(node: number, id: number): void {
-    this.orders.get(`${node}/${id}`)?.abort();
   }
 
   onNodeDown(node: number): void {
@@ -80,13 +109,13 @@ export class Compute {
     if (kernel.index === HOME) return this.runHere(order, signal);
     const id = ++this.serial;
     signal.addEventListener('abort', () => {
-      if (kernel.isUp(HOME)) kernel.departures.control(HOME, { op: 'compute-cancel', id });
+      if (kernel.isUp(HOME)) this.channel.send(HOME, { op: 'compute-cancel', id });
     });
-    return kernel.control.call(HOME, { op: 'compute', id, ...order }) as Promise<WorkBytes>;
+    return this.channel.call(HOME, { op: 'compute', id, ...order }) as Promise<WorkBytes>;
   }
 
   private runHere(order: WorkOrder, signal: AbortSignal): Promise<WorkBytes> {
-    const { compute, inspector, turns } = this.kernel.host;
+    const { compute, inspector, turns }: ComputeHost = this.kernel.host;
     if (compute !== undefined) return compute.run(order, signal);
     return new Promise((resolve) => turns.later(() => resolve(runWork(order, inspector))));
   }

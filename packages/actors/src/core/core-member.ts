@@ -4,17 +4,18 @@
  */
 
 import { type Core, type CoreShape, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
-import type { Context } from '../context.ts';
+import type { Context } from '../api/context.ts';
 import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { actorError, Refusal } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import { stash, unstashAll } from '../mailbox/stash.ts';
 import { type ActorRef, mustBeRef, type Ref } from '../ref.ts';
 import { kindIndex } from '../send.ts';
+import type { CoreSubscriber, ProcessRecord } from '../snapshot/core-record.ts';
 import { asFailure, CoreProcess } from './core-process.ts';
-import type { ProcessRecord, StepOfLife } from './core-record.ts';
+import type { StepOfLife } from './core-step.ts';
 import type { CoreStorage, MemoryStorage } from './core-storage.ts';
-import type { CoreActorState, CoreSettings, CoreStart, CoreSubscriber, GroupShape } from './define-core.ts';
+import type { CoreActorState, CoreSettings, CoreStart, GroupShape } from './define-core.ts';
 import { loadStorage } from './load-storage.ts';
 import { LINK_WAITING_MAX } from './peer-links.ts';
 import { memberName } from './peer-table.ts';

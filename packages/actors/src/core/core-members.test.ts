@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Kernel } from '../kernel.ts';
+import { Kernel } from '../api/kernel.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 import { ChatterNode } from './core.fixture.ts';

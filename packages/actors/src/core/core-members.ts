@@ -4,14 +4,15 @@
  */
 
 import { type Core, isTroupeError, type Ticks } from '@troupe/protocol';
+import type { Context } from '../api/context.ts';
 import type { Cell } from '../cell.ts';
 import type { CellExtras } from '../cell-extras.ts';
-import type { Context } from '../context.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import type { CoreRecord, CoreRunner } from '../snapshot/core-record.ts';
 import { CoreMember, type Surviving } from './core-member.ts';
 import { isRevived } from './core-process.ts';
-import type { CoreRecord, CoreRunner, StepOfLife } from './core-record.ts';
+import type { StepOfLife } from './core-step.ts';
 import { type MemoryStorage, memoryStorage } from './core-storage.ts';
 import type { CoreActorState, CoreSettings, GroupShape } from './define-core.ts';
 
@@ -106,7 +107,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     if (!isInMemory) return () => {};
     let goOn: (() => void) | undefined;
     if (refusal !== undefined || running !== undefined) {
-      const member = this.join(cell.state as CoreActorState<S>, cell.kernel.lifecycle.contextOf(cell), own);
+      const member = this.join(cell.state as CoreActorState<S>, cell.kernel.lifecycle.contextOf(cell) as Context, own);
       member.refusal = refusal;
       goOn = running && member.goOnFrom(running);
     }

@@ -13,18 +13,19 @@ import {
   type Ticks,
 } from '@troupe/protocol';
 import { Signal } from '../actor-type.ts';
+import type { Context } from '../api/context.ts';
 import { InFlight } from '../ask/in-flight.ts';
 import { Flag } from '../cell.ts';
-import type { Context } from '../context.ts';
 import { actorError, Refusal } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { ActorRef, Ref } from '../ref.ts';
+import type { Committed, CoreSubscriber, ProcessRecord } from '../snapshot/core-record.ts';
 import type { Timer } from '../timers.ts';
 import type { Surviving } from './core-member.ts';
-import type { Committed, CoreStep, ProcessRecord, StepOfLife } from './core-record.ts';
+import type { CoreStep, StepOfLife } from './core-step.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { type DeferredReply, deferReply, replyOrFail } from './deferred-reply.ts';
-import type { CoreSettings, CoreStart, CoreStatus, CoreSubscriber } from './define-core.ts';
+import type { CoreSettings, CoreStart, CoreStatus } from './define-core.ts';
 import { GroupCommit } from './group-commit.ts';
 import { MachineWork } from './machine-work.ts';
 import { type LinkEvents, PeerLinks } from './peer-links.ts';

@@ -4,6 +4,7 @@ import { InFlight } from '../ask/in-flight.ts';
 import type { Cell } from '../cell.ts';
 import { Refusal } from '../errors.ts';
 import type { ActorRef } from '../ref.ts';
+import { runnerOf } from '../snapshot/core-record.ts';
 import { type TestSystem, testSystem } from '../testkit/index.ts';
 import {
   BellNode,
@@ -581,9 +582,9 @@ describe('a core running as actors', () => {
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {} });
     const cell = (member(group, a) as unknown as ActorRef).cell as Cell;
     await member(group, a).ask.request(chat);
-    expect(cell.type.core?.record(cell)?.durable).toBeDefined();
+    expect(runnerOf(cell.type)?.record(cell)?.durable).toBeDefined();
     await member(group, a)[Symbol.asyncDispose]();
-    expect(cell.type.core?.record(cell)).toBeUndefined();
+    expect(runnerOf(cell.type)?.record(cell)).toBeUndefined();
     expect(cell.argument).toBeUndefined();
   });
 

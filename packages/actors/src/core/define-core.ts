@@ -5,12 +5,13 @@
 
 import type { Core, CoreShape, IsTied, NodeId, RepliesOf } from '@troupe/protocol';
 import type { ActorType } from '../actor-type.ts';
-import type { Context } from '../context.ts';
+import type { Context } from '../api/context.ts';
 import { type Definition, defineActor } from '../definition.ts';
 import { actorError } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import { described, mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { Ref, TiedKind } from '../ref.ts';
+import type { CoreSubscriber } from '../snapshot/core-record.ts';
 import { CoreMembers } from './core-members.ts';
 import type { CoreStorage } from './core-storage.ts';
 import { deferReply, replyOrFail } from './deferred-reply.ts';
@@ -111,12 +112,6 @@ export interface CoreStart<S extends CoreShape> {
    * node restarts.
    */
   readonly subscriber?: Ref<CoreSubscriber<S>>;
-}
-
-/** The protocol that an actor must implement to receive a core's indications. */
-export interface CoreSubscriber<S extends CoreShape> {
-  /** Receives an indication, with the id of the member that emitted it. */
-  indication(told: { readonly node: NodeId; readonly indication: S['Indication'] }): void;
 }
 
 /** The reply to a group member's `status` message. */

@@ -1,8 +1,9 @@
 import { type Core, type NodeId, nodeId, type RequestId, type Shape } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import { defineActor } from '../definition.ts';
+import type { CoreSubscriber } from '../snapshot/core-record.ts';
 import { testSystem } from '../testkit/index.ts';
-import { type CoreSubscriber, defineCore } from './define-core.ts';
+import { defineCore } from './define-core.ts';
 import { spawnGroup } from './spawn-group.ts';
 
 /** Wraps each request in its own records before forwarding it, as protocol layers do. */

@@ -6,8 +6,8 @@
  */
 import { type CoreShape, isTroupeError, TroupeError } from '@troupe/protocol';
 import { Signal } from '../actor-type.ts';
+import type { Context } from '../api/context.ts';
 import { Flag } from '../cell.ts';
-import type { Context } from '../context.ts';
 import type { Timer } from '../timers.ts';
 import type { CoreStorage } from './core-storage.ts';
 

@@ -9,7 +9,7 @@
  */
 
 import type { NodeId } from '@troupe/protocol';
-import type { Context } from '../context.ts';
+import type { Context } from '../api/context.ts';
 import { FrameType } from '../nodes/wire.ts';
 import type { ActorRef, Ref } from '../ref.ts';
 import { PeerTable } from './peer-table.ts';

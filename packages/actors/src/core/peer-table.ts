@@ -4,7 +4,8 @@
  */
 
 import type { NodeId } from '@troupe/protocol';
-import type { Context } from '../context.ts';
+import type { Context } from '../api/context.ts';
+import { Names } from '../naming/names.ts';
 import type { Ref } from '../ref.ts';
 import type { Timer } from '../timers.ts';
 
@@ -120,23 +121,27 @@ export class PeerTable {
       const next = Math.min(RETRY_GROWTH * wait, RETRY_MAX);
       search.timer = this.ctx.cell.kernel.timers.after(wait, () => void this.look(id, search, next));
     };
-    const { names, nodes } = this.ctx.cell.kernel;
+    const { kernel } = this.ctx.cell;
+    const { nodes } = kernel;
     const lives = nodes.all.map((_, node) => nodes.life(node));
     // Bypass `ctx.whereis`, so that the lookup does not make the actor count as suspended in a snapshot.
-    return names.find(memberName(this.group, id), false).then((ref) => {
-      // Discard the result if the member's node restarted during the lookup. A monitor would watch the new incarnation,
-      // and the end of the old one would never be reported.
-      if (ref === undefined || nodes.life(ref.nodeIndex) !== lives[ref.nodeIndex]) {
-        // The member may have run and sent messages without ever being found.
-        this.ended?.(id);
-        again();
-      } else if (!this.isClosed) {
-        this.searches.delete(id);
-        this.refs.set(id, ref as unknown as Ref<unknown>);
-        if (this.ended !== undefined) this.ctx.monitor(ref as unknown as Ref<unknown>);
-        search.found();
-      }
-      // The lookup failed, perhaps because the node that holds the names is starting. Retry.
-    }, again);
+    return kernel
+      .use(Names)
+      .find(memberName(this.group, id), false)
+      .then((ref) => {
+        // Discard the result if the member's node restarted during the lookup. A monitor would watch the new incarnation,
+        // and the end of the old one would never be reported.
+        if (ref === undefined || nodes.life(ref.nodeIndex) !== lives[ref.nodeIndex]) {
+          // The member may have run and sent messages without ever being found.
+          this.ended?.(id);
+          again();
+        } else if (!this.isClosed) {
+          this.searches.delete(id);
+          this.refs.set(id, ref as unknown as Ref<unknown>);
+          if (this.ended !== undefined) this.ctx.monitor(ref as unknown as Ref<unknown>);
+          search.found();
+        }
+        // The lookup failed, perhaps because the node that holds the names is starting. Retry.
+      }, again);
   }
 }

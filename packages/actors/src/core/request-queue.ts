@@ -3,7 +3,7 @@
  * become dead letters.
  */
 
-import type { Context } from '../context.ts';
+import type { Context } from '../api/context.ts';
 import { Refusal } from '../errors.ts';
 import { Queue } from '../queue.ts';
 import type { ActorRef } from '../ref.ts';

@@ -6,7 +6,8 @@ import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import { isRef, type OwnedRef, type Ref } from '../ref.ts';
 import { kindIndex } from '../send.ts';
-import type { CoreDefinition, CoreProtocol, CoreStart, CoreSubscriber, GroupShape } from './define-core.ts';
+import { type CoreSubscriber, runnerOf } from '../snapshot/core-record.ts';
+import type { CoreDefinition, CoreProtocol, CoreStart, GroupShape } from './define-core.ts';
 import { memberName } from './peer-table.ts';
 
 /** Options of `spawnGroup`. */
@@ -65,7 +66,7 @@ export async function spawnGroup<S extends GroupShape>(
   if (isRef(subscriber)) kindIndex(subscriber, 'tell', 'indication');
   const nodes = Object.keys(members) as NodeId[];
   for (const self of nodes)
-    (definition as unknown as ActorType | undefined)?.core?.checkOptions({ ...options, self, nodes });
+    runnerOf(definition as unknown as ActorType | undefined)?.checkOptions({ ...options, self, nodes });
   const spawned = nodes.map(async (self) => {
     const start = { group, options: { ...options, self, nodes }, ...(subscriber && { subscriber }) } as CoreStart<S>;
     return [self, await spawner.spawn(definition, start, { ...members[self], name: memberName(group, self) })] as const;

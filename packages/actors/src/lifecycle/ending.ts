@@ -36,8 +36,8 @@ export class Ending {
 
   /** Ends the incarnation. The cell is then `Failed`, and must be revived or finished. */
   end(cell: Cell, reason: StopReason, done: () => void): void {
-    // The system is stopping. Abort snapshots, or every marked actor would be copied before it stopped.
-    if (cell === this.kernel.root.cell) this.kernel.snapshots.close();
+    if (cell === this.kernel.root.cell)
+      for (const listener of this.kernel.events.of('onStopping')) listener.onStopping();
     cell.recordWhole();
     cell.flags |= Flag.Stopping | Flag.Failed;
     const more = cell.extra;
@@ -217,7 +217,7 @@ export class Ending {
       parent.childGone(cell, reason);
     }
     kernel.refs.forget(cell);
-    kernel.names.forget(cell);
+    for (const listener of kernel.events.of('onActorStopped')) listener.onActorStopped(cell);
     if (!kernel.observers.isEmpty) kernel.observers.tell({ type: 'stopped', actor: cell.ref, reason });
     kernel.monitors.incarnationEnded(cell);
     kernel.links.incarnationEnded(cell, reason);
@@ -235,10 +235,8 @@ export class Ending {
   }
 
   private endStreams(cell: Cell, reason: StopReason, done: () => void): void {
-    const streams = [...(cell.more?.streams ?? [])];
-    if (streams.length === 0) return done();
-    const ended = Promise.all(streams.map((stream) => stream.actorEnded()));
-    if (cell.ctx?.killed) done();
+    const ended = this.kernel.ports.streams.endAll(cell);
+    if (ended === undefined || cell.ctx?.killed) done();
     else this.inTime(cell, reason, ended, done);
   }
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Context } from '../context.ts';
+import type { Context } from '../api/context.ts';
 import { defineActor } from '../definition.ts';
 import { defineTopic } from '../naming/topics.ts';
 import type { SystemEvent } from '../observers/events.ts';

@@ -450,7 +450,7 @@ export class Incarnation {
   }
 
   /** Starts a subscription that is cancelled when the incarnation ends, at the latest. */
-  protected until(begin: () => () => void, options?: SubscriptionOptions): Subscription {
+  /** @internal */ until(begin: () => () => void, options?: SubscriptionOptions): Subscription {
     let takeBack: (() => void) | undefined;
     const lasting = subscription(() => {
       const end = begin();

@@ -4,10 +4,9 @@
  */
 
 import { type ActorType, Signal } from '../actor-type.ts';
-import { cellClass } from '../causal/stamped-cell.ts';
 import { Cell, Flag } from '../cell.ts';
 import { Chain } from '../chain.ts';
-import { Context } from '../context.ts';
+import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
@@ -74,7 +73,7 @@ export class Lifecycle {
   start(parent: Parent, spec: StartSpec): Cell {
     const { kernel } = this;
     const serial = spec.id === 0 ? this.nextSerial() : spec.id;
-    const cell = new (cellClass(kernel))(
+    const cell = new kernel.assembly.Cell(
       kernel,
       spec.type,
       spec.argument,
@@ -110,7 +109,7 @@ export class Lifecycle {
 
   /** Returns the actor's current incarnation, creating it on first use. */
   contextOf(cell: Cell): Context {
-    return (cell.ctx ??= new Context(cell));
+    return (cell.ctx ??= new this.kernel.assembly.Context(cell));
   }
 
   get lastSerial(): number {

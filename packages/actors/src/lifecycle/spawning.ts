@@ -5,15 +5,14 @@
 import { ActorType } from '../actor-type.ts';
 import { type Cell, Flag } from '../cell.ts';
 import type { Context } from '../context.ts';
-import type { AnyDefinition } from '../definition.ts';
+import type { AnyDefinition } from '../definition-type.ts';
 import { actorError, OF_ANOTHER_COPY } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
-import { checkName } from '../naming/names.ts';
-import { offerKey } from '../naming/receptionist.ts';
 import { described, optionInvalid } from '../option.ts';
 import type { OwnedRef } from '../ref.ts';
 import { type ChildPolicy, childPolicy } from '../supervision/policy.ts';
 import type { StartSpec } from './lifecycle.ts';
+import { checkName, offerKey } from './registry-keys.ts';
 import { checkSpawnOptions, type SpawnOptions } from './spawn-options.ts';
 
 export class Spawning {
@@ -52,7 +51,7 @@ export class Spawning {
       if (spec.name !== undefined || parent.more?.supervisor?.isBusy === true)
         return waited(parent, this.startLater(parent, parent.ctx, spec, offer));
       const cell = this.kernel.lifecycle.start(parent, spec);
-      if (offer !== undefined) this.kernel.receptionist.offer(cell, offer);
+      if (offer !== undefined) this.kernel.ports.offers.offer(cell, offer);
       const { dispatcher } = this.kernel;
       const started = dispatcher.afterYield(cell.ref as unknown as OwnedRef<unknown>);
       return dispatcher.isYielding ? waited(parent, started) : started;
@@ -68,7 +67,8 @@ export class Spawning {
     spec: StartSpec,
     offer: string | undefined,
   ): Promise<OwnedRef<unknown>> {
-    const { names, index } = this.kernel;
+    const { index } = this.kernel;
+    const { names } = this.kernel.ports;
     const { name } = spec;
     const claim = name === undefined ? 0 : await names.claim(name, index);
     let end: (() => void) | undefined;
@@ -80,7 +80,7 @@ export class Spawning {
       const cell = this.kernel.lifecycle.start(parent, spec);
       if (name !== undefined) names.bind(name, cell, claim);
       names.started(parent, cell);
-      if (offer !== undefined) this.kernel.receptionist.offer(cell, offer);
+      if (offer !== undefined) this.kernel.ports.offers.offer(cell, offer);
       return cell.ref as unknown as OwnedRef<unknown>;
     } catch (error) {
       if (name !== undefined) names.release(name, claim);

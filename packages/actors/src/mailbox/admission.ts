@@ -39,7 +39,7 @@ export class Admission {
   /** Applies the kind's overflow rule. @throws TROUPE_MAILBOX_FULL to a local sender, depending on the rule */
   admit(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
     if ((cell.flags & Flag.Stopped) !== 0) return this.refuse(cell, kind, payload, origin, 'stopped');
-    if (cell.marks !== 0 && (cell.isFull || !this.kernel.snapshots.comesLater(cell))) cell.record();
+    if (cell.marks !== 0 && (cell.isFull || !this.kernel.ports.snapshots.comesLater(cell))) cell.record();
     if (!cell.isFull) return cell.add(kind, payload, origin);
     const rule = cell.mailbox.rules[kind & KIND_MASK] ?? 'block';
     switch (rule) {

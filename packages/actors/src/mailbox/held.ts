@@ -1,7 +1,15 @@
 /** Extra tracking for a queued message. */
-import type { Postmark } from '../causal/postmark.ts';
 import type { Cell } from '../cell.ts';
 import type { MessageContext } from '../nodes/wire.ts';
+
+/** The logical timestamp of a message. */
+export interface Postmark {
+  /** The index of the sending node. */
+  readonly node: number;
+  readonly lamport: number;
+  /** The times of the send. Empty if the Lamport time is the only number. */
+  readonly times: ArrayLike<number>;
+}
 
 /**
  * Tracks a queued message that needs more than a sender. For use by hosts. There are four cases:

@@ -4,16 +4,19 @@
  * down.
  */
 
+import type { KernelListener } from '../extension.ts';
 import type { Kernel } from '../kernel.ts';
 import { NO_ACTOR } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 
-export class Followed {
-  private readonly kernel: Kernel;
+type FollowedKernel = Pick<Kernel, 'departures' | 'isUp' | 'recovery'>;
+
+export class Followed implements KernelListener {
+  private readonly kernel: FollowedKernel;
   private readonly living = new Set<ActorRef>();
   private readonly stopped = new WeakSet<ActorRef>();
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: FollowedKernel) {
     this.kernel = kernel;
   }
 
@@ -33,7 +36,7 @@ export class Followed {
   }
 
   /** Called when the actor's node reports that it has stopped. */
-  onStopped(ref: ActorRef): void {
+  onRemoteStopped(ref: ActorRef): void {
     if (this.living.delete(ref)) this.stopped.add(ref);
   }
 
@@ -44,7 +47,8 @@ export class Followed {
     for (const ref of this.living) if (ref.nodeIndex === node) this.watch(ref);
   }
 
-  onNodeGone(node: number): void {
+  onNodeDown(node: number, isFinal: boolean): void {
+    if (!isFinal) return;
     for (const ref of this.living) if (ref.nodeIndex === node) this.living.delete(ref);
   }
 

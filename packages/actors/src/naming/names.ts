@@ -4,13 +4,17 @@
 
 import { Cell } from '../cell.ts';
 import { actorError } from '../errors.ts';
+import type { KernelListener } from '../extension.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import { checkName } from '../lifecycle/registry-keys.ts';
+import type { Channel } from '../nodes/control.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { HOME } from '../nodes/wire.ts';
-import { optionInvalid } from '../option.ts';
+import type { NamePort } from '../ports.ts';
 import type { ActorRef } from '../ref.ts';
 import type { Child } from '../supervision/family.ts';
+import { type NameMessage, nameMessages } from './name-messages.ts';
 
 /** How long to wait for a node to confirm that its earlier messages have arrived. */
 const SYNC_TIMEOUT: Milliseconds = 1_000;
@@ -31,8 +35,14 @@ interface AwaitedChild {
   readonly supervisor: number;
 }
 
-export class Names {
-  private readonly kernel: Kernel;
+type NamesKernel = Pick<
+  Kernel,
+  'control' | 'departures' | 'index' | 'isUp' | 'name' | 'nodeName' | 'nodes' | 'refs' | 'remoteChildren'
+>;
+
+export class Names implements NamePort, KernelListener {
+  private readonly kernel: NamesKernel;
+  private readonly channel: Channel<NameMessage>;
   private readonly table = new Map<string, Entry>();
   /**
    * Actors that were lost with their node and that a remote supervisor will restart. This does not reserve their names.
@@ -48,8 +58,9 @@ export class Names {
    */
   private readonly forgone = new WeakSet<Cell>();
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: NamesKernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register(nameMessages(this));
     this.quota = new NodeQuota(kernel, 'names');
   }
 
@@ -61,7 +72,7 @@ export class Names {
    */
   async claim(name: string, supervisor: number): Promise<number> {
     if (this.kernel.index === HOME) return await this.claimHere(name, HOME, supervisor);
-    return (await this.kernel.control.call(HOME, { op: 'name-claim', name, supervisor })) as number;
+    return (await this.channel.call(HOME, { op: 'name-claim', name, supervisor })) as number;
   }
 
   /**
@@ -110,7 +121,7 @@ export class Names {
     this.held.set(ref, claim);
     if (this.kernel.index === HOME) return this.bindHere(name, ref, claim);
     this.kernel.refs.exportId(cell);
-    this.kernel.departures.control(HOME, { op: 'name-bind', name, ref, claim });
+    this.channel.send(HOME, { op: 'name-bind', name, ref, claim });
   }
 
   bindHere(name: string, ref: ActorRef, claim: number): void {
@@ -122,7 +133,7 @@ export class Names {
   /** Releases a claim. */
   release(name: string, claim: number): void {
     if (this.kernel.index === HOME) this.releaseFrom(name, HOME, claim);
-    else if (this.kernel.isUp(HOME)) this.kernel.departures.control(HOME, { op: 'name-release', name, claim });
+    else if (this.kernel.isUp(HOME)) this.channel.send(HOME, { op: 'name-release', name, claim });
   }
 
   /** On the main node: releases a node's claim, unless another actor has claimed the name since. */
@@ -134,8 +145,12 @@ export class Names {
     if (entry.ref !== undefined) this.setAwaitedFrom(name, entry.ref, false, entry.supervisor);
   }
 
+  onActorStopped(cell: Cell): void {
+    this.forget(cell);
+  }
+
   /** Releases the name of a local actor, if it has one. */
-  forget({ ref }: Cell): void {
+  private forget({ ref }: Cell): void {
     if (ref.name === undefined) return;
     const claim = this.held.get(ref);
     if (claim === undefined) return;
@@ -177,7 +192,7 @@ export class Names {
     const { departures, index } = this.kernel;
     const { id, name, nodeIndex: node } = ref;
     if (name !== undefined && index === HOME) this.forgoFrom(name, ref, HOME);
-    else if (name !== undefined) departures.control(HOME, { op: 'name-forgo', name, ref });
+    else if (name !== undefined) this.channel.send(HOME, { op: 'name-forgo', name, ref });
     if (this.kernel.isUp(node)) departures.control(node, { op: 'child-forgo', id });
   }
 
@@ -200,7 +215,7 @@ export class Names {
     const { name } = ref;
     if (name === undefined) return;
     if (this.kernel.index === HOME) this.setAwaitedFrom(name, ref, isAwaited, HOME);
-    else this.kernel.departures.control(HOME, { op: 'name-awaited', name, ref, isAwaited });
+    else this.channel.send(HOME, { op: 'name-awaited', name, ref, isAwaited });
   }
 
   setAwaitedFrom(name: string, ref: ActorRef, isAwaited: boolean, supervisor: number): void {
@@ -222,7 +237,7 @@ export class Names {
   async find(name: string, orAwaited = true): Promise<ActorRef | undefined> {
     checkName(name);
     if (this.kernel.index !== HOME)
-      return (await this.kernel.control.call(HOME, { op: 'name-find', name, orAwaited })) as ActorRef | undefined;
+      return (await this.channel.call(HOME, { op: 'name-find', name, orAwaited })) as ActorRef | undefined;
     return this.findHere(name, orAwaited);
   }
 
@@ -267,9 +282,4 @@ export class Names {
     for (const [name, child] of presumed)
       if (this.awaited.get(name) === child) this.setAwaitedFrom(name, child.ref, false, child.supervisor);
   }
-}
-
-/** @throws TROUPE_OPTION_INVALID */
-export function checkName(name: unknown): void {
-  if (typeof name !== 'string' || name === '') throw optionInvalid('a name', 'a non-empty string', name);
 }

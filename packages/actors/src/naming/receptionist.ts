@@ -4,23 +4,20 @@
  */
 
 import { type Cell, Flag } from '../cell.ts';
+import type { KernelListener } from '../extension.ts';
 import type { Kernel } from '../kernel.ts';
+import type { Channel } from '../nodes/control.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { HOME } from '../nodes/wire.ts';
-import { optionInvalid } from '../option.ts';
+import type { OfferPort } from '../ports.ts';
 import type { ActorRef } from '../ref.ts';
-import { SetsByKey } from './sets-by-key.ts';
+import { SetsByKey } from '../sets-by-key.ts';
+import { type OfferMessage, type Offers, offerMessages } from './offer-messages.ts';
 
 /** Limits notifications to about this many refs per millisecond for each key. */
 const REFS_PER_MILLISECOND = 32;
 
 type Watcher = (refs: readonly ActorRef[]) => void;
-
-/** The actors registered for a key. A list with a higher version is newer. */
-export interface Offers {
-  readonly version: number;
-  readonly refs: readonly ActorRef[];
-}
 
 interface Watch {
   known: Offers | undefined;
@@ -28,8 +25,11 @@ interface Watch {
   readonly tell: Map<Watcher, (() => void) | undefined>;
 }
 
-export class Receptionist {
-  private readonly kernel: Kernel;
+type ReceptionistKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp' | 'name' | 'nodeName' | 'refs' | 'timers'>;
+
+export class Receptionist implements OfferPort, KernelListener {
+  private readonly kernel: ReceptionistKernel;
+  private readonly channel: Channel<OfferMessage>;
   /** The keys that each local actor is registered for. */
   private readonly offered = new SetsByKey<Cell, string>();
   /** On the main node: the actors for each key, in registration order. */
@@ -44,8 +44,9 @@ export class Receptionist {
   /** On the main node: the keys with a notification pending. */
   private readonly changes = new Set<string>();
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: ReceptionistKernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register(offerMessages(this));
     this.offerQuota = new NodeQuota(kernel, 'offers');
     this.watchQuota = new NodeQuota(kernel, 'watches of offers');
   }
@@ -57,7 +58,7 @@ export class Receptionist {
     if (this.offered.of(cell).size === 0) (cell.extra.ends ??= new Set()).add(() => this.withdrawAll(cell));
     this.offered.add(cell, key);
     if (this.kernel.index === HOME) this.offerHere(key, cell.ref);
-    else this.kernel.departures.control(HOME, { op: 'offer', key, ref: cell.ref });
+    else this.channel.send(HOME, { op: 'offer', key, ref: cell.ref });
   }
 
   /** Returns the keys that an actor is registered for. */
@@ -69,7 +70,7 @@ export class Receptionist {
     const { ref } = cell;
     for (const key of this.offered.take(cell)) {
       if (this.kernel.index === HOME) this.withdrawHere(key, ref);
-      else if (this.kernel.isUp(HOME)) this.kernel.departures.control(HOME, { op: 'withdraw', key, ref });
+      else if (this.kernel.isUp(HOME)) this.channel.send(HOME, { op: 'withdraw', key, ref });
     }
   }
 
@@ -89,7 +90,7 @@ export class Receptionist {
 
   async find(key: string): Promise<readonly ActorRef[]> {
     if (this.kernel.index === HOME) return this.list(key);
-    return (await this.kernel.control.call(HOME, { op: 'find-offers', key })) as readonly ActorRef[];
+    return (await this.channel.call(HOME, { op: 'find-offers', key })) as readonly ActorRef[];
   }
 
   /**
@@ -104,7 +105,7 @@ export class Receptionist {
     watch.tell.set(watcher, onSystemEnd);
     if (watch.known !== undefined) watcher(watch.known.refs);
     return () => {
-      if (watch.tell.delete(watcher) && watch.tell.size === 0) this.close(key, watch);
+      if (watch.tell.delete(watcher) && watch.tell.size === 0) this.closeWatch(key, watch);
     };
   }
 
@@ -141,7 +142,7 @@ export class Receptionist {
   }
 
   /** Ends all watches when the system stops. */
-  end(): void {
+  close(): void {
     for (const { tell } of this.watches.values()) for (const ended of tell.values()) ended?.();
     this.watches.clear();
   }
@@ -160,7 +161,7 @@ export class Receptionist {
     this.watches.set(key, watch);
     if (this.kernel.index === HOME) watch.known = { version: this.version, refs: this.list(key) };
     else {
-      this.kernel.control.call(HOME, { op: 'watch-offers', key }).then(
+      this.channel.call(HOME, { op: 'watch-offers', key }).then(
         (offers) => this.learn(key, offers as Offers),
         (error) => this.kernel.host.log.warn({ key, err: error }, 'could not watch offers'),
       );
@@ -169,11 +170,10 @@ export class Receptionist {
   }
 
   /** Called when the last local watcher of a key is removed. */
-  private close(key: string, watch: Watch): void {
+  private closeWatch(key: string, watch: Watch): void {
     if (this.watches.get(key) !== watch) return;
     this.watches.delete(key);
-    if (this.kernel.index !== HOME && this.kernel.isUp(HOME))
-      this.kernel.departures.control(HOME, { op: 'unwatch-offers', key });
+    if (this.kernel.index !== HOME && this.kernel.isUp(HOME)) this.channel.send(HOME, { op: 'unwatch-offers', key });
   }
 
   list(key: string): readonly ActorRef[] {
@@ -200,14 +200,6 @@ export class Receptionist {
     if (nodes.length === 0 && !this.watches.has(key)) return;
     const offers = { version: this.version, refs: this.list(key) };
     this.learn(key, offers);
-    for (const node of nodes) this.kernel.departures.control(node, { op: 'offers', key, offers });
+    for (const node of nodes) this.channel.send(node, { op: 'offers', key, offers });
   }
-}
-
-/** Returns the receptionist key for a definition or a string. @throws TROUPE_OPTION_INVALID */
-export function offerKey(what: { readonly key: string } | string): string {
-  const key = typeof what === 'object' && what !== null ? what.key : what;
-  if (typeof key !== 'string' || key === '')
-    throw optionInvalid('the offer key', 'a definition or a non-empty string', what);
-  return key;
 }

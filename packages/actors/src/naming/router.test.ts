@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { Kernel } from '../api/kernel.ts';
 import { defineActor } from '../definition.ts';
-import { Kernel } from '../kernel.ts';
 import type { ActorRef, Ref } from '../ref.ts';
 import { TestSystem } from '../testkit/test-system.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';

@@ -2,10 +2,11 @@
 
 import { checkAskOptions } from '../ask/options.ts';
 import { Flag } from '../cell.ts';
-import type { AnyDefinition } from '../definition.ts';
+import type { AnyDefinition } from '../definition-type.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import { offerKey } from '../lifecycle/registry-keys.ts';
 import { systemStopped } from '../nodes/nodes.ts';
 import { mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import {
@@ -18,8 +19,9 @@ import {
   type Streams,
   type Tell,
 } from '../ref.ts';
-import { kindIndex, openStream, tell } from '../send.ts';
-import { offerKey } from './receptionist.ts';
+import { kindIndex, tell } from '../send.ts';
+import { Followed } from './followed.ts';
+import { Receptionist } from './receptionist.ts';
 import {
   type Candidate,
   ConsistentHash,
@@ -107,14 +109,14 @@ class Routee implements Candidate {
   get isAlive(): boolean {
     const { cell, kernel, nodeIndex } = this.ref;
     return cell === undefined
-      ? kernel.isUp(nodeIndex) && !kernel.followed.hasStopped(this.ref)
+      ? kernel.isUp(nodeIndex) && !kernel.use(Followed).hasStopped(this.ref)
       : (cell.flags & Flag.Stopped) === 0;
   }
 
   /** Whether the actor's node is restarting, so that the actor may be restarted too. */
   get mayComeBack(): boolean {
     const { kernel, nodeIndex } = this.ref;
-    return kernel.nodes.mayComeUp(nodeIndex) && !kernel.followed.hasStopped(this.ref);
+    return kernel.nodes.mayComeUp(nodeIndex) && !kernel.use(Followed).hasStopped(this.ref);
   }
 
   readonly depth = (): number => {
@@ -205,7 +207,7 @@ class RouterTable {
 
   /** @internal */
   follow(key: string): void {
-    this.unwatch = this.kernel.receptionist.watch(
+    this.unwatch = this.kernel.use(Receptionist).watch(
       key,
       (refs) => this.learn(refs),
       () => this.changed(),
@@ -293,7 +295,7 @@ class RouterTable {
     if (this.picker === undefined)
       throw optionInvalid('the routing of a stream', 'a strategy that picks a single actor', 'broadcast');
     const { ref } = this.pick(kind, payload);
-    return openStream(ref, kindIndex(ref, 'stream', kind), payload, options);
+    return ref.kernel.ports.streams.read(ref, kindIndex(ref, 'stream', kind), payload, options);
   }
 
   private none(kind: string): Error {
@@ -325,7 +327,7 @@ export function openRouter<P>(kernel: Kernel, routees: Routees<P>, routing: Rout
   if (isList) {
     const refs = routees.map((ref, at) => mustBeRef(ref, kernel, `routee ${at}`));
     table.learn(refs);
-    for (const ref of refs) kernel.followed.follow(ref);
+    for (const ref of refs) kernel.use(Followed).follow(ref);
   } else table.follow(offerKey(routees as AnyDefinition | string));
   return table as unknown as Router<P>;
 }

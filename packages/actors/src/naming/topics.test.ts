@@ -1,9 +1,8 @@
 import { expect, it } from 'vitest';
 import { defineActor } from '../definition.ts';
-import type { Kernel } from '../kernel.ts';
 import type { ActorRef } from '../ref.ts';
 import { testSystem } from '../testkit/index.ts';
-import { defineTopic } from './topics.ts';
+import { defineTopic, Topics } from './topics.ts';
 
 const NEWS = defineTopic<string>('news');
 
@@ -31,7 +30,7 @@ it('an actor that repeatedly subscribes and unsubscribes leaks nothing', async (
 
 it('an application that subscribes to many topics in sequence leaks nothing', async () => {
   await using system = testSystem();
-  const { topics } = (system as unknown as { readonly kernel: Kernel }).kernel;
+  const topics = system.kernel.use(Topics);
   const listenedTo = () => (topics as unknown as { readonly listeners: ReadonlyMap<string, unknown> }).listeners.size;
   const topic = defineTopic<string>('room 1');
   const ends = [system.subscribe(topic, () => {}), system.subscribe(topic, () => {})];

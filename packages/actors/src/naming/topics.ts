@@ -9,9 +9,12 @@
 import type { Cell } from '../cell.ts';
 import { Flag } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
+import type { Channel } from '../nodes/control.ts';
+import { text } from '../nodes/control-check.ts';
+import { NEWS } from '../nodes/wire.ts';
 import { listening } from '../observers/subscription.ts';
 import { optionInvalid } from '../option.ts';
-import { SetsByKey } from './sets-by-key.ts';
+import { SetsByKey } from '../sets-by-key.ts';
 
 declare const payloadBrand: unique symbol;
 
@@ -56,22 +59,38 @@ interface Subscriber {
   readonly end: () => void;
 }
 
+interface Publish {
+  readonly op: 'publish';
+  readonly topic: string;
+  readonly payload: unknown;
+}
+
+type TopicsKernel = Pick<Kernel, 'control' | 'copy' | 'host' | 'nodes' | 'tellUnattended'>;
+
 export class Topics {
-  private readonly kernel: Kernel;
+  private readonly kernel: TopicsKernel;
+  private readonly channel: Channel<Publish>;
   private readonly subscribers = new Map<string, Map<Cell, Subscriber>>();
   /** The topics of each subscriber. */
   private readonly topics = new SetsByKey<Cell, string>();
   private readonly listeners = new SetsByKey<string, (payload: never) => void>();
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: TopicsKernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register<Publish>({
+      publish: {
+        fields: [['topic', text]],
+        kind: NEWS,
+        handle: (_from, { topic, payload }) => this.deliver(topic, payload),
+      },
+    });
   }
 
   publish(topic: AnyTopic, payload: unknown): void {
     const name = nameOf(topic);
     const value = this.kernel.copy(payload, 'payload');
     for (const node of this.kernel.nodes.othersUp())
-      this.kernel.departures.control(node, { op: 'publish', topic: name, payload: value });
+      this.channel.send(node, { op: 'publish', topic: name, payload: value });
     // Deliver locally last. Listeners run synchronously, and anything they publish must follow this payload on every
     // node.
     this.deliver(name, value);

@@ -1,44 +1,50 @@
 /** The receptionist watches of one incarnation, each with its key and the message kind that it sends. */
 
 import type { Cell } from '../cell.ts';
+import type { Context } from '../context.ts';
+import type { SubscriptionOptions } from '../observers/subscription.ts';
 import type { ActorRef } from '../ref.ts';
+import { Receptionist } from './receptionist.ts';
 
 export interface Watching {
   readonly key: string;
   readonly kind: number;
 }
 
-export class Watches {
-  private readonly ends = new Map<Watching, () => void>();
+/** For each incarnation: its watches, each with the function that cancels it. */
+const watches = new WeakMap<Context, Map<Watching, () => void>>();
 
-  /**
-   * Starts a watch and tracks it until it ends.
-   *
-   * @param whole cancels the watch, and also unregisters it from the incarnation and its signal
-   */
-  begin(watching: Watching, begin: () => () => void, whole: () => void): () => void {
-    const end = begin();
-    this.ends.set(watching, whole);
+/** Starts a watch that lasts until it is cancelled or the incarnation ends. */
+export function watchOffers(ctx: Context, watching: Watching, options?: SubscriptionOptions): void {
+  const { cell } = ctx;
+  const receptionist = cell.kernel.use(Receptionist);
+  const own = watches.get(ctx) ?? new Map<Watching, () => void>();
+  watches.set(ctx, own);
+  const cancel = ctx.until(() => {
+    const end = tellNewest(cell, watching.kind, (tell) => receptionist.watch(watching.key, tell));
+    own.set(watching, () => cancel());
     return () => {
-      this.ends.delete(watching);
+      own.delete(watching);
       end();
     };
-  }
+  }, options);
+}
 
-  end(key: string): void {
-    for (const [watching, end] of [...this.ends]) if (watching.key === key) end();
-  }
+/** Cancels all of an incarnation's watches of a key. */
+export function unwatchOffers(ctx: Context, key: string): void {
+  for (const [watching, cancel] of [...(watches.get(ctx) ?? [])]) if (watching.key === key) cancel();
+}
 
-  get all(): readonly Watching[] {
-    return [...this.ends.keys()];
-  }
+/** Returns an incarnation's active watches, or undefined if it has never had one. */
+export function watchesOf(ctx: Context): Watching[] | undefined {
+  return watches.get(ctx)?.keys().toArray();
 }
 
 /**
  * Sends an actor each list of registered actors. If its mailbox is full and the rule is `block`, the newest list is
  * sent when there is capacity, so the actor is never left with a stale list.
  */
-export function tellNewest(
+function tellNewest(
   cell: Cell,
   kind: number,
   watch: (tell: (refs: readonly ActorRef[]) => void) => () => void,

@@ -3,6 +3,7 @@
  * unknown type or kind is rejected and counted, and nothing here throws.
  */
 
+import { opensStream } from '../ask/opens-stream.ts';
 import { RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
 import { Questions } from '../ask/questions.ts';
@@ -12,7 +13,6 @@ import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { type Held, TellWithContext } from '../mailbox/held.ts';
 import { Stat } from '../stats.ts';
-import { Opening, opensStream } from '../stream/opening.ts';
 import { chainFrom } from './control-check.ts';
 import { contextIn, FrameType, innerExtra, NO_ACTOR, packedSender, Verdict } from './wire.ts';
 
@@ -150,7 +150,8 @@ export class Arrivals {
   /** Calls `resume` once, when a frame for this actor that got `Leave` should be retried. */
   whenRoom(from: number, id: number, resume: () => void): void {
     const { kernel } = this;
-    if (kernel.snapshots.holdsUp(from)) return kernel.snapshots.whenBegun(resume);
+    const { snapshots } = kernel.ports;
+    if (snapshots.holdsUp(from)) return snapshots.whenBegun(resume);
     const cell = kernel.exported(id);
     if (cell === undefined && kernel.recovery.expects(id)) return kernel.recovery.whenKnown(id, resume);
     if (cell === undefined) return kernel.host.turns.soon(resume);
@@ -223,7 +224,8 @@ export class Arrivals {
 
   /** Handles the cancellation of a remote ask. */
   cancel(from: number, correlation: number): void {
-    if (!this.of(from).cancel(correlation)) this.kernel.streams.cancelUnread(from, correlation);
+    if (this.of(from).cancel(correlation)) return;
+    for (const listener of this.kernel.events.of('onReplyCancelled')) listener.onReplyCancelled(from, correlation);
   }
 
   answered(question: RemoteQuestion): void {
@@ -298,7 +300,7 @@ export class Arrivals {
       );
     } else {
       const origin =
-        opens && cell.type.streams[kind] !== true ? new Opening(kernel, question, kind, () => cell) : question;
+        opens && cell.type.streams[kind] !== true ? kernel.ports.streams.opening(question, kind, () => cell) : question;
       if (isFull) cell.enqueue(kind | ASK, payload, origin);
       else cell.deliver(kind | ASK, payload, origin);
     }
@@ -371,7 +373,7 @@ export class Arrivals {
   ): Verdict {
     const { kernel } = this;
     if (target === NO_ACTOR) {
-      kernel.snapshots.onDataMarker(from, payload);
+      kernel.control.receiveInOrder(from, payload);
       return Verdict.Taken;
     }
     const origin = this.originOf(from, sender);

@@ -5,9 +5,8 @@ import { nodeBusy } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { plainError } from '../plain-error.ts';
-import { fromRoot } from '../refused-path.ts';
 import { Stat } from '../stats.ts';
-import type { ControlMessage, MessageOf } from './control.ts';
+import type { ControlMessage } from './control-messages.ts';
 import { withPlainErrors } from './departures.ts';
 import { FrameType, ITEM, NEWS, TIE } from './wire.ts';
 
@@ -148,23 +147,20 @@ export class Backlog {
   }
 
   /**
-   * Returns a replacement for a frame that was rejected late, because of its size or a `share`d value. A stream item is
-   * replaced by the end of its stream, so that the reader does not skip it. An error is replaced by its serializable
-   * fields, as on a direct send.
+   * Returns a replacement for a frame that was rejected late, because of its size or a `share`d value. An error is
+   * replaced by its serializable fields, as on a direct send, unless the message's spec names another replacement.
    */
   private insteadOf(frame: WaitingFrame, refused: unknown): WaitingFrame | undefined {
     const { type, payload, isBare } = frame;
     if (isBare) return undefined;
     if (type === FrameType.Failure) return { ...frame, payload: plainError(payload, refused), isBare: true };
     if (type !== FrameType.Control) return undefined;
-    if ((payload as ControlMessage).op !== 'stream-item') {
-      const bare = withPlainErrors(payload as ControlMessage, refused);
-      return bare === undefined ? undefined : { ...frame, payload: bare, isBare: true };
-    }
-    const { stream } = payload as MessageOf<'stream-item'>;
-    this.kernel.streams.source(stream, this.node)?.cancel();
-    const end: MessageOf<'stream-end'> = { op: 'stream-end', stream, error: fromRoot(refused, 'value.value', 'item') };
-    return { ...frame, kind: TIE, payload: end };
+    const message = payload as ControlMessage;
+    const { control } = this.kernel;
+    const other = control.specOf(message.op)?.replace?.(this.node, message, refused);
+    if (other !== undefined) return { ...frame, kind: control.specOf(other.op)?.kind ?? 0, payload: other };
+    const bare = withPlainErrors(message, refused);
+    return bare === undefined ? undefined : { ...frame, payload: bare, isBare: true };
   }
 
   private undelivered({ type, kind, target, sender, correlation, payload }: WaitingFrame, refused?: unknown): void {

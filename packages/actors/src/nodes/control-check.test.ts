@@ -1,7 +1,13 @@
 import { describe, expect, it } from 'vitest';
+import { Kernel } from '../api/kernel.ts';
 import { Interface } from '../interface.ts';
 import { mailboxPolicy } from '../mailbox/mailbox-policy.ts';
-import { chainFrom, isAnswerTo, wrongField } from './control-check.ts';
+import { VirtualHost } from '../testkit/virtual-host.ts';
+import { chainFrom } from './control-check.ts';
+
+const { control } = new Kernel(new VirtualHost(1), { index: 0, nodes: ['main', 'n1'] });
+const wrongField = control.wrongField.bind(control);
+const isAnswerTo = (op: string, value: unknown, from: number) => control.specOf(op)?.reply?.(value, from) ?? true;
 
 describe('a chain of callers from another node', () => {
   it('is accepted if it is a list of addresses, and is empty otherwise', () => {

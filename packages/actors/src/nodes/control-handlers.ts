@@ -1,111 +1,214 @@
-/** The handler for each control message. */
+/** How each of the kernel's own control messages is validated and handled. */
 
 import { describeCell, NOT_STARTED_AGAIN } from '../ask/wait-description.ts';
+import type { Cell } from '../cell.ts';
 import { actorError } from '../errors.ts';
 import { findType } from '../find-type.ts';
 import type { Kernel } from '../kernel.ts';
+import { isReportedEvent } from '../observers/event-check.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
-import type { ControlHandlers, MessageOf } from './control.ts';
+import type { MessageSpecs } from './control.ts';
+import {
+  asked,
+  either,
+  listOf,
+  object,
+  optional,
+  ownRef,
+  pair,
+  policy,
+  reason,
+  record,
+  text,
+} from './control-check.ts';
+import type { ControlMessage, MessageOf } from './control-messages.ts';
 import { systemStopped } from './nodes.ts';
-import { HOME, REPLY } from './wire.ts';
+import { HOME, ITEM, isAddress, isCount, isId, NO_ACTOR, TIE } from './wire.ts';
 
-export function controlHandlers(kernel: Kernel): ControlHandlers {
+type Specs<Op extends ControlMessage['op']> = Pick<MessageSpecs<ControlMessage>, Op>;
+type SupervisionOp = 'spawn' | 'stop' | Extract<ControlMessage['op'], `child-${string}`>;
+type MonitorOp = 'link' | 'unlink' | 'exit' | 'monitor' | 'demonitor' | 'down';
+type WaitOp = 'ask-cancel' | 'describe-wait' | 'room' | 'room-over' | 'probe' | 'let-go' | 'let-through';
+
+const target = [['id', isId]] as const;
+const order = [...target, ['reason', reason]] as const;
+/** An actor id, or 0 for none. */
+const idOrNone = either(isId, (value) => value === NO_ACTOR);
+
+export function kernelMessages(kernel: Kernel): MessageSpecs<ControlMessage> {
   return {
-    spawn: (from, message) => spawnHere(kernel, from, message),
-    stop: async (_from, { id }) => {
-      if (kernel.exported(id) === undefined) await kernel.recovery.known(id);
-      const cell = kernel.exported(id);
-      if (cell !== undefined) await kernel.lifecycle.stop(cell);
+    ...supervisionMessages(kernel),
+    ...monitorMessages(kernel),
+    ...waitMessages(kernel),
+    'answer-me': { fields: [], handle: () => {} },
+    'end-now': {
+      fields: asked,
+      handle: async (from) => {
+        if (from !== HOME) return;
+        kernel.lifecycle.endWithin(0);
+        await kernel.lifecycle.stopGuests();
+      },
     },
-    'child-ended': (from, { id, reason }) => kernel.remoteChildren.onChildEnded(from, id, reason),
-    'child-gone': (from, { id, reason }) => kernel.remoteChildren.onChildGone(from, id, reason),
-    'child-halt': (from, { id, reason }) =>
+    recovered: { fields: [], handle: (from) => kernel.recovery.done(from) },
+    'dead-letters': {
+      // `DeadLetterList` validates each letter, so that an invalid one does not discard the others.
+      fields: [['letters', Array.isArray]],
+      handle: (from, { letters }) => kernel.deadLetters.list.addFrom(from, letters),
+    },
+    event: {
+      fields: [['event', isReportedEvent]],
+      kind: ITEM,
+      handle: (from, { event }) => kernel.observers.tell({ ...event, node: kernel.nodeName(from) } as never),
+    },
+  };
+}
+
+function supervisionMessages(kernel: Kernel): Specs<SupervisionOp> {
+  const endGuest = (how: 'halt' | 'discard'): MessageSpecs<ControlMessage>['child-halt'] => ({
+    fields: [...asked, ...order],
+    handle: (from, { id, reason }) =>
       new Promise<void>((resolve) => {
         const cell = guest(kernel, from, id);
         if (cell === undefined) resolve();
-        else cell.halt(reason, resolve);
+        else cell[how](reason, resolve);
       }),
-    'child-discard': (from, { id, reason }) =>
-      new Promise<void>((resolve) => {
+  });
+  return {
+    spawn: {
+      fields: [
+        ...asked,
+        ['parent', isId],
+        ['key', text],
+        ['url', text],
+        ['name', optional(text)],
+        ['mailbox', optional(object)],
+        ['policy', policy],
+        ['offer', optional(text)],
+        ['id', idOrNone],
+        ['reason', optional(reason)],
+      ],
+      reply: isId,
+      handle: (from, message) => spawnHere(kernel, from, message),
+    },
+    stop: {
+      fields: [...asked, ...target],
+      handle: async (_from, { id }) => {
+        if (kernel.exported(id) === undefined) await kernel.recovery.known(id);
+        const cell = kernel.exported(id);
+        if (cell !== undefined) await kernel.lifecycle.stop(cell);
+      },
+    },
+    'child-ended': {
+      fields: order,
+      kind: TIE,
+      handle: (from, { id, reason }) => kernel.remoteChildren.onChildEnded(from, id, reason),
+    },
+    'child-gone': {
+      fields: order,
+      kind: TIE,
+      handle: (from, { id, reason }) => kernel.remoteChildren.onChildGone(from, id, reason),
+    },
+    'child-halt': endGuest('halt'),
+    'child-discard': endGuest('discard'),
+    'child-revive': {
+      fields: [...asked, ...order],
+      handle: (from, { id, reason }) =>
+        new Promise<void>((resolve, reject) => {
+          const cell = guest(kernel, from, id);
+          if (cell === undefined)
+            reject(actorError('TROUPE_DEAD_REF', `Cannot restart actor ${id}: it does not exist on ${kernel.name}.`));
+          else cell.revive(reason, (failure) => (failure === undefined ? resolve() : reject(failure.error)));
+        }),
+    },
+    'child-forgo': {
+      fields: target,
+      kind: TIE,
+      handle: (from, { id }) => {
         const cell = guest(kernel, from, id);
-        if (cell === undefined) resolve();
-        else cell.discard(reason, resolve);
-      }),
-    'child-revive': (from, { id, reason }) =>
-      new Promise<void>((resolve, reject) => {
-        const cell = guest(kernel, from, id);
-        if (cell === undefined)
-          reject(actorError('TROUPE_DEAD_REF', `Cannot restart actor ${id}: it does not exist on ${kernel.name}.`));
-        else cell.revive(reason, (failure) => (failure === undefined ? resolve() : reject(failure.error)));
-      }),
-    'child-forgo': (from, { id }) => {
-      const cell = guest(kernel, from, id);
-      if (cell !== undefined) kernel.names.forgetTree(cell);
+        if (cell !== undefined) kernel.ports.names.forgetTree(cell);
+      },
     },
-    link: (_from, message) => kernel.links.linkFrom(message.from, message.id),
-    unlink: (_from, message) => kernel.links.unlinkFrom(message.from, message.id),
-    exit: (_from, message) => kernel.links.exitFrom(message.from, message.id, message.reason),
-    monitor: (from, { watcher, id }) => kernel.monitors.monitorFrom(from, watcher, id),
-    demonitor: (from, { watcher, id }) => kernel.monitors.demonitorFrom(from, watcher, id),
-    down: (_from, { watcher, ref, reason }) => kernel.monitors.downFrom(watcher, ref, reason),
-    'ask-cancel': (from, { correlation }) => kernel.arrivals.cancel(from, correlation),
-    'describe-wait': (_from, { id }) => {
-      const cell = kernel.exported(id);
-      if (cell !== undefined) return describeCell(cell);
-      return kernel.recovery.expects(id) ? NOT_STARTED_AGAIN : undefined;
+  };
+}
+
+function monitorMessages({ links, monitors }: Pick<Kernel, 'links' | 'monitors'>): Specs<MonitorOp> {
+  const link = { fields: [['from', ownRef], ...target], kind: TIE } as const;
+  const monitor = { fields: [['watcher', idOrNone], ...target], kind: TIE } as const;
+  return {
+    link: { ...link, handle: (_from, { from, id }) => links.linkFrom(from, id) },
+    unlink: { ...link, handle: (_from, { from, id }) => links.unlinkFrom(from, id) },
+    exit: {
+      fields: [['from', ownRef], ...order],
+      kind: TIE,
+      handle: (_from, { from, id, reason }) => links.exitFrom(from, id, reason),
     },
-    'name-claim': (from, { name, supervisor }) => kernel.names.claimHere(name, from, supervisor),
-    'name-bind': (_from, { name, ref, claim }) => kernel.names.bindHere(name, ref, claim),
-    'name-release': (from, { name, claim }) => kernel.names.releaseFrom(name, from, claim),
-    'name-forgo': (from, { name, ref }) => kernel.names.forgoFrom(name, ref, from),
-    'name-find': (_from, { name, orAwaited = false }) => kernel.names.findHere(name, orAwaited),
-    'name-awaited': (from, { name, ref, isAwaited }) => kernel.names.setAwaitedFrom(name, ref, isAwaited, from),
-    offer: (_from, { key, ref }) => kernel.receptionist.offerHere(key, ref),
-    withdraw: (_from, { key, ref }) => kernel.receptionist.withdrawHere(key, ref),
-    'find-offers': (_from, { key }) => kernel.receptionist.list(key),
-    'watch-offers': (from, { key }) => kernel.receptionist.watchFrom(from, key),
-    'unwatch-offers': (from, { key }) => kernel.receptionist.unwatchFrom(from, key),
-    offers: (from, { key, offers }) => {
-      if (from === HOME) kernel.receptionist.learn(key, offers);
+    monitor: { ...monitor, handle: (from, { watcher, id }) => monitors.monitorFrom(from, watcher, id) },
+    demonitor: { ...monitor, handle: (from, { watcher, id }) => monitors.demonitorFrom(from, watcher, id) },
+    down: {
+      fields: [
+        ['watcher', idOrNone],
+        ['ref', ownRef],
+        ['reason', reason],
+      ],
+      kind: TIE,
+      handle: (_from, { watcher, ref, reason }) => monitors.downFrom(watcher, ref, reason),
     },
-    publish: (_from, { topic, payload }) => kernel.topics.deliver(topic, payload),
-    compute: (from, { id, url, name, bytes, moved }) => kernel.compute.orderFrom(from, id, { url, name, bytes, moved }),
-    'compute-cancel': (from, { id }) => kernel.compute.cancelFrom(from, id),
-    'answer-me': () => {},
-    'end-now': async (from) => {
-      if (from !== HOME) return;
-      kernel.lifecycle.endWithin(0);
-      await kernel.lifecycle.stopGuests();
+  };
+}
+
+/** The messages of cancellation, backpressure and deadlock detection. */
+function waitMessages(kernel: Kernel): Specs<WaitOp> {
+  return {
+    'ask-cancel': {
+      fields: [['correlation', isCount]],
+      handle: (from, { correlation }) => kernel.arrivals.cancel(from, correlation),
     },
-    recovered: (from) => kernel.recovery.done(from),
-    'dead-letters': (from, { letters }) => kernel.deadLetters.list.addFrom(from, letters),
-    event: (from, { event }) => kernel.observers.tell({ ...event, node: kernel.nodeName(from) } as never),
-    room: (from, { id, wait }) => kernel.admission.roomFor(from, id, wait),
-    'room-over': (from, { wait }) => kernel.admission.overFor(from, wait),
-    probe: (from, message) => kernel.probes.onProbe(from, message),
-    'let-go': (_from, { id }) => {
-      const cell = kernel.exported(id);
-      if (cell !== undefined) kernel.admission.letGo(cell);
+    'describe-wait': {
+      fields: target,
+      reply: optional(
+        record([
+          ['text', text],
+          ['data', object],
+        ]),
+      ),
+      handle: (_from, { id }) => {
+        const cell = kernel.exported(id);
+        if (cell !== undefined) return describeCell(cell);
+        return kernel.recovery.expects(id) ? NOT_STARTED_AGAIN : undefined;
+      },
     },
-    'let-through': (_from, { from }) => kernel.arrivals.letThrough(from),
-    'stream-item': (from, { stream, value }) => kernel.streams.reader(from, stream)?.arrived(value),
-    'stream-end': (from, { stream, error }) => kernel.streams.reader(from, stream)?.end(error),
-    'stream-credit': (from, { stream, credit }) => kernel.streams.source(stream, from)?.grant(credit),
-    'stream-cancel': (from, { stream }) => kernel.streams.source(stream, from)?.cancel(),
-    'snapshot-marker': (from, marker) => kernel.snapshots.onMarker(from, REPLY, marker),
-    'snapshot-part': (from, part) => kernel.snapshots.onPart(from, part),
-    'snapshot-done': (from, done) => kernel.snapshots.onDone(from, done),
-    'snapshot-refused': (from, refusal) => kernel.snapshots.onRefused(from, refusal),
-    'snapshot-over': (from, { id }) => kernel.snapshots.onOver(from, id),
-    'restore-part': (from, part) => kernel.restoring.prepare(from, part),
-    'restore-create': (from, { lastId, stamp }) => kernel.restoring.create(from, lastId, stamp),
-    'restore-begin': (from) => kernel.restoring.begin(from),
-    'restore-over': () => kernel.snapshots.releaseOthers(),
+    room: {
+      fields: [...asked, ...target, ['wait', isCount]],
+      handle: (from, { id, wait }) => kernel.admission.roomFor(from, id, wait),
+    },
+    'room-over': { fields: [['wait', isCount]], handle: (from, { wait }) => kernel.admission.overFor(from, wait) },
+    probe: {
+      fields: [
+        ['initiator', isCount],
+        ['node', isCount],
+        ['look', isCount],
+        ['id', isCount],
+        ['correlation', isCount],
+        ['path', listOf(text)],
+        ['hops', isCount],
+        ['blocked', optional(isAddress)],
+        ['way', optional(pair)],
+      ],
+      handle: (from, message) => kernel.probes.onProbe(from, message),
+    },
+    'let-go': {
+      fields: target,
+      handle: (_from, { id }) => {
+        const cell = kernel.exported(id);
+        if (cell !== undefined) kernel.admission.letGo(cell);
+      },
+    },
+    'let-through': { fields: [['from', isCount]], handle: (_from, { from }) => kernel.arrivals.letThrough(from) },
   };
 }
 
 /** Returns a local actor only if its supervisor is on the sending node. */
-function guest(kernel: Kernel, from: number, id: number) {
+function guest(kernel: Kernel, from: number, id: number): Cell | undefined {
   const cell = kernel.exported(id);
   const isTheirs =
     cell !== undefined && kernel.guests.has(cell) && cell.parent instanceof RemoteParent && cell.parent.node === from;
@@ -130,7 +233,7 @@ async function spawnHere(kernel: Kernel, from: number, message: MessageOf<'spawn
   const life = kernel.nodes.life(from);
   const type = await findType(kernel, key, url);
   const mailbox = type.mailboxWith(message.mailbox);
-  const claim = name === undefined ? 0 : await kernel.names.claim(name, from);
+  const claim = name === undefined ? 0 : await kernel.ports.names.claim(name, from);
   try {
     // If the supervisor's node exited while the module loaded, nothing would ever stop this actor.
     if (life !== kernel.nodes.life(from)) throw kernel.control.nodeDown(from);
@@ -147,11 +250,11 @@ async function spawnHere(kernel: Kernel, from: number, message: MessageOf<'spawn
     });
     if (id === 0) kernel.refs.exportId(cell);
     else kernel.refs.exportAs(cell, id);
-    if (name !== undefined) kernel.names.bind(name, cell, claim);
-    if (message.offer !== undefined) kernel.receptionist.offer(cell, message.offer);
+    if (name !== undefined) kernel.ports.names.bind(name, cell, claim);
+    if (message.offer !== undefined) kernel.ports.offers.offer(cell, message.offer);
     return cell.ref.id;
   } catch (error) {
-    if (name !== undefined) kernel.names.release(name, claim);
+    if (name !== undefined) kernel.ports.names.release(name, claim);
     throw error;
   }
 }

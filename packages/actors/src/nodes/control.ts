@@ -3,132 +3,111 @@
  * rejected and counted.
  */
 
-import type { WorkOrder } from '../compute/work.ts';
-import type { SentLetter } from '../dead-letters/dead-letter.ts';
+import { assert } from '@troupe/protocol';
 import { actorError, nodeBusy } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
-import type { StopReason } from '../lifecycle/reason.ts';
-import type { MailboxOptions } from '../mailbox/mailbox-policy.ts';
-import type { Offers } from '../naming/receptionist.ts';
-import type { KernelEvent } from '../observers/events.ts';
 import { plainError } from '../plain-error.ts';
-import type { ActorRef } from '../ref.ts';
-import type { RestoreMessage, SnapshotMessage } from '../snapshot/snapshot-control.ts';
-import type { ChildPolicy } from '../supervision/policy.ts';
-import { isAnswerTo, wrongField } from './control-check.ts';
+import { type Check, type Fields, firstWrong } from './control-check.ts';
+import type { ControlMessage, MessageOf } from './control-messages.ts';
 import { systemStopped } from './nodes.ts';
-import { type Address, isCount } from './wire.ts';
-
-/** An actor id in a message is the id under which the actor's own node exported it. */
-export type ControlMessage =
-  | {
-      readonly op: 'spawn';
-      readonly parent: number;
-      readonly key: string;
-      readonly url: string;
-      readonly argument: unknown;
-      readonly name: string | undefined;
-      readonly mailbox: MailboxOptions | undefined;
-      readonly policy: ChildPolicy;
-      /** The receptionist key to register the actor for. */
-      readonly offer: string | undefined;
-      /** The id to reuse after the node restarted, or 0 for a new actor. */
-      readonly id: number;
-      /** The reason, if this is a restart. */
-      readonly reason: StopReason | undefined;
-    }
-  | {
-      readonly op: 'child-ended' | 'child-gone' | 'child-halt' | 'child-revive' | 'child-discard';
-      readonly id: number;
-      readonly reason: StopReason;
-    }
-  | { readonly op: 'child-forgo' | 'stop'; readonly id: number }
-  | { readonly op: 'link' | 'unlink'; readonly from: ActorRef; readonly id: number }
-  | { readonly op: 'exit'; readonly from: ActorRef; readonly id: number; readonly reason: StopReason }
-  | { readonly op: 'monitor' | 'demonitor'; readonly watcher: number; readonly id: number }
-  | { readonly op: 'down'; readonly watcher: number; readonly ref: ActorRef; readonly reason: StopReason }
-  | { readonly op: 'ask-cancel'; readonly correlation: number }
-  | { readonly op: 'describe-wait'; readonly id: number }
-  | { readonly op: 'name-claim'; readonly name: string; readonly supervisor: number }
-  | { readonly op: 'name-release'; readonly name: string; readonly claim: number }
-  | { readonly op: 'name-find'; readonly name: string; readonly orAwaited?: boolean }
-  | { readonly op: 'name-awaited'; readonly name: string; readonly ref: ActorRef; readonly isAwaited: boolean }
-  | { readonly op: 'name-forgo'; readonly name: string; readonly ref: ActorRef }
-  | { readonly op: 'name-bind'; readonly name: string; readonly ref: ActorRef; readonly claim: number }
-  | { readonly op: 'offer' | 'withdraw'; readonly key: string; readonly ref: ActorRef }
-  | { readonly op: 'find-offers' | 'watch-offers' | 'unwatch-offers'; readonly key: string }
-  | { readonly op: 'offers'; readonly key: string; readonly offers: Offers }
-  | { readonly op: 'publish'; readonly topic: string; readonly payload: unknown }
-  | ({ readonly op: 'compute'; readonly id: number } & WorkOrder)
-  | { readonly op: 'compute-cancel'; readonly id: number }
-  | { readonly op: 'recovered' | 'answer-me' }
-  /** The drain has timed out. The reply is sent when all actors have stopped. */
-  | { readonly op: 'end-now' }
-  | { readonly op: 'dead-letters'; readonly letters: readonly SentLetter[] }
-  | { readonly op: 'event'; readonly event: KernelEvent }
-  | { readonly op: 'room'; readonly id: number; readonly wait: number }
-  | { readonly op: 'room-over'; readonly wait: number }
-  | {
-      readonly op: 'probe';
-      readonly initiator: number;
-      readonly node: number;
-      /** The scan number on the initiator's node. */
-      readonly look: number;
-      /** The actor being waited for, or 0 for whichever actors block the lane from the sending node. */
-      readonly id: number;
-      /** The ask being waited for, or 0. */
-      readonly correlation: number;
-      readonly path: readonly string[];
-      readonly hops: number;
-      /** The first paused actor and the first blocked lane on the path, at which a deadlock can be broken. */
-      readonly blocked: Address | undefined;
-      readonly way: Address | undefined;
-    }
-  | { readonly op: 'let-go'; readonly id: number }
-  | { readonly op: 'let-through'; readonly from: number }
-  | { readonly op: 'stream-item'; readonly stream: number; readonly value: unknown }
-  | { readonly op: 'stream-end'; readonly stream: number; readonly error: unknown }
-  | { readonly op: 'stream-credit'; readonly stream: number; readonly credit: number }
-  | { readonly op: 'stream-cancel'; readonly stream: number }
-  | SnapshotMessage
-  | RestoreMessage;
+import { FrameType, isCount, NO_ACTOR } from './wire.ts';
 
 type Answer = { readonly op: 'answer'; readonly request: number; readonly value?: unknown; readonly error?: unknown };
-export type Envelope = (ControlMessage & { readonly request?: number }) | Answer;
+export type Envelope = (Message & { readonly request?: number }) | Answer;
 
-/** The handler for each message. For a request, its result is the reply. */
-export type ControlHandlers = {
-  readonly [Op in ControlMessage['op']]: (from: number, message: MessageOf<Op>) => unknown;
-};
-/** The type of the control message with a given `op`. */
-export type MessageOf<Op extends ControlMessage['op'], M = ControlMessage> = M extends { readonly op: infer O }
-  ? Op extends O
-    ? M
-    : never
-  : never;
+/** Any control message, of the kernel or of an extension. */
+export interface Message {
+  readonly op: string;
+}
+
+/** How one control message is validated, handled and sent. */
+export interface MessageSpec<M> {
+  /** The validated fields. Other fields may have any value. */
+  readonly fields: Fields;
+  /** Handles the message. For a request, its result is the reply. */
+  handle(from: number, message: M): unknown;
+  /** Handles a copy that was sent with `sendInOrder`. Without it, such a copy is rejected. */
+  handleInOrder?(from: number, message: M): void;
+  /** Validates the reply. */
+  readonly reply?: Check;
+  /** The frame kind, which selects the limit in `Backlog`: `NEWS`, `ITEM` or `TIE`. */
+  readonly kind?: number;
+  /** Whether the sender handles TROUPE_NODE_BUSY. If not, a notification for a full backlog is dropped and counted. */
+  readonly throwsIfBusy?: boolean;
+  /** Returns the message to send instead, if this one was queued and then could not be encoded. */
+  replace?(to: number, message: M, refused: unknown): Message;
+}
+
+/** A spec for each message in the union M. */
+export type MessageSpecs<M extends Message> = { readonly [Op in M['op']]: MessageSpec<MessageOf<Op, M>> };
+
+/** Sends the messages that an extension has registered. */
+export interface Channel<M extends Message> {
+  /** Sends a notification. @throws TROUPE_NODE_BUSY if the spec has `throwsIfBusy` */
+  send(node: number, message: M): void;
+  /** Sends a notification on the data lane, behind all earlier tells and asks. @throws TROUPE_NODE_BUSY */
+  sendInOrder(node: number, message: M): void;
+  /** Sends a request. @throws (rejects) TROUPE_NODE_DOWN if the node exits before it replies */
+  call(node: number, message: M): Promise<unknown>;
+}
 
 /** The most unanswered requests from one node, such as waits for capacity, name claims, stops and spawns. */
 const REQUESTS_OPEN_MAX = 65_536;
 
 interface Call {
   readonly node: number;
-  readonly op: ControlMessage['op'];
+  readonly op: string;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
 
 export class Control {
   private readonly kernel: Kernel;
-  private readonly handlers: ControlHandlers;
+  private readonly specs = new Map<string, MessageSpec<Message>>();
   private readonly calls = new Map<number, Call>();
   private requests = 0;
   /** By node: the number of its unanswered requests. */
   private readonly open: number[] = [];
 
-  constructor(kernel: Kernel, handlers: ControlHandlers) {
+  constructor(kernel: Kernel) {
     this.kernel = kernel;
-    this.handlers = handlers;
+  }
+
+  /** Adds control messages to those that this node accepts, and returns the means to send them. */
+  register<M extends Message>(specs: MessageSpecs<M>): Channel<M> {
+    const { kernel } = this;
+    for (const [op, spec] of Object.entries(specs)) {
+      assert(!this.specs.has(op), 'a control message is registered once', { op });
+      this.specs.set(op, spec as MessageSpec<Message>);
+    }
+    return {
+      send: (node, message) => kernel.departures.control(node, message as never),
+      sendInOrder: (node, message) =>
+        void kernel.host.transport.send(node, FrameType.Tell, 0, NO_ACTOR, 0, 0, 0, message, undefined),
+      call: (node, message) => this.call(node, message as never),
+    };
+  }
+
+  specOf(op: string): MessageSpec<Message> | undefined {
+    return this.specs.get(op);
+  }
+
+  /** Returns the name of the first invalid field, `op` for an unknown message, or undefined if the message is valid. */
+  wrongField(message: Readonly<Record<string, unknown>>, from: number): string | undefined {
+    const { op, request } = message;
+    const spec = this.specs.get(op as string);
+    if (spec === undefined) return 'op';
+    if (request !== undefined && !isCount(request)) return 'request';
+    return firstWrong(message, spec.fields, from);
+  }
+
+  /** Handles a message that arrived on the data lane. */
+  receiveInOrder(from: number, message: unknown): void {
+    const isValid = typeof message === 'object' && message !== null && !this.wrongField(message as never, from);
+    const spec = isValid ? this.specs.get((message as Message).op) : undefined;
+    if (spec?.handleInOrder === undefined) this.refuse(from, message, 'a tell to the node that is not a marker');
+    else spec.handleInOrder(from, message as Message);
   }
 
   /** Sends a request and resolves with whether it succeeds within the given time. */
@@ -164,8 +143,8 @@ export class Control {
     const envelope = message as Envelope;
     if (typeof envelope !== 'object' || envelope === null || typeof envelope.op !== 'string')
       return this.refuse(from, message);
-    if (envelope.op === 'answer') return this.answered(from, envelope);
-    const wrong = wrongField(envelope as never, from);
+    if (envelope.op === 'answer') return this.answered(from, envelope as Answer);
+    const wrong = this.wrongField(envelope as never, from);
     const { request } = envelope;
     if (wrong !== undefined) {
       this.refuse(from, message, wrong);
@@ -250,12 +229,12 @@ export class Control {
     this.calls.clear();
   }
 
-  private dispatch(from: number, message: ControlMessage): unknown {
-    return (this.handlers[message.op] as (from: number, message: ControlMessage) => unknown)(from, message);
+  private dispatch(from: number, message: Message): unknown {
+    return (this.specs.get(message.op) as MessageSpec<Message>).handle(from, message);
   }
 
   /** Handles an error from a handler: replies with it to a request, or logs it for a notification. */
-  private failed(from: number, envelope: ControlMessage & { readonly request?: number }, error: unknown): void {
+  private failed(from: number, envelope: Envelope, error: unknown): void {
     if (envelope.request === undefined) this.refuse(from, envelope, error);
     else this.fail(from, envelope.request, error);
   }
@@ -280,7 +259,7 @@ export class Control {
     if (call === undefined || call.node !== from) return this.refuse(from, { op: 'answer' });
     this.calls.delete(request);
     if (error !== undefined) call.reject(error);
-    else if (isAnswerTo(call.op, value, from)) call.resolve(value);
+    else if (this.specs.get(call.op)?.reply?.(value, from) ?? true) call.resolve(value);
     else {
       this.refuse(from, { op: 'answer' }, call.op);
       call.reject(this.malformed(from, `a valid reply to '${call.op}'`));

@@ -9,11 +9,11 @@ import type { PendingAsk } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
 import type { Kernel } from '../kernel.ts';
 import { plainError } from '../plain-error.ts';
-import type { Marker } from '../snapshot/snapshot-control.ts';
 import { Stat } from '../stats.ts';
-import type { ControlMessage, Envelope, MessageOf } from './control.ts';
+import type { Envelope } from './control.ts';
+import type { ControlMessage, MessageOf } from './control-messages.ts';
 import { systemStopped } from './nodes.ts';
-import { type Address, FrameType, ITEM, NEWS, NO_ACTOR, packedSender, TIE } from './wire.ts';
+import { type Address, FrameType, NO_ACTOR, packedSender } from './wire.ts';
 
 /** Correlation ids are 32 bits on the wire. */
 const CORRELATION_MAX = 0xffff_fffe;
@@ -31,15 +31,17 @@ export class Departures {
   /**
    * Sends a control message.
    *
-   * @throws TROUPE_NODE_BUSY if the backlog is full and the caller can handle that (see `mayRefuse`)
+   * @throws TROUPE_NODE_BUSY if the backlog is full, and the message is a request or has `throwsIfBusy`
    */
   control(node: number, message: ControlMessage): void {
     const { transport } = this.kernel.host;
-    const kind = KINDS.get(message.op) ?? 0;
+    const spec = this.kernel.control.specOf(message.op);
+    const kind = spec?.kind ?? 0;
     try {
       transport.send(node, FrameType.Control, kind, 0, 0, 0, 0, message, undefined);
     } catch (refused) {
-      if (isTroupeError(refused, 'TROUPE_NODE_BUSY')) return this.drop(node, message.op, refused, mayRefuse(message));
+      if (isTroupeError(refused, 'TROUPE_NODE_BUSY'))
+        return this.drop(node, message.op, refused, spec !== undefined && (spec.throwsIfBusy ?? 'request' in message));
       // If an error cannot be sent, send its serializable fields. Any other invalid value is the caller's problem.
       const bare = withPlainErrors(message, refused);
       if (bare === undefined) throw refused;
@@ -51,13 +53,6 @@ export class Departures {
   tie(node: number, message: MessageOf<'link' | 'monitor'>): void {
     this.control(node, message);
     this.kernel.host.transport.flush();
-  }
-
-  /** Sends a snapshot marker on both lanes. @throws TROUPE_NODE_BUSY */
-  marker(node: number, marker: Marker): void {
-    const { transport } = this.kernel.host;
-    transport.send(node, FrameType.Control, 0, 0, 0, 0, 0, marker, undefined);
-    transport.send(node, FrameType.Tell, 0, NO_ACTOR, 0, 0, 0, marker, undefined);
   }
 
   failure(node: number, correlation: number, error: unknown): void {
@@ -126,7 +121,7 @@ export class Departures {
   ): void {
     const { kernel } = this;
     if (type === FrameType.Tell) {
-      // Ignore a snapshot marker. The snapshot's initiator is notified of the node's exit.
+      // Ignore a control message on the data lane. Its sender is notified of the node's exit.
       if (target === NO_ACTOR) return;
       const reason = refused === undefined ? 'node-down' : 'malformed';
       const copy = kernel.copy(payload, 'payload');
@@ -150,44 +145,6 @@ export class Departures {
     for (const ask of this.pending.values()) ask.fail(systemStopped());
   }
 }
-
-/** The frame kind of each control message, which selects its limit in `Backlog`. */
-const KINDS: ReadonlyMap<ControlMessage['op'], number> = new Map([
-  ['publish', NEWS],
-  ['event', ITEM],
-  ['stream-item', ITEM],
-  ...(
-    [
-      'name-bind',
-      'name-release',
-      'name-forgo',
-      'name-awaited',
-      'offer',
-      'withdraw',
-      'link',
-      'unlink',
-      'exit',
-      'monitor',
-      'demonitor',
-      'down',
-      'child-ended',
-      'child-gone',
-      'child-forgo',
-      'stream-end',
-      'stream-cancel',
-    ] as const
-  ).map((op) => [op, TIE] as const),
-]);
-
-/** Messages whose senders handle TROUPE_NODE_BUSY, by retrying or by ending the stream. */
-const CALLER_HANDLES_BUSY: ReadonlySet<string> = new Set<ControlMessage['op']>([
-  'stream-item',
-  'snapshot-part',
-  'snapshot-done',
-  'snapshot-refused',
-]);
-const mayRefuse = (message: ControlMessage): boolean =>
-  CALLER_HANDLES_BUSY.has(message.op) || ('request' in message && (message as { op: string }).op !== 'answer');
 
 /** Returns the message with its error reduced to serializable fields, or undefined if it has no error. */
 export function withPlainErrors(message: ControlMessage, refused: unknown): ControlMessage | undefined {

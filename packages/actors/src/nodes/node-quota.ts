@@ -9,13 +9,15 @@ import type { Kernel } from '../kernel.ts';
 /** The limit for each kind of entry and each other node. */
 const QUOTA = 262_144;
 
+type QuotaKernel = Pick<Kernel, 'index' | 'name' | 'nodeName'>;
+
 export class NodeQuota {
-  private readonly kernel: Kernel;
+  private readonly kernel: QuotaKernel;
   private readonly what: string;
   private readonly max: number;
   private readonly counts: number[] = [];
 
-  constructor(kernel: Kernel, what: string, max: number = QUOTA) {
+  constructor(kernel: QuotaKernel, what: string, max: number = QUOTA) {
     this.kernel = kernel;
     this.what = what;
     this.max = max;

@@ -3,7 +3,7 @@
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
-import type { ControlMessage } from './control.ts';
+import type { ControlMessage } from './control-messages.ts';
 import { HOME } from './wire.ts';
 
 type State = 'starting' | 'up' | 'restarting' | 'gone';

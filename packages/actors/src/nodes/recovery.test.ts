@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { Kernel } from '../api/kernel.ts';
 import type { SentLetter } from '../dead-letters/dead-letter.ts';
 import { Interface } from '../interface.ts';
-import { Kernel } from '../kernel.ts';
 import type { Ref } from '../ref.ts';
 import { VirtualHost } from '../testkit/virtual-host.ts';
 import { RECOVERY_MAX } from './recovery.ts';

@@ -163,7 +163,11 @@ export class Recovery {
   done(node: number): void {
     if (!this.awaited.delete(node) || this.awaited.size > 0) return;
     this.kernel.timers.cancel(this.timer);
-    this.close();
+    this.stopBuffering();
+  }
+
+  onNodeDown(node: number): void {
+    this.done(node);
   }
 
   private overdue(): void {
@@ -172,7 +176,7 @@ export class Recovery {
       { nodes, waited: RECOVERY_MAX },
       'supervisors on these nodes did not restart their children here in time; no longer buffering messages for them',
     );
-    this.close();
+    this.stopBuffering();
   }
 
   private take(id: number): readonly Message[] {
@@ -185,7 +189,7 @@ export class Recovery {
     return messages;
   }
 
-  private close(): void {
+  private stopBuffering(): void {
     this.isOver = true;
     const left = this.waiting.length + this.size;
     if (left > 0)

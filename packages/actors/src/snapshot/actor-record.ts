@@ -12,10 +12,15 @@ import type { CellExtras } from '../cell-extras.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Held } from '../mailbox/held.ts';
 import type { MessageQueue } from '../mailbox/message-queue.ts';
+import { Receptionist } from '../naming/receptionist.ts';
+import { Topics } from '../naming/topics.ts';
+import { watchesOf } from '../naming/watches.ts';
 import type { ActorRef } from '../ref.ts';
 import { Opening } from '../stream/opening.ts';
+import { Streams } from '../stream/streams.ts';
 import { CHILD_DEFAULTS, type ChildPolicy } from '../supervision/policy.ts';
 import type { AskNumbers } from './ask-numbers.ts';
+import { runnerOf } from './core-record.ts';
 import type {
   ActorSnapshot,
   AskSnapshot,
@@ -89,9 +94,9 @@ export function recordOf(cell: Cell, definition: number, waiting: number, number
   if (waiting > 0 || more?.urgent !== undefined) addWaiting(record, cell, waiting, numbers);
   if (more !== undefined) addMore(record, cell, more, numbers);
   for (const target of kernel.monitors.targetsOf(cell)) (record.monitors ??= [] as ActorRef[]).push(target);
-  const watches = cell.ctx?.watching ?? NONE;
+  const watches = (cell.ctx && watchesOf(cell.ctx)) ?? NONE;
   if (watches.length > 0) record.watches = watches.map(({ key, kind }) => ({ key, kind: type.interface.kinds[kind] }));
-  const { core } = type;
+  const core = runnerOf(type);
   const stuck = core?.whyStuck(cell);
   if (core !== undefined && stuck !== 'its machine has no snapshot') record.core = core.record(cell);
   const suspended = whySuspended(cell) ?? stuck;
@@ -124,7 +129,7 @@ function addMore(record: Writable<ActorRecord>, cell: Cell, more: CellExtras, nu
   if (timers !== undefined) record.timers = timersOf(cell, timers);
   if (links !== undefined) record.links = [...links];
   if (ends === undefined) return;
-  const offers = kernel.receptionist.offersOf(cell);
+  const offers = kernel.use(Receptionist).offersOf(cell);
   const topics = topicsOf(cell);
   if (offers.length > 0) record.offers = offers;
   if (topics.length > 0) record.topics = topics;
@@ -197,7 +202,10 @@ function timersOf(cell: Cell, timers: ReadonlyMap<string, ActorTimer>): Live<Tim
 
 function topicsOf(cell: Cell): { topic: string; kind: string | undefined }[] {
   const { kinds } = cell.type.interface;
-  return cell.kernel.topics.of(cell).map(([topic, kind]) => ({ topic, kind: kinds[kind] }));
+  return cell.kernel
+    .use(Topics)
+    .of(cell)
+    .map(([topic, kind]) => ({ topic, kind: kinds[kind] }));
 }
 
 function parentOf({ parent, kernel }: Cell): ActorRef | undefined {
@@ -210,7 +218,7 @@ export function whySuspended(cell: Cell): SuspendedActor['why'] | undefined {
   const { flags, more, ctx, kernel } = cell;
   if ((flags & (Flag.Stopping | Flag.Leaving)) !== 0) return 'it stops';
   // Check streams first, because `resume` can continue a handler but not a stream.
-  if (more?.streams !== undefined && more.streams.size > 0) return 'it streams';
+  if (more !== undefined && kernel.use(Streams).producing.of(cell).size > 0) return 'it streams';
   if ((flags & Flag.Suspended) !== 0) {
     if (isEndingStream(cell)) return 'it streams';
     // Nor can it continue work that other handlers left pending.

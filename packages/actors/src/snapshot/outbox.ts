@@ -7,6 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { SnapshotMessage } from './snapshot-control.ts';
+import { Snapshots } from './snapshots.ts';
 
 /** The delay between attempts. */
 const RETRY: Milliseconds = 10;
@@ -43,7 +44,7 @@ export class Outbox {
 
   private keep(node: number, message: SnapshotMessage): void {
     // Abandon the whole snapshot. If only this message were dropped, the later ones would make it look malformed.
-    if (this.waiting.size >= WAITING_MAX) return this.kernel.snapshots.end(message.id);
+    if (this.waiting.size >= WAITING_MAX) return this.kernel.use(Snapshots).end(message.id);
     this.waiting.set(message.id, { node, messages: [message] });
     this.tryLater();
   }
@@ -66,7 +67,7 @@ export class Outbox {
   private trySend(node: number, message: SnapshotMessage): boolean {
     if (!this.kernel.isUp(node)) return true;
     try {
-      this.kernel.departures.control(node, message);
+      this.kernel.use(Snapshots).channel.send(node, message);
       return true;
     } catch (refused) {
       if (isTroupeError(refused, 'TROUPE_NODE_BUSY')) return false;

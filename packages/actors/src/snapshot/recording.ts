@@ -12,9 +12,11 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import { Causality } from '../causal/causality.ts';
 import { ASK, type Cell, Flag } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
-import type { ControlMessage } from '../nodes/control.ts';
+import type { OfferMessage } from '../naming/offer-messages.ts';
+import type { ControlMessage } from '../nodes/control-messages.ts';
 import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 import { type FlightRecord, messageInFlight, recordOf, whySuspended } from './actor-record.ts';
@@ -24,6 +26,7 @@ import { RecordWriter, type Steps, sentPiece } from './record-writer.ts';
 import { RecordedRefs } from './recorded-refs.ts';
 import { Resumptions, waitsForRuntime } from './resumptions.ts';
 import { type AbortReason, channelOf, type Marker, type SnapshotMessage } from './snapshot-control.ts';
+import { Snapshots } from './snapshots.ts';
 
 /** The limits of one slice of the sweep, in actors and in milliseconds. */
 const SLICE_ACTORS = 256;
@@ -37,7 +40,7 @@ const COPY_MS = 1.5;
 const SLICE_UNMARKED = 4_096;
 
 /** The control messages that affect actors, and so are recorded when in flight. */
-const KEPT: ReadonlySet<string> = new Set<ControlMessage['op']>([
+const KEPT: ReadonlySet<string> = new Set<(ControlMessage | OfferMessage)['op'] | 'publish' | 'stream-item'>([
   'spawn',
   'stop',
   'child-ended',
@@ -82,6 +85,7 @@ export interface RecordingEnds {
 }
 
 export class Recording {
+  private readonly snapshots: Snapshots;
   readonly id: string;
   /** This recording's mark bit in the flags of cells. */
   readonly bit: number;
@@ -104,6 +108,7 @@ export class Recording {
 
   constructor(kernel: Kernel, marker: Marker, bit: number, tools: RecordingTools, ends: RecordingEnds) {
     this.kernel = kernel;
+    this.snapshots = kernel.use(Snapshots);
     this.marker = marker;
     this.id = marker.id;
     this.bit = bit;
@@ -145,14 +150,15 @@ export class Recording {
         if (!closed.has(channel)) this.open.add(channel);
       }
       try {
-        kernel.departures.marker(node, marker);
+        this.snapshots.channel.send(node, marker);
+        this.snapshots.channel.sendInOrder(node, marker);
       } catch (error) {
         this.ends.refuse(this, 'timed out', `${kernel.nodeName(node)} is not reading its messages: ${String(error)}`);
       }
     }
     // Read the stamp after sending the markers, because other nodes merge their timestamps before taking their own
     // instants.
-    this.stamp = kernel.causality?.clock.stamp;
+    this.stamp = Causality.of(kernel)?.clock.stamp;
     this.sweep();
   }
 
@@ -170,10 +176,10 @@ export class Recording {
     const { tools, kernel, bit } = this;
     if (this.marker.onlyIdle && whySuspended(cell) !== undefined)
       return this.ends.refuse(this, 'an actor is suspended', cell.toString());
-    if (this.resumptions?.running === cell && kernel.snapshots.inTime !== cell) return this.early(cell);
+    if (this.resumptions?.running === cell && this.snapshots.inTime !== cell) return this.early(cell);
     try {
       const definition = tools.refs.numberOf(cell.type.interface);
-      const record = recordOf(cell, definition, kernel.snapshots.waitingFor(cell, bit), tools.asks);
+      const record = recordOf(cell, definition, this.snapshots.waitingFor(cell, bit), tools.asks);
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
       // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish
       // the copy.
@@ -212,7 +218,7 @@ export class Recording {
     // The last piece may have exceeded the size limit.
     if (this.isOver) return;
     this.copies.splice(this.copies.indexOf(copy), 1);
-    this.kernel.snapshots.copied(cell);
+    this.snapshots.copied(cell);
   }
 
   /** Records a frame that was accepted on an open channel. For a reply, `ask` is the ask that it answers. */
@@ -278,7 +284,7 @@ export class Recording {
   end(): void {
     this.isOver = true;
     this.stopWatching();
-    for (const { cell } of this.copies.splice(0)) this.kernel.snapshots.copied(cell);
+    for (const { cell } of this.copies.splice(0)) this.snapshots.copied(cell);
     this.open.clear();
     this.tools.asks.reset();
     this.unmark();
@@ -294,11 +300,11 @@ export class Recording {
   private unmark(): void {
     const { kernel, bit } = this;
     // At shutdown, unmark all actors immediately so that they can stop.
-    const most = kernel.snapshots.isClosed ? Number.POSITIVE_INFINITY : SLICE_UNMARKED;
+    const most = this.snapshots.isClosed ? Number.POSITIVE_INFINITY : SLICE_UNMARKED;
     for (let looked = 0; looked < most; looked++) {
       const cell = this.next();
       if (cell === undefined) return this.ends.unmarked(this);
-      if ((cell.marks & bit) !== 0) kernel.snapshots.unmark(cell, bit);
+      if ((cell.marks & bit) !== 0) this.snapshots.unmark(cell, bit);
     }
     kernel.host.turns.later(() => this.unmark());
   }
@@ -331,7 +337,7 @@ export class Recording {
       const cell = this.next();
       if (cell === undefined) break;
       if ((cell.marks & bit) === 0) continue;
-      kernel.snapshots.record(cell);
+      this.snapshots.record(cell);
       if (tools.out.written - looked < BYTES_PER_LOOK) continue;
       looked = tools.out.written;
       if (kernel.host.clock.now() > until) break;

@@ -2,7 +2,7 @@
 
 import type { Kernel } from '../kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
-import { SetsByKey } from '../naming/sets-by-key.ts';
+import { SetsByKey } from '../sets-by-key.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import { mustRestart } from '../supervision/supervisor-core.ts';
 import type { ActorAddress } from './actor-address.ts';

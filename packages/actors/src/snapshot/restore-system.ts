@@ -12,7 +12,6 @@ import { isTroupeError } from '@troupe/protocol';
 import { actorError } from '../errors.ts';
 import { Interface } from '../interface.ts';
 import type { Kernel } from '../kernel.ts';
-import type { MessageOf } from '../nodes/control.ts';
 import type { ActorRef } from '../ref.ts';
 import type { ActorAddress } from './actor-address.ts';
 import { actorsOf } from './actors-of.ts';
@@ -20,6 +19,8 @@ import { mustBeSnapshot } from './check-snapshot.ts';
 import { type Piece, RecordWriter } from './record-writer.ts';
 import { RecordedAddresses } from './recorded-refs.ts';
 import { type NodePlan, type RestorePlan, restorePlan } from './restore-plan.ts';
+import { Restoring } from './restoring.ts';
+import type { MessageOf } from './snapshot-control.ts';
 import type { ActorSnapshot, SuspendedActor, SystemSnapshot } from './system-snapshot.ts';
 
 type WhyStuck = SuspendedActor['why'];
@@ -46,6 +47,7 @@ function mustFit(snapshot: unknown, nodes: readonly string[]): SystemSnapshot {
  */
 export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready?: () => void): Promise<void> {
   const snapshot = mustFit(given, kernel.nodes.all);
+  const { channel } = kernel.use(Restoring);
   const root = kernel.root.cell;
   // Register the interfaces, so that the application's refs work even if it has not loaded the modules.
   for (const { key, kinds, streams } of snapshot.definitions) Interface.of(key, kinds, streams);
@@ -60,30 +62,30 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
   try {
     await onAll(plan, ({ node, lastId: recorded, stamp }) => {
       const lastId = Math.max(recorded, addresses.lastIds[node] as number);
-      return kernel.control.call(node, { op: 'restore-create', lastId, stamp });
+      return channel.call(node, { op: 'restore-create', lastId, stamp });
     });
   } catch (error) {
-    await Promise.allSettled(plan.nodes.map(({ node }) => kernel.control.call(node, { op: 'restore-over' })));
+    await Promise.allSettled(plan.nodes.map(({ node }) => channel.call(node, { op: 'restore-over' })));
     throw error;
   }
   ready?.();
-  await onAll(plan, ({ node }) => kernel.control.call(node, { op: 'restore-begin' }));
+  await onAll(plan, ({ node }) => channel.call(node, { op: 'restore-begin' }));
 }
 
 async function prepare(
-  { control, host }: Kernel,
+  kernel: Kernel,
   { definitions }: SystemSnapshot,
   addresses: RecordedAddresses,
   { node, own, heads, records }: NodePlan,
 ): Promise<void> {
   const say = async (part: Partial<MessageOf<'restore-part'>>): Promise<void> => {
     const nothing = { definitions: [], own: [], heads: [], piece: undefined };
-    await control.call(node, { op: 'restore-part', ...nothing, ...part });
+    await kernel.use(Restoring).channel.call(node, { op: 'restore-part', ...nothing, ...part });
   };
   await say({ definitions, own });
   for (let at = 0; at < heads.length; at += HEADS) await say({ heads: heads.slice(at, at + HEADS) });
   const pieces: Piece[] = [];
-  const writer = new RecordWriter(host.inspector, addresses);
+  const writer = new RecordWriter(kernel.host.inspector, addresses);
   writer.begin((piece) => pieces.push(piece));
   // Send each piece as soon as it is full, to limit memory use.
   for (const [at, record] of records.entries()) {

@@ -6,7 +6,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import { armTimer } from '../actor-timers.ts';
 import { type ActorType, Signal } from '../actor-type.ts';
-import { cellClass } from '../causal/stamped-cell.ts';
+import { Causality } from '../causal/causality.ts';
 import { Cell, Flag } from '../cell.ts';
 import { Chain } from '../chain.ts';
 import { actorError } from '../errors.ts';
@@ -16,7 +16,10 @@ import type { Kernel } from '../kernel.ts';
 import { SHUTDOWN } from '../lifecycle/reason.ts';
 import type { MailboxOptions, MailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { MessageQueue } from '../mailbox/message-queue.ts';
-import type { ControlMessage, MessageOf } from '../nodes/control.ts';
+import { Topics } from '../naming/topics.ts';
+import { watchOffers } from '../naming/watches.ts';
+import type { Channel } from '../nodes/control.ts';
+import type { ControlMessage } from '../nodes/control-messages.ts';
 import { FrameType, HOME, ID_MAX } from '../nodes/wire.ts';
 import { plainError } from '../plain-error.ts';
 import type { ActorRef } from '../ref.ts';
@@ -24,18 +27,23 @@ import { Stat } from '../stats.ts';
 import type { Parent } from '../supervision/family.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
 import { signalOf } from './actor-record.ts';
+import { runnerOf } from './core-record.ts';
 import { interruptionOf } from './interruption.ts';
 import { recordsOf } from './read-records.ts';
 import { isPiece, type Piece } from './record-writer.ts';
 import { RestoredRefs } from './recorded-refs.ts';
 import type { Body, ChildElsewhere, Head, Resent } from './restore-plan.ts';
 import { suspendedError } from './restore-system.ts';
+import type { MessageOf, RestoreMessage } from './snapshot-control.ts';
+import { restoreMessages } from './snapshot-messages.ts';
+import { Snapshots } from './snapshots.ts';
 import type { DefinitionSnapshot, MessageSnapshot, SuspendedActor } from './system-snapshot.ts';
 
 /** The restart reason for an actor that was in the failed state when the snapshot was taken. */
 const WHILE_RESTORED = { kind: 'error', error: undefined } as const;
 
 export class Restoring {
+  readonly channel: Channel<RestoreMessage>;
   private readonly kernel: Kernel;
   private step: 'prepare' | 'create' | 'begin' | 'over' = 'prepare';
   private readonly types = new Map<string, ActorType>();
@@ -48,6 +56,7 @@ export class Restoring {
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register(restoreMessages(this, kernel.use(Snapshots)));
   }
 
   /** @throws (rejects) TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED */
@@ -80,11 +89,11 @@ export class Restoring {
     this.decode();
     for (const { id, name, parent } of heads) {
       if (name === undefined) continue;
-      const claim = await kernel.names.claim(name, parent[0]);
-      kernel.names.bind(name, this.cells.get(id) as Cell, claim);
+      const claim = await kernel.ports.names.claim(name, parent[0]);
+      kernel.ports.names.bind(name, this.cells.get(id) as Cell, claim);
     }
     this.heads = [];
-    kernel.snapshots.holdOthers();
+    kernel.use(Snapshots).holdOthers();
   }
 
   /** Resends the messages that were in flight, before any new ones, and resumes the actors. */
@@ -99,7 +108,7 @@ export class Restoring {
     this.bodies = [];
     this.resent = [];
     this.cells.clear();
-    this.kernel.snapshots.releaseOthers();
+    this.kernel.use(Snapshots).releaseOthers();
   }
 
   private mustBe(from: number, step: Restoring['step']): void {
@@ -169,7 +178,8 @@ export class Restoring {
   }
 
   private goOnFrom(stamp: unknown): void {
-    const { causality, name: node } = this.kernel;
+    const causality = Causality.of(this.kernel);
+    const node = this.kernel.name;
     const refusal = causality?.clock.goOnFrom(stamp);
     if (refusal === undefined) return;
     throw actorError(
@@ -185,7 +195,7 @@ export class Restoring {
     if (type === undefined || id > ID_MAX || kernel.exported(id) !== undefined)
       throw kernel.control.malformed(HOME, `an actor with a known definition and a unique id (${key}, ${id})`);
     const mailbox: MailboxPolicy = overflow === undefined ? type.mailbox : { ...type.mailbox, ...overflow };
-    const cell = new (cellClass(kernel))(kernel, type, undefined, name, mailbox, policy, id);
+    const cell = new kernel.assembly.Cell(kernel, type, undefined, name, mailbox, policy, id);
     // The actor is paused until all nodes have created their actors.
     cell.flags |= Flag.Blocked;
     kernel.refs.exportAs(cell, id);
@@ -266,14 +276,15 @@ export class Restoring {
     }
     for (const other of body.links as unknown as ActorRef[]) kernel.links.restored(cell, other);
     for (const [node, watcher] of body.watchers) kernel.monitors.monitorFrom(node, watcher, body.id);
-    for (const key of body.offers) kernel.receptionist.offer(cell, key);
-    for (const { topic, kind } of body.topics) kernel.topics.subscribe({ name: topic }, cell, this.kindOf(cell, kind));
+    for (const key of body.offers) kernel.ports.offers.offer(cell, key);
+    for (const { topic, kind } of body.topics)
+      kernel.use(Topics).subscribe({ name: topic }, cell, this.kindOf(cell, kind));
     this.bodies.push([cell, body, body.core && this.withCore(cell, body.core)]);
   }
 
   private withCore(cell: Cell, record: NonNullable<Body['core']>): (() => void) | undefined {
     try {
-      return cell.type.core?.restored(cell, record);
+      return runnerOf(cell.type)?.restored(cell, record);
     } catch (cause) {
       throw actorError(
         'TROUPE_SNAPSHOT_MISMATCH',
@@ -330,7 +341,8 @@ export class Restoring {
     coreGoesOn?.();
     cell.flags &= ~Flag.Blocked;
     if (beginsAgain(body)) return body.hasEndedForGood ? undefined : this.startAgain(cell);
-    for (const { key, kind } of watches) kernel.lifecycle.contextOf(cell).watch(key, kind);
+    for (const { key, kind } of watches)
+      watchOffers(kernel.lifecycle.contextOf(cell), { key, kind: this.kindOf(cell, kind) });
     cell.wake();
   }
 

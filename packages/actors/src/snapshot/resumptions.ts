@@ -8,6 +8,7 @@
 
 import { type Cell, Flag } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
+import { Snapshots } from './snapshots.ts';
 
 /** Whether the handler is waiting for an ask or a sleep, possibly among other things. */
 export function waitsForRuntime(cell: Cell): boolean {
@@ -31,7 +32,7 @@ export class Resumptions {
     };
     const begins = (): void => {
       const cell = marked();
-      if (cell !== undefined) kernel.snapshots.recordBefore(cell);
+      if (cell !== undefined) kernel.use(Snapshots).recordBefore(cell);
     };
     const ran = (): void => {
       const cell = marked();

@@ -92,3 +92,9 @@ export type RestoreMessage =
   | { readonly op: 'restore-begin' }
   /** The restore was aborted. Unblock the lanes, because stopping actors wait for their remote children. */
   | { readonly op: 'restore-over' };
+
+/** The snapshot or restore message with a given `op`. */
+export type MessageOf<Op extends (SnapshotMessage | RestoreMessage)['op']> = Extract<
+  SnapshotMessage | RestoreMessage,
+  { readonly op: Op }
+>;

@@ -5,6 +5,7 @@ import type { Ending } from '../lifecycle/ending.ts';
 import { KILLED } from '../lifecycle/reason.ts';
 import { testSystem } from '../testkit/index.ts';
 import { ActorAddress } from './actor-address.ts';
+import { Snapshots } from './snapshots.ts';
 import type { ActorSnapshot } from './system-snapshot.ts';
 
 interface OtherSleeper {
@@ -130,7 +131,7 @@ test('whenIdle stops retrying if the system stops just after an attempt fails', 
   const system = testSystem();
   (await system.spawn(Sleeper)).tell.sleep(300);
   const taking = system.snapshot({ whenIdle: true });
-  const { snapshots } = system.kernel;
+  const snapshots = system.kernel.use(Snapshots);
   while (snapshots.takings.size === 0) await Promise.resolve();
   for (const one of snapshots.takings.values()) one.abort('an actor is suspended', '', 0);
   system.kernel.close();
@@ -251,7 +252,8 @@ test('snapshots after an aborted one are complete, even after more aborts than t
   await using system = testSystem();
   // More actors than are unmarked in one slice.
   await (await system.spawn(Family)).ask.raise(5_000);
-  const { snapshots, host } = system.kernel;
+  const { host } = system.kernel;
+  const snapshots = system.kernel.use(Snapshots);
   let slices = 0;
   host.buggify = (label) => {
     if (label !== 'one actor a slice of a snapshot' || slices > 2) return false;

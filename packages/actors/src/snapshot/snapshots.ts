@@ -8,17 +8,19 @@
  * Messages from other nodes are validated on arrival, bounded here, and counted if they are unexpected.
  */
 
+import { opensStream } from '../ask/opens-stream.ts';
 import { besideMark } from '../causal/postmark.ts';
 import { type Cell, Flag, LATER, MARKS, MARKS_MAX, MARKS_SHIFT } from '../cell.ts';
+import type { KernelListener } from '../extension.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Arrivals } from '../nodes/arrivals.ts';
-import type { MessageOf } from '../nodes/control.ts';
-import { wrongField } from '../nodes/control-check.ts';
+import type { Channel } from '../nodes/control.ts';
 import { DATA, FrameType, HOME, LANES, type Lane, laneOf, Verdict } from '../nodes/wire.ts';
-import { opensStream } from '../stream/opening.ts';
+import type { SnapshotPort } from '../ports.ts';
 import { Outbox } from './outbox.ts';
 import { Recording, type RecordingEnds, RecordingTools } from './recording.ts';
-import { type AbortReason, channelOf, type Marker, type SnapshotMessage } from './snapshot-control.ts';
+import { type AbortReason, channelOf, type Marker, type MessageOf, type SnapshotMessage } from './snapshot-control.ts';
+import { snapshotMessages } from './snapshot-messages.ts';
 import type { Taking } from './taking.ts';
 
 /** The number of finished snapshot ids that are remembered, so that a late marker does not start one again. */
@@ -30,7 +32,8 @@ interface Due {
   readonly closed: Set<number>;
 }
 
-export class Snapshots {
+export class Snapshots implements SnapshotPort, KernelListener {
+  readonly channel: Channel<SnapshotMessage>;
   readonly takings = new Map<string, Taking>();
   /** Functions that end the delays between attempts. */
   readonly pauses = new Set<() => void>();
@@ -64,6 +67,7 @@ export class Snapshots {
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register(snapshotMessages(this));
     this.taker = Object.getPrototypeOf(kernel.arrivals);
     this.outbox = new Outbox(kernel);
     this.ends = {
@@ -154,14 +158,6 @@ export class Snapshots {
     this.watch();
   }
 
-  /** Handles a marker that arrived on the data lane. */
-  onDataMarker(from: number, payload: unknown): void {
-    const marker = payload as Marker | null;
-    const isMarker = typeof payload === 'object' && marker?.op === 'snapshot-marker';
-    if (isMarker && wrongField(marker as never, from) === undefined) this.onMarker(from, DATA, marker as Marker);
-    else this.refuse(from, 'a tell to the node that is not a marker');
-  }
-
   onPart(from: number, part: MessageOf<'snapshot-part'>): void {
     const taking = this.takings.get(part.id);
     if (taking === undefined) return this.unknown(from, part.id);
@@ -199,7 +195,7 @@ export class Snapshots {
   }
 
   /** Aborts all snapshots when the system or this node stops, so that actors need not be copied before they stop. */
-  close(): void {
+  onStopping(): void {
     this.isClosed = true;
     for (const taking of [...this.takings.values()]) taking.abort('the end of the system', '', this.kernel.index);
     for (const { marker } of [...this.recordings.values(), ...this.due.values()])
@@ -389,8 +385,7 @@ export class Snapshots {
   /** Handles data for a snapshot that is not in progress, and tells the sender to stop recording. */
   private unknown(from: number, id: string): void {
     if (!this.ended.has(id)) this.refuse(from, 'a part of an unknown snapshot');
-    if (from !== this.kernel.index && this.kernel.isUp(from))
-      this.kernel.departures.control(from, { op: 'snapshot-over', id });
+    if (from !== this.kernel.index && this.kernel.isUp(from)) this.channel.send(from, { op: 'snapshot-over', id });
   }
 
   private refuse(from: number, why: string): void {

@@ -6,11 +6,11 @@
  */
 
 import type { CoreShape } from '@troupe/protocol';
-import type { CoreRecord } from '../core/core-record.ts';
 import type { Milliseconds } from '../host.ts';
 import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { ActorAddress } from './actor-address.ts';
+import type { CoreRecord } from './core-record.ts';
 
 /** The version of the snapshot format. It increases whenever the format changes. */
 export const SYSTEM_SNAPSHOT_VERSION = 7;

@@ -6,6 +6,7 @@ import type { Kernel } from '../kernel.ts';
 import { REPLY } from '../nodes/wire.ts';
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { AbortReason, Marker } from './snapshot-control.ts';
+import { Snapshots } from './snapshots.ts';
 import type { SystemSnapshot } from './system-snapshot.ts';
 import { snapshotAborted, Taking } from './taking.ts';
 
@@ -88,7 +89,9 @@ export async function takeSnapshot(
  * Waits before the next attempt. It ends early if the signal aborts or the system stops, and that attempt then fails
  * immediately.
  */
-function pause({ timers, snapshots }: Kernel, wait: Milliseconds, signal: AbortSignal | undefined): Promise<void> {
+function pause(kernel: Kernel, wait: Milliseconds, signal: AbortSignal | undefined): Promise<void> {
+  const { timers } = kernel;
+  const snapshots = kernel.use(Snapshots);
   return new Promise((resolve) => {
     // Timers are about to be closed.
     if (snapshots.isClosed) return resolve();
@@ -110,7 +113,8 @@ async function attempt(
   what: Pick<Marker, 'onlyIdle' | 'atOnce' | 'bytesMax'>,
   signal: AbortSignal | undefined,
 ): Promise<SystemSnapshot> {
-  const { snapshots, nodes, index } = kernel;
+  const { nodes, index } = kernel;
+  const snapshots = kernel.use(Snapshots);
   const id = `${kernel.name}/${snapshots.nextNumber()}`;
   if (snapshots.isClosed) throw snapshotAborted('the end of the system', '', { id, node: kernel.name });
   const coming = nodes.all.findIndex((_, node) => nodes.mayComeUp(node));

@@ -1,14 +1,16 @@
 /** The initiator's side of one snapshot: collects the records of all nodes without decoding them. */
 
+import { Causality } from '../causal/causality.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
-import type { MessageOf } from '../nodes/control.ts';
 import { HOME } from '../nodes/wire.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import { type Piece, receivedPiece } from './record-writer.ts';
 import { snapshotOf } from './recorded-snapshot.ts';
+import type { MessageOf } from './snapshot-control.ts';
 import { ABORTS, type AbortReason } from './snapshot-control.ts';
+import { Snapshots } from './snapshots.ts';
 import { type DefinitionSnapshot, SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
 
 /** The data received from one node so far. */
@@ -71,7 +73,7 @@ export class Taking {
 
   onDone(from: number, { pieces, lastId, root, stamp }: MessageOf<'snapshot-done'>): void {
     const part = this.parts.get(from);
-    const clock = this.kernel.causality?.clock;
+    const clock = Causality.of(this.kernel)?.clock;
     if (part === undefined || part.lastId !== undefined || clock?.isStamp(stamp, from) === false)
       return this.abort('what is malformed', 'an end', from);
     if (part.pieces.length !== pieces)
@@ -91,7 +93,7 @@ export class Taking {
     const { kernel } = this;
     for (const other of this.parts.keys())
       if (other !== kernel.index && kernel.isUp(other))
-        kernel.departures.control(other, { op: 'snapshot-over', id: this.id });
+        kernel.use(Snapshots).channel.send(other, { op: 'snapshot-over', id: this.id });
     const missing = [...this.parts.values()].filter(({ lastId }) => lastId === undefined).map(({ name }) => name);
     const what = reason === 'timed out' && of === '' ? `${missing.join(', ')} had not finished` : of;
     this.ends.reject(snapshotAborted(reason, what, { id: this.id, node: kernel.nodeName(node), missing }, cause));
@@ -99,8 +101,8 @@ export class Taking {
 
   private over(): void {
     this.isOver = true;
-    this.kernel.snapshots.takings.delete(this.id);
-    this.kernel.snapshots.end(this.id);
+    this.kernel.use(Snapshots).takings.delete(this.id);
+    this.kernel.use(Snapshots).end(this.id);
   }
 
   private value(): SystemSnapshot {

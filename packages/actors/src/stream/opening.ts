@@ -6,6 +6,7 @@
  * handler's return value decides.
  */
 
+import { isAsyncIterable } from '../ask/opens-stream.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
 import type { Cell } from '../cell.ts';
@@ -13,28 +14,18 @@ import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Address } from '../nodes/wire.ts';
-import type { ActorRef, AskOptions } from '../ref.ts';
+import type { ActorRef } from '../ref.ts';
 import type { Producer } from './source.ts';
-
-/** Sent with such an ask instead of the plain chain of callers. */
-interface OpensStream {
-  readonly opens: readonly Address[];
-}
-
-export const opensStream = (extra: unknown): extra is OpensStream =>
-  typeof extra === 'object' && extra !== null && Object.hasOwn(extra, 'opens');
-
-/** The options object that marks such an ask, by identity. */
-export const OPENS: AskOptions = {};
+import type { Streams } from './streams.ts';
 
 export class Opening implements Question {
-  private readonly kernel: Kernel;
+  private readonly streams: Streams;
   private readonly asked: Question;
   private readonly kind: number;
   private readonly cell: () => Cell | undefined;
 
-  constructor(kernel: Kernel, asked: Question, kind: number, cell: () => Cell | undefined) {
-    this.kernel = kernel;
+  constructor(streams: Streams, asked: Question, kind: number, cell: () => Cell | undefined) {
+    this.streams = streams;
     this.asked = asked;
     this.kind = kind;
     this.cell = cell;
@@ -71,9 +62,9 @@ export class Opening implements Question {
   reply(value: unknown): void {
     const cell = this.cell();
     if (this.settled || cell?.ctx === undefined) {
-      if (isAsyncIterable(value)) discard(this.kernel, value);
+      if (isAsyncIterable(value)) discard(this.streams.kernel, value);
     } else if (isAsyncIterable(value))
-      this.asked.reply(this.kernel.streams.open(cell, cell.ctx, this.asked, producerOf(value)));
+      this.asked.reply(this.streams.open(cell, cell.ctx, this.asked, producerOf(value)));
     else this.fail(noStream(cell, this.kind, value));
   }
 
@@ -83,16 +74,6 @@ export class Opening implements Question {
 
   fallDue(): void {
     this.asked.fallDue?.();
-  }
-}
-
-/** Returns false for a value that throws when inspected, such as a revoked proxy. */
-export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
-  if (typeof value !== 'object' || value === null) return false;
-  try {
-    return typeof (value as Partial<AsyncIterable<unknown>>)[Symbol.asyncIterator] === 'function';
-  } catch {
-    return false;
   }
 }
 
@@ -128,7 +109,7 @@ function producerOf(iterable: AsyncIterable<unknown>): Producer {
   };
 }
 
-function discard(kernel: Kernel, iterable: AsyncIterable<unknown>): void {
+function discard(kernel: Pick<Kernel, 'host'>, iterable: AsyncIterable<unknown>): void {
   closeUnread(iterable).catch((error) => kernel.host.log.error({ err: error }, 'closing a stream failed'));
 }
 

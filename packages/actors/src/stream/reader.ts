@@ -11,6 +11,7 @@
  */
 
 import { share } from '@troupe/codec';
+import { OPENS } from '../ask/opens-stream.ts';
 import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
@@ -19,8 +20,8 @@ import { isCount } from '../nodes/wire.ts';
 import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../option.ts';
 import type { ActorRef, StreamOptions } from '../ref.ts';
 import type { Timer } from '../timers.ts';
-import { OPENS } from './opening.ts';
 import type { StreamSource } from './source.ts';
+import type { Streams } from './streams.ts';
 
 /** The default number of items that may be in flight or buffered. */
 const CREDIT = 64;
@@ -165,7 +166,7 @@ export class StreamReader {
     this.disown?.();
     this.kernel.timers.cancel(this.idleTimer);
     this.signal?.removeEventListener('abort', this.onAbort);
-    this.kernel.streams.forgetReader(this.ref.nodeIndex, this.stream);
+    this.streams.forgetReader(this.ref.nodeIndex, this.stream);
     for (const waiter of this.waiting.splice(0)) void this.closed().then(waiter.resolve, waiter.reject);
   }
 
@@ -198,12 +199,17 @@ export class StreamReader {
     );
   }
 
+  private get streams(): Streams {
+    return this.kernel.ports.streams as Streams;
+  }
+
   /**
    * Called synchronously with the reply, because the end of the stream, its actor or its node may be reported right
    * after it.
    */
   private opened(stream: unknown): void {
-    const { control, refusals, streams } = this.kernel;
+    const { streams } = this;
+    const { control, refusals } = this.kernel;
     const { node, nodeIndex } = this.ref;
     // Validate the id from the other node. If two readers shared an id, the first would never see its stream end.
     if (!isCount(stream) || stream === 0 || streams.reader(nodeIndex, stream) !== undefined) {
@@ -212,7 +218,7 @@ export class StreamReader {
     }
     this.stream = stream;
     if (this.isOver) return this.cancel();
-    this.kernel.streams.register(this.ref.nodeIndex, stream, this);
+    this.streams.register(this.ref.nodeIndex, stream, this);
     this.give(this.credit);
   }
 
@@ -230,7 +236,7 @@ export class StreamReader {
   private give(credit: number): void {
     if (this.ref.cell !== undefined) this.local()?.grant(credit);
     else if (this.kernel.isUp(this.ref.nodeIndex))
-      this.kernel.departures.control(this.ref.nodeIndex, { op: 'stream-credit', stream: this.stream, credit });
+      this.streams.channel.send(this.ref.nodeIndex, { op: 'stream-credit', stream: this.stream, credit });
   }
 
   /** Cancels the producer and ends the reader. */
@@ -259,11 +265,11 @@ export class StreamReader {
     if (this.stream === 0) return;
     if (this.ref.cell !== undefined) this.local()?.cancel();
     else if (this.kernel.isUp(this.ref.nodeIndex))
-      this.kernel.departures.control(this.ref.nodeIndex, { op: 'stream-cancel', stream: this.stream });
+      this.streams.channel.send(this.ref.nodeIndex, { op: 'stream-cancel', stream: this.stream });
   }
 
   private local(): StreamSource | undefined {
-    return this.kernel.streams.source(this.stream);
+    return this.streams.source(this.stream);
   }
 }
 

@@ -18,6 +18,7 @@ import type { Kernel } from '../kernel.ts';
 import type { Stepping } from '../lifecycle/incarnation.ts';
 import type { ActorRef } from '../ref.ts';
 import { Stat } from '../stats.ts';
+import type { Streams } from './streams.ts';
 
 /** The destination of the items: a local reader or another node. */
 export interface StreamSink {
@@ -32,6 +33,7 @@ export type Producer = Pick<AsyncGenerator<unknown>, 'next' | 'return'>;
 
 export class StreamSource implements Stepping {
   private readonly kernel: Kernel;
+  private readonly streams: Streams;
   private readonly cell: Cell;
   private readonly ctx: Context;
   private readonly generator: Producer;
@@ -52,8 +54,17 @@ export class StreamSource implements Stepping {
   private isClosed = false;
   private readonly stepBound = () => this.step();
 
-  constructor(cell: Cell, ctx: Context, asked: Question, generator: Producer, id: number, sink: StreamSink) {
+  constructor(
+    streams: Streams,
+    cell: Cell,
+    ctx: Context,
+    asked: Question,
+    generator: Producer,
+    id: number,
+    sink: StreamSink,
+  ) {
     this.kernel = cell.kernel;
+    this.streams = streams;
     this.cell = cell;
     this.ctx = ctx;
     this.asked = asked;
@@ -62,7 +73,9 @@ export class StreamSource implements Stepping {
     this.sink = sink;
     // The generator's parameters are already bound, so a destructured `{ signal }` must become the stream's signal.
     this.controller = ctx.endStep();
-    (cell.extra.streams ??= new Set()).add(this);
+    streams.producing.add(cell, this);
+    // An actor without extra fields would be stopped on the fast path, which does not end streams.
+    void cell.extra;
     (this.kernel.stats[Stat.Streams] as number)++;
   }
 
@@ -101,7 +114,7 @@ export class StreamSource implements Stepping {
   cancel(): void {
     if (this.isOver) return;
     this.isOver = true;
-    this.kernel.streams.closed(this);
+    this.streams.closed(this);
     this.abort('TROUPE_ASK_CANCELLED', 'was closed by its reader');
     if (!this.ctx.revoked && (this.cell.flags & (Flag.Stopped | Flag.Failed)) === 0) this.enqueue(() => this.close());
   }
@@ -194,7 +207,7 @@ export class StreamSource implements Stepping {
 
   /** Runs the generator's `finally`. */
   private close(): Promise<void> {
-    this.cell.more?.streams?.delete(this);
+    this.streams.producing.delete(this.cell, this);
     if (this.isClosed) return Promise.resolve();
     this.isClosed = true;
     return this.ctx.carryStep(
@@ -207,7 +220,7 @@ export class StreamSource implements Stepping {
 
   private finish(): void {
     this.isOver = true;
-    this.cell.more?.streams?.delete(this);
-    this.kernel.streams.closed(this);
+    this.streams.producing.delete(this.cell, this);
+    this.streams.closed(this);
   }
 }

@@ -5,20 +5,55 @@ import type { Question } from '../ask/question.ts';
 import type { Cell } from '../cell.ts';
 import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
+import type { KernelListener } from '../extension.ts';
 import type { Kernel } from '../kernel.ts';
+import type { Channel } from '../nodes/control.ts';
+import type { StreamPort } from '../ports.ts';
+import type { ActorRef, StreamOptions } from '../ref.ts';
 import { fromRoot } from '../refused-path.ts';
-import type { StreamReader } from './reader.ts';
+import { SetsByKey } from '../sets-by-key.ts';
+import { Opening, streamAsked } from './opening.ts';
+import { StreamIterator, type StreamReader } from './reader.ts';
 import { type Producer, type StreamSink, StreamSource } from './source.ts';
+import { type StreamMessage, streamMessages } from './stream-messages.ts';
 
-export class Streams {
-  private readonly kernel: Kernel;
+type StreamsKernel = Pick<Kernel, 'control' | 'copy' | 'host' | 'index'>;
+
+export class Streams implements StreamPort, KernelListener {
+  readonly kernel: StreamsKernel;
+  readonly channel: Channel<StreamMessage>;
   private readonly sources = new Map<number, StreamSource>();
   /** By the producer's node and the stream id. */
   private readonly readers = new Map<string, StreamReader>();
+  /** By actor: the streams whose generators have not been closed. */
+  readonly producing = new SetsByKey<Cell, StreamSource>();
   private serial = 0;
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: StreamsKernel) {
     this.kernel = kernel;
+    this.channel = kernel.control.register(streamMessages(this));
+  }
+
+  read(ref: ActorRef, kind: number, payload: unknown, options?: StreamOptions): StreamIterator {
+    return new StreamIterator(ref, kind, payload, options);
+  }
+
+  opening(asked: Question, kind: number, cell: () => Cell | undefined): Question {
+    return new Opening(this, asked, kind, cell);
+  }
+
+  askedInstead(cell: Cell, kind: number, stream: AsyncIterable<unknown>): Error {
+    return streamAsked(cell, kind, stream);
+  }
+
+  endAll(cell: Cell): Promise<unknown> | undefined {
+    const sources = [...this.producing.of(cell)];
+    return sources.length === 0 ? undefined : Promise.all(sources.map((source) => source.actorEnded()));
+  }
+
+  /** An actor that was forcibly ended has not closed its streams. */
+  onActorStopped(cell: Cell): void {
+    if (cell.more !== undefined) this.producing.take(cell);
   }
 
   /** Registers the stream that a handler returned. @returns the stream id, which is the reply to the opening ask */
@@ -27,7 +62,7 @@ export class Streams {
       throw actorError('TROUPE_UNKNOWN_HANDLER', `Cannot tell a streaming handler of ${cell}. Use ref.stream instead.`);
     const id = ++this.serial;
     const sink = question instanceof RemoteQuestion ? this.remoteSink(question.node, id) : this.localSink(id);
-    this.sources.set(id, new StreamSource(cell, ctx, question, generator, id, sink));
+    this.sources.set(id, new StreamSource(this, cell, ctx, question, generator, id, sink));
     return id;
   }
 
@@ -41,7 +76,7 @@ export class Streams {
    * Closes a stream whose opening ask was cancelled while the reply was in flight. The reader may still accept that
    * reply if its ask timed out and is waiting for the timeout description, so it is also sent an error.
    */
-  cancelUnread(node: number, correlation: number): void {
+  onReplyCancelled(node: number, correlation: number): void {
     const source = this.sources.values().find((each) => each.isUnread(node, correlation));
     source?.cancel();
     source?.sink.end(
@@ -92,12 +127,12 @@ export class Streams {
       node,
       item: (value) => {
         try {
-          this.kernel.departures.control(node, { op: 'stream-item', stream: id, value });
+          this.channel.send(node, { op: 'stream-item', stream: id, value });
         } catch (refused) {
           throw fromRoot(refused, 'value.value', 'item');
         }
       },
-      end: (error) => this.kernel.departures.control(node, { op: 'stream-end', stream: id, error }),
+      end: (error) => this.channel.send(node, { op: 'stream-end', stream: id, error }),
     };
   }
 }

@@ -10,9 +10,9 @@ import { type Cell, Flag } from '../cell.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import { KILLED, SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
-import { SetsByKey } from '../naming/sets-by-key.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import type { ActorRef } from '../ref.ts';
+import { SetsByKey } from '../sets-by-key.ts';
 
 export class Links {
   private readonly kernel: Kernel;

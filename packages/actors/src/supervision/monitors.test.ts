@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { Kernel } from '../api/kernel.ts';
 import type { Cell } from '../cell.ts';
 import { defineActor } from '../definition.ts';
-import { Kernel } from '../kernel.ts';
 import { FrameType } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
 import { TestSystem } from '../testkit/test-system.ts';

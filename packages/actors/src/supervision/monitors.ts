@@ -8,10 +8,10 @@ import { Signal } from '../actor-type.ts';
 import { type Cell, Flag } from '../cell.ts';
 import type { Kernel } from '../kernel.ts';
 import { NORMAL, type StopReason } from '../lifecycle/reason.ts';
-import { SetsByKey } from '../naming/sets-by-key.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { NO_ACTOR } from '../nodes/wire.ts';
 import type { ActorRef } from '../ref.ts';
+import { SetsByKey } from '../sets-by-key.ts';
 
 export class Monitors {
   private readonly kernel: Kernel;
@@ -103,7 +103,10 @@ export class Monitors {
 
   /** Handles another node's notification that a monitored actor has stopped. */
   downFrom(watcher: number, target: ActorRef, reason: StopReason): void {
-    if (watcher === NO_ACTOR) return this.kernel.followed.onStopped(target);
+    if (watcher === NO_ACTOR) {
+      for (const listener of this.kernel.events.of('onRemoteStopped')) listener.onRemoteStopped(target);
+      return;
+    }
     const cell = this.kernel.exported(watcher);
     if (cell !== undefined && this.remote.delete(target, cell)) this.tellDown(cell, target, reason);
   }

@@ -9,7 +9,7 @@ import type { Cell } from '../cell.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
-import type { ControlMessage, MessageOf } from '../nodes/control.ts';
+import type { ControlMessage, MessageOf } from '../nodes/control-messages.ts';
 import type { ActorRef } from '../ref.ts';
 import type { Timer } from '../timers.ts';
 import type { Child, Failure } from './family.ts';

@@ -8,13 +8,13 @@ import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
+import { offerKey } from '../lifecycle/registry-keys.ts';
 import type { SpawnOptions } from '../lifecycle/spawn-options.ts';
 import { mustStillRun } from '../lifecycle/spawning.ts';
-import { offerKey } from '../naming/receptionist.ts';
-import { SetsByKey } from '../naming/sets-by-key.ts';
-import type { MessageOf } from '../nodes/control.ts';
+import type { MessageOf } from '../nodes/control-messages.ts';
 import { Queue } from '../queue.ts';
 import type { ActorRef, OwnedRef } from '../ref.ts';
+import { SetsByKey } from '../sets-by-key.ts';
 import type { ChildPolicy } from './policy.ts';
 import { RemoteChild } from './remote-child.ts';
 
@@ -91,7 +91,7 @@ export class RemoteChildren {
         // stopped its children yet, so adopting the child is enough.
         if (parent.isBusy && ctx?.revoked === false) this.adopt(parent, node, id, type, order, life);
         else if (life === kernel.nodes.life(node)) {
-          kernel.names.forgo(kernel.refs.remote(node, id, type.interface, order.name));
+          kernel.ports.names.forgo(kernel.refs.remote(node, id, type.interface, order.name));
           // If the call fails, the node has exited and the child is gone anyway.
           kernel.control.call(node, { op: 'child-discard', id, reason: SHUTDOWN }).catch(() => {});
         }
@@ -150,7 +150,7 @@ export class RemoteChildren {
     let children = this.byNode.get(node);
     if (children === undefined) this.byNode.set(node, (children = new Map()));
     children.set(id, child);
-    kernel.names.started(parent, child);
+    kernel.ports.names.started(parent, child);
     const early = this.early.get(`${node}/${id}`);
     this.early.delete(`${node}/${id}`);
     if (early?.isGone) this.onChildGone(node, id, early.reason);
@@ -219,14 +219,14 @@ export class RemoteChildren {
     this.byNode.get(child.ref.nodeIndex)?.delete(child.ref.id);
     // Clear this here rather than on restart. That message could reach the main node after the node's next exit, and be
     // misapplied.
-    if (child.wasLost) this.kernel.names.setAwaited(child.ref, false);
+    if (child.wasLost) this.kernel.ports.names.setAwaited(child.ref, false);
     this.settle(child);
   }
 
   private lose(child: RemoteChild): void {
     child.isLost = true;
     this.lost.add(child.ref.nodeIndex, child);
-    if (!child.wasLost) this.kernel.names.setAwaited(child.ref, child.policy.restart !== 'temporary');
+    if (!child.wasLost) this.kernel.ports.names.setAwaited(child.ref, child.policy.restart !== 'temporary');
     child.wasLost = true;
   }
 

@@ -1,10 +1,10 @@
 /** A single-node system for tests, with virtual time and seeded randomness. */
 
+import { Kernel } from '../api/kernel.ts';
 import { type CausalityOptions, SystemCausality } from '../causal/system-causality.ts';
 import type { Definition } from '../definition.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
-import { Kernel } from '../kernel.ts';
 import { KERNEL_DEFAULTS, type KernelOptions } from '../kernel-options.ts';
 import { killNone } from '../one-node.ts';
 import { mustHaveOnly } from '../option.ts';

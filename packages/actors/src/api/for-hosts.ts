@@ -1,0 +1,24 @@
+/** `@troupe/actors/host`: what hosts and extensions need beyond the public API. */
+
+export { Causality, type CausalitySetup } from '../causal/causality.ts';
+export { SystemCausality } from '../causal/system-causality.ts';
+export type { Cell } from '../cell.ts';
+export type { ComputePool } from '../compute/compute.ts';
+export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '../compute/work.ts';
+export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
+export type { Extension, KernelListener } from '../extension.ts';
+export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host.ts';
+/** The kernel as an extension sees it, without the types of other extensions. */
+export type { Kernel as BareKernel } from '../kernel.ts';
+export { Held } from '../mailbox/held.ts';
+export { Names } from '../naming/names.ts';
+export { Receptionist } from '../naming/receptionist.ts';
+export { Topics } from '../naming/topics.ts';
+export { Backlog, type FrameHead, type WaitingFrame } from '../nodes/backlog.ts';
+export type { Channel, MessageSpec, MessageSpecs } from '../nodes/control.ts';
+export { NodeLives } from '../nodes/node-lives.ts';
+export { DATA, FrameType, type Lane, laneOf, REPLY, Verdict } from '../nodes/wire.ts';
+export { Snapshots } from '../snapshot/snapshots.ts';
+export { Streams } from '../stream/streams.ts';
+export type { SystemHost } from '../system.ts';
+export { type Host, Kernel, type KernelSetup } from './kernel.ts';

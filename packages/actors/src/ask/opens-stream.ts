@@ -1,0 +1,25 @@
+/** Marks an ask as the request of a stream reader, so that a handler may answer it with an async iterable. */
+
+import type { Address } from '../nodes/wire.ts';
+import type { AskOptions } from '../ref.ts';
+
+/** Sent with such an ask instead of the plain chain of callers. */
+interface OpensStream {
+  readonly opens: readonly Address[];
+}
+
+export const opensStream = (extra: unknown): extra is OpensStream =>
+  typeof extra === 'object' && extra !== null && Object.hasOwn(extra, 'opens');
+
+/** The options object that marks such an ask, by identity. */
+export const OPENS: AskOptions = {};
+
+/** Returns false for a value that throws when inspected, such as a revoked proxy. */
+export function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
+  if (typeof value !== 'object' || value === null) return false;
+  try {
+    return typeof (value as Partial<AsyncIterable<unknown>>)[Symbol.asyncIterator] === 'function';
+  } catch {
+    return false;
+  }
+}
