@@ -21,6 +21,7 @@ export interface Spec {
     exit?(state: unknown, exit: Exit, ctx: Context): unknown;
   };
   resume?(state: unknown, interruption: unknown, ctx: Context): unknown;
+  readonly rejects?: readonly (abstract new (...args: never[]) => unknown)[] | ((error: unknown) => boolean);
   readonly mailbox?: MailboxOptions;
   readonly supervision?: SupervisionOptions;
 }

@@ -510,7 +510,11 @@ function reply(cell: Cell, kind: number, question: Question, result: unknown): v
     question.reply(result);
   } catch (error) {
     // The caller may have used `ask` on a stream.
-    question.fail(isAsyncIterable(result) ? cell.kernel.ports.streams.askedInstead(cell, kind & KIND_MASK, result) : readable(error));
+    question.fail(
+      isAsyncIterable(result)
+        ? cell.kernel.ports.streams.askedInstead(cell, kind & KIND_MASK, result)
+        : readable(error),
+    );
   }
 }
 

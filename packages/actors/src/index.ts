@@ -1,6 +1,7 @@
 export type { TimerOptions } from './actor-timers.ts';
 export type { Context } from './api/context.ts';
 export { type Host, Kernel, type KernelSetup } from './api/kernel.ts';
+export { asyncScope } from './async-scope.ts';
 export { Causality, type CausalitySetup } from './causal/causality.ts';
 export type { ClockKind, ClockOption } from './causal/clock-option.ts';
 export {
@@ -11,6 +12,8 @@ export {
 export type { SystemTrace, TracedActor, TracedLife, TracedMessage, TraceEvent } from './causal/system-trace.ts';
 // For hosts.
 export type { Cell } from './cell.ts';
+export type { Cluster, ClusterMember, ClusterView, GroupAnnouncement, GroupStatus } from './cluster/cluster.ts';
+export type { NetworkModule, NetworkSetup, NodeNetwork, SystemNetwork } from './cluster/network.ts';
 export type { ComputePool } from './compute/compute.ts';
 export { type ComputeOptions, defineTask, type Task, type TaskArguments, type TaskInput } from './compute/task.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from './compute/work.ts';
@@ -51,6 +54,7 @@ export type {
   Transport,
   Turns,
 } from './host.ts';
+export type { Handling, InterceptedMessage, Interceptor } from './interceptor.ts';
 export { KERNEL_DEFAULTS, type KernelOptions, kernelOptions } from './kernel-options.ts';
 export type { Down, Exit, StopReason } from './lifecycle/reason.ts';
 export type { SpawnArguments, SpawnOptions } from './lifecycle/spawn-options.ts';
@@ -67,7 +71,20 @@ export {
   REDELIVERIES,
   type Redelivery,
 } from './nodes/node-lives.ts';
-export { DATA, FrameType, ID_MAX, isCount, type Lane, laneOf, REPLY, Verdict } from './nodes/wire.ts';
+export {
+  contextIn,
+  DATA,
+  FrameType,
+  ID_MAX,
+  innerExtra,
+  isCount,
+  type Lane,
+  laneOf,
+  type MessageContext,
+  REPLY,
+  Verdict,
+  withContext,
+} from './nodes/wire.ts';
 export type { SystemEvent } from './observers/events.ts';
 export { loggerOf } from './observers/logger.ts';
 export type { Subscription, SubscriptionOptions } from './observers/subscription.ts';

@@ -142,15 +142,8 @@ export class Kernel {
   onStack: Cell | undefined = undefined;
   /** The `running` actor is in a hook or timer rather than a handler, so it is not handling an ask. */
   isStandingIn = false;
-  /**
-   * Async handlers in progress, plus ended incarnations that may have unawaited work. While it is 0, sends skip the
-   * async scope lookup.
-   */
-  asyncHandlers = 0;
   /** An async handler has run on this node, so any later call may come from an actor's async scope. */
   hasCarried = false;
-  /** The promise that the latest async handler returned. The dispatcher reads it when it suspends the actor. */
-  lastCarried: unknown = undefined;
   declare private readonly copier: Copier;
   private readonly extensions = new Map<Extension<object>, object>();
 
@@ -314,7 +307,8 @@ export class Kernel {
     void this.remoteChildren.startedAgain(index).then(() => {
       if (this.isUp(index)) this.departures.control(index, { op: 'recovered' });
     });
-    if (this.index === HOME) this.observers.tell({ type: 'node-up', node: this.nodeName(index) });
+    if (this.index === HOME && !this.nodes.isRemote(index))
+      this.observers.tell({ type: 'node-up', node: this.nodeName(index) });
   }
 
   /**
@@ -332,7 +326,7 @@ export class Kernel {
       this.ports.names.forgetTree(cell);
       this.lifecycle.discard(cell, SHUTDOWN, () => {});
     }
-    if (this.index === HOME)
+    if (this.index === HOME && !this.nodes.isRemote(index))
       this.observers.tell({ type: 'node-down', node: this.nodeName(index), reason, lost, restarts: !isFinal, delay });
     this.remoteChildren.onNodeDown(index, { kind: 'killed', error: this.control.nodeDown(index) });
   }

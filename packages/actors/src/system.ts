@@ -6,6 +6,7 @@ import { traceOff } from './causal/system-causality.ts';
 import type { SystemTrace } from './causal/system-trace.ts';
 import type { Cell } from './cell.ts';
 import { Flag } from './cell.ts';
+import type { Cluster } from './cluster/cluster.ts';
 import { Compute } from './compute/compute.ts';
 import type { Task, TaskArguments } from './compute/task.ts';
 import { DeadLetterView } from './dead-letters/dead-letter-view.ts';
@@ -43,6 +44,8 @@ export interface SystemHost {
   quiet(timeout: number): Promise<boolean>;
   /** Terminates a node's thread, as a crash would. */
   kill(node: string, orderedBy: string): Promise<void>;
+  /** Set if the process is part of a cluster. */
+  readonly cluster?: Cluster;
 }
 
 /** Options that every kind of system accepts. */
@@ -93,6 +96,8 @@ export class System implements AsyncDisposable {
    * drained, when top-level actors exceed the restart limit, or on an `autoShutdown`.
    */
   readonly whenEnded: Promise<StopReason>;
+  /** The cluster that this process has joined, or undefined without the `cluster` option of `createSystem`. */
+  readonly cluster: Cluster | undefined;
   private readonly host: SystemHost;
   private readonly root: Cell;
   private readonly drainTimeout: number;
@@ -105,6 +110,7 @@ export class System implements AsyncDisposable {
   constructor(kernel: Kernel, host: SystemHost, options: SystemOptions = {}) {
     this.kernel = kernel;
     this.host = host;
+    this.cluster = host.cluster;
     const { supervision = {}, drainTimeout = SYSTEM_DEFAULTS.drainTimeout } = options;
     this.drainTimeout = drainTimeout;
     if (typeof drainTimeout !== 'number' || !(drainTimeout >= 0))

@@ -1,9 +1,9 @@
 /** A node's next incarnation must not inherit the requests, replies or names of the previous one. */
 
-import { Names } from '@troupe/actors/host';
 import * as util from 'node:util';
 import { MessageChannel } from 'node:worker_threads';
 import { type Down, defineActor, FrameType, type Kernel, type Ref } from '@troupe/actors';
+import { Names } from '@troupe/actors/host';
 import { Encoder, valueInspector } from '@troupe/codec';
 import { expect, it } from 'vitest';
 import { DATA, HostileNode, REPLY, Stage } from './hostile-node.fixture.ts';
@@ -40,7 +40,8 @@ function end(stage: Stage, node: number): void {
   stage.kernel.nodeDown(node, 'it ended', false);
 }
 
-const tableOf = (kernel: Kernel) => (kernel.use(Names) as unknown as { readonly table: ReadonlyMap<string, unknown> }).table;
+const tableOf = (kernel: Kernel) =>
+  (kernel.use(Names) as unknown as { readonly table: ReadonlyMap<string, unknown> }).table;
 
 it('a reply to a dead node does not reach its next incarnation, which reuses request ids', async () => {
   await using stage = new Stage();

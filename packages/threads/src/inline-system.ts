@@ -11,6 +11,7 @@ import {
   System,
   SystemCausality,
   type SystemHost,
+  type SystemNetwork,
   type SystemOptions,
 } from '@troupe/actors';
 import { type ComputePoolOptions, PiscinaPool } from './compute-pool.ts';
@@ -20,6 +21,8 @@ import { nodeHost } from './node-host.ts';
 export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
   /** Options for the compute pool. Tasks run on worker threads even in an inline system. */
   readonly compute?: ComputePoolOptions;
+  /** Connects the system to other processes. */
+  readonly network?: SystemNetwork | undefined;
 }
 
 /**
@@ -29,9 +32,10 @@ export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<
  */
 export function inlineSystem(options: InlineOptions, log: Logger): System {
   const compute = new PiscinaPool(availableParallelism(), options.compute, log);
-  const host = nodeHost(nowhere, log, compute);
+  const host = nodeHost(options.network?.over(nowhere) ?? nowhere, log, compute);
   const causality = SystemCausality.of(options, ['main'])?.main;
   const kernel = new Kernel(host, { index: 0, nodes: ['main'], options, causality });
+  options.network?.attach(kernel);
   const systemHost: SystemHost = {
     close: async () => {
       await compute.close();
@@ -46,7 +50,7 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
     quiet: (timeout) => quiet(() => kernel.isQuiet, timeout),
     kill: killNone,
   };
-  const system = new System(kernel, systemHost, options);
+  const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => {}, 2 ** 30);
   return system;

@@ -1,11 +1,10 @@
 /** The services that a kernel needs, implemented on Node.js for any thread. */
 
-import { AsyncLocalStorage } from 'node:async_hooks';
 // Imported because the `performance` global is a getter, which is slower.
 import { performance } from 'node:perf_hooks';
 import {
   type Alarm,
-  type AsyncScope,
+  asyncScope,
   type Choose,
   type ComputePool,
   type Host,
@@ -13,7 +12,6 @@ import {
   type Milliseconds,
   type Transport,
   uniform,
-  watchSegments,
 } from '@troupe/actors';
 import { safeLogger } from './log.ts';
 import { nodeInspector } from './node-inspector.ts';
@@ -34,9 +32,6 @@ const { timeOrigin, nodeTiming } = performance;
  */
 const now = (): Milliseconds => timeOrigin + nodeTiming.duration;
 
-/** Runs a function outside the current async scope. This is faster than `AsyncLocalStorage.exit`. */
-const outside: AsyncScope['outside'] = AsyncLocalStorage.snapshot();
-
 /**
  * Creates the host that gives a kernel its clock, scheduling, randomness, async context and module loading.
  *
@@ -44,7 +39,6 @@ const outside: AsyncScope['outside'] = AsyncLocalStorage.snapshot();
  * @param compute Runs compute tasks, if this node owns the pool.
  */
 export function nodeHost(transport: Transport, log: Logger, compute?: ComputePool): NodeHost {
-  const storage = new AsyncLocalStorage<object>();
   const alarms = new Set<NodeAlarm>();
   return {
     clock: { now, wall: () => Date.now() },
@@ -55,12 +49,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
       },
     },
     choose: entropy(),
-    scope: {
-      run: (value, body) => storage.run(value, body),
-      get: () => storage.getStore(),
-      outside,
-      watch: watchSegments,
-    },
+    scope: asyncScope(),
     inspector: nodeInspector,
     log: safeLogger(log),
     transport,

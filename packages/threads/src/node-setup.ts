@@ -1,7 +1,7 @@
 /** The control plane: the data that a worker starts with, and the calls and reports between it and the main node. */
 
 import type { MessagePort } from 'node:worker_threads';
-import type { CausalitySetup, KernelOptions, LogLevel, Redelivery } from '@troupe/actors';
+import type { CausalitySetup, KernelOptions, LogLevel, NetworkSetup, Redelivery } from '@troupe/actors';
 import type { OrphanedRing, RingNotice } from './ring-registry.ts';
 
 export interface NodeSetup {
@@ -12,6 +12,8 @@ export interface NodeSetup {
   readonly options: Partial<KernelOptions>;
   /** Set if the system has a logical clock or records a trace. */
   readonly causality?: CausalitySetup | undefined;
+  /** Set if the process is part of a cluster. */
+  readonly network?: NetworkSetup | undefined;
   /** The node's counters (see `Stat`). They are in shared memory, so they outlive the thread. */
   readonly stats: SharedArrayBuffer;
   readonly doorbells: SharedArrayBuffer;

@@ -17,6 +17,7 @@ import {
   type Redelivery,
   STAT_COUNT,
   Stat,
+  type SystemNetwork,
   statsBlock,
 } from '@troupe/actors';
 import * as Comlink from 'comlink';
@@ -41,6 +42,7 @@ interface NodeSupervisorSetup {
   readonly ringBytes: number;
   readonly redelivery: readonly Redelivery[];
   readonly options: Partial<KernelOptions>;
+  readonly network?: SystemNetwork | undefined;
 }
 
 interface Node {
@@ -247,6 +249,7 @@ export class NodeSupervisor {
         nodes: names,
         options,
         causality: kernel.causality?.system?.begins(index, lives),
+        network: this.setup.network?.workerSetup(),
         stats,
         doorbells,
         cores,

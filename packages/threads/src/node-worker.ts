@@ -1,7 +1,7 @@
 /** The entry point of a worker node. Runs a kernel over rings, and serves control calls on the parent port. */
 
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { Causality, Kernel, loggerOf, Stat } from '@troupe/actors';
+import { Causality, Kernel, loggerOf, type NetworkModule, Stat } from '@troupe/actors';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { jsonFields } from './log.ts';
@@ -22,16 +22,21 @@ setup.reports.unref();
 const report = (what: NodeReport): void => setup.reports.postMessage(what);
 const log = loggerOf((level) => (fields, text) => report({ log: [level, jsonFields(fields), text] }));
 
+const network =
+  setup.network &&
+  ((await import(setup.network.module)) as NetworkModule).workerNetwork(setup.network.data, setup.life);
 const transport = new RingTransport({
   ...setup,
   reports: { made: (made) => report({ made }), settled: (settled) => report({ settled }) },
 });
 const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
-const kernel = new Kernel(nodeHost(causality?.over(transport) ?? transport, log), {
+const local = causality?.over(transport) ?? transport;
+const kernel = new Kernel(nodeHost(network?.over(local) ?? local, log), {
   ...setup,
   causality,
   recoverFrom: setup.firstId > 1 ? setup.ports.map(({ node }) => node) : [],
 });
+network?.attach(kernel);
 transport.start(kernel);
 transport.inherit(setup.orphanedRings);
 for (const { node, port, life } of setup.ports) connect(node, port, life);

@@ -13,6 +13,7 @@ import {
   System,
   SystemCausality,
   type SystemHost,
+  type SystemNetwork,
   type SystemOptions,
 } from '@troupe/actors';
 import { type ComputePoolOptions, PiscinaPool } from './compute-pool.ts';
@@ -37,6 +38,8 @@ export interface ThreadedOptions extends SystemOptions, CausalityOptions, Partia
   readonly ringBytes?: number;
   /** Options for the compute pool. */
   readonly compute?: ComputePoolOptions;
+  /** Connects the system to other processes. */
+  readonly network?: SystemNetwork | undefined;
 }
 
 /** How often the main node re-checks for work while it is asleep, in milliseconds. */
@@ -69,8 +72,10 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
   const transport = new RingTransport({ index: 0, life: 1, doorbells, cores, ringBytes, redelivery });
   const compute = new PiscinaPool(cores, options.compute, log);
   const causality = SystemCausality.of(options, names)?.main;
-  const host = nodeHost(causality?.over(transport) ?? transport, log, compute);
+  const local = causality?.over(transport) ?? transport;
+  const host = nodeHost(options.network?.over(local) ?? local, log, compute);
   const kernel = new Kernel(host, { index: 0, nodes: names, options, causality });
+  options.network?.attach(kernel);
   transport.start(kernel);
   const supervisor = new NodeSupervisor({
     kernel,
@@ -82,6 +87,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     ringBytes,
     redelivery,
     options: kernelOptions(options),
+    network: options.network,
   });
   const systemHost: SystemHost = {
     close: async () => {
@@ -105,7 +111,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     quiet: (timeout) => quiet((left) => supervisor.isQuiet(left), timeout, 1),
     kill: (name, orderedBy) => supervisor.kill(name, orderedBy),
   };
-  const system = new System(kernel, systemHost, options);
+  const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => transport.recheck(), RECHECK_MILLISECONDS);
   try {

@@ -42,9 +42,12 @@ export class StampedArrivals extends Arrivals {
     payload: unknown,
     extra: unknown,
   ): Verdict {
+    // Logical clocks and traces cover one process.
+    if (this.kernel.nodes.isRemote(from))
+      return super.receive(from, type, kind, target, sender, correlation, deadline, payload, extra);
     if (!this.open(from, type, kind, target, correlation, extra)) return Verdict.Taken;
     if (type === FrameType.Tell && this.kernel.exported(target) !== undefined) {
-      const verdict = super.receiveHeld(from, kind, target, sender, payload, this.marked, undefined);
+      const verdict = super.receiveHeld(from, kind, target, sender, payload, this.marked, besideMark(extra));
       return verdict === Verdict.Held ? Verdict.Taken : verdict;
     }
     const mark: Postmark | undefined =
@@ -74,7 +77,7 @@ export class StampedArrivals extends Arrivals {
       held.postmark = { node: from, lamport, times };
       return held;
     };
-    return super.receiveHeld(from, kind, target, sender, payload, marking, undefined);
+    return super.receiveHeld(from, kind, target, sender, payload, marking, besideMark(extra));
   }
 
   private readonly marked = (origin: number | undefined): Held =>

@@ -8,6 +8,9 @@ import { HOME } from './wire.ts';
 
 type State = 'starting' | 'up' | 'restarting' | 'gone';
 
+/** The first index of the nodes of other processes. The nodes of this process have lower ones. */
+export const REMOTE_FIRST = 512;
+
 export class Nodes {
   private readonly kernel: Kernel;
   /** The node names, by index. */
@@ -31,6 +34,11 @@ export class Nodes {
 
   get count(): number {
     return this.all.length;
+  }
+
+  /** Whether the index belongs to a node of another process. */
+  isRemote(index: number): boolean {
+    return index >= REMOTE_FIRST;
   }
 
   nameOf(index: number): string {

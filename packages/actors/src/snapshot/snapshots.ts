@@ -15,7 +15,7 @@ import type { KernelListener } from '../extension.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Arrivals } from '../nodes/arrivals.ts';
 import type { Channel } from '../nodes/control.ts';
-import { DATA, FrameType, HOME, LANES, type Lane, laneOf, Verdict } from '../nodes/wire.ts';
+import { DATA, FrameType, HOME, innerExtra, LANES, type Lane, laneOf, Verdict } from '../nodes/wire.ts';
 import type { SnapshotPort } from '../ports.ts';
 import { Outbox } from './outbox.ts';
 import { Recording, type RecordingEnds, RecordingTools } from './recording.ts';
@@ -184,6 +184,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
   }
 
   onNodeDown(node: number): void {
+    if (this.kernel.nodes.isRemote(node)) return;
     for (const id of [...this.recordings.keys(), ...this.due.keys()])
       if (this.markerOf(id)?.initiator === node) this.end(id);
     for (const taking of [...this.takings.values()])
@@ -191,6 +192,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
   }
 
   onNodeUp(node: number): void {
+    if (this.kernel.nodes.isRemote(node)) return;
     for (const taking of [...this.takings.values()]) taking.abort('a node came up', this.kernel.nodeName(node), node);
   }
 
@@ -348,7 +350,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     const isCancelled = type === FrameType.Ask && arrivals.isCancelled(from, correlation);
     const verdict = take.call(arrivals, from, type, kind, target, sender, correlation, deadline, payload, extra);
     if (verdict === Verdict.Leave || isCancelled) return verdict;
-    const opens = opensStream(this.kernel.causality === undefined ? extra : besideMark(extra));
+    const opens = opensStream(innerExtra(this.kernel.causality === undefined ? extra : besideMark(extra)));
     for (const recording of this.recordings.values())
       if (recording.open.has(channel))
         recording.came(from, type, kind, target, sender, correlation, payload, opens, ask);

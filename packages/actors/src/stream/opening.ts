@@ -55,6 +55,10 @@ export class Opening implements Question {
     return this.asked.chain;
   }
 
+  get context(): Question['context'] {
+    return this.asked.context;
+  }
+
   get opener(): ActorRef | undefined {
     return this.asked.opener;
   }

@@ -6,7 +6,6 @@
  * During a step, the stream plays the role of the current ask, without a deadline.
  */
 
-import { isTroupeError } from '@troupe/protocol';
 import { Signal } from '../actor-type.ts';
 import { RemoteQuestion } from '../ask/pending-ask.ts';
 import type { Question } from '../ask/question.ts';
@@ -81,6 +80,10 @@ export class StreamSource implements Stepping {
 
   get settled(): boolean {
     return this.isOver;
+  }
+
+  get context(): Question['context'] {
+    return this.asked.context;
   }
 
   get opener(): ActorRef | undefined {
@@ -192,8 +195,7 @@ export class StreamSource implements Stepping {
   }
 
   /**
-   * Sends an item. If that fails, the stream ends on both sides with the error. The actor fails too, unless the cause
-   * is that the reader's node is not keeping up with the credit it granted.
+   * Sends an item. If that fails, the stream ends on both sides with the error. The actor keeps running.
    */
   private send(value: unknown): void {
     try {
@@ -201,7 +203,6 @@ export class StreamSource implements Stepping {
     } catch (refused) {
       this.cancel();
       this.sink.end(refused);
-      if (!isTroupeError(refused, 'TROUPE_NODE_BUSY')) throw refused;
     }
   }
 

@@ -4,11 +4,11 @@
  *
  * After a crash, continuations that still run have no effect outside the node.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import * as util from 'node:util';
 import {
   type Alarm,
   type AsyncScope,
+  asyncScope,
   type Cell,
   type Choose,
   type Clock,
@@ -22,7 +22,6 @@ import {
   REPLY,
   Stat,
   type Transport,
-  watchSegments,
 } from '@troupe/actors';
 import { valueInspector } from '@troupe/codec';
 import type { NodeClock } from '../../world/node-clock.ts';
@@ -39,12 +38,7 @@ const EPOCH_WALL = 1_704_067_200_000;
 /** As on threads, a lane publishes frames in batches of this size, and the remainder at the end of a turn. */
 const BATCH_FRAMES = 32;
 
-const storage = new AsyncLocalStorage<object>();
-const scope: Omit<AsyncScope, 'watch'> = {
-  run: (value, body) => storage.run(value, body),
-  get: () => storage.getStore(),
-  outside: (body) => storage.exit(body),
-};
+const scope = asyncScope();
 const inspector = valueInspector(util);
 
 /** The connection to one incarnation of another node. */
@@ -64,7 +58,7 @@ export class SimHost implements Host {
   readonly scope: AsyncScope = {
     ...scope,
     watch: (begins, ran) => {
-      const end = watchSegments(begins, ran);
+      const end = scope.watch(begins, ran);
       this.watches.add(end);
       return () => {
         this.watches.delete(end);
