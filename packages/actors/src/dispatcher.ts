@@ -12,6 +12,7 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { type HandlerFunction, Signal } from './actor-type.ts';
+import { isAsyncIterable } from './ask/opens-stream.ts';
 import type { Question } from './ask/question.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from './cell.ts';
 import type { Context } from './context.ts';
