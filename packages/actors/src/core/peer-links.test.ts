@@ -23,7 +23,7 @@ async function start() {
     cell: {
       kernel: {
         host: { transport },
-        names: { find: async (name: string) => (name === 'g/stranger' ? undefined : away) },
+        use: () => ({ find: async (name: string) => (name === 'g/stranger' ? undefined : away) }),
         nodes: { all: ['n0', 'n1'], life: () => 0 },
         timers: { after: () => {} },
       },
@@ -74,7 +74,7 @@ describe('the links of a member', () => {
     const watched: unknown[] = [];
     const away = { nodeIndex: 1 };
     const kernel = {
-      names: { find: async () => away },
+      use: () => ({ find: async () => away }),
       nodes: { all: ['n0', 'n1'], life: (node: number) => (node === 1 ? life.ofAway : 0) },
       timers: { after: (_wait: number, look: () => void) => looks.push(look) },
     };

@@ -7,7 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { SnapshotMessage } from './snapshot-control.ts';
-import { Snapshots } from './snapshots.ts';
+import type { Snapshots } from './snapshots.ts';
 
 /** The delay between attempts. */
 const RETRY: Milliseconds = 10;
@@ -23,12 +23,14 @@ interface Unsent {
 }
 
 export class Outbox {
-  private readonly kernel: Kernel;
+  private readonly kernel: Pick<Kernel, 'isUp' | 'timers'>;
+  private readonly snapshots: Pick<Snapshots, 'channel' | 'end'>;
   private readonly waiting = new Map<string, Unsent>();
   private isArmed = false;
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: Outbox['kernel'], snapshots: Outbox['snapshots']) {
     this.kernel = kernel;
+    this.snapshots = snapshots;
   }
 
   say(node: number, message: SnapshotMessage): void {
@@ -44,7 +46,7 @@ export class Outbox {
 
   private keep(node: number, message: SnapshotMessage): void {
     // Abandon the whole snapshot. If only this message were dropped, the later ones would make it look malformed.
-    if (this.waiting.size >= WAITING_MAX) return this.kernel.use(Snapshots).end(message.id);
+    if (this.waiting.size >= WAITING_MAX) return this.snapshots.end(message.id);
     this.waiting.set(message.id, { node, messages: [message] });
     this.tryLater();
   }
@@ -67,7 +69,7 @@ export class Outbox {
   private trySend(node: number, message: SnapshotMessage): boolean {
     if (!this.kernel.isUp(node)) return true;
     try {
-      this.kernel.use(Snapshots).channel.send(node, message);
+      this.snapshots.channel.send(node, message);
       return true;
     } catch (refused) {
       if (isTroupeError(refused, 'TROUPE_NODE_BUSY')) return false;

@@ -69,7 +69,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     this.kernel = kernel;
     this.channel = kernel.control.register(snapshotMessages(this));
     this.taker = Object.getPrototypeOf(kernel.arrivals);
-    this.outbox = new Outbox(kernel);
+    this.outbox = new Outbox(kernel, this);
     this.ends = {
       say: ({ marker }, message) => this.say(marker.initiator, message),
       refuse: ({ marker }, reason, of) => this.object(marker, reason, of),
