@@ -66,6 +66,8 @@ export function clientHost(owner: ClientOwner): ClientHost {
 export class ClientHost implements Scheduler {
   /** The name of the node that the client runs on. */
   readonly node: string;
+  /** The name of this process in its cluster, or undefined if the system is not in a cluster. */
+  readonly process: string | undefined = undefined;
   readonly log: Logger;
   private readonly owner: ClientOwner;
   private readonly kernel: BareKernel;

@@ -3,6 +3,7 @@
  * clusters apart: if a store is copied between two clusters of the same name, its entries have matching indices and terms but
  * different commands, and the protocol never notices. A start compares the origins before any replica runs.
  */
+import { randomUUID } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -26,11 +27,19 @@ export async function writeOrigin(location: StoreLocation, origin: string): Prom
     await writeFile(path, origin, { flush: true });
     await syncDirectory(location.path);
   } catch (error) {
-    const cause = error as NodeJS.ErrnoException;
-    const code = FULL.has(cause.errno) ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED';
-    const message = `Cannot write ${path}: ${cause.message}. Check the disk and try again.`;
-    throw new TroupeError(code, message, { data: { path }, cause });
+    throw writeFailure(path, error);
   }
+}
+
+/** Draws the origin of a new cluster. */
+export const newOrigin = (): string => randomUUID();
+
+/** Turns an error of the file system into TROUPE_STORAGE_FULL or TROUPE_STORAGE_FAILED. */
+export function writeFailure(path: string, error: unknown): TroupeError {
+  const cause = error as NodeJS.ErrnoException;
+  const code = FULL.has(cause.errno) ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED';
+  const message = `Cannot write ${path}: ${cause.message}. Check the disk and try again.`;
+  return new TroupeError(code, message, { data: { path }, cause });
 }
 
 /** Returns a store's origin, or undefined if it has none or cannot be read. The replica reports the latter when it starts. */

@@ -5,7 +5,7 @@
 import type { RefOf } from '@troupe/actors';
 import { activeMembers, DhtClient, errorOf, type Failure, type Operation, type Result } from '@troupe/dht';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { type ClientHost, type ClientOwner, clientHost, type RequestOptions } from '@troupe/replication';
+import { type ClientHost, type ClientOwner, cachedClient, clientHost, type RequestOptions } from '@troupe/replication';
 import { attach } from '../raft/attach.ts';
 import {
   type ControlHandle,
@@ -26,21 +26,10 @@ export type Success = Exclude<Result, Failure>;
 /** The time for a reply to arrive after the coordinator's own timeout, in milliseconds. */
 const REPLY_MARGIN = 500;
 
-const connections = new WeakMap<ClientHost, Map<string, Promise<Connection>>>();
-
 /** Returns the owner's connection to a store, and opens it on first use. @throws (rejects) TROUPE_DHT_NOT_RUNNING */
 export function connectionTo(owner: ClientOwner, store: string): Promise<Connection> {
   const host = clientHost(owner);
-  const open = connections.get(host) ?? new Map<string, Promise<Connection>>();
-  connections.set(host, open);
-  let connection = open.get(store);
-  if (connection === undefined) {
-    const forget = (): void => void open.delete(store);
-    connection = host.detached(() => connect(owner, store, forget));
-    connection.catch(forget);
-    open.set(store, connection);
-  }
-  return connection;
+  return cachedClient(host, `dht\0${store}`, (forget) => host.detached(() => connect(owner, store, forget)));
 }
 
 async function connect(owner: ClientOwner, store: string, forget: () => void): Promise<Connection> {

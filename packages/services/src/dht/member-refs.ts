@@ -1,8 +1,8 @@
 /** Finds member actors by name and asks them. */
 import { type AskOptions, memberName } from '@troupe/actors';
 import { type DhtReply, type DhtRequest, errorOf } from '@troupe/dht';
-import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
-import type { ClientHost } from '@troupe/replication';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
+import { type ClientHost, unwrapRejection } from '@troupe/replication';
 import type { MemberRef } from './actors.ts';
 import { dhtError } from './errors.ts';
 
@@ -50,7 +50,7 @@ export class MemberRefs {
       retryWhileFull(this.#host, FULL_TIMEOUT, () => this.send(id, request, options));
     const reply = await send()
       .catch((error: unknown) => (this.failed(id, error) ? send() : Promise.reject(error)))
-      .catch((error: unknown) => Promise.reject(causeOfRefusal(error)));
+      .catch((error: unknown) => Promise.reject(unwrapRejection(error)));
     if (reply.kind === 'failed') throw errorOf(reply);
     return reply as Reply;
   }
@@ -72,11 +72,4 @@ export async function retryWhileFull<T>(host: ClientHost, timeout: number, ask: 
       if (!isTroupeError(error, 'TROUPE_MAILBOX_FULL') || host.now() >= deadline) throw error;
     }
   }
-}
-
-/** A member that could not open its storage rejects every request, and attaches the code of the original error. */
-function causeOfRefusal(error: unknown): unknown {
-  if (!isTroupeError(error, 'TROUPE_REFUSED') || typeof error.data['code'] !== 'string') return error;
-  const { code, ...data } = error.data;
-  return new TroupeError(code as `TROUPE_${string}`, error.message, { data, cause: error });
 }

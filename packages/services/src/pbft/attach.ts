@@ -1,7 +1,14 @@
 import { memberName, mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import { type Authentication, type PbftOptions, pbftSettings } from '@troupe/pbft';
 import type { NodeId } from '@troupe/protocol';
-import { type ClientHost, type ClientOwner, clientHost } from '@troupe/replication';
+import {
+  type ClientHost,
+  type ClientOwner,
+  cachedClient,
+  clientHost,
+  type GroupName,
+  spawnReachable,
+} from '@troupe/replication';
 import type { PbftDefinition } from './define-pbft.ts';
 import { serviceError } from './errors.ts';
 import { type GroupSettings, PbftHandle } from './handle.ts';
@@ -25,8 +32,7 @@ export interface AttachOptions<Command, Query, Result, Answer> {
 
 export const ATTACH_OPTIONS = ['machine', 'keys', 'cluster', 'client', 'authentication'];
 
-/** The handles of each actor incarnation, by group and client. */
-const actorHandles = new WeakMap<ClientHost, Map<string, Promise<unknown>>>();
+export const groupName = (group: string): GroupName => ({ protocol: 'pbft', group });
 
 /**
  * Opens another handle to a running group, from the program or from an actor on any node. Closing it leaves the group
@@ -46,16 +52,8 @@ export async function attach<Command, Query, Result, Answer>(
   mustBeObject('the options of pbft.attach', options);
   mustHaveOnly('pbft.attach', options, ATTACH_OPTIONS);
   if (owner instanceof System) return await connect(host, options);
-  const handles = actorHandles.get(host) ?? new Map<string, Promise<unknown>>();
-  actorHandles.set(host, handles);
-  const key = JSON.stringify([options.cluster ?? options.machine?.name, options.client]);
-  const cached = handles.get(key) as Promise<PbftHandle<Command, Query, Result, Answer>> | undefined;
-  if (cached !== undefined) return await cached;
-  const forget = (): void => void handles.delete(key);
-  const handle = connect(host, options, forget);
-  handles.set(key, handle);
-  handle.catch(forget);
-  return await handle;
+  const key = JSON.stringify(['pbft', options.cluster ?? options.machine?.name, options.client]);
+  return await cachedClient(host, key, (forget) => connect(host, options, forget));
 }
 
 async function connect<Command, Query, Result, Answer>(
@@ -136,7 +134,7 @@ export async function open<Command, Query, Result, Answer>(
   };
   try {
     receivers.set(id, (event) => handle?.notify(event));
-    const listener = await host.spawn(PbftListener, id, { node: host.node });
+    const listener = await spawnReachable(host, PbftListener, id);
     owned.push(listener);
     handle = new PbftHandle({ host, group, keys, replicas: await findReplicas(listener as never, owned), release });
     return handle;

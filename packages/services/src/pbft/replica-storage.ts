@@ -2,11 +2,17 @@
 import { type CoreStorage, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { Pbft, PbftDurable, PbftOptions } from '@troupe/pbft';
 import type { Core, NodeId } from '@troupe/protocol';
-import { locationOf, type OpenVolume, Volumes, volumeStorage } from '@troupe/replication';
+import {
+  locationOf,
+  type OpenVolume,
+  RecordLog,
+  type StoreLocation,
+  Volumes,
+  volumeStorage,
+} from '@troupe/replication';
 import type { LogStore } from '@troupe/storage';
 import { serviceError } from './errors.ts';
 import { isName } from './keys.ts';
-import { RecordLog } from './record-log.ts';
 import type { Replica, StoreOptions } from './replica.ts';
 
 /** The options of `bootstrap`. */
@@ -23,7 +29,7 @@ export interface BootstrapOptions {
 
 const LOG = 'pbft';
 
-const volumes = new Volumes({
+export const volumes = new Volumes({
   missing: 'TROUPE_PBFT_STORE_MISSING',
   missingAdvice: 'Create the stores of a new group with: npx troupe pbft bootstrap.',
   exists: 'TROUPE_PBFT_STORE_EXISTS',
@@ -47,7 +53,15 @@ export async function bootstrap(options: BootstrapOptions): Promise<void> {
   if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isName))
     throw optionInvalid('nodes', 'a list of names made of letters, digits, "_", "." and "-"', nodes);
   const locations = nodes.map((self) => locationOf(directory, cluster, self as NodeId));
-  await volumes.createAll(locations, openVolume, undefined, (volume) => void volume.open(LOG, { create: true }));
+  await createStores(locations, undefined, openVolume);
+}
+
+export async function createStores(
+  locations: readonly StoreLocation[],
+  origin: string | undefined,
+  openVolume?: OpenVolume,
+): Promise<void> {
+  await volumes.createAll(locations, openVolume, origin, (volume) => void volume.open(LOG, { create: true }));
 }
 
 export function replicaStorage(
@@ -64,7 +78,7 @@ export function replicaStorage(
       );
     const store = volume.open(LOG);
     claim(store, options);
-    const log = new RecordLog(core, store);
+    const log = new RecordLog(core, store, volumes.errors);
     return {
       load() {
         const durable = log.load();

@@ -2,24 +2,26 @@
 
 import { isRef, memberName, optionInvalid, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { type ClientHost, type ClientOwner, clientHost } from '@troupe/replication';
+import {
+  type ClientHost,
+  type ClientOwner,
+  cachedClient,
+  clientHost,
+  findMembers,
+  placementOf,
+} from '@troupe/replication';
 import type { MemberRef } from './client/members.ts';
 import { raftError } from './errors.ts';
 import type { RaftHandle } from './handle.ts';
-import { membersKey } from './roster.ts';
-import { createHandle, type Plan, placementOf, planOf, type StartOptions } from './start.ts';
+import { groupName } from './roster.ts';
+import { createHandle, type Plan, planOf, type StartOptions } from './start.ts';
 
 /**
  * The options of `attach`. Only `machine` is required. With `nodes`, every listed member must be running. `handle.join` needs
- * both `nodes` and `storage`.
+ * `storage`, and `nodes` or `processes`.
  */
 export type AttachOptions<Command, Query, Result, Answer> = Partial<StartOptions<Command, Query, Result, Answer>> &
   Pick<StartOptions<Command, Query, Result, Answer>, 'machine'>;
-
-type AnyHandle = RaftHandle<never, never, unknown, unknown>;
-
-/** The handles of each actor incarnation, by definition and cluster. */
-const actorHandles = new WeakMap<ClientHost, Map<string, Promise<AnyHandle>>>();
 
 /**
  * Returns a handle to a cluster that is already running in the system. Closing the handle leaves the cluster running.
@@ -50,21 +52,15 @@ export async function attach<Command, Query, Result, Answer>(
   options: AttachOptions<Command, Query, Result, Answer>,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
   const host = clientHost(owner);
-  const plan = planOf('raft.attach', options);
+  const plan = planOf(host, 'raft.attach', options);
   // A joining member's store is checked against those of the listed members.
-  if (plan.storage !== undefined) placementOf(options.nodes);
+  if (plan.storage !== undefined) placementOf(host, options);
   if (owner instanceof System) return await open(host, plan);
-  const handles = actorHandles.get(host) ?? new Map<string, Promise<AnyHandle>>();
-  actorHandles.set(host, handles);
-  const key = `${plan.machine.core.key}\0${plan.cluster}`;
-  let handle = handles.get(key) as Promise<RaftHandle<Command, Query, Result, Answer>> | undefined;
-  if (handle === undefined) {
-    handle = open(host, plan);
-    handles.set(key, handle as Promise<AnyHandle>);
-    const forget = (): void => void handles.delete(key);
-    handle.then((opened) => opened.onClose(forget), forget);
-  }
-  return await handle;
+  return await cachedClient(host, `raft\0${plan.machine.core.key}\0${plan.cluster}`, async (forget) => {
+    const handle = await open(host, plan);
+    handle.onClose(forget);
+    return handle;
+  });
 }
 
 async function open<Command, Query, Result, Answer>(
@@ -72,30 +68,28 @@ async function open<Command, Query, Result, Answer>(
   plan: Plan<Command, Query, Result, Answer>,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
   const { cluster, placement, machine } = plan;
-  const members = await (placement === undefined
+  const members = await (placement === undefined || placement.isClustered
     ? findAll(host, cluster)
-    : findNamed(host, cluster, [...placement.keys()]));
+    : findNamed(host, cluster, placement.members));
   const { key } = machine.core;
   for (const ref of members.values())
     if (isRef(ref) && ref.interface.key !== key)
       throw optionInvalid('machine', `the definition that ${ref} runs, ${ref.interface.key}`, key);
-  const handle = await createHandle(host, plan);
+  const handle = await createHandle(host, plan, false);
   for (const [id, ref] of members) handle.roster.adopt(id, ref);
   return handle;
 }
 
 /** Finds the running members through the receptionist. The handle discovers others when they lead or the configuration changes. */
 async function findAll(host: ClientHost, cluster: string): Promise<ReadonlyMap<NodeId, MemberRef>> {
-  const prefix = memberName(cluster, '' as NodeId);
-  const refs = (await host.find(membersKey(cluster))).filter(({ name }) => name?.startsWith(prefix));
-  if (refs.length === 0)
+  const members = await findMembers<MemberRef>(host, groupName(cluster));
+  if (members.size === 0)
     throw raftError(
       'TROUPE_RAFT_MEMBER_UNKNOWN',
       `No member of a cluster '${cluster}' is running in this system. Start it with raft.start, or list its members in 'nodes'.`,
       { cluster },
     );
-  const entries = refs.map((ref) => [ref.name?.slice(prefix.length) as NodeId, ref as MemberRef] as const);
-  return new Map(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
+  return members;
 }
 
 async function findNamed(

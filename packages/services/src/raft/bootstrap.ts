@@ -15,11 +15,17 @@ import {
   type RaftRecord,
   type Term,
 } from '@troupe/raft';
-import { locationOf, lockStore, type OpenVolume, type StoreLocation } from '@troupe/replication';
+import {
+  locationOf,
+  lockStore,
+  mustBeMembers,
+  mustBeName,
+  type OpenVolume,
+  type StoreLocation,
+} from '@troupe/replication';
 import { volumesIn } from '@troupe/storage';
 import type { Backup } from './backup.ts';
 import { raftError } from './errors.ts';
-import { mustBeMembers, mustBeName } from './member-options.ts';
 import { volumes } from './store/locations.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
 
@@ -121,6 +127,18 @@ export async function makeStores(
   // A custom `open` may give paths any meaning, so it gets no origin file.
   const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomUUID() : undefined;
   if (origin !== undefined) for (const { path } of places) mustBeFirst(dirname(path));
+  await createStores(places, begins, open, origin, records, machine);
+}
+
+/** Like `makeStores`, with a given origin, in a directory that may hold the stores of other members. */
+export async function createStores(
+  places: readonly StoreLocation[],
+  begins: Beginning,
+  open: OpenVolume | undefined,
+  origin: string | undefined,
+  records: readonly RaftRecord[] = [],
+  machine?: string,
+): Promise<void> {
   await volumes.createAll(places, open, origin, async (volume, place) => {
     const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
     if (machine !== undefined) store.runs({ version: machine, isAccepted: false });

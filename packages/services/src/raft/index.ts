@@ -1,7 +1,15 @@
 /** Raft clusters on the nodes of a system, with the core and its state machines: `import * as raft from 'troupe/raft'`. */
 
 export * from '@troupe/raft';
-export type { KeyRange, OpenVolume, PutOptions, RequestOptions, WatchOptions } from '@troupe/replication';
+export type {
+  KeyRange,
+  NodesOption,
+  OpenVolume,
+  PutOptions,
+  RequestOptions,
+  StorageOption,
+  WatchOptions,
+} from '@troupe/replication';
 export { type AttachOptions, attach } from './attach.ts';
 export { type Backup, readBackup, restore } from './backup.ts';
 export { type BootstrapOptions, bootstrap, type MemberBootstrapOptions } from './bootstrap.ts';
@@ -19,5 +27,5 @@ export {
   recover,
   type StoreSummary,
 } from './recover.ts';
-export { type NodesOption, type StartOptions, type StorageOption, start } from './start.ts';
+export { type StartOptions, start } from './start.ts';
 export { type GroupStorageOptions, groupStorage } from './store/group-storage.ts';

@@ -33,7 +33,7 @@ export interface JoinOptions extends RequestOptions {
   /**
    * The system node to run the member on.
    *
-   * @default the node with the member's name
+   * @default the node with the member's name, or the handle's node if the members run in separate processes
    */
   readonly node?: string;
   /**
@@ -58,16 +58,18 @@ export class Membership {
   }
 
   async join(member: string, options: JoinOptions): Promise<Configuration> {
-    const { node = member, as = 'voter', ...its } = options;
+    const { node, as = 'voter', ...its } = options;
     if (!JOIN_AS.includes(as)) throw optionInvalid('as', `one of ${JOIN_AS.join(', ')}`, as);
-    if (!this.roster.canStart)
+    const { launcher } = this.roster;
+    if (launcher === undefined)
       throw optionInvalid(
         'storage',
-        'given to raft.attach, together with nodes, before handle.join is called',
+        'given to raft.attach, together with nodes or processes, before handle.join is called',
         undefined,
       );
     this.members.mustBeOpen();
     const id = nodeId(member);
+    launcher.mustBeLocal(id);
     if ((await this.roster.running(id)) !== undefined)
       throw raftError(
         'TROUPE_RAFT_INVALID_CHANGE',
@@ -75,7 +77,7 @@ export class Membership {
         { node: id },
       );
     const committed = await committedBefore(this.members, id, its);
-    await this.roster.startJoining(id, node, committed);
+    await this.roster.startJoining(id, node ?? launcher.nodeOf(id), committed);
     let added: Configuration;
     this.joining.add(id);
     try {

@@ -20,11 +20,11 @@ import {
   type RaftRecord,
   type Term,
 } from '@troupe/raft';
-import { locationOf, type OpenVolume, type StoreLocation } from '@troupe/replication';
+import { locationOf, mustBeName, type OpenVolume, type StoreLocation } from '@troupe/replication';
 import type { Volume } from '@troupe/storage';
 import { makeStores, writeFirst } from './bootstrap.ts';
 import { raftError } from './errors.ts';
-import { mustBeAnother, mustBeName } from './member-options.ts';
+import { mustBeAnother } from './member-options.ts';
 import { GroupStores } from './store/group-storage.ts';
 import { volumes } from './store/locations.ts';
 import { memberStore, RaftStore } from './store/raft-store.ts';

@@ -2,7 +2,7 @@
 import { memberName, type OwnedRef, type RefOf } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { LogPosition } from '@troupe/raft';
-import type { Cancel, ClientHost, ProposerOptions } from '@troupe/replication';
+import { type Cancel, type ClientHost, type GroupName, type ProposerOptions, watchMembers } from '@troupe/replication';
 import type { RaftListener } from './client/listener.ts';
 import type { MemberRef, Members } from './client/members.ts';
 
@@ -10,7 +10,17 @@ import type { MemberRef, Members } from './client/members.ts';
 export interface Launcher {
   /** Creates the empty store of a joining member. Does nothing for a cluster in memory. */
   readonly makeStore: (id: NodeId, joinedAfter: LogPosition) => Promise<void>;
-  readonly startMember: (id: NodeId, systemNode: string, joinedAfter?: LogPosition) => Promise<OwnedRef<never>>;
+  readonly startMember: (
+    id: NodeId,
+    systemNode: string,
+    listener: Cluster['listener'],
+    joinedAfter?: LogPosition,
+  ) => Promise<OwnedRef<never>>;
+  /** Returns the node for a joining member that specifies none. */
+  readonly nodeOf: (id: NodeId) => string;
+  /** @throws TROUPE_OPTION_INVALID if the member belongs in another process */
+  readonly mustBeLocal: (id: NodeId) => void;
+  readonly close: () => Promise<void>;
   /** How far a follower outside the thrifty quorum may lag. */
   readonly thriftyMilliseconds: number;
 }
@@ -25,8 +35,7 @@ export interface Cluster extends ProposerOptions {
   readonly launcher: Launcher | undefined;
 }
 
-/** The receptionist key under which the members of a cluster are registered. */
-export const membersKey = (cluster: string): string => `troupe/raft/${cluster}`;
+export const groupName = (cluster: string): GroupName => ({ protocol: 'raft', group: cluster });
 
 export class Roster {
   private readonly cluster: Cluster;
@@ -44,13 +53,13 @@ export class Roster {
       for (const id of members.ids) if (this.owned.get(id) !== members.find(id)) this.subscribeTo(id);
     };
     const { host, name } = cluster;
-    this.subscriptions = [host.onNodeUp(resubscribe), host.watch(membersKey(name), resubscribe)];
+    this.subscriptions = [host.onNodeUp(resubscribe), watchMembers(host, groupName(name), resubscribe)];
     members.onLeader((leader) => this.discover([leader]));
   }
 
-  /** Whether this handle can start members. */
-  get canStart(): boolean {
-    return this.cluster.launcher !== undefined;
+  /** Undefined if this handle cannot start members. */
+  get launcher(): Launcher | undefined {
+    return this.cluster.launcher;
   }
 
   /** Starts a new member with an empty store. */
@@ -60,7 +69,12 @@ export class Roster {
   }
 
   async start(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
-    const ref = await (this.cluster.launcher as Launcher).startMember(id, systemNode, joinedAfter);
+    const ref = await (this.cluster.launcher as Launcher).startMember(
+      id,
+      systemNode,
+      this.cluster.listener,
+      joinedAfter,
+    );
     this.owned.set(id, ref);
     this.members.add(id, ref as unknown as MemberRef);
   }
@@ -121,5 +135,6 @@ export class Roster {
     const lag = launcher?.thriftyMilliseconds ?? 0;
     if (this.owned.size > 0 && lag > 0) await host.sleep(2 * lag).catch(() => {});
     await Promise.all([...this.owned.values(), listener].map((ref) => ref[Symbol.asyncDispose]()));
+    await launcher?.close();
   }
 }

@@ -1,29 +1,34 @@
-/** Starts the members of a cluster as actors on the nodes of a system. */
+/** Starts the members of a Raft group, on the nodes of a system or one in each of several processes. */
 
-import { resolve } from 'node:path';
-import { memberName, mustBeObject, mustHaveOnly, optionInvalid, type Ref, type System } from '@troupe/actors';
+import { mustBeObject, mustHaveOnly, optionInvalid, type Ref, type System } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { RAFT_DEFAULTS } from '@troupe/raft';
-import { type ClientHost, clientHost, locationOf, writeOrigin } from '@troupe/replication';
-import { makeJoining } from './bootstrap.ts';
+import {
+  type ClientHost,
+  checkStorage,
+  clientHost,
+  mustBeName,
+  PLACEMENT_OPTIONS,
+  type Placement,
+  type PlacementOptions,
+  placementOf,
+  prepareGroup,
+  type StorageOption,
+  spawnMember,
+  spawnReachable,
+  writeOrigin,
+} from '@troupe/replication';
+import { createStores, makeJoining } from './bootstrap.ts';
 import { RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
-import { mustBeMembers, mustBeName } from './member-options.ts';
-import { type Cluster, type Launcher, membersKey } from './roster.ts';
+import { groupName, type Launcher } from './roster.ts';
 import { volumes } from './store/locations.ts';
 
-/** Where members keep their logs: in the memory of their threads, or in one volume each below a directory. */
-export type StorageOption = 'memory' | { readonly directory: string };
-
-/** Either node names, each running the member of the same name, or a map from member name to node name. */
-export type NodesOption = readonly string[] | Readonly<Record<string, string>>;
-
 /** The options of `start`. */
-export interface StartOptions<Command, Query, Result, Answer> {
+export interface StartOptions<Command, Query, Result, Answer> extends PlacementOptions {
   /** The definition returned by `defineRaft`. */
   readonly machine: RaftDefinition<Command, Query, Result, Answer>;
-  readonly nodes: NodesOption;
   readonly storage: StorageOption;
   /**
    * The name of the cluster, in the system and in its stores.
@@ -40,22 +45,24 @@ export interface StartOptions<Command, Query, Result, Answer> {
   readonly acceptMachine?: boolean;
 }
 
-/** Validated options. `nodes` and `storage` are optional for `attach`. */
+/** Validated options. The placement and the storage are optional for `attach`. */
 export interface Plan<Command, Query, Result, Answer> {
   readonly machine: RaftDefinition<Command, Query, Result, Answer>;
   readonly cluster: string;
-  /** The node of each member. */
-  readonly placement: ReadonlyMap<NodeId, string> | undefined;
+  readonly placement: Placement | undefined;
   readonly storage: StorageOption | undefined;
   readonly acceptMachine: boolean;
 }
 
 /**
  * Starts a cluster and returns a handle to it. Closing the handle stops the members. A cluster in memory starts empty. A cluster
- * on disk resumes from the stores that `bootstrap` created. If one member cannot start, none is left running.
+ * on disk resumes from the stores that `bootstrap` or `storage.create` created. If one member cannot start, none is left running.
+ *
+ * With `processes`, every listed process makes the same call, and starts and stops only its own member.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_STORE_MISSING, TROUPE_RAFT_FOREIGN_STORE, TROUPE_RAFT_OTHER_MACHINE,
- * TROUPE_RAFT_STORE_DAMAGED, TROUPE_STORAGE_…, and the errors of `spawn`
+ * TROUPE_RAFT_STORE_DAMAGED, TROUPE_STORAGE_…, and the errors of `spawn`. With `processes`, also
+ * TROUPE_GROUP_INCOMPLETE, TROUPE_GROUP_MISMATCH and TROUPE_CORE_STORAGE_LOST
  * @example
  * ```ts
  * await using system = await createSystem({ nodes: ['n1', 'n2', 'n3'] });
@@ -67,14 +74,15 @@ export async function start<Command, Query, Result, Answer>(
   system: System,
   options: StartOptions<Command, Query, Result, Answer>,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
-  const plan = planOf('raft.start', options);
-  const placement = plan.placement ?? placementOf(options.nodes);
+  const host = clientHost(system);
+  const plan = planOf(host, 'raft.start', options);
+  const { local, isClustered } = plan.placement ?? placementOf(host, options);
   checkStorage(options.storage);
-  const members = [...placement.keys()];
-  const handle = await createHandle(clientHost(system), plan);
+  const members = [...local.keys()];
+  const handle = await createHandle(host, plan, true);
   try {
     // Wait for all spawns. One still in progress when another fails would be left running.
-    const spawned = await Promise.allSettled([...placement].map(([self, node]) => handle.roster.start(self, node)));
+    const spawned = await Promise.allSettled([...local].map(([self, node]) => handle.roster.start(self, node)));
     for (const outcome of spawned)
       if (outcome.status === 'rejected') throw explainNameTaken(outcome.reason, plan.cluster);
     const first = await Promise.all(members.map((self) => handle.firstStatus(self)));
@@ -86,7 +94,7 @@ export async function start<Command, Query, Result, Answer>(
         members[failed] as NodeId,
         statuses.map(({ self }) => self),
       );
-    handle.warnIfMisnamed(statuses);
+    if (!isClustered) handle.warnIfMisnamed(statuses);
     return handle;
   } catch (error) {
     await handle.close();
@@ -96,28 +104,38 @@ export async function start<Command, Query, Result, Answer>(
 
 /** Validates the options of the function named `by`. @throws TROUPE_OPTION_INVALID */
 export function planOf<Command, Query, Result, Answer>(
+  host: ClientHost,
   by: string,
   options: Partial<StartOptions<Command, Query, Result, Answer>>,
 ): Plan<Command, Query, Result, Answer> {
   mustBeObject(`the options of ${by}`, options);
-  mustHaveOnly(by, options, ['machine', 'nodes', 'storage', 'cluster', 'acceptMachine']);
-  const { machine, nodes, storage, acceptMachine = false } = options;
+  mustHaveOnly(by, options, ['machine', ...PLACEMENT_OPTIONS, 'storage', 'cluster', 'acceptMachine']);
+  const { machine, storage, acceptMachine = false } = options;
   if (machine?.core === undefined) throw optionInvalid('machine', 'a definition returned by defineRaft', machine);
   const { cluster = machine.name } = options;
   mustBeName('cluster', cluster);
   if (storage !== undefined) checkStorage(storage);
   if (typeof acceptMachine !== 'boolean') throw optionInvalid('acceptMachine', 'true or false', acceptMachine);
-  return { machine, cluster, placement: nodes === undefined ? undefined : placementOf(nodes), storage, acceptMachine };
+  const isPlaced = PLACEMENT_OPTIONS.some((name) => options[name] !== undefined);
+  return { machine, cluster, placement: isPlaced ? placementOf(host, options) : undefined, storage, acceptMachine };
 }
 
-/** Creates a handle that knows no members yet. */
+/**
+ * Creates a handle that knows no members yet.
+ *
+ * @param isStarting whether the caller will start this process's members
+ */
 export async function createHandle<Command, Query, Result, Answer>(
   host: ClientHost,
   plan: Plan<Command, Query, Result, Answer>,
+  isStarting: boolean,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
-  const { machine, cluster, storage } = plan;
-  const launcherWith = storage === undefined ? undefined : await prepareLauncher(host, plan, storage);
-  const listener = await host.spawn(RaftListener, 0, { node: host.node });
+  const { machine, cluster, placement, storage } = plan;
+  const launcher = placement && storage && (await prepareLauncher(host, plan, placement, storage, isStarting));
+  const listener = await spawnReachable(host, RaftListener, 0).catch(async (error: unknown) => {
+    await launcher?.close();
+    throw error;
+  });
   return new RaftHandle({
     host,
     name: cluster,
@@ -126,77 +144,67 @@ export async function createHandle<Command, Query, Result, Answer>(
     sessionLifetime: machine.sessionLifetime,
     tickMilliseconds: machine.settings.tickMilliseconds,
     listener,
-    launcher: launcherWith?.(listener),
+    launcher,
   });
 }
 
-/** Checks that the stores belong together before any actor is spawned. */
+/** Creates or checks the stores before any actor is spawned. */
 async function prepareLauncher<Command, Query, Result, Answer>(
   host: ClientHost,
-  { machine, cluster, placement, acceptMachine }: Plan<Command, Query, Result, Answer>,
+  { machine, cluster, acceptMachine }: Plan<Command, Query, Result, Answer>,
+  placement: Placement,
   storage: StorageOption,
-): Promise<(listener: Cluster['listener']) => Launcher> {
-  const members = [...(placement?.keys() ?? [])];
+  isStarting: boolean,
+): Promise<Launcher> {
+  const { members, local, isClustered } = placement;
   const { openVolume, tickMilliseconds } = machine.settings;
-  const given = storage === 'memory' ? null : storage.directory;
-  // Resolve the path now, because the working directory may change before a member restarts or joins. A custom `openVolume`
-  // may give paths any meaning, so they are left alone.
-  const directory = given !== null && openVolume === undefined ? resolve(given) : given;
-  const locate = (self: NodeId) => (directory === null ? null : locationOf(directory, cluster, self));
-  const { thriftyTicks = storage === 'memory' ? RAFT_DEFAULTS.thriftyTicks : machine.thriftyTicksOnDisk } =
+  // Thrifty replication pays only when the members share CPU cores and a disk.
+  const sharesDisk = storage !== 'memory' && !isClustered;
+  const { thriftyTicks = sharesDisk ? machine.thriftyTicksOnDisk : RAFT_DEFAULTS.thriftyTicks } =
     machine.settings.raft ?? {};
-  const origin =
-    openVolume === undefined ? await volumes.commonOrigin(members.flatMap((self) => locate(self) ?? [])) : undefined;
-  return (listener) => ({
+  const prepared = await prepareGroup(host, {
+    ...groupName(cluster),
+    placement: isStarting ? placement : { ...placement, local: new Map() },
+    storage: isStarting || storage === 'memory' ? storage : { directory: storage.directory },
+    volumes,
+    openVolume,
+    createStores: (locations, origin) => createStores(locations, members, undefined, origin),
+  });
+  return {
     thriftyMilliseconds: thriftyTicks * tickMilliseconds,
-    async makeStore(self, joinedAfter) {
-      const location = locate(self);
-      if (location === null) return;
-      await makeJoining(location, joinedAfter, openVolume);
-      if (origin !== undefined) await writeOrigin(location, origin);
+    nodeOf: (self) => (isClustered ? (local.get(self) ?? host.node) : self),
+    mustBeLocal(self) {
+      if (isClustered && self !== host.process)
+        throw optionInvalid(
+          'the member to join',
+          `'${host.process}', because each process starts its own member`,
+          self,
+        );
     },
-    async startMember(self, node, joinedAfter) {
+    async makeStore(self, joinedAfter) {
+      const location = prepared.locate(self);
+      if (location !== null) {
+        await makeJoining(location, joinedAfter, openVolume);
+        const origin = await prepared.originForJoin();
+        if (origin !== undefined) await writeOrigin(location, origin);
+      }
+      await prepared.joined(self);
+    },
+    async startMember(self, node, listener, joinedAfter) {
       const options = {
         ...machine.settings.raft,
         thriftyTicks,
         self,
         ...(joinedAfter === undefined ? { nodes: members } : { nodes: [], joinedAfter }),
         cluster,
-        place: locate(self),
+        place: prepared.locate(self),
         machine: { version: machine.version, isAccepted: acceptMachine },
       };
       const argument = { group: cluster, options, subscriber: listener as unknown as Ref<never> };
-      return (await host.spawn(machine.core, argument, {
-        node,
-        name: memberName(cluster, self),
-        offer: membersKey(cluster),
-        // A member that fails repeatedly must not exhaust the system's restart limit.
-        backoff: { min: 1_000, max: 30_000, factor: 2, jitter: 0.2 },
-      })) as never;
+      return (await spawnMember(host, machine.core, argument, { ...groupName(cluster), node, isClustered })) as never;
     },
-  });
-}
-
-/** @throws TROUPE_OPTION_INVALID */
-function checkStorage(storage: StorageOption): void {
-  if (storage === 'memory') return;
-  if (typeof storage !== 'object' || storage === null)
-    throw optionInvalid('storage', "'memory' or { directory }", storage);
-  mustHaveOnly('storage', storage, ['directory']);
-  mustBeName('storage.directory', storage.directory);
-}
-
-/** @throws TROUPE_OPTION_INVALID */
-export function placementOf(nodes: NodesOption | undefined): ReadonlyMap<NodeId, string> {
-  if (Array.isArray(nodes)) return new Map(mustBeMembers('nodes', nodes).map((self) => [self, self]));
-  if (typeof nodes !== 'object' || nodes === null)
-    throw optionInvalid(
-      'nodes',
-      "names of nodes, ['n1', 'n2'], or the node of each member, { a: 'n1', b: 'n2' }",
-      nodes,
-    );
-  const placed = nodes as Readonly<Record<string, string>>;
-  return new Map(mustBeMembers('nodes', Object.keys(placed)).map((self) => [self, placed[self] as string]));
+    close: async () => await prepared[Symbol.asyncDispose](),
+  };
 }
 
 /** Member actors are named after their cluster, so a taken name means that the cluster is already running. */

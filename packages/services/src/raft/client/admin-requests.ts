@@ -3,9 +3,15 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
-import { type Cancel, type RequestOptions, TIMEOUT_DEFAULT, UNRESPONSIVE_MILLISECONDS } from '@troupe/replication';
+import {
+  type Cancel,
+  type RequestOptions,
+  TIMEOUT_DEFAULT,
+  UNRESPONSIVE_MILLISECONDS,
+  unwrapRejection,
+} from '@troupe/replication';
 import { raftError } from '../errors.ts';
-import { type Members, unwrapRejection } from './members.ts';
+import type { Members } from './members.ts';
 import type { Outcome } from './raft-group.ts';
 import { clientErrors, finalRejectionError, type Rejection, rejectionError } from './rejections.ts';
 

@@ -5,10 +5,9 @@
  */
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
-import type { MemberAnswer } from '@troupe/replication';
-import { answerOf, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
+import { answerOf, isUnsendable, type MemberAnswer, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
 import type { Members } from './members.ts';
-import { isUnsendable, type RaftReader } from './raft-group.ts';
+import type { RaftReader } from './raft-group.ts';
 import { clientErrors } from './rejections.ts';
 
 type Copy = Extract<MemberAnswer<unknown>, { kind: 'copy' }>;

@@ -7,11 +7,11 @@ import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { ReadConsistency } from '@troupe/raft';
 import type { FollowOptions, MemberAnswer, Scheduler } from '@troupe/replication';
-import { checkRequestOptions, TIMEOUT_DEFAULT } from '@troupe/replication';
+import { checkRequestOptions, isUnsendable, TIMEOUT_DEFAULT } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import type { RaftEvent } from './listener.ts';
 import type { Members } from './members.ts';
-import { isUnsendable, type Outcome } from './raft-group.ts';
+import type { Outcome } from './raft-group.ts';
 
 /** How long a member may be idle before it is checked. Also the initial timeout of each query. @units milliseconds */
 const IDLE_MILLISECONDS = 1_000;

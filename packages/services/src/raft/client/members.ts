@@ -1,8 +1,8 @@
 /** The member actors that a handle knows, and the asks that it sends them. */
 import type { CoreProtocol, Ref } from '@troupe/actors';
-import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import type { NodeId, TroupeError } from '@troupe/protocol';
 import type { RaftRequest } from '@troupe/raft';
-import type { ClientHost, Scheduler } from '@troupe/replication';
+import { askMember, type ClientHost, type Scheduler } from '@troupe/replication';
 import { raftError } from '../errors.ts';
 import type { RaftMember } from '../member.ts';
 import { type Outcome, RaftGroup } from './raft-group.ts';
@@ -10,8 +10,6 @@ import { type Outcome, RaftGroup } from './raft-group.ts';
 export type MemberRef = Ref<CoreProtocol<RaftMember>>;
 export type MembersHost = Scheduler & Pick<ClientHost, 'detached' | 'sleep'>;
 
-/** An ask that fails with one of these codes never reached a handler. */
-const UNDELIVERED = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF']);
 const POLL_MILLISECONDS = 10;
 
 export class Members extends RaftGroup {
@@ -79,15 +77,9 @@ export class Members extends RaftGroup {
   async ask(id: NodeId, request: RaftRequest, timeout: number, signal?: AbortSignal): Promise<Outcome> {
     const ref = this.refs.get(id);
     if (ref === undefined) return { kind: 'unreached', error: this.unknown(id) };
-    try {
-      const options = signal === undefined ? { timeout } : { timeout, signal };
-      // A request may serve many callers, so it must not inherit the deadline of the message that an actor is handling.
-      return { kind: 'replied', reply: await this.host.detached(() => ref.ask.request(request, options)) };
-    } catch (error) {
-      if (signal?.aborted === true) return { kind: 'unknown', error: this.errors.cancelled(signal) };
-      const isUndelivered = isTroupeError(error) && UNDELIVERED.has(error.code);
-      return { kind: isUndelivered ? 'unreached' : 'unknown', error: unwrapRejection(error) };
-    }
+    const outcome = await askMember(this.host, ref, request, signal === undefined ? { timeout } : { timeout, signal });
+    if (outcome.kind === 'replied' || signal?.aborted !== true) return outcome;
+    return { kind: 'unknown', error: this.errors.cancelled(signal) };
   }
 
   /** Like `ask`, but also ends when the handle closes. The members may outlive the handle. */
@@ -106,11 +98,4 @@ export class Members extends RaftGroup {
     const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
     return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
   }
-}
-
-/** A member that failed to start rejects each ask with TROUPE_REFUSED. Returns the error that stopped it from starting. */
-export function unwrapRejection(error: unknown): unknown {
-  if (!isTroupeError(error, 'TROUPE_REFUSED') || typeof error.data['code'] !== 'string') return error;
-  const { code, ...data } = error.data;
-  return new TroupeError(code as `TROUPE_${string}`, error.message, { data, cause: error });
 }

@@ -6,7 +6,9 @@ import { isTroupeError, type NodeId, type TroupeError } from '@troupe/protocol';
 import type { RaftReply, RaftRequest, RaftStatus, ReadConsistency } from '@troupe/raft';
 import {
   type Attempt,
+  isUnsendable,
   type MemberAnswer,
+  type Outcome as MemberOutcome,
   Proposer,
   type ProposerOptions,
   Reader,
@@ -18,22 +20,12 @@ import {
 import { clientErrors, rejectionError } from './rejections.ts';
 
 /** What the transport knows about one request. */
-export type Outcome =
-  | { readonly kind: 'replied'; readonly reply: RaftReply }
-  /** The member never saw the request. */
-  | { readonly kind: 'unreached'; readonly error: unknown }
-  /** The request may have taken effect, or may still. */
-  | { readonly kind: 'unknown'; readonly error: unknown };
+export type Outcome = MemberOutcome<RaftReply>;
 
 /** The shared client's proposer, for Raft's requests and replies. */
 export type RaftProposer = Proposer<RaftRequest, RaftReply>;
 /** The shared client's reader, for Raft's requests and replies. */
 export type RaftReader = Reader<RaftRequest, RaftReply>;
-
-/** Whether the request or its reply could not be encoded, in which case another member would not help. */
-export function isUnsendable(error: unknown): error is TroupeError {
-  return isTroupeError(error, 'TROUPE_VALUE_REFUSED') || isTroupeError(error, 'TROUPE_FRAME_TOO_LARGE');
-}
 
 /** A Raft cluster as one client sees it. */
 export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {

@@ -5,48 +5,57 @@
  * A base or group is split into entries of bounded size, which are written in one atomic batch. Each entry starts with
  * two bytes: the format version, and 1 if another entry continues it.
  */
-import type { Pbft, PbftDurable, PbftRecord } from '@troupe/pbft';
-import { type Core, TroupeError } from '@troupe/protocol';
+import { type Core, type CoreShape, type ErrorCode, TroupeError } from '@troupe/protocol';
 import type { LogStore } from '@troupe/storage';
 import { Packr } from 'msgpackr';
 
 const VERSION = 1;
 const ENTRY_BYTES_MAX = 4 << 20;
-/** The groups may take this much more space than the base before the log is compacted. */
 const SLACK_BYTES = 4 << 20;
 
-type Item = { readonly base: PbftDurable } | { readonly records: readonly PbftRecord[] };
+type Item<S extends CoreShape> = { readonly base: S['Durable'] } | { readonly records: readonly S['Record'][] };
 
 const packr = new Packr({ moreTypes: true, copyBuffers: true });
 
-export class RecordLog {
-  private readonly core: Core<Pbft>;
+/** The options of a `RecordLog`. */
+export interface RecordLogOptions {
+  /** The error code for a log with an unknown format version. */
+  readonly foreign: ErrorCode;
+  /** How much more space the groups may take than the base before the log is compacted. @default 4 MiB */
+  readonly slackBytes?: number;
+}
+
+/** Stores the records of any core that has a `fold`. */
+export class RecordLog<S extends CoreShape> {
+  private readonly core: Core<S>;
   private readonly store: LogStore;
   private readonly slackBytes: number;
+  private readonly foreign: ErrorCode;
   private baseBytes = 0;
   private groupBytes = 0;
 
-  constructor(core: Core<Pbft>, store: LogStore, slackBytes: number = SLACK_BYTES) {
+  constructor(core: Core<S>, store: LogStore, { foreign, slackBytes = SLACK_BYTES }: RecordLogOptions) {
+    this.foreign = foreign;
     this.core = core;
     this.store = store;
     this.slackBytes = slackBytes;
   }
 
-  /** Reads and folds the whole log. @throws TROUPE_PBFT_FOREIGN_STORE for an unknown format version */
-  load(): PbftDurable | undefined {
+  /** Reads and folds the whole log. @throws the `foreign` code for an unknown format version */
+  load(): S['Durable'] | undefined {
     const { store } = this;
-    let durable: PbftDurable | undefined;
+    let durable: S['Durable'] | undefined;
     let parts: Uint8Array[] = [];
     this.groupBytes = 0;
     for (let index = store.firstIndex; index <= store.lastIndex; ) {
       for (const entry of store.entries(index, store.lastIndex + 1, ENTRY_BYTES_MAX)) {
         index++;
-        if (entry[0] !== VERSION) throw unknownVersion(entry[0]);
+        if (entry[0] !== VERSION) throw unknownVersion(this.foreign, entry[0]);
         parts.push(entry.subarray(2));
         if (entry[1] === 1) continue;
         const bytes = Buffer.concat(parts);
         parts = [];
-        const item = packr.unpack(bytes) as Item;
+        const item = packr.unpack(bytes) as Item<S>;
         if ('base' in item) this.baseBytes = bytes.length;
         else this.groupBytes += bytes.length;
         durable = 'base' in item ? item.base : this.fold(durable, item.records);
@@ -56,7 +65,7 @@ export class RecordLog {
   }
 
   /** Writes the records atomically. They are durable after the volume's next sync. */
-  append(records: readonly PbftRecord[]): void {
+  append(records: readonly S['Record'][]): void {
     const from = this.store.lastIndex + 1;
     if (this.groupBytes <= this.baseBytes + this.slackBytes) {
       const bytes = packr.pack({ records });
@@ -70,7 +79,7 @@ export class RecordLog {
     this.groupBytes = 0;
   }
 
-  private fold(durable: PbftDurable | undefined, records: readonly PbftRecord[]): PbftDurable | undefined {
+  private fold(durable: S['Durable'] | undefined, records: readonly S['Record'][]): S['Durable'] | undefined {
     return records.reduce((folded, record) => this.core.fold?.(folded, record), durable);
   }
 }
@@ -84,7 +93,7 @@ function entriesOf(bytes: Uint8Array): Uint8Array[] {
   return entries;
 }
 
-function unknownVersion(version: number | undefined): Error {
+function unknownVersion(code: ErrorCode, version: number | undefined): Error {
   const message = `The store has format version ${version}, and this release reads version ${VERSION}. Upgrade Troupe.`;
-  return new TroupeError('TROUPE_PBFT_FOREIGN_STORE', message, { data: { version } });
+  return new TroupeError(code, message, { data: { version } });
 }

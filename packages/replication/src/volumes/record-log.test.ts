@@ -1,5 +1,4 @@
-import type { Pbft } from '@troupe/pbft';
-import type { Core } from '@troupe/protocol';
+import type { Core, CoreShape } from '@troupe/protocol';
 import { MemoryDisk } from '@troupe/storage';
 import { describe, expect, it } from 'vitest';
 import { RecordLog } from './record-log.ts';
@@ -7,7 +6,7 @@ import { RecordLog } from './record-log.ts';
 /** Keeps the last record of each key. */
 const core = {
   fold: (durable = new Map(), { key, bytes }: { key: number; bytes: Uint8Array }) => durable.set(key, bytes),
-} as unknown as Core<Pbft>;
+} as unknown as Core<CoreShape>;
 
 function emptyStore() {
   const volume = new MemoryDisk().open('a', { owner: 'a', create: true });
@@ -17,13 +16,15 @@ function emptyStore() {
 const lengthsAndFirstBytes = (durable: unknown) =>
   [...(durable as Map<number, Uint8Array>).values()].map((bytes) => [bytes.length, bytes[0]]);
 
+const foreign = 'TROUPE_PBFT_FOREIGN_STORE';
+
 describe('RecordLog', () => {
   it('stays bounded and loads the same fold after compactions', () => {
     const store = emptyStore();
-    const log = new RecordLog(core, store, 1_000);
+    const log = new RecordLog(core, store, { foreign, slackBytes: 1_000 });
     for (let n = 0; n < 200; n++) log.append([{ key: n % 2, bytes: new Uint8Array(100).fill(n) } as never]);
     expect(store.lastIndex - store.firstIndex).toBeLessThan(20);
-    expect(lengthsAndFirstBytes(new RecordLog(core, store).load())).toEqual([
+    expect(lengthsAndFirstBytes(new RecordLog(core, store, { foreign }).load())).toEqual([
       [100, 198],
       [100, 199],
     ]);
@@ -31,14 +32,14 @@ describe('RecordLog', () => {
 
   it('splits a large record over several entries', () => {
     const store = emptyStore();
-    new RecordLog(core, store).append([{ key: 0, bytes: new Uint8Array(9 << 20).fill(7) } as never]);
+    new RecordLog(core, store, { foreign }).append([{ key: 0, bytes: new Uint8Array(9 << 20).fill(7) } as never]);
     expect(store.lastIndex).toBe(3);
-    expect(lengthsAndFirstBytes(new RecordLog(core, store).load())).toEqual([[9 << 20, 7]]);
+    expect(lengthsAndFirstBytes(new RecordLog(core, store, { foreign }).load())).toEqual([[9 << 20, 7]]);
   });
 
   it('rejects a later format version', () => {
     const store = emptyStore();
     store.write({ append: { from: 1, entries: [Uint8Array.of(2, 0, 0xc0)] } });
-    expect(() => new RecordLog(core, store).load()).toThrow('format version 2');
+    expect(() => new RecordLog(core, store, { foreign }).load()).toThrow('format version 2');
   });
 });

@@ -1,0 +1,255 @@
+/** The checks and the creation of stores that come before any member of a group is spawned. */
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { actorError, optionInvalid } from '@troupe/actors';
+import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import { volumesIn } from '@troupe/storage';
+import type { ClientHost } from '../client-host.ts';
+import { replicationError } from '../errors.ts';
+import { locationOf, type OpenVolume, type StoreLocation } from '../volumes/location.ts';
+import { newOrigin, readOrigin } from '../volumes/origin.ts';
+import type { Volumes } from '../volumes/volumes.ts';
+import { type Creation, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
+import { haveSameMembers, nextFoundingStep } from './founding.ts';
+import type { GroupName } from './member-actors.ts';
+import type { Placement, StorageOption } from './placement.ts';
+import { announce, askPresences, type Presence } from './presence.ts';
+
+/** The argument of `prepareGroup`. */
+export interface GroupPlan extends GroupName {
+  readonly placement: Placement;
+  readonly storage: StorageOption;
+  readonly volumes: Volumes;
+  /** A custom way to open volumes. It may give paths any meaning, so they are not inspected. */
+  readonly openVolume?: OpenVolume | undefined;
+  /** Creates the stores of a new group with `volumes.createAll`. */
+  readonly createStores: (locations: readonly StoreLocation[], origin: string | undefined) => Promise<void>;
+}
+
+/** A group whose local members can be spawned. Dispose of it when they have stopped. */
+export interface PreparedGroup extends AsyncDisposable {
+  /** Returns the location of a member's store, or null for a group in memory. */
+  locate(self: NodeId): StoreLocation | null;
+  /** Returns the origin to write into the store of a member that joins, if the group has one. */
+  originForJoin(): Promise<string | undefined>;
+  /** In a cluster, reports that a member has joined in this process. */
+  joined(self: NodeId): Promise<void>;
+}
+
+/** How long the first start waits for the other processes. @units milliseconds */
+const FOUNDING_TIMEOUT = 60_000;
+const POLL_MILLISECONDS = 20;
+/** The wait after which the missing processes are logged. @units milliseconds */
+const LOG_AFTER = 2_000;
+
+/**
+ * Makes sure that this process's members can start. It creates their stores if `storage.create` allows it, and checks
+ * that existing stores belong together. In a cluster, the first start of a group waits for all listed processes.
+ *
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_GROUP_INCOMPLETE, TROUPE_GROUP_MISMATCH, TROUPE_CORE_STORAGE_LOST, the
+ * `missing` and `foreign` codes of `volumes`, and TROUPE_STORAGE_…
+ */
+export async function prepareGroup(host: ClientHost, plan: GroupPlan): Promise<PreparedGroup> {
+  const preparation = new Preparation(host, plan);
+  try {
+    await (plan.placement.isClustered ? preparation.inCluster() : preparation.onThreads());
+    return preparation;
+  } catch (error) {
+    await preparation[Symbol.asyncDispose]();
+    throw error;
+  }
+}
+
+class Preparation implements PreparedGroup {
+  readonly #host: ClientHost;
+  readonly #plan: GroupPlan;
+  readonly #directory: string | null;
+  readonly #mayCreate: boolean;
+  readonly #announcements: AsyncDisposable[] = [];
+  #origin: string | undefined;
+
+  constructor(host: ClientHost, plan: GroupPlan) {
+    const { storage, openVolume } = plan;
+    this.#host = host;
+    this.#plan = plan;
+    if (storage !== 'memory' && storage.create === true && openVolume !== undefined)
+      throw optionInvalid('storage.create', 'false with a custom openVolume (call bootstrap instead)', true);
+    this.#mayCreate = storage === 'memory' || storage.create === true;
+    // Resolve the path now, because the working directory may change before a member restarts or joins.
+    if (storage === 'memory') this.#directory = null;
+    else this.#directory = openVolume === undefined ? resolve(storage.directory) : storage.directory;
+  }
+
+  locate(self: NodeId): StoreLocation | null {
+    return this.#directory === null ? null : locationOf(this.#directory, this.#plan.group, self);
+  }
+
+  async originForJoin(): Promise<string | undefined> {
+    if (!this.#plan.placement.isClustered || this.#plan.openVolume !== undefined) return this.#origin;
+    return (this.#origin ??= (await this.#others()).find(({ phase }) => phase === 'running')?.origin);
+  }
+
+  async joined(self: NodeId): Promise<void> {
+    const { placement } = this.#plan;
+    if (!placement.isClustered || this.#announcements.length > 0) return;
+    const presence = this.#presence(self, 'running', await this.originForJoin());
+    this.#announcements.push(await announce(this.#host, () => presence));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (!this.#host.isEnded) await Promise.all(this.#announcements.splice(0).map((ref) => ref[Symbol.asyncDispose]()));
+  }
+
+  async onThreads(): Promise<void> {
+    const { placement, volumes, openVolume } = this.#plan;
+    const locations = placement.members.toSorted().flatMap((self) => this.locate(self) ?? []);
+    const [first] = locations;
+    if (first === undefined || openVolume !== undefined) return;
+    if (this.#mayCreate) {
+      let creation = await this.#begun(first);
+      if (creation === undefined && volumesIn(this.#directory as string).length === 0) {
+        // An interrupted creation deletes these paths, so they must not hold other files.
+        const taken = locations.find(({ path }) => existsSync(path));
+        if (taken !== undefined) throw this.#taken(taken);
+        creation = await this.#begin(first, newOrigin());
+      }
+      if (creation !== undefined) await this.#create(locations, creation.origin);
+    }
+    this.#origin = await volumes.commonOrigin(locations);
+  }
+
+  async inCluster(): Promise<void> {
+    const [self] = this.#plan.placement.local.keys();
+    if (self === undefined) return;
+    const location = this.locate(self);
+    let own = await this.#stored(self, location);
+    // The member reports its missing store when it starts.
+    if (own.phase === 'empty' && !this.#mayCreate) return;
+    this.#announcements.push(await announce(this.#host, () => own));
+    if (own.phase === 'running') await this.#mustShareOrigin(own);
+    const begin = this.#host.now();
+    for (let isLogged = false; own.phase !== 'running'; ) {
+      const step = nextFoundingStep(own, await this.#others());
+      if (step.kind === 'lost') throw this.#lost(self, step.running);
+      if (step.kind === 'mismatch') throw this.#mismatch(`process '${step.other.self}'`, step.other.members);
+      if (step.kind === 'become-ready') {
+        const origin = location === null ? undefined : (await this.#begin(location, newOrigin())).origin;
+        own = this.#presence(self, 'ready', origin);
+      } else if (step.kind === 'run') {
+        if (location !== null) await this.#create([location], step.origin);
+        own = this.#presence(self, 'running', step.origin);
+      } else {
+        const { group } = this.#plan;
+        const { missing } = step;
+        const waited = this.#host.now() - begin;
+        if (waited >= FOUNDING_TIMEOUT) throw incomplete(group, missing);
+        if (waited >= LOG_AFTER && !isLogged) {
+          isLogged = true;
+          this.#host.log.warn({ group, missing }, 'a new group is waiting for these processes to start it too');
+        }
+        await this.#host.sleep(POLL_MILLISECONDS);
+      }
+    }
+    this.#origin = own.origin;
+  }
+
+  /** Reads this member's phase from its disk. */
+  async #stored(self: NodeId, location: StoreLocation | null): Promise<Presence> {
+    if (location === null) return this.#presence(self, 'empty', undefined);
+    if (this.#plan.openVolume !== undefined) return this.#presence(self, 'running', undefined);
+    const creation = await this.#begun(location);
+    if (creation !== undefined) return this.#presence(self, 'ready', creation.origin);
+    if (!existsSync(location.path)) return this.#presence(self, 'empty', undefined);
+    return this.#presence(self, 'running', await readOrigin(location));
+  }
+
+  /** Returns the creation that an earlier start has begun and not finished. */
+  async #begun(location: StoreLocation): Promise<Creation | undefined> {
+    const { group, placement } = this.#plan;
+    const creation = await readMarker(location);
+    if (creation === undefined || (creation.group === group && haveSameMembers(creation.members, placement.members)))
+      return creation;
+    throw this.#mismatch(`the unfinished creation of '${creation.group}' in ${this.#directory}`, creation.members);
+  }
+
+  async #begin(location: StoreLocation, origin: string): Promise<Creation> {
+    const creation = { group: this.#plan.group, members: this.#plan.placement.members, origin };
+    await writeMarker(location, creation);
+    return creation;
+  }
+
+  /** Creates the stores and removes the marker, which belongs to the first location. */
+  async #create(locations: readonly StoreLocation[], origin: string | undefined): Promise<void> {
+    for (const location of locations.filter(({ path }) => existsSync(path))) {
+      // The store is left from an interrupted creation, unless a concurrent start holds it.
+      await this.#plan.volumes
+        .use(location, undefined, () => {})
+        .catch((error: unknown) => {
+          if (isTroupeError(error, 'TROUPE_STORAGE_LOCKED')) throw error;
+        });
+      await rm(location.path, { recursive: true });
+    }
+    await this.#plan.createStores(locations, origin);
+    await removeMarker(locations[0] as StoreLocation);
+  }
+
+  /** Compares origins with the members that are reachable now. It waits for no other process. */
+  async #mustShareOrigin({ self, origin }: Presence): Promise<void> {
+    const foreign = (await this.#others()).filter(
+      (other) => other.phase === 'running' && origin !== undefined && (other.origin ?? origin) !== origin,
+    );
+    if (foreign.length === 0) return;
+    const others = foreign.map((other) => other.self);
+    throw new TroupeError(
+      this.#plan.volumes.errors.foreign,
+      `The store at ${this.locate(self)?.path} was created separately from the stores of ${others.join(', ')}, which are running. It was not started. Check the path and the mount.`,
+      { data: { groups: [[self], others] } },
+    );
+  }
+
+  async #others(): Promise<Presence[]> {
+    const { protocol, group } = this.#plan;
+    return (await askPresences(this.#host)).filter(
+      (other) => other.protocol === protocol && other.group === group && other.self !== this.#host.process,
+    );
+  }
+
+  #presence(self: NodeId, phase: Presence['phase'], origin: string | undefined): Presence {
+    const { protocol, group, placement } = this.#plan;
+    return { protocol, group, self, members: placement.members, phase, origin };
+  }
+
+  #lost(self: NodeId, running: readonly NodeId[]): Error {
+    const { group, volumes } = this.#plan;
+    const data = { cluster: group, self, running };
+    const location = this.locate(self);
+    const cause = `The group '${group}' already runs in ${running.join(', ')}, so ${self} has lost its data and cannot start empty.`;
+    if (location === null)
+      return actorError('TROUPE_CORE_STORAGE_LOST', `${cause} Keep the group on disk to survive restarts.`, data);
+    const message = `There is no store at ${location.path}. ${cause} Check the path and the mount, or replace the member.`;
+    return new TroupeError(volumes.errors.missing, message, { data: { ...data, path: location.path } });
+  }
+
+  #taken({ path, cluster, self }: StoreLocation): Error {
+    const message = `Cannot create the store of ${self}: ${path} exists and is not a store. Remove it, or use another directory.`;
+    return new TroupeError(this.#plan.volumes.errors.exists, message, { data: { path, cluster, self } });
+  }
+
+  #mismatch(source: string, theirs: readonly NodeId[]): Error {
+    const { group, placement } = this.#plan;
+    return replicationError(
+      'TROUPE_GROUP_MISMATCH',
+      `Cannot create the group '${group}' with the members ${placement.members.join(', ')}: ${source} has the members ${theirs.join(', ')}. Use the same list everywhere.`,
+      { group, members: placement.members, theirs },
+    );
+  }
+}
+
+function incomplete(group: string, missing: readonly NodeId[]): Error {
+  return replicationError(
+    'TROUPE_GROUP_INCOMPLETE',
+    `Cannot create the group '${group}': these processes did not start it within ${FOUNDING_TIMEOUT / 1_000} s: ${missing.join(', ')}. Start all listed processes. Only the first start needs all of them.`,
+    { group, missing },
+  );
+}

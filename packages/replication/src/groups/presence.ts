@@ -1,0 +1,73 @@
+/**
+ * Each process that takes part in a group across processes runs a presence actor for it. The other processes ask this
+ * actor while they create the group, and `troupe cluster status` shows its `status`.
+ */
+import { type CoreProtocol, defineActor, memberName, type Ref, type RefOf } from '@troupe/actors';
+import type { CoreShape, NodeId } from '@troupe/protocol';
+import { type ClientHost, clientHost } from '../client-host.ts';
+import { type GroupName, spawnReachable } from './member-actors.ts';
+
+/**
+ * How far a member has come. An `empty` member has no data. A `ready` member has agreed to create the group, and has
+ * sent no protocol message yet. A `running` member has started, now or in an earlier process.
+ */
+export type MemberPhase = 'empty' | 'ready' | 'running';
+
+/** What a process reports about its member of a group. */
+export interface Presence extends GroupName {
+  readonly self: NodeId;
+  /** The processes that this process was started with. */
+  readonly members: readonly NodeId[];
+  readonly phase: MemberPhase;
+  /** The random id of the group's creation. A member that is not running yet reports its own proposal. */
+  readonly origin: string | undefined;
+}
+
+const KEY = 'troupe/groups';
+/** The fields of a member's status that operators see, if its protocol has them. */
+const SHOWN = ['role', 'leader', 'term', 'view', 'epoch', 'commitIndex', 'lastExecuted'];
+/** Shorter than `ASK`, because `describe` waits behind `status`. */
+const STATUS_ASK = { timeout: 500 } as const;
+const ASK = { timeout: 1_000 } as const;
+
+/** The source of each actor's answer. It is not in the actor's state, so that no message can change it. */
+const sources = new WeakMap<object, () => Presence>();
+
+export const GroupPresence = defineActor(import.meta, 'GroupPresence', {
+  init: (_group: string) => ({}),
+  on: {
+    describe: (_state, _: undefined, ctx): Presence | undefined => sources.get(ctx.self)?.(),
+    async status(_state, _: undefined, ctx) {
+      const own = sources.get(ctx.self)?.();
+      if (own === undefined) return [];
+      const status = own.phase === 'running' ? await statusOf(clientHost(ctx), own) : { role: 'creating' };
+      return [{ protocol: own.protocol, name: own.group, member: own.self, status }];
+    },
+  },
+});
+
+/** Answers other processes with the current result of `describe`, until the returned object is disposed. */
+export async function announce(host: ClientHost, describe: () => Presence): Promise<AsyncDisposable> {
+  const ref = await spawnReachable(host, GroupPresence, describe().group, { offer: KEY });
+  sources.set(ref, describe);
+  return ref;
+}
+
+/** Asks every process for its groups. Processes that do not answer in time are left out. */
+export async function askPresences(host: ClientHost): Promise<Presence[]> {
+  const refs = (await host.find(KEY)) as readonly RefOf<typeof GroupPresence>[];
+  const ask = async (ref: RefOf<typeof GroupPresence>) => await host.detached(() => ref.ask.describe(undefined, ASK));
+  const answers = await Promise.all(refs.map((ref) => ask(ref).catch(() => undefined)));
+  return answers.filter((answer) => answer !== undefined);
+}
+
+async function statusOf(host: ClientHost, { group, self }: Presence): Promise<Record<string, string | number>> {
+  try {
+    const member = await host.whereis<Ref<CoreProtocol<CoreShape>>>(memberName(group, self));
+    const reply = (await member?.ask.request({ kind: 'status' }, STATUS_ASK)) as { readonly status?: object };
+    const fields = Object.entries(reply.status ?? reply);
+    return Object.fromEntries(fields.filter(([name, value]) => SHOWN.includes(name) && value !== null));
+  } catch {
+    return { role: 'unresponsive' };
+  }
+}
