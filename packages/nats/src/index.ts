@@ -1,1 +1,1 @@
-export { IDENTITY } from './identity.ts';
+export { CLUSTER_ERRORS } from './errors.ts';

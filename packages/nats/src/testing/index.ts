@@ -1,0 +1,2 @@
+export { hasNatsServer, type NatsBroker, type NatsBrokerOptions, type NatsServer, startNats } from './broker.ts';
+export { type LoopbackProxy, startProxy } from './proxy.ts';
