@@ -1,1 +1,29 @@
-export { IDENTITY } from './identity.ts';
+export {
+  type Association,
+  type AssociationEffects,
+  type AssociationOptions,
+  createAssociation,
+  grant,
+  isFlushed,
+  type Packet,
+  receive,
+  reset,
+  type Segment,
+  tick,
+  write,
+} from './association.ts';
+export {
+  abandon,
+  createMembership,
+  type Heartbeat,
+  type LogEntry,
+  leave,
+  type Member,
+  type Membership,
+  type MembershipEffects,
+  onHeartbeat,
+  onLogResult,
+  onTick,
+  PROCESSES_MAX,
+  type View,
+} from './membership.ts';

@@ -14,6 +14,7 @@ interface SimulationModule {
 
 export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule>>> = {
   broadcast: () => import('./broadcast.ts'),
+  cluster: () => import('./cluster.ts'),
   commit: () => import('./commit.ts'),
   dht: () => import('./dht.ts'),
   membership: () => import('./membership.ts'),

@@ -1,0 +1,291 @@
+/**
+ * An association: a reliable, ordered channel between two nodes, over a bus that may lose, duplicate and reorder packets.
+ *
+ * It is a series of sessions. Within a session, segments are delivered exactly once, in order and without gaps
+ * (go-back-N). A session that makes no progress ends, and each side that had entered it reports `down`. Each side
+ * numbers its sessions with an epoch, so a packet of an earlier session is never accepted in a later one.
+ *
+ * There are two lanes. The data lane needs credit from the receiver, which bounds the memory of a slow consumer. The
+ * control lane needs none. Control may overtake data, but data never overtakes control.
+ *
+ * Time is a count of `tick` calls, so clocks need not agree, and a node that was paused does not blame its peer.
+ */
+
+/** The settings of an association. Both sides should use the same values. */
+export interface AssociationOptions {
+  /** The largest segment. Longer writes are fragmented. */
+  readonly segmentBytes: number;
+  /** The number of unacknowledged bytes at which sending stops. */
+  readonly windowBytes: number;
+  /** The ticks without an acknowledgement before the first retransmission. The delay doubles up to `keepAliveTicks`. */
+  readonly retransmitTicks: number;
+  /** The most ticks between two packets. */
+  readonly keepAliveTicks: number;
+  /** The ticks without progress after which the session ends. */
+  readonly timeoutTicks: number;
+}
+
+/** A write, or a fragment of one. */
+export interface Segment {
+  /** Whether it belongs to the control lane. */
+  readonly isControl: boolean;
+  /** Whether it is the last fragment of its write. */
+  readonly isLast: boolean;
+  /** The content. */
+  readonly bytes: Uint8Array;
+}
+
+/** The unit that the bus carries. */
+export interface Packet {
+  /** The sender's epoch. */
+  readonly epoch: number;
+  /** The receiver's epoch as far as the sender knows, or 0. */
+  readonly peerEpoch: number;
+  /** The number of segments that the sender has received in this session. */
+  readonly ack: number;
+  /** The total number of data bytes that the receiver of this packet may send in this session. */
+  readonly credit: number;
+  /** The number of `segment`, starting at 1, or 0 if there is none. */
+  readonly sequence: number;
+  /** The content, unless the packet is a handshake or an acknowledgement. */
+  readonly segment: Segment | undefined;
+}
+
+/** The effects of an association. `deliver`, `up` and `down` may call its functions again. */
+export interface AssociationEffects {
+  /** Sends a packet to the peer. */
+  send(packet: Packet): void;
+  /** Passes on the next segment. After consuming a data segment, call `grant` with its length. */
+  deliver(segment: Segment): void;
+  /** A session has begun. It has no credit until `grant` is called. */
+  up(): void;
+  /** The session has ended, or the first could not begin. `lost` counts the messages that may not have arrived. */
+  down(reason: string, lost: number): void;
+}
+
+interface Outgoing extends Segment {
+  /** The position among the segments of both lanes. */
+  readonly order: number;
+  /** The number of messages that are complete with this segment. */
+  readonly messages: number;
+}
+
+interface Session {
+  readonly control: Outgoing[];
+  readonly data: Outgoing[];
+  written: number;
+  /** The bytes in `control` and `data`. */
+  controlBytes: number;
+  dataBytes: number;
+  /** The segments in flight. The first has the number `acked + 1`. */
+  readonly unacked: Outgoing[];
+  unackedBytes: number;
+  acked: number;
+  /** The data bytes sent, and the limit that the peer has set for them. */
+  sentBytes: number;
+  credit: number;
+  /** The ticks since the last acknowledgement while segments are in flight, and the value at which to retransmit. */
+  stalledTicks: number;
+  retransmitAt: number;
+  /** The first segment in flight was retransmitted. The others follow when the peer acknowledges it. */
+  isRecovering: boolean;
+  received: number;
+  receivedBytes: number;
+  /** The limit for `receivedBytes`. */
+  granted: number;
+  /** The bytes received or granted since the last packet to the peer. */
+  unreportedBytes: number;
+}
+
+/** The state of one side of an association. */
+export interface Association {
+  /** The settings. */
+  readonly options: AssociationOptions;
+  /** `connecting` lasts until the first session begins or fails. Writes are queued meanwhile. */
+  status: 'connecting' | 'up' | 'down';
+  /** The number of the current or next session on this side. */
+  epoch: number;
+  /** The highest epoch received from the peer, or 0. */
+  peerEpoch: number;
+  /** The ticks since the last packet of this session from the peer. */
+  silentTicks: number;
+  /** The ticks since the last packet to the peer. */
+  idleTicks: number;
+  /** The queues and counters of the current session. */
+  session: Session;
+}
+
+/** Creates an association. `epoch` must exceed every epoch that an earlier association of this node had with the peer. */
+export function createAssociation(options: AssociationOptions, epoch: number): Association {
+  return { options, status: 'connecting', epoch, peerEpoch: 0, silentTicks: 0, idleTicks: 0, session: newSession() };
+}
+
+/** Queues bytes that contain `messages` messages, and sends what the window allows. The status must not be `down`. */
+export function write(
+  state: Association,
+  isControl: boolean,
+  bytes: Uint8Array,
+  messages: number,
+  out: AssociationEffects,
+): void {
+  const { session, options } = state;
+  const queue = isControl ? session.control : session.data;
+  const isFirst = session.written === 0;
+  for (let start = 0; start < bytes.length; start += options.segmentBytes) {
+    const isLast = start + options.segmentBytes >= bytes.length;
+    const part = isLast && start === 0 ? bytes : bytes.subarray(start, start + options.segmentBytes);
+    queue.push({ isControl, isLast, bytes: part, order: ++session.written, messages: isLast ? messages : 0 });
+  }
+  if (isControl) session.controlBytes += bytes.length;
+  else session.dataBytes += bytes.length;
+  if (state.status === 'up') transmit(state, out);
+  else if (isFirst) send(state, out);
+}
+
+/** Allows the peer to send this many more bytes on the data lane. */
+export function grant(state: Association, bytes: number, out: AssociationEffects): void {
+  state.session.granted += bytes;
+  state.session.unreportedBytes += bytes;
+  reportIfDue(state, out);
+}
+
+/** Handles a packet from the peer. */
+export function receive(state: Association, packet: Packet, out: AssociationEffects): void {
+  if (packet.epoch < state.peerEpoch) return;
+  if (packet.epoch > state.peerEpoch && state.status === 'up') end(state, 'it reset the connection', out);
+  state.peerEpoch = packet.epoch;
+  if (packet.peerEpoch !== state.epoch) return send(state, out);
+  state.silentTicks = 0;
+  if (state.status !== 'up') {
+    state.status = 'up';
+    send(state, out);
+    out.up();
+  }
+  const { session } = state;
+  session.credit = Math.max(session.credit, packet.credit);
+  if (packet.ack > session.acked) onAck(state, packet.ack, out);
+  transmit(state, out);
+  if (packet.segment !== undefined) onSegment(state, packet.sequence, packet.segment, out);
+}
+
+/** Advances time. Call it at a fixed interval, without catching up after a pause. */
+export function tick(state: Association, out: AssociationEffects): void {
+  const { session, options } = state;
+  if (session.unacked.length > 0) session.stalledTicks++;
+  if (++state.silentTicks > options.timeoutTicks || session.stalledTicks > options.timeoutTicks)
+    return reset(state, 'it did not respond', out);
+  if (session.stalledTicks >= options.retransmitTicks + session.retransmitAt) {
+    session.retransmitAt += Math.min(session.stalledTicks, options.keepAliveTicks);
+    // Only the first segment is resent, because the packets for a paused peer accumulate in the broker.
+    session.isRecovering = true;
+    send(state, out, session.acked + 1, session.unacked[0]);
+  } else if (
+    ++state.idleTicks >= options.keepAliveTicks ||
+    session.unreportedBytes > 0 ||
+    state.status === 'connecting'
+  )
+    send(state, out);
+}
+
+/** Ends the session, and tries to begin the next. */
+export function reset(state: Association, reason: string, out: AssociationEffects): void {
+  // A corrupt epoch would otherwise hide the real ones forever.
+  state.peerEpoch = 0;
+  end(state, reason, out);
+  send(state, out);
+}
+
+/** Returns whether the peer has acknowledged everything that was written. */
+export function isFlushed({ session }: Association): boolean {
+  return session.controlBytes + session.dataBytes + session.unackedBytes === 0;
+}
+
+function end(state: Association, reason: string, out: AssociationEffects): void {
+  const { status, session } = state;
+  state.status = 'down';
+  state.epoch++;
+  state.silentTicks = 0;
+  state.session = newSession();
+  const lost = [...session.unacked, ...session.data].reduce((sum, { messages }) => sum + messages, 0);
+  if (status !== 'down') out.down(reason, lost);
+}
+
+function onAck(state: Association, ack: number, out: AssociationEffects): void {
+  const { session } = state;
+  if (ack > session.acked + session.unacked.length) return;
+  for (const { bytes } of session.unacked.splice(0, ack - session.acked)) session.unackedBytes -= bytes.length;
+  session.acked = ack;
+  session.stalledTicks = 0;
+  session.retransmitAt = 0;
+  if (!session.isRecovering) return;
+  session.isRecovering = false;
+  for (const [at, segment] of session.unacked.entries()) send(state, out, ack + 1 + at, segment);
+}
+
+function onSegment(state: Association, sequence: number, segment: Segment, out: AssociationEffects): void {
+  const { session } = state;
+  // A duplicate means that an acknowledgement was lost, so the next tick repeats it.
+  if (sequence <= session.received) session.unreportedBytes++;
+  if (sequence !== session.received + 1 || (!segment.isControl && session.receivedBytes >= session.granted)) return;
+  session.received = sequence;
+  session.unreportedBytes += segment.bytes.length;
+  if (!segment.isControl) session.receivedBytes += segment.bytes.length;
+  out.deliver(segment);
+  reportIfDue(state, out);
+}
+
+/** Sends queued segments in the order written, except that control passes data that has no credit. */
+function transmit(state: Association, out: AssociationEffects): void {
+  const { session, options } = state;
+  while (session.unackedBytes < options.windowBytes) {
+    const control = session.control[0];
+    const data = session.sentBytes < session.credit ? session.data[0] : undefined;
+    const next = data === undefined || (control !== undefined && control.order < data.order) ? control : data;
+    if (next === undefined) return;
+    const { length } = next.bytes;
+    if (next.isControl) {
+      session.control.shift();
+      session.controlBytes -= length;
+    } else {
+      session.data.shift();
+      session.dataBytes -= length;
+      session.sentBytes += length;
+    }
+    session.unackedBytes += length;
+    send(state, out, session.acked + session.unacked.push(next), next);
+  }
+}
+
+/** Acknowledgements usually travel with replies, or wait for the next tick. A busy sender needs them sooner. */
+function reportIfDue(state: Association, out: AssociationEffects): void {
+  if (state.session.unreportedBytes >= state.options.windowBytes / 4) send(state, out);
+}
+
+function send(state: Association, out: AssociationEffects, sequence = 0, segment?: Segment): void {
+  const { epoch, peerEpoch, session } = state;
+  state.idleTicks = 0;
+  session.unreportedBytes = 0;
+  out.send({ epoch, peerEpoch, ack: session.received, credit: session.granted, sequence, segment });
+}
+
+function newSession(): Session {
+  return {
+    control: [],
+    data: [],
+    written: 0,
+    controlBytes: 0,
+    dataBytes: 0,
+    unacked: [],
+    unackedBytes: 0,
+    acked: 0,
+    sentBytes: 0,
+    credit: 0,
+    stalledTicks: 0,
+    retransmitAt: 0,
+    isRecovering: false,
+    received: 0,
+    receivedBytes: 0,
+    granted: 0,
+    unreportedBytes: 0,
+  };
+}
