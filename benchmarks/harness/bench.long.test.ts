@@ -161,7 +161,7 @@ describe('the command', () => {
 
   test('measures a prototype in a separate process and writes its results', async () => {
     const file = temporaryFile();
-    await run('local', '--quick', '--workload', 'ping-pong', '--subject', 'limit', '--json', file);
+    await run('local', '--quick', '--workload', 'ping-pong', '--subject', 'limit:array-queue', '--json', file);
     const document = JSON.parse(readFileSync(file, 'utf8')) as Document;
     expect(document.results).toHaveLength(1);
     expect(document.results[0]).toMatchObject({ suite: 'local', workload: 'ping-pong', subject: 'limit:array-queue' });

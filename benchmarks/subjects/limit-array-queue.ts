@@ -22,7 +22,7 @@ export const subjects: readonly Subject[] = [
 ];
 
 /** A first-in first-out queue over a power-of-two array that grows. */
-class Queue<T> {
+export class Queue<T> {
   #items: (T | undefined)[];
   #first = 0;
   #end = 0;

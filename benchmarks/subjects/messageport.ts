@@ -3,9 +3,10 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
+import { coldBench } from '../workloads/cold.ts';
 import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
-import type { Subject } from './subject.ts';
+import type { Prepare, Subject } from './subject.ts';
 
 export const subjects: readonly Subject[] = [
   {
@@ -17,12 +18,15 @@ export const subjects: readonly Subject[] = [
       threads: {
         'counting-small': () => counting(small),
         'counting-realistic': () => counting(realistic),
+        'counting-realistic-cold': () => coldBench(import.meta.url),
         ...roundTripWorkloads(echo),
         'timer-under-flood': flooded,
       },
     },
   },
 ];
+
+export const prepareCold: Prepare = () => counting(realistic);
 
 export interface Take {
   readonly type: 'take';

@@ -1,6 +1,7 @@
 /** Troupe between the calling thread (`main`) and one worker thread (`n1`), with default options. */
 import { type CausalityOptions, createSystem, type System } from 'troupe';
 import type { Bench } from '../harness/outcome.ts';
+import { coldBench } from '../workloads/cold.ts';
 import { askWorkloads, asleepBench, type Echo as EchoAsk, latencyFigures } from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
 import type { Prepare } from './subject.ts';
@@ -22,8 +23,11 @@ export const floods: Readonly<Record<string, Prepare>> = {
   'counting-realistic': () => counting('realistic'),
 };
 
+export const prepareCold: Prepare = () => counting('realistic');
+
 export const threads: Readonly<Record<string, Prepare>> = {
   ...floods,
+  'counting-realistic-cold': () => coldBench(import.meta.url),
   'ping-pong': () => pingPong(false),
   'ping-pong-latency': () => pingPong(true),
   'ping-pong-asleep': async () => asleepBench(await echo()),

@@ -31,6 +31,14 @@ export const THREADS: readonly Workload[] = [
     limit: 'limit:msgpackr-ring',
   },
   {
+    name: 'counting-realistic-cold',
+    about: 'The first 100,000 messages of counting-realistic in a fresh process, without a warm-up.',
+    results: [rate('counting-realistic-cold', 'messages/s')],
+    count: 100_000,
+    fixed: true,
+    alternates: true,
+  },
+  {
     name: 'ping-pong',
     about: 'Sends one message at a time to another thread and back, without pausing.',
     results: [rate('ping-pong', 'round trips/s')],
