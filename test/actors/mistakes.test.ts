@@ -32,7 +32,7 @@ const start = (options: unknown): Promise<string> =>
 describe('a definition', () => {
   it('without import.meta reports what was passed instead', () => {
     expect(define('Counter', { init, on: {} }, undefined)).toBe(
-      'Expected import.meta as the first argument, with the url of the module, got url: undefined, in a definition.',
+      'Expected import.meta as the first argument, with the url of the module (in a bundle, use the plugin in troupe/bundler), got url: undefined, in a definition.',
     );
   });
 

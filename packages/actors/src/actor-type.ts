@@ -5,6 +5,7 @@
 
 import type { Spec } from './actor-spec.ts';
 import type { Context } from './context.ts';
+import { reserveName } from './definition-names.ts';
 import { actorError } from './errors.ts';
 import { Interface, RESERVED_KINDS } from './interface.ts';
 import { type MailboxOptions, type MailboxPolicy, mailboxPolicy } from './mailbox/mailbox-policy.ts';
@@ -102,16 +103,10 @@ export class ActorType {
   }
 
   /** @throws TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE */
-  static define(url: string, name: string, spec: Spec): ActorType {
+  static define(url: string, name: string, spec: Spec, meta?: object): ActorType {
     checkSpec(url, name, spec);
     const type = new ActorType(url, name, spec);
-    if (definitions.has(type.key)) {
-      throw actorError(
-        'TROUPE_DEFINITION_DUPLICATE',
-        `The actor '${name}' is defined twice in ${url}. Give each definition in a module a unique name, and call defineActor at the top level of the module, not inside a function.`,
-        { url, name },
-      );
-    }
+    reserveName('actor', url, name, meta);
     definitions.set(type.key, type);
     return type;
   }
@@ -204,7 +199,11 @@ function behaviourTable(
 
 function checkSpec(url: string, name: string, spec: Spec): void {
   if (typeof url !== 'string' || url === '')
-    throw invalid(undefined, 'import.meta as the first argument, with the url of the module', `url: ${described(url)}`);
+    throw invalid(
+      undefined,
+      'import.meta as the first argument, with the url of the module (in a bundle, use the plugin in troupe/bundler)',
+      `url: ${described(url)}`,
+    );
   if (typeof name !== 'string' || name === '')
     throw invalid(url, 'a name, a non-empty string, as the second argument', described(name));
   const where = `${url}#${name}`;

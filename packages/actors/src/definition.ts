@@ -161,5 +161,6 @@ export function defineActor<A extends readonly [argument?: unknown], S, On exten
     meta?.url,
     name,
     spec as unknown as ActorSpec<readonly unknown[], unknown, Record<string, AnyFunction>>,
+    meta,
   ) as unknown as Definition<A, S, ProtocolOf<On>>;
 }

@@ -85,6 +85,7 @@ export {
   Verdict,
   withContext,
 } from './nodes/wire.ts';
+export type { ActorLogger, LogFunction } from './observers/actor-logger.ts';
 export type { SystemEvent } from './observers/events.ts';
 export { loggerOf } from './observers/logger.ts';
 export type { Subscription, SubscriptionOptions } from './observers/subscription.ts';

@@ -2,6 +2,8 @@
 
 // Imported because the `performance` global is a getter, which is slower.
 import { performance } from 'node:perf_hooks';
+// Imported because the fake timers of test runners replace the globals.
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import {
   type Alarm,
   asyncScope,

@@ -11,6 +11,8 @@
  * except that a lane with redelivery waits for the next incarnation.
  */
 
+// Imported because the fake timers of test runners replace the global.
+import { setImmediate } from 'node:timers';
 import { MessageChannel, MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import {
   DATA,

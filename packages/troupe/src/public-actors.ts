@@ -1,3 +1,4 @@
+export type { ActorLogger, LogFunction } from '@troupe/actors';
 export {
   type AnyRef,
   type Ask,
