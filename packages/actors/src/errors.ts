@@ -1,7 +1,6 @@
 /** The errors of `@troupe/actors`. */
 
-import { registerClass } from '@troupe/codec';
-import { TroupeError } from '@troupe/protocol';
+import { registerClass, TroupeError } from '@troupe/protocol';
 
 /**
  * The error codes of `@troupe/actors`, each with its meaning and remedy. The error reference is generated from this
@@ -116,6 +115,8 @@ export class Refusal extends TroupeError {
 
   constructor(message: string, data?: Readonly<Record<string, unknown>>) {
     super('TROUPE_REFUSED', message, data === undefined ? {} : { data });
+    // The application's own text is never shortened.
+    if (typeof message === 'string') this.message = message;
   }
 }
 

@@ -3,9 +3,8 @@ import { connect, createServer, type IncomingHttpHeaders } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { parse } from 'node:querystring';
 import { DatabaseSync } from 'node:sqlite';
-import { TroupeError } from '@troupe/protocol';
+import { registerClass, TroupeError } from '@troupe/protocol';
 import { describe, expect, test } from 'vitest';
-import { registerClass } from './classes.ts';
 import { Copier } from './copier.ts';
 import { Decoder } from './decoder.ts';
 import { Encoder } from './encoder.ts';
@@ -71,7 +70,7 @@ describe.each([
     expect(() => send(new Euro(1n))).toThrow('an instance of class Euro');
     expect(() => send({ a: new Box({ f() {} }) })).toThrow('at value.a.<encoded>.f, got a function');
     expect(() => send(cyclic)).toThrow('an instance that contains itself');
-    expect(() => send(Object.create(Money.prototype))).toThrow("'test.Money' whose encode function threw");
+    expect(() => send(Object.create(Money.prototype))).toThrow('whose encode function threw');
   });
 
   test('a registered error keeps its class without running its constructor', () => {

@@ -2,7 +2,7 @@
  * Decodes MessagePack extensions from untrusted bytes. They cover everything other than plain objects and dense arrays.
  */
 
-import { CLASS_NAME_MAX } from './classes.ts';
+import { CLASS_NAME_MAX } from '@troupe/protocol';
 import type { Decoder } from './decoder.ts';
 import { addErrorProperty, newError, type RegisteredAs } from './error-parts.ts';
 import { newInstance } from './instances.ts';

@@ -6,7 +6,7 @@
  * within a thread behave the same way, so the result does not depend on where the receiver runs.
  */
 
-import { classNamed, classOf } from './classes.ts';
+import { classNamed, classOf } from '@troupe/protocol';
 import { className, DOMExceptionClass, SuppressedErrorClass } from './kinds.ts';
 import { brokenGetter, Refusal } from './refusal.ts';
 import { shorten } from './value-path.ts';

@@ -8,10 +8,6 @@ export const CODEC_ERRORS = {
     'The received bytes are not a valid frame of this stream, and the frame was dropped. If later frames are rejected too, have the sender call `Encoder.reset()`.',
   TROUPE_CODEC_REENTERED:
     'A getter or a reference hook sent a value while another value was being copied or encoded. Compute such properties before sending.',
-  TROUPE_CLASS_INVALID:
-    'An argument of `registerClass` is invalid, or a different class is already registered under the name. The message says which.',
-  TROUPE_CLASS_UNKNOWN:
-    'A received value is an instance of a class that this thread has not registered. Call `registerClass` at the top level of a module that the receiver imports.',
 } as const;
 
 /** An error code of `@troupe/codec`. */

@@ -1,4 +1,3 @@
-export { type ClassCodec, registerClass } from './classes.ts';
 export { Copier, type CopierOptions } from './copier.ts';
 export { Decoder, type DecoderOptions } from './decoder.ts';
 export { ENCODER_DEFAULTS, Encoder, type EncoderOptions } from './encoder.ts';

@@ -5,7 +5,7 @@
  * their internal slots.
  */
 
-import { classOf } from './classes.ts';
+import { inheritsNothing, isInstance } from '@troupe/protocol';
 import { Moved, Shared } from './marks.ts';
 import { Refusal } from './refusal.ts';
 import { shorten } from './value-path.ts';
@@ -119,18 +119,10 @@ export function rareKind(value: object, prototype: object | null): Kind {
     }
     return builtin.kind;
   }
-  if (classOf(prototype, className(prototype))?.codec !== undefined) return Kind.Instance;
+  if (isInstance(value)) return Kind.Instance;
   if (isError(value)) return Kind.Error;
   if (inheritsNothing(prototype)) return rareKind(value, null);
   throw new Refusal(...describeRefused(value, prototype));
-}
-
-/**
- * Returns whether a prototype is empty and has no prototype itself. Parsers such as Fastify's use one as a faster
- * `Object.create(null)`, and their objects behave the same.
- */
-function inheritsNothing(prototype: object): boolean {
-  return Object.getPrototypeOf(prototype) === null && Reflect.ownKeys(prototype).length === 0;
 }
 
 function describeRefused(value: object, prototype: object): [got: string, advice: string] {

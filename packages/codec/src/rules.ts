@@ -6,8 +6,9 @@
  * value that it last returned. A getter runs again whenever the value is traversed again.
  */
 
+import { isPlaceholder } from '@troupe/protocol';
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
-import { isPlaceholder, OpenInstances } from './instances.ts';
+import { OpenInstances } from './instances.ts';
 import { Kind, NodeBuffer, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
 import { ArrayModels } from './models.ts';
 import { Refusal } from './refusal.ts';

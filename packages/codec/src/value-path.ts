@@ -3,6 +3,8 @@
  * formats the path only when it rejects something.
  */
 
+import { truncate } from '@troupe/protocol';
+
 /** A path step that is not a property key, such as a Set member or a Map key. */
 export class PathNote {
   readonly text: string;
@@ -25,7 +27,7 @@ const PATH_END_SHOWN = 80;
 
 /** Truncates text that came from a user's value, so that an error message stays short. */
 export function shorten(text: string): string {
-  return text.length > KEY_SHOWN_MAX ? `${text.slice(0, KEY_SHOWN_MAX)}…` : text;
+  return truncate(text, KEY_SHOWN_MAX);
 }
 
 /** Omits the middle of a long path, for an error message. */

@@ -3,6 +3,7 @@
  * Report bad input from a peer with `out.ignore(reason)` instead.
  */
 import { TroupeError } from './error.ts';
+import { preview } from './preview.ts';
 
 /**
  * Asserts an invariant of a core.
@@ -59,7 +60,7 @@ export function unreachable(value: never): never {
  */
 export function assertOption(condition: boolean, expected: string, got: unknown): asserts condition {
   if (condition) return;
-  throw new TroupeError('TROUPE_CORE_OPTIONS', `Expected ${expected}, got ${show(got)}. Correct this option.`, {
+  throw new TroupeError('TROUPE_CORE_OPTIONS', `Expected ${expected}, got ${preview(got)}. Correct this option.`, {
     data: { expected, got },
   });
 }

@@ -25,10 +25,20 @@ export class TroupeError extends Error {
   readonly data: Readonly<Record<string, unknown>>;
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
-    super(message, 'cause' in details ? { cause: details.cause } : undefined);
+    super(bounded(message), 'cause' in details ? { cause: details.cause } : undefined);
     this.code = code;
     this.data = details.data ?? {};
   }
+}
+
+/** A message longer than this quotes an oversized value. Only its beginning and its end are kept. */
+const MESSAGE_MAX = 4_096;
+const END_KEPT = 200;
+
+function bounded(message: string): string {
+  if (typeof message !== 'string' || message.length <= MESSAGE_MAX) return message;
+  const omitted = message.length - 2 * END_KEPT;
+  return `${message.slice(0, END_KEPT)}… (${omitted} more characters) …${message.slice(-END_KEPT)}`;
 }
 
 /**

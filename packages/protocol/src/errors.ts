@@ -15,5 +15,9 @@ export const PROTOCOL_ERRORS = {
   TROUPE_CORE_NOT_CONFORMING:
     '`checkCore` found that a core is nondeterministic, mutates shared data, depends on the order of node ids or replies twice. The message names the rule and the event.',
   TROUPE_NOT_PLAIN_DATA:
-    'A value that must be plain data contains a function, a symbol, a class instance or a cycle. Replace the part at `data.path` with plain data.',
+    'A value that must be plain data contains a function, a symbol, an instance of an unregistered class or a cycle. Replace the part at `data.path` with plain data.',
+  TROUPE_CLASS_INVALID:
+    'An argument of `registerClass` is invalid, or a different class is already registered under the name. The message says which.',
+  TROUPE_CLASS_UNKNOWN:
+    'A received value is an instance of a class that this thread has not registered. Call `registerClass` at the top level of a module that the receiver imports.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

@@ -2,6 +2,7 @@ export type { Answered, IsTied, RepliesOf, ReplyTo } from './answered.ts';
 export { assert, assertDefined, assertOption, assertSynchronous, unreachable } from './assert.ts';
 export { type Beside, beside, type Side } from './beside.ts';
 export { type Brand, compareIds, type NodeId, nodeId, sortedIds, type Ticks, ticks } from './brand.ts';
+export { CLASS_NAME_MAX, type ClassCodec, classNamed, classOf, registerClass } from './classes.ts';
 export type { Core } from './core.ts';
 export { type CrashStop, crashStop } from './crash-stop.ts';
 export { CoreDriver, type DriverHost, type DriverSituation, IGNORE_REASONS_MAX } from './driver.ts';
@@ -24,6 +25,14 @@ export type {
 } from './event.ts';
 export { EXCHANGES_MAX } from './exchange-queue.ts';
 export {
+  type InstanceParts,
+  inheritsNothing,
+  instanceFrom,
+  instanceParts,
+  isInstance,
+  isPlaceholder,
+} from './instances.ts';
+export {
   type Instance,
   KEY_LENGTH_MAX,
   KEYED_DEFAULTS,
@@ -40,6 +49,7 @@ export { type Carries, type Linked, type LinkIndication, type LinkRequest, linke
 export { type KeyedName, labelOf, type Name, type ScopedName } from './name.ts';
 export { PartPort } from './part-port.ts';
 export { clonePlain, fingerprint, PLAIN_DEPTH_MAX } from './plain-data.ts';
+export { preview, truncate } from './preview.ts';
 export { type Choose, chooseTame, EffectRecorder } from './recorder.ts';
 export { RequestNumbers } from './request-numbers.ts';
 export type { AnyShape, CoreShape, Shape } from './shape.ts';

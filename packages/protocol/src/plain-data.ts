@@ -1,11 +1,13 @@
 /**
  * Cloning and fingerprinting of plain data, which is what a core's state, events and effects consist of.
  *
- * Plain data means primitives, arrays, plain objects, Maps, Sets, ArrayBuffers and typed arrays. It has no cycles,
- * functions, symbols or class instances. These are simple implementations for tests and tools. A host may have faster
- * ones.
+ * Plain data means primitives, arrays, plain objects, Maps, Sets, ArrayBuffers, typed arrays and instances of classes
+ * that were registered with a codec. It has no cycles, functions or symbols. These are simple implementations for tests
+ * and tools. A host may have faster ones.
  */
 import { TroupeError } from './error.ts';
+import { instanceFrom, instanceParts, isInstance } from './instances.ts';
+import { truncate } from './preview.ts';
 
 /** The maximum nesting depth of plain data. Deeper data is assumed to contain a cycle. */
 export const PLAIN_DEPTH_MAX = 200;
@@ -57,6 +59,10 @@ function clone(value: unknown, path: (string | number)[], depth: number): unknow
       return new Map([...(value as Map<unknown, unknown>)].map(([key, part], i) => [child(key, i), child(part, i)]));
     case 'set':
       return new Set([...(value as Set<unknown>)].map(child));
+    case 'instance': {
+      const { name, data } = instanceParts(value);
+      return instanceFrom({ name, data: child(data, name) });
+    }
     case 'record':
       return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, child(part, key)]));
   }
@@ -83,6 +89,10 @@ function print(value: unknown, path: (string | number)[], depth: number): string
       return `Map{${[...(value as Map<unknown, unknown>)].map(([key, part], i) => `${child(key, i)}:${child(part, i)}`).sort()}}`;
     case 'set':
       return `Set{${[...(value as Set<unknown>)].map(child).sort()}}`;
+    case 'instance': {
+      const { name, data } = instanceParts(value);
+      return `new ${JSON.stringify(name)}(${child(data, name)})`;
+    }
     case 'record':
       return `{${Object.entries(value)
         .map(([key, part]) => `${JSON.stringify(key)}:${child(part, key)}`)
@@ -105,7 +115,7 @@ function kindOf(
   value: object,
   path: readonly (string | number)[],
   depth: number,
-): 'array' | 'buffer' | 'view' | 'map' | 'set' | 'record' {
+): 'array' | 'buffer' | 'view' | 'map' | 'set' | 'instance' | 'record' {
   if (depth > PLAIN_DEPTH_MAX) throw notPlain(path, 'a cycle, or data too deep');
   if (Array.isArray(value)) return 'array';
   const prototype = Object.getPrototypeOf(value) as object | null;
@@ -114,11 +124,16 @@ function kindOf(
   if (prototype === Set.prototype) return 'set';
   if (prototype === ArrayBuffer.prototype) return 'buffer';
   if (ArrayBuffer.isView(value) && 'slice' in value) return 'view';
-  throw notPlain(path, `an instance of ${prototype.constructor.name}`);
+  if (isInstance(value)) return 'instance';
+  throw notPlain(path, `an instance of ${prototype.constructor?.name}`);
 }
 
 function notPlain(path: readonly (string | number)[], got: string): TroupeError {
-  const shown = path.slice(0, PATH_SHOWN_MAX).join('.') + (path.length > PATH_SHOWN_MAX ? '…' : '');
+  const shown =
+    path
+      .slice(0, PATH_SHOWN_MAX)
+      .map((key) => truncate(`${key}`))
+      .join('.') + (path.length > PATH_SHOWN_MAX ? '…' : '');
   const at = path.length === 0 ? 'the value itself' : shown;
   return new TroupeError(
     'TROUPE_NOT_PLAIN_DATA',

@@ -1,6 +1,8 @@
 /** A system with a single node, which runs on the calling thread. */
 
 import { availableParallelism } from 'node:os';
+import { performance } from 'node:perf_hooks';
+import { clearInterval, setInterval, setTimeout } from 'node:timers';
 import {
   type CausalityOptions,
   Kernel,

@@ -4,6 +4,7 @@
  */
 
 import { availableParallelism } from 'node:os';
+import { clearInterval, setInterval } from 'node:timers';
 import {
   type CausalityOptions,
   Kernel,

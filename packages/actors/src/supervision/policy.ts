@@ -1,5 +1,6 @@
 /** Supervision options and their defaults, modelled on OTP's `supervisor`. */
 
+import { preview } from '@troupe/protocol';
 import type { Milliseconds } from '../host.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 
@@ -189,7 +190,7 @@ export function backoffPolicy(
   const backoff = { min, max, factor, jitter };
   const areNumbers = Object.values(backoff).every((value) => typeof value === 'number');
   if (!(areNumbers && min >= 0 && max >= min && factor >= 1 && jitter >= 0 && jitter <= 1))
-    throw optionInvalid(name, 'numbers with 0 ≤ min ≤ max, factor ≥ 1 and jitter from 0 to 1', JSON.stringify(backoff));
+    throw optionInvalid(name, 'numbers with 0 ≤ min ≤ max, factor ≥ 1 and jitter from 0 to 1', preview(backoff));
   return backoff;
 }
 

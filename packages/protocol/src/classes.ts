@@ -3,8 +3,7 @@
  * registered name, so decoding never loads or runs code that the receiver has not registered.
  */
 
-import { TroupeError } from '@troupe/protocol';
-import { shorten } from './value-path.ts';
+import { TroupeError } from './error.ts';
 
 /** Converts the instances of a class to sendable data and back. See `registerClass`. */
 export interface ClassCodec<T, Data> {
@@ -20,6 +19,7 @@ interface Class<T> {
   readonly prototype: T;
 }
 
+/** A registered class. */
 export interface Registration {
   readonly name: string;
   readonly type: Class<object>;
@@ -27,6 +27,7 @@ export interface Registration {
   readonly codec: ClassCodec<object, unknown> | undefined;
 }
 
+/** The maximum length of a registered name. */
 export const CLASS_NAME_MAX = 128;
 /** The prefix of the names that Troupe registers itself. */
 const RESERVED = 'troupe:';
@@ -106,17 +107,11 @@ export function classNamed(name: string): Registration | undefined {
   return byName.get(name) ?? (name.startsWith(RESERVED) ? registerPairList(name.slice(RESERVED.length)) : undefined);
 }
 
-/** Returns the registration of exactly this prototype. @param className Pass it to include the web classes. */
-export function classOf(prototype: object, className?: string): Registration | undefined {
-  if (className !== undefined && !byPrototype.has(prototype)) classNamed(RESERVED + className);
+/** Returns the registration of exactly this prototype. */
+export function classOf(prototype: object): Registration | undefined {
+  const known = byPrototype.get(prototype);
+  if (known !== undefined) return known;
+  const tag: unknown = Object.getOwnPropertyDescriptor(prototype, Symbol.toStringTag)?.value;
+  if (typeof tag === 'string' && !byName.has(RESERVED + tag)) registerPairList(tag);
   return byPrototype.get(prototype);
-}
-
-/** Returns the error for using an instance whose class this thread has not registered. */
-export function unknownClass(name: string): TroupeError {
-  return new TroupeError(
-    'TROUPE_CLASS_UNKNOWN',
-    `Cannot use an instance of the class '${shorten(name)}', because this thread has not registered it. Call registerClass in a module that the receiver imports.`,
-    { data: { name } },
-  );
 }
