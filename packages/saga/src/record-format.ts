@@ -1,0 +1,94 @@
+/**
+ * The stored form of a saga: a standard MessagePack array that starts with the format version.
+ *
+ *     saga:     [1, id, version, status, data, [step, ...], failure, startedAt, updatedAt]
+ *     removal:  [1, id]
+ *     step:     [name, stage, hasCompensation, status, failures, result, error]
+ *
+ * A status is an index into `SAGA_STATUSES` or `STEP_STATUSES`.
+ */
+import { TroupeError } from '@troupe/protocol';
+import { Packr } from 'msgpackr';
+import { SAGA_STATUSES, type SagaRecord, STEP_STATUSES, type StepError, type StepRecord } from './record.ts';
+import type { SagaWrite } from './shape.ts';
+
+const FORMAT_VERSION = 1;
+
+const packr = new Packr({ useRecords: false, mapsAsObjects: true, variableMapSize: true, copyBuffers: true });
+
+/** Encodes a saga or its removal for the log. Its strings must be well-formed Unicode. */
+export function encodeWrite({ id, saga }: SagaWrite): Uint8Array {
+  // The copy keeps a small record from retaining msgpackr's shared buffer.
+  return new Uint8Array(packr.pack(saga === null ? [FORMAT_VERSION, id] : fieldsOf(saga)));
+}
+
+function fieldsOf(saga: SagaRecord): unknown[] {
+  const { id, version, status, data, failure, startedAt, updatedAt } = saga;
+  const steps = saga.steps.map((step) => [
+    step.name,
+    step.stage,
+    step.hasCompensation,
+    STEP_STATUSES.indexOf(step.status),
+    step.failures,
+    step.result,
+    step.error,
+  ]);
+  return [FORMAT_VERSION, id, version, SAGA_STATUSES.indexOf(status), data, steps, failure, startedAt, updatedAt];
+}
+
+/**
+ * Decodes the result of `encodeWrite`.
+ *
+ * @throws TROUPE_SAGA_RECORD_MALFORMED
+ */
+export function decodeWrite(bytes: Uint8Array): SagaWrite {
+  const fields = unpackArray(bytes);
+  const [format, id, version, status, data, steps, failure, startedAt, updatedAt] = fields;
+  if (format !== FORMAT_VERSION) throw malformedRecord(`its format is ${String(format)}, not ${FORMAT_VERSION}`);
+  if (fields.length === 2 && typeof id === 'string') return { id, saga: null };
+  const saga = { id, version, status: SAGA_STATUSES[status as number], data, failure, startedAt, updatedAt };
+  const isValid =
+    typeof id === 'string' &&
+    saga.status !== undefined &&
+    data instanceof Uint8Array &&
+    Array.isArray(steps) &&
+    isError(failure) &&
+    [version, startedAt, updatedAt].every(Number.isFinite);
+  if (!isValid) throw malformedRecord('a field has the wrong type');
+  return { id, saga: { ...saga, steps: steps.map(decodeStep) } as SagaRecord };
+}
+
+function unpackArray(bytes: Uint8Array): unknown[] {
+  let fields: unknown;
+  try {
+    // msgpackr attaches a property to its input, so it gets a view of its own.
+    fields = packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength));
+  } catch (error) {
+    throw malformedRecord(`it is not valid MessagePack (${String(error).slice(0, 100)})`);
+  }
+  if (!Array.isArray(fields)) throw malformedRecord('it is not an array');
+  return fields;
+}
+
+function malformedRecord(reason: string): TroupeError {
+  const message = `Cannot read a stored saga: ${reason}. Upgrade Troupe if a newer version wrote it, or restore a backup.`;
+  return new TroupeError('TROUPE_SAGA_RECORD_MALFORMED', message);
+}
+
+function decodeStep(fields: unknown): StepRecord {
+  const [name, stage, hasCompensation, index, failures, result, error] = Array.isArray(fields) ? fields : [];
+  const status = STEP_STATUSES[index];
+  const isValid =
+    typeof name === 'string' &&
+    typeof hasCompensation === 'boolean' &&
+    status !== undefined &&
+    (result === null || result instanceof Uint8Array) &&
+    isError(error) &&
+    [stage, failures].every(Number.isSafeInteger);
+  if (!isValid) throw malformedRecord('a field of a step has the wrong type');
+  return { name, stage, hasCompensation, status, failures, result, error };
+}
+
+function isError(value: unknown): boolean {
+  return value === null || typeof (value as Partial<StepError> | undefined)?.message === 'string';
+}

@@ -1,0 +1,114 @@
+/** The stored state of one saga. Records are immutable: every change produces a new record that replaces the old one. */
+import { TroupeError } from '@troupe/protocol';
+import type { SagaPlan } from './plan.ts';
+
+/** The statuses of a saga. Stored records refer to them by index, so the order must not change. */
+export const SAGA_STATUSES = ['running', 'completed', 'compensating', 'compensated', 'failed'] as const;
+
+/** The status of a saga. `failed` means that a compensation is parked until an operator retries or resolves it. */
+export type SagaStatus = (typeof SAGA_STATUSES)[number];
+
+/** The statuses of a step. Stored records refer to them by index, so the order must not change. */
+export const STEP_STATUSES = [
+  'pending',
+  'running',
+  'completed',
+  'rejected',
+  'failed',
+  'compensating',
+  'compensated',
+  'parked',
+] as const;
+
+/** The status of a step. A `rejected` action had no effect. A `failed` action may have had one. */
+export type StepStatus = (typeof STEP_STATUSES)[number];
+
+/** Why an attempt failed. */
+export interface StepError {
+  readonly message: string;
+  /** The error's `code`, if it had one. */
+  readonly code: string | null;
+}
+
+/** The stored state of one step. */
+export interface StepRecord {
+  readonly name: string;
+  readonly stage: number;
+  readonly hasCompensation: boolean;
+  readonly status: StepStatus;
+  /** The failed attempts of the action or, once compensation has begun, of the compensation. */
+  readonly failures: number;
+  /** The encoded result of the action, or `null` if there is none. */
+  readonly result: Uint8Array | null;
+  /** The latest failure of the action or the compensation. */
+  readonly error: StepError | null;
+}
+
+/** The stored state of one saga. */
+export interface SagaRecord {
+  readonly id: string;
+  /** The version of the definition that the saga started with. */
+  readonly version: number;
+  readonly status: SagaStatus;
+  /** The encoded input. */
+  readonly data: Uint8Array;
+  readonly steps: readonly StepRecord[];
+  /** The failure that started the compensation. */
+  readonly failure: (StepError & { readonly step: string }) | null;
+  readonly startedAt: number;
+  readonly updatedAt: number;
+}
+
+/** Returns whether a saga with this status can never change again. A `failed` saga can, when it is retried. */
+export function isFinished(status: SagaStatus): boolean {
+  return status === 'completed' || status === 'compensated';
+}
+
+/** Returns the record of a saga in which no step has started. */
+export function newRecord(id: string, data: Uint8Array, { version, steps }: SagaPlan, now: number): SagaRecord {
+  return {
+    id,
+    version,
+    status: 'running',
+    data,
+    steps: steps.map(({ name, stage, compensation }) => ({
+      name,
+      stage,
+      hasCompensation: compensation !== null,
+      status: 'pending',
+      failures: 0,
+      result: null,
+      error: null,
+    })),
+    failure: null,
+    startedAt: now,
+    updatedAt: now,
+  };
+}
+
+/**
+ * Returns the plan that an unfinished saga continues with. Timeouts and retry policies may have changed.
+ *
+ * @throws TROUPE_SAGA_DEFINITION_CHANGED if its version is missing, or has other steps or another order.
+ */
+export function planFor({ id, version, steps }: SagaRecord, plans: readonly SagaPlan[]): SagaPlan {
+  const plan = plans.find((candidate) => candidate.version === version);
+  const stored = outline(steps);
+  const defined = plan && outline(plan.steps.map((step) => ({ ...step, hasCompensation: step.compensation !== null })));
+  if (plan !== undefined && stored === defined) return plan;
+  const problem = defined === undefined ? 'that version is not defined' : `that version now has the steps ${defined}`;
+  throw new TroupeError(
+    'TROUPE_SAGA_DEFINITION_CHANGED',
+    `Cannot resume the saga '${id}': it started with version ${version} and the steps ${stored}, but ${problem}. Give the new steps a new version, and keep the old ones in 'previous'.`,
+    { data: { id, version, stored, defined: defined ?? null } },
+  );
+}
+
+/** Describes the structure, as in `"a" (with compensation) -> "b" + "c"`. */
+function outline(steps: readonly Pick<StepRecord, 'name' | 'stage' | 'hasCompensation'>[]): string {
+  const parts = steps.map(({ name, stage, hasCompensation }, index) => {
+    const separator = index === 0 ? '' : stage === steps[index - 1]?.stage ? ' + ' : ' -> ';
+    return `${separator}${JSON.stringify(name)}${hasCompensation ? ' (with compensation)' : ''}`;
+  });
+  return parts.join('');
+}

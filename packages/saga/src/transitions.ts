@@ -1,0 +1,88 @@
+/** The state transitions of one saga, as functions from a record to the next record. */
+import type { RetryPolicy } from './plan.ts';
+import type { SagaRecord, StepError, StepRecord, StepStatus } from './record.ts';
+import type { SagaRules } from './rules.ts';
+
+/** How an attempt ended. After `rejected`, the attempt had no effect. After `failed`, it may have had one. */
+export type AttemptOutcome =
+  | { readonly kind: 'succeeded'; readonly result: Uint8Array | null }
+  | { readonly kind: 'rejected' | 'failed'; readonly error: StepError };
+
+export function withStep(saga: SagaRecord, index: number, change: Partial<StepRecord>): SagaRecord {
+  return { ...saga, steps: saga.steps.with(index, { ...(saga.steps[index] as StepRecord), ...change }) };
+}
+
+/** Applies the outcome of an attempt of an action. The step stays `running` if it will be retried. */
+export function afterAction(
+  rules: SagaRules,
+  saga: SagaRecord,
+  index: number,
+  outcome: AttemptOutcome,
+  { attempts }: RetryPolicy,
+  isResumed: boolean,
+): SagaRecord {
+  if (outcome.kind === 'succeeded')
+    return withStep(saga, index, { status: 'completed', result: outcome.result, error: null });
+  const step = saga.steps[index] as StepRecord;
+  const { kind, error } = outcome;
+  const failures = step.failures + 1;
+  if (kind === 'failed' && failures < attempts) return withStep(saga, index, { failures, error });
+  const status = kind === 'rejected' && rules.provesNoEffect(step, isResumed) ? 'rejected' : 'failed';
+  const failure = saga.failure ?? { step: step.name, ...error };
+  return { ...withStep(saga, index, { status, failures, error }), status: 'compensating', failure };
+}
+
+/** Applies the outcome of an attempt of a compensation. The step stays `compensating` if it will be retried. */
+export function afterCompensation(
+  rules: SagaRules,
+  saga: SagaRecord,
+  index: number,
+  outcome: AttemptOutcome,
+  { attempts }: RetryPolicy,
+): SagaRecord {
+  if (outcome.kind === 'succeeded') return withStep(saga, index, { status: 'compensated' });
+  const failures = (saga.steps[index] as StepRecord).failures + 1;
+  const status = outcome.kind === 'failed' && failures < attempts ? 'compensating' : rules.afterLastCompensation();
+  return withStep(saga, index, { status, failures, error: outcome.error });
+}
+
+/**
+ * Starts the next stage, or settles the saga, if the current stage is over.
+ *
+ * @param isInFlight Returns whether the step at an index has an attempt in flight.
+ */
+export function advance(rules: SagaRules, saga: SagaRecord, isInFlight: (index: number) => boolean): SagaRecord {
+  if (saga.status === 'running') {
+    if (has(saga, 'running')) return saga;
+    const next = saga.steps.find(({ status }) => status === 'pending');
+    if (next === undefined) return { ...saga, status: 'completed' };
+    return changeSteps(saga, (step) => step.stage === next.stage, { status: 'running' });
+  }
+  if (saga.status !== 'compensating') return saga;
+  // A parallel action that is in flight may finish its attempt. One that waits for a retry gets none.
+  const stopped = changeSteps(saga, (step, index) => step.status === 'running' && !isInFlight(index), {
+    status: 'failed',
+  });
+  if (has(stopped, 'running') || has(stopped, 'compensating')) return stopped;
+  // Earlier stages wait for a parked compensation, because they may only be undone after it.
+  if (has(stopped, 'parked')) return { ...stopped, status: 'failed' };
+  const due = stopped.steps.filter(rules.needsCompensation);
+  if (due.length === 0) return { ...stopped, status: 'compensated' };
+  const stage = rules.nextToCompensate(due.map((step) => step.stage));
+  return changeSteps(stopped, (step) => step.stage === stage && due.includes(step), {
+    status: 'compensating',
+    failures: 0,
+  });
+}
+
+export function changeSteps(
+  saga: SagaRecord,
+  matches: (step: StepRecord, index: number) => boolean,
+  change: Partial<StepRecord>,
+): SagaRecord {
+  return { ...saga, steps: saga.steps.map((step, index) => (matches(step, index) ? { ...step, ...change } : step)) };
+}
+
+function has({ steps }: SagaRecord, status: StepStatus): boolean {
+  return steps.some((step) => step.status === status);
+}
