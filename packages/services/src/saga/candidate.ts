@@ -1,5 +1,5 @@
 /**
- * The life of an orchestrator actor: it claims the log, serves until a write fails or another orchestrator takes over,
+ * The main loop of an orchestrator actor: it claims the log, serves until a write fails or another orchestrator takes over,
  * and then claims the log again. While another orchestrator holds the log, it is a standby.
  */
 import type { Context } from '@troupe/actors';
@@ -54,7 +54,7 @@ export class Candidate {
   }
 
   serve(call: Call, respond: Respond): void {
-    if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error });
+    if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
     else this.#server.serve(call, respond);
   }
 
@@ -107,7 +107,7 @@ export class Candidate {
     } finally {
       cancel();
       this.#server = undefined;
-      server.answerAll({ kind: 'inactive', error: undefined });
+      server.answerAll({ kind: 'inactive', error: undefined, mayHaveArrived: true });
     }
   }
 

@@ -56,6 +56,7 @@ export class Connection {
     let tried: OrchestratorRef[] = [];
     let pause = PAUSE_MILLISECONDS.min;
     let cause: unknown;
+    let mayHaveArrived = false;
     for (let isResent = false; ; isResent = true) {
       if (this.isClosed) throw sagaError('TROUPE_SAGA_NOT_RUNNING', `The handle to the sagas '${name}' is closed.`, data);
       const left = Math.min(deadline, activeAt + UNAVAILABLE_MILLISECONDS) - host.now();
@@ -75,13 +76,19 @@ export class Connection {
       if (answer.kind === 'inactive') {
         // An ask that the caller's own deadline cut short says nothing about the orchestrator.
         if (host.now() < deadline - 1) cause = answer.error ?? cause;
+        mayHaveArrived ||= answer.mayHaveArrived;
         if (this.#active === ref) this.#active = undefined;
         tried.push(ref);
         continue;
       }
       this.#active = ref;
       if (answer.kind === 'done') return answer.value;
-      if (answer.kind === 'rejected') throw answer.error;
+      if (answer.kind === 'rejected') {
+        // An earlier copy of this call has already retried or resolved the compensation.
+        if (mayHaveArrived && isTroupeError(answer.error, 'TROUPE_SAGA_NOT_PARKED')) return null;
+        throw answer.error;
+      }
+      mayHaveArrived = true;
       [activeAt, cause, tried] = [host.now(), undefined, []];
     }
   }
@@ -92,7 +99,7 @@ export class Connection {
       return await this.host.detached(() => ref.ask.call(call, options));
     } catch (error) {
       if (!isTroupeError(error) && signal?.aborted !== true) throw error;
-      return { kind: 'inactive', error };
+      return { kind: 'inactive', error, mayHaveArrived: true };
     }
   }
 }

@@ -34,7 +34,7 @@ export class DiskLog implements SagaLog {
 
   /** Creates the volume unless the directory already has one. A restarting orchestrator never replaces a lost log. */
   static async createIfNew(directory: string, name: string): Promise<void> {
-    if ((await volumesIn(directory)).length > 0) return;
+    if (volumesIn(directory).length > 0) return;
     const volume = await openVolume({ ...new DiskLog(directory, name).#location, create: true });
     await volume.close();
   }

@@ -13,7 +13,7 @@ type Group = RaftHandle<Command, number, number | null, Uint8Array[]>;
 
 const PAGE_BYTES = 2 ** 20;
 /** Enough for a batch that ends with a saga of the maximum size. */
-const COMMAND_BYTES_MAX = 2 ** 25;
+const COMMAND_BYTES_MAX = 15 * 2 ** 20;
 /** How long a stopping orchestrator tries to give up its lease. @units milliseconds */
 const RELEASE_TIMEOUT = 500;
 

@@ -25,7 +25,7 @@ export type Answer =
   /** The orchestrator is active, but has no result yet. The caller sends the call again. */
   | { readonly kind: 'pending' }
   /** This orchestrator does not hold the log. `error` is the reason, unless it is a healthy standby. */
-  | { readonly kind: 'inactive'; readonly error: unknown }
+  | { readonly kind: 'inactive'; readonly error: unknown; readonly mayHaveArrived: boolean }
   | { readonly kind: 'rejected'; readonly error: unknown };
 
 export type Respond = (answer: Answer) => void;

@@ -18,7 +18,7 @@ import type { Claim, EncodedWrite, SagaLog } from './log.ts';
 import type { DefinedStep } from './steps.ts';
 
 /** A batch is split into writes of about this size. */
-const WRITE_BYTES = 2 ** 22;
+const WRITE_BYTES = 2 ** 20;
 
 /** One version of a definition. */
 export interface Version {

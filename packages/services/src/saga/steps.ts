@@ -73,7 +73,7 @@ type With<Results, Name extends string, Result> = {
   readonly [K in keyof Results | Name]: K extends keyof Results ? Results[K] : Result;
 };
 
-const STEPS_MAX = 100;
+const STEPS_MAX = 50;
 const TIMEOUT_DEFAULT = 30_000;
 const BACKOFF_DEFAULT = { min: 100, max: 30_000, factor: 2, jitter: 0.2 };
 
