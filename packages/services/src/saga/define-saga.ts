@@ -1,5 +1,6 @@
 /** Wraps the steps of a saga in an actor definition, which every thread can load. */
-import { type Context, type Definition, deferReply, defineActor, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type Context, type Definition, defineActor, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { deferReply } from '@troupe/actors/host';
 import { Candidate, type CandidateSetup } from './candidate.ts';
 import type { Answer, Call } from './server.ts';
 import type { Version } from './session.ts';

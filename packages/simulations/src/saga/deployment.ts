@@ -12,12 +12,17 @@ export const PARTICIPANT = 'n2' as NodeId;
 
 const LEASE = 120;
 const RESEND = 30 as Ticks;
+const DELAY_MAX = 200;
+/** The scope of the participant's timers. Epochs start at 1. */
+const DELAYED = 0;
 const CALLS_PER_BOOT = 1_000_000;
+
+type Invoke = Work & { readonly kind: 'invoke'; readonly epoch: number; readonly token: number; readonly attempt: number };
 
 type Message =
   | ({ readonly kind: 'log-call' } & LogCall)
   | { readonly kind: 'log-reply'; readonly call: number; readonly epoch: number | null; readonly sagas?: SagaRecord[] }
-  | ({ readonly kind: 'invoke'; readonly epoch: number; readonly token: number } & Work)
+  | Invoke
   | { readonly kind: 'outcome'; readonly epoch: number; readonly token: number; readonly outcome: AttemptOutcome };
 
 interface NodeState {
@@ -30,6 +35,8 @@ interface NodeState {
   /** The call to the log that is in flight, and the tokens of the persists that it carries. */
   inFlight: (LogCall & { readonly tokens: readonly number[] }) | undefined;
   isRestart: boolean;
+  /** The invocations that the participant has delayed, possibly beyond their timeout. */
+  readonly delayed: { readonly from: NodeId; readonly message: Invoke }[];
   session:
     | {
         readonly epoch: number;
@@ -73,15 +80,21 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       const sagas = command.kind === 'claim' && epoch !== null ? { sagas: [...node.stored.log.sagas.values()] } : {};
       out.send(from, { kind: 'log-reply', call, epoch, ...sagas }, written);
     } else if (message.kind === 'invoke') {
+      if (!out.buggify(`the ${message.phase} is slow`)) return execute(node, from, message, out);
+      const name = node.delayed.push({ from, message }) - 1;
+      out.setTimer({ scope: DELAYED, name }, out.choose('delay of a step', DELAY_MAX) as Ticks);
+    } else if (message.kind === 'log-reply') onLogReply(node, message, now, out);
+    else if (message.epoch === node.session?.epoch)
+      run(node, { kind: 'replied', now, token: message.token, reply: message.outcome }, out);
+  }
+
+  function execute(node: NodeState, from: NodeId, message: Invoke, out: Out): void {
       const { epoch, token, id, step, phase, key } = message;
       const reply = (outcome: AttemptOutcome, after?: number): void =>
         out.send(from, { kind: 'outcome', epoch, token, outcome }, after);
       if (out.buggify(`the ${phase} throws`)) return reply({ kind: 'failed', error: { message: 'busy', code: null } });
       const written = store(node, { kind: 'work', id, step, phase, key, isDeclined: isDeclined(message) }, out);
       reply(node.stored.outcome as AttemptOutcome, written);
-    } else if (message.kind === 'log-reply') onLogReply(node, message, now, out);
-    else if (message.epoch === node.session?.epoch)
-      run(node, { kind: 'replied', now, token: message.token, reply: message.outcome }, out);
   }
 
   function onLogReply(node: NodeState, reply: Extract<Message, { kind: 'log-reply' }>, now: Ticks, out: Out): void {
@@ -104,7 +117,10 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
     if (session === undefined) return;
     const { epoch } = session;
     core.step(session.state, event, {
-      ...({} as Effects<Orchestrator>),
+      send: () => {},
+      apply: () => {},
+      forget: () => {},
+      buggify: (label) => out.buggify(label),
       setTimer: (name, delay) => out.setTimer({ scope: epoch, name }, delay),
       cancelTimer: (name) => out.cancelTimer({ scope: epoch, name }),
       persist: (token, write) => void session.batch.push({ token, write }),
@@ -116,7 +132,7 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
         if (request.kind === 'abort' || token === undefined) return;
         const work = { id: request.saga.id, step: request.step, phase: request.phase, key: request.key };
         out.indicate({ kind: 'invoked', ...work });
-        out.send(PARTICIPANT, { kind: 'invoke', epoch, token, ...work });
+        out.send(PARTICIPANT, { kind: 'invoke', epoch, token, attempt: request.attempt, ...work });
       },
     });
   }
@@ -124,7 +140,7 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
   return {
     name: 'saga deployment',
     init: (options, stored = emptyStored()) => {
-      return { options, stored, writes: 0, calls: 0, inFlight: undefined, isRestart: true, session: undefined };
+      return { options, stored, writes: 0, calls: 0, inFlight: undefined, isRestart: true, delayed: [], session: undefined };
     },
     fold: (stored = emptyStored(), change) => applyChange(code, stored, change),
     step(node, event, out) {
@@ -136,7 +152,10 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       else if (event.kind === 'timeout') {
         const { timer } = event;
         if (timer === 'log') callLog(node, out);
-        else if (timer.scope === node.session?.epoch) run(node, { ...event, timer: timer.name }, out);
+        else if (timer.scope === DELAYED) {
+          const { from, message } = node.delayed[timer.name] as NodeState['delayed'][number];
+          execute(node, from, message, out);
+        } else if (timer.scope === node.session?.epoch) run(node, { ...event, timer: timer.name }, out);
       }
       if (node.inFlight === undefined && (node.session?.batch.length ?? 0) > 0) callLog(node, out);
     },
@@ -163,9 +182,9 @@ function callLog(node: NodeState, out: Out): void {
 }
 
 /**
- * Declines about one attempt in ten. All copies of an attempt get the same answer, because a rejection promises that
+ * Declines about a tenth of the first attempts and half of the retries. All copies of an attempt get the same answer, because a rejection promises that
  * the attempt has no effect.
  */
-function isDeclined({ epoch, token, step }: Extract<Message, { kind: 'invoke' }>): boolean {
-  return (token * 7 + epoch * 3 + step) % 10 === 0;
+function isDeclined({ epoch, token, step, attempt }: Invoke): boolean {
+  return (token * 7 + epoch * 3 + step) % 10 < (attempt === 1 ? 1 : 5);
 }

@@ -1,0 +1,106 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createSystem } from 'troupe';
+import { type Sagas, StepRejection, start } from 'troupe/saga';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { Changed, Order, Replaced, script, Upgraded } from './fixtures/scripted.ts';
+import { Ledger, Transfer } from './fixtures/transfer.ts';
+
+const SLOW = { timeout: 30_000 };
+let storage: { directory: string };
+
+beforeEach(async () => {
+  Object.assign(script, { calls: [], behaviours: {} });
+  const directory = await mkdtemp(join(tmpdir(), 'troupe-saga-'));
+  storage = { directory };
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+});
+
+describe.each([
+  ['a local log', {}],
+  ['a replicated log', { nodes: ['main'] }],
+])('with %s', (_name, placement) => {
+  it('resumes after a restart, and rejects a changed definition without losing the saga', SLOW, async () => {
+    await using system = await createSystem({ logLevel: 'fatal' });
+    const options = { name: 'orders', storage, ...placement };
+    {
+      await using sagas = await start(system, { saga: Order, ...options });
+      await sagas.run('first', { id: 'done' });
+      const { promise: isShipping, resolve } = Promise.withResolvers<AbortSignal>();
+      script.behaviours['ship'] = ({ signal }) => new Promise(() => resolve(signal));
+      await sagas.begin('second', { id: 'open' });
+      const signal = await isShipping;
+      await sagas.close();
+      expect(signal.aborted).toBe(true);
+    }
+    Object.assign(script, { calls: [], behaviours: {} });
+    for (const saga of [Changed, Replaced]) {
+      const changed = { code: 'TROUPE_SAGA_DEFINITION_CHANGED', data: { id: 'open', version: 1 } };
+      await expect(start(system, { saga, ...options })).rejects.toMatchObject(changed);
+    }
+    await using sagas = await start(system, { saga: Upgraded, ...options });
+    expect(await sagas.wait('open')).toMatchObject({ status: 'completed', version: 1, data: 'second' });
+    expect(await sagas.run('first', { id: 'done' })).toMatchObject({ status: 'completed', version: 1 });
+    expect(await sagas.run('third')).toMatchObject({ status: 'completed', version: 2 });
+    expect(script.calls).toEqual(['ship', 'reserve', 'deliver']);
+  });
+});
+
+it('keeps a parked saga on disk while the log is compacted', SLOW, async () => {
+  await using system = await createSystem({ logLevel: 'fatal' });
+  const options = { saga: Order, storage, finishedMax: 5 };
+  const decline = (): never => {
+    throw new StepRejection('no');
+  };
+  {
+    await using sagas = await start(system, options);
+    script.behaviours = { ship: decline, 'undo reserve': decline };
+    await sagas.run(0, { id: 'parked' });
+    script.behaviours = {};
+    for (let round = 0; round < 20; round++) await Promise.all(Array.from({ length: 50 }, () => sagas.run(round)));
+  }
+  await using sagas = await start(system, options);
+  expect((await sagas.metrics()).stored).toMatchObject({ failed: 1, completed: 5 });
+  await sagas.retry('parked');
+  expect((await sagas.wait('parked')).status).toBe('compensated');
+});
+
+it("rejects another saga's directory", async () => {
+  await using system = await createSystem({ logLevel: 'fatal' });
+  await (await start(system, { saga: Order, storage })).close();
+  await expect(start(system, { saga: Changed, storage })).rejects.toMatchObject({ code: 'TROUPE_STORAGE_OWNER' });
+});
+
+describe('when the thread of the orchestrator dies', () => {
+  async function interrupt(sagas: Sagas<{ stallsUntilAfter: number; isDeclined?: boolean }, unknown>, kill: (node: string) => Promise<void>) {
+    const { epoch, node } = await sagas.metrics();
+    const outcomes = Promise.all([
+      sagas.run({ stallsUntilAfter: epoch }, { id: 'a' }),
+      sagas.run({ stallsUntilAfter: epoch, isDeclined: true }, { id: 'b' }),
+    ]);
+    await expect.poll(async () => (await sagas.list()).map(({ steps }) => steps[1]?.status), SLOW).toEqual(['running', 'running']);
+    await kill(node);
+    expect((await outcomes).map(({ status }) => status)).toEqual(['completed', 'compensated']);
+    return node;
+  }
+
+  it('its next incarnation resumes the sagas, and pending calls get their outcomes', SLOW, async () => {
+    await using system = await createSystem({ nodes: ['n1'], logLevel: 'fatal' });
+    const env = await system.spawn(Ledger, undefined, { node: 'main' });
+    await using sagas = await start(system, { saga: Transfer, env, node: 'n1', storage });
+    await interrupt(sagas, (node) => system.kill(node));
+    expect(await env.ask.applied()).toEqual(['a/credit', 'a/debit']);
+    expect((await sagas.metrics()).totals.resumed).toBe(2);
+  });
+
+  it('a standby takes over a replicated log', { timeout: 60_000 }, async () => {
+    const nodes = ['n1', 'n2', 'n3'];
+    await using system = await createSystem({ nodes: nodes.map((name) => ({ name, restarts: 0 })), logLevel: 'fatal' });
+    const env = await system.spawn(Ledger, undefined, { node: 'main' });
+    await using sagas = await start(system, { saga: Transfer, env, nodes, storage, lease: 1_500 });
+    const killed = await interrupt(sagas, (node) => system.kill(node));
+    expect(await env.ask.applied()).toEqual(['a/credit', 'a/debit']);
+    expect((await sagas.metrics()).node).not.toBe(killed);
+  });
+});

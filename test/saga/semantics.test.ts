@@ -1,0 +1,240 @@
+import { connect, defineSaga, type SagaEvent, StepRejection, start, steps } from 'troupe/saga';
+import { testSystem } from 'troupe/testkit';
+import { beforeEach, describe, expect, expectTypeOf, it, onTestFinished } from 'vitest';
+import { Order, script } from './fixtures/scripted.ts';
+
+beforeEach(() => void Object.assign(script, { calls: [], behaviours: {} }));
+
+async function running(options: { unfinishedMax?: number; finishedMax?: number } = {}) {
+  const system = testSystem();
+  onTestFinished(() => system[Symbol.asyncDispose]());
+  const sagas = await start(system, { saga: Order, storage: 'memory', ...options });
+  /** Runs a saga for a minute of virtual time. */
+  const run = async (id = 'a') => {
+    const outcome = sagas.run({ id }, { id });
+    await system.advance(60_000);
+    return await outcome;
+  };
+  return { system, sagas, run };
+}
+
+const reject = (): never => {
+  throw new StepRejection('declined');
+};
+const fail = (): never => {
+  throw Object.assign(new Error('down'), { code: 'ECONNRESET' });
+};
+const hang = (): Promise<never> => new Promise(() => {});
+
+describe('a saga', () => {
+  it('runs its steps in order, and passes on the data and the results', async () => {
+    const { sagas } = await running();
+    script.behaviours['ship'] = ({ data, results, key }) => ({ data, results, key });
+    const data = { when: new Date(5), amount: 7n, tags: new Set(['x']) };
+    const outcome = await sagas.run(data, { id: 'a' });
+    expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'ship']);
+    expect(outcome).toMatchObject({ id: 'a', status: 'completed', failure: null });
+    const results = { reserve: 'reserve done', pay: 'pay done', pack: 'pack done' };
+    expect(outcome.results.ship).toEqual({ data, results, key: 'a/ship' });
+  });
+
+  it('infers the types of the results', () => {
+    steps<{ sku: string }>()
+      .step('price', { action: async ({ data }) => data.sku.length })
+      .step('pay', {
+        action: ({ results }) => ({ cents: results.price }),
+        compensate: ({ result }) => expectTypeOf(result).toEqualTypeOf<{ cents: number } | undefined>(),
+      })
+      .parallel('pack', { action: ({ results }) => expectTypeOf(results).toEqualTypeOf<{ readonly price: number }>() });
+  });
+
+  it('compensates the completed steps in reverse order after a rejection, but not the rejected one', async () => {
+    const { run } = await running();
+    script.behaviours['ship'] = reject;
+    script.behaviours['undo pay'] = ({ result }) => script.calls.push(`with ${result}`);
+    expect(await run()).toMatchObject({ status: 'compensated', failure: { step: 'ship', message: 'declined' } });
+    expect(script.calls.slice(3)).toEqual(['ship', 'undo pay', 'with pay done', 'undo pack', 'undo reserve']);
+  });
+
+  it('retries with backoff under one idempotency key, and compensates a step that kept failing', async () => {
+    const { system, run } = await running();
+    const began = system.now;
+    const attempts: unknown[] = [];
+    script.behaviours['reserve'] = ({ key, attempt }) => attempts.push([key, attempt, system.now - began]) && fail();
+    expect((await run()).failure).toEqual({ step: 'reserve', message: 'down', code: 'ECONNRESET' });
+    expect(attempts).toEqual([
+      ['a/reserve', 1, 0],
+      ['a/reserve', 2, 100],
+      ['a/reserve', 3, 300],
+    ]);
+    expect(script.calls.slice(3)).toEqual(['undo reserve']);
+  });
+
+  it('aborts an attempt that times out, and compensates it although the retry is rejected', async () => {
+    const { run } = await running();
+    let aborted: AbortSignal | undefined;
+    script.behaviours['reserve'] = ({ attempt, signal }) => {
+      aborted ??= signal;
+      return attempt === 1 ? hang() : reject();
+    };
+    expect((await run()).failure?.code).toBe('TROUPE_SAGA_STEP_REJECTED');
+    expect(aborted?.reason).toMatchObject({ code: 'TROUPE_SAGA_STEP_TIMEOUT' });
+    expect(script.calls).toEqual(['reserve', 'reserve', 'undo reserve']);
+  });
+
+  it('lets a parallel action finish its attempt before compensating', async () => {
+    const { run } = await running();
+    script.behaviours['pay'] = reject;
+    script.behaviours['pack'] = ({ ctx }) => ctx.sleep(500).then(() => script.calls.push('packed'));
+    await run();
+    expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'packed', 'undo pack', 'undo reserve']);
+  });
+
+  it("transaction-12: a step reads neither a parallel step's result nor another attempt's changes", async () => {
+    const { run } = await running();
+    const seen: unknown[] = [];
+    script.behaviours['pack'] = ({ data, results, attempt }) => {
+      seen.push(structuredClone({ data, results }));
+      Object.assign(data as object, { id: 'changed' });
+      Object.assign(results as object, { reserve: 'changed' });
+      return attempt === 1 && fail();
+    };
+    await run();
+    const clean = { data: { id: 'a' }, results: { reserve: 'reserve done' } };
+    expect(seen).toEqual([clean, clean]);
+  });
+
+  it('treats a result that cannot be stored as a failure', async () => {
+    const { run } = await running();
+    script.behaviours['reserve'] = () => () => {};
+    expect(await run()).toMatchObject({ status: 'compensated', failure: { code: 'TROUPE_VALUE_REFUSED' } });
+    expect(script.calls.at(-1)).toBe('undo reserve');
+  });
+});
+
+describe('a compensation that keeps failing', () => {
+  async function parked(options?: { finishedMax: number }) {
+    const started = await running(options);
+    script.behaviours = { ship: reject, 'undo pay': fail };
+    expect((await started.run()).status).toBe('failed');
+    script.calls = [];
+    return started;
+  }
+
+  it('is parked and listed, holds back earlier compensations, and can be retried', async () => {
+    const { sagas } = await parked();
+    const [saga] = await sagas.list({ status: 'failed' });
+    expect(saga?.steps.map(({ status }) => status)).toEqual(['completed', 'parked', 'compensated', 'rejected']);
+    expect(saga?.steps[1]).toMatchObject({ failures: 3, error: { message: 'down' } });
+    script.behaviours = {};
+    await sagas.retry('a');
+    expect((await sagas.wait('a')).status).toBe('compensated');
+    expect(script.calls).toEqual(['undo pay', 'undo reserve']);
+  });
+
+  it('can be resolved by hand', async () => {
+    const { sagas } = await parked();
+    await sagas.resolve('a', 'pay');
+    expect((await sagas.wait('a')).status).toBe('compensated');
+    expect(script.calls).toEqual(['undo reserve']);
+  });
+
+  it('is kept while finished sagas are forgotten', async () => {
+    const { sagas, run } = await parked({ finishedMax: 2 });
+    script.behaviours = {};
+    for (const id of ['b', 'c', 'd']) await run(id);
+    expect((await sagas.list()).map(({ id }) => id)).toEqual(['a', 'c', 'd']);
+    expect((await sagas.list({ limit: 1 })).length).toBe(1);
+    expect(await sagas.get('b')).toBeUndefined();
+  });
+
+  it('rejects an unknown step, a step that is not parked and an unknown saga, and stays parked', async () => {
+    const { sagas } = await parked();
+    await expect(sagas.retry('a', { step: 'pya' })).rejects.toMatchObject({ code: 'TROUPE_SAGA_UNKNOWN_STEP' });
+    await expect(sagas.resolve('a', 'reserve')).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_PARKED' });
+    await expect(sagas.retry('z')).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_FOUND' });
+    await expect(sagas.wait('z')).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_FOUND' });
+    expect([(await sagas.get('a'))?.status, script.calls]).toEqual(['failed', []]);
+  });
+});
+
+describe('a handle', () => {
+  it('runs one saga for each id, and rejects the same id with other data', async () => {
+    const { sagas } = await running();
+    const [one, other] = await Promise.all([sagas.run({ x: 1, y: 2 }, { id: 'a' }), sagas.run({ y: 2, x: 1 }, { id: 'a' })]);
+    expect(other).toEqual(one);
+    expect(script.calls).toHaveLength(4);
+    await expect(sagas.run({ x: 2 }, { id: 'a' })).rejects.toMatchObject({ code: 'TROUPE_SAGA_ID_CONFLICT' });
+    expect(await sagas.begin(1)).not.toBe(await sagas.begin(1));
+  });
+
+  it('reports events and metrics', async () => {
+    const { sagas, run } = await running();
+    const events: SagaEvent[] = [];
+    using _watch = await sagas.watch((event) => events.push(event));
+    script.behaviours['reserve'] = hang;
+    await run();
+    const shown = events.map((event) => ('phase' in event ? event.phase : 'status' in event ? event.status : event.kind));
+    expect(shown).toEqual(['started', 'action', 'action', 'action', 'compensating', 'compensation', 'compensated']);
+    expect(await sagas.metrics()).toMatchObject({
+      stored: { running: 0, compensated: 1 },
+      totals: { started: 1, completed: 0, compensated: 1 },
+      steps: { reserve: { action: { attempts: 3, failures: 3, timeouts: 3, milliseconds: 3_000 } } },
+    });
+  });
+
+  it('stops waiting on a timeout or an abort, while the saga continues', async () => {
+    const { system, sagas } = await running();
+    script.behaviours['reserve'] = ({ ctx }) => ctx.sleep(900);
+    const controller = new AbortController();
+    const calls = [sagas.run(1, { id: 'a', timeout: 100 }), sagas.run(1, { id: 'a', signal: controller.signal })];
+    const errors = Promise.all(calls.map((call) => call.catch((error: unknown) => error)));
+    await system.advance(200);
+    controller.abort();
+    const abandoned = { code: 'TROUPE_SAGA_ABANDONED', data: { id: 'a' } };
+    expect(await errors).toMatchObject([abandoned, abandoned]);
+    await system.advance(1_000);
+    expect((await sagas.wait('a')).status).toBe('completed');
+  });
+
+  it('rejects new sagas beyond the limits', async () => {
+    const { sagas } = await running({ unfinishedMax: 1 });
+    script.behaviours['reserve'] = hang;
+    await expect(sagas.begin('x'.repeat(300_000))).rejects.toMatchObject({ code: 'TROUPE_SAGA_TOO_LARGE' });
+    await sagas.begin(1);
+    await expect(sagas.begin(2)).rejects.toMatchObject({ code: 'TROUPE_SAGA_OVERLOADED' });
+  });
+
+  it('fails with a typed error when no orchestrator runs', async () => {
+    const { system, sagas } = await running();
+    await expect(connect(system, { saga: Order, name: 'other' })).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_RUNNING' });
+    await expect(start(system, { saga: Order, storage: 'memory' })).rejects.toMatchObject({ code: 'TROUPE_NAME_TAKEN' });
+    const connected = await connect(system, { saga: Order });
+    await sagas.close();
+    await expect(sagas.get('a')).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_RUNNING' });
+    const error = connected.run(1).catch((thrown: unknown) => thrown);
+    await system.advance(31_000);
+    expect(await error).toMatchObject({ code: 'TROUPE_SAGA_UNAVAILABLE' });
+  });
+});
+
+it('rejects invalid definitions and options', async () => {
+  const { system, sagas } = await running();
+  const action = (): void => {};
+  const one = steps().step('a', { action });
+  const attempts: (() => unknown)[] = [
+    () => one.step('a', { action }),
+    () => one.step('b/c', { action }),
+    () => one.step('b', {} as never),
+    () => one.step('b', { action, compensation: action } as never),
+    () => one.step('b', { action, timeout: 0 }),
+    () => one.step('b', { action, retry: { attempts: 0 } }),
+    () => defineSaga(import.meta, 'Empty', steps()),
+    () => defineSaga(import.meta, 'Twice', one, { previous: { 1: one } }),
+    () => start(system, { saga: Order } as never),
+    () => start(system, { saga: Order, storage: 'memory', finishedMax: 0 }),
+    () => sagas.run(1, { id: '\ud800' }),
+    () => sagas.list({ status: 'parked' as never }),
+  ];
+  for (const attempt of attempts) await expect((async () => attempt())()).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
+});
