@@ -73,13 +73,18 @@ it("rejects another saga's directory", async () => {
 });
 
 describe('when the thread of the orchestrator dies', () => {
-  async function interrupt(sagas: Sagas<{ stallsUntilAfter: number; isDeclined?: boolean }, unknown>, kill: (node: string) => Promise<void>) {
+  async function interrupt(
+    sagas: Sagas<{ stallsUntilAfter: number; isDeclined?: boolean }, unknown>,
+    kill: (node: string) => Promise<void>,
+  ) {
     const { epoch, node } = await sagas.metrics();
     const outcomes = Promise.all([
       sagas.run({ stallsUntilAfter: epoch }, { id: 'a' }),
       sagas.run({ stallsUntilAfter: epoch, isDeclined: true }, { id: 'b' }),
     ]);
-    await expect.poll(async () => (await sagas.list()).map(({ steps }) => steps[1]?.status), SLOW).toEqual(['running', 'running']);
+    await expect
+      .poll(async () => (await sagas.list()).map(({ steps }) => steps[1]?.status), SLOW)
+      .toEqual(['running', 'running']);
     await kill(node);
     expect((await outcomes).map(({ status }) => status)).toEqual(['completed', 'compensated']);
     return node;

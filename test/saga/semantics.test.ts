@@ -161,7 +161,10 @@ describe('a compensation that keeps failing', () => {
 describe('a handle', () => {
   it('runs one saga for each id, and rejects the same id with other data', async () => {
     const { sagas } = await running();
-    const [one, other] = await Promise.all([sagas.run({ x: 1, y: 2 }, { id: 'a' }), sagas.run({ y: 2, x: 1 }, { id: 'a' })]);
+    const [one, other] = await Promise.all([
+      sagas.run({ x: 1, y: 2 }, { id: 'a' }),
+      sagas.run({ y: 2, x: 1 }, { id: 'a' }),
+    ]);
     expect(other).toEqual(one);
     expect(script.calls).toHaveLength(4);
     await expect(sagas.run({ x: 2 }, { id: 'a' })).rejects.toMatchObject({ code: 'TROUPE_SAGA_ID_CONFLICT' });
@@ -174,7 +177,9 @@ describe('a handle', () => {
     using _watch = await sagas.watch((event) => events.push(event));
     script.behaviours['reserve'] = hang;
     await run();
-    const shown = events.map((event) => ('phase' in event ? event.phase : 'status' in event ? event.status : event.kind));
+    const shown = events.map((event) =>
+      'phase' in event ? event.phase : 'status' in event ? event.status : event.kind,
+    );
     expect(shown).toEqual(['started', 'action', 'action', 'action', 'compensating', 'compensation', 'compensated']);
     expect(await sagas.metrics()).toMatchObject({
       stored: { running: 0, compensated: 1 },
@@ -207,8 +212,12 @@ describe('a handle', () => {
 
   it('fails with a typed error when no orchestrator runs', async () => {
     const { system, sagas } = await running();
-    await expect(connect(system, { saga: Order, name: 'other' })).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_RUNNING' });
-    await expect(start(system, { saga: Order, storage: 'memory' })).rejects.toMatchObject({ code: 'TROUPE_NAME_TAKEN' });
+    await expect(connect(system, { saga: Order, name: 'other' })).rejects.toMatchObject({
+      code: 'TROUPE_SAGA_NOT_RUNNING',
+    });
+    await expect(start(system, { saga: Order, storage: 'memory' })).rejects.toMatchObject({
+      code: 'TROUPE_NAME_TAKEN',
+    });
     const connected = await connect(system, { saga: Order });
     await sagas.close();
     await expect(sagas.get('a')).rejects.toMatchObject({ code: 'TROUPE_SAGA_NOT_RUNNING' });
@@ -236,5 +245,6 @@ it('rejects invalid definitions and options', async () => {
     () => sagas.run(1, { id: '\ud800' }),
     () => sagas.list({ status: 'parked' as never }),
   ];
-  for (const attempt of attempts) await expect((async () => attempt())()).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
+  for (const attempt of attempts)
+    await expect((async () => attempt())()).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
 });

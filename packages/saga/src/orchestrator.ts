@@ -175,7 +175,8 @@ function write(turn: Turn, run: SagaRun, changed: SagaRecord, events: SagaEvent[
   for (let index = 0; index < run.tickets.length; index++)
     if (run.latest.steps[index]?.status === 'running' && saga.steps[index]?.status !== 'running')
       endActivity(turn, run, index);
-  if (changed.status !== run.latest.status) events.push({ kind: 'status-changed', id, at: now, status: changed.status });
+  if (changed.status !== run.latest.status)
+    events.push({ kind: 'status-changed', id, at: now, status: changed.status });
   if (saga.status !== changed.status) events.push({ kind: 'status-changed', id, at: now, status: saga.status });
   run.latest = saga;
   run.write = state.nextTicket++;

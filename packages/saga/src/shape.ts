@@ -23,9 +23,7 @@ export type SagaRequest =
   | { readonly kind: 'retry' | 'resolve'; readonly id: string; readonly step: string | null };
 
 /** The reply to a request. `stored` is sent once the change is durable. */
-export type SagaReply =
-  | { readonly kind: 'stored' }
-  | { readonly kind: 'rejected'; readonly code: SagaErrorCode };
+export type SagaReply = { readonly kind: 'stored' } | { readonly kind: 'rejected'; readonly code: SagaErrorCode };
 
 /** Whether an attempt runs a step's action or its compensation. */
 export type Phase = 'action' | 'compensation';

@@ -20,6 +20,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   membership: () => import('./membership.ts'),
   pbft: () => import('./pbft.ts'),
   raft: () => import('./raft.ts'),
+  saga: () => import('./saga.ts'),
   snapshot: () => import('./snapshot.ts'),
 };
 

@@ -32,7 +32,9 @@ export const bugs: readonly Bug[] = [
   inService('transaction-9', 'the participant forgets a compensation that arrives before its action', {
     compensateOnce: (barrier, key, now, undo) => barrier.has(key) && compensateOnce(barrier, key, now, undo),
   }),
-  inRules('transaction-10', 'a compensation that keeps failing is dropped', { afterLastCompensation: () => 'compensated' }),
+  inRules('transaction-10', 'a compensation that keeps failing is dropped', {
+    afterLastCompensation: () => 'compensated',
+  }),
   inRules('transaction-10-order', 'stages are compensated in forward order', {
     nextToCompensate: (stages) => Math.min(...stages),
   }),
@@ -43,7 +45,7 @@ export const bugs: readonly Bug[] = [
   inRules('saga-1', 'a rejected retry hides an earlier attempt that timed out', {
     provesNoEffect: (_step, isResumed) => !isResumed,
   }),
-  inRules('saga-2', "a rejection hides an attempt of the previous orchestrator", {
+  inRules('saga-2', 'a rejection hides an attempt of the previous orchestrator', {
     provesNoEffect: (step) => step.failures === 0,
   }),
   inRules('saga-3', 'an action that timed out is not compensated', {
@@ -61,7 +63,11 @@ function inService(id: string, what: string, code: Partial<ServiceCode>): Bug {
 }
 
 function bug(id: string, what: string, core: Core<Orchestrator>, code: Partial<ServiceCode>): Bug {
-  return { id, what, inject: (simulation) => ({ ...simulation, core: deployment(core, { ...SERVICE_CODE, ...code }) }) };
+  return {
+    id,
+    what,
+    inject: (simulation) => ({ ...simulation, core: deployment(core, { ...SERVICE_CODE, ...code }) }),
+  };
 }
 
 function withoutWriteAhead(core: Core<Orchestrator>): Core<Orchestrator> {

@@ -60,7 +60,8 @@ export default defineSimulation<Deployment, SagaObserved>({
     on(observed, occurrence) {
       if (occurrence.kind === 'request' && occurrence.request.kind === 'start')
         observed.requests.set(occurrence.id, occurrence.request.id);
-      const started = occurrence.kind === 'reply' && occurrence.reply.kind === 'stored' && observed.requests.get(occurrence.id);
+      const started =
+        occurrence.kind === 'reply' && occurrence.reply.kind === 'stored' && observed.requests.get(occurrence.id);
       if (typeof started === 'string') observed.accepted.add(started);
       if (occurrence.kind !== 'indication') return;
       const event = occurrence.indication;
@@ -68,13 +69,15 @@ export default defineSimulation<Deployment, SagaObserved>({
       if (event.kind === 'invoked') observed.invoked = event;
       if (event.kind !== 'status-changed' || !isFinished(event.status)) return;
       const earlier = observed.outcomes.get(event.id) ?? event.status;
-      if (earlier !== event.status) observed.contradiction = `${event.id} was reported as ${earlier} and ${event.status}`;
+      if (earlier !== event.status)
+        observed.contradiction = `${event.id} was reported as ${earlier} and ${event.status}`;
       observed.outcomes.set(event.id, event.status);
     },
   },
   always: {
     'a reported outcome never changes': (view) =>
-      view.observed.contradiction ?? IDS.every((id) => [undefined, statusOf(view, id)].includes(view.observed.outcomes.get(id))),
+      view.observed.contradiction ??
+      IDS.every((id) => [undefined, statusOf(view, id)].includes(view.observed.outcomes.get(id))),
     'an acknowledged saga is in the log': (view) =>
       IDS.every((id) => !view.observed.accepted.has(id) || statusOf(view, id) !== undefined),
     'each action is applied at most once, and undone only if it was applied': (view) =>
@@ -89,7 +92,10 @@ export default defineSimulation<Deployment, SagaObserved>({
     'stages are applied in order and undone in reverse order': (view) =>
       IDS.every((id) => {
         const effects = effectsOf(view, id);
-        return effects.every((count, step) => count === 0 || STAGES.every((stage, other) => stage >= (STAGES[step] as number) || effects[other] === 1));
+        return effects.every(
+          (count, step) =>
+            count === 0 || STAGES.every((stage, other) => stage >= (STAGES[step] as number) || effects[other] === 1),
+        );
       }),
     'a step is invoked only after the log shows that it has started': (view) => {
       const { invoked } = view.observed;
@@ -125,7 +131,11 @@ function effectsOf({ nodes }: SagaView, id: string): readonly number[] {
 }
 
 function plan(actionAttempts: number, compensationAttempts: number, timeout: number): SagaPlan {
-  const policy = (attempts: number): RetryPolicy => ({ timeout, attempts, backoff: { min: 2, max: 20, factor: 2, jitter: 0.5 } });
+  const policy = (attempts: number): RetryPolicy => ({
+    timeout,
+    attempts,
+    backoff: { min: 2, max: 20, factor: 2, jitter: 0.5 },
+  });
   const policies = { action: policy(actionAttempts), compensation: policy(compensationAttempts) };
   return { version: 1, steps: STAGES.map((stage, step) => ({ name: `step-${step}`, stage, ...policies })) };
 }

@@ -86,7 +86,8 @@ export class Candidate {
         this.#error = error;
         // A Raft group may have no leader until more processes have started.
         onClaim(isTroupeError(error) && error.code.startsWith('TROUPE_RAFT_') ? undefined : error);
-        if (!this.#isStopping) this.#host.log.error({ err: error }, 'The orchestrator cannot use its log, and will try again.');
+        if (!this.#isStopping)
+          this.#host.log.error({ err: error }, 'The orchestrator cannot use its log, and will try again.');
         delay = Math.min(2 * delay, RETRY_MILLISECONDS.max);
       }
       // If this fails, the lease expires instead.

@@ -58,7 +58,8 @@ export class Connection {
     let cause: unknown;
     let mayHaveArrived = false;
     for (let isResent = false; ; isResent = true) {
-      if (this.isClosed) throw sagaError('TROUPE_SAGA_NOT_RUNNING', `The handle to the sagas '${name}' is closed.`, data);
+      if (this.isClosed)
+        throw sagaError('TROUPE_SAGA_NOT_RUNNING', `The handle to the sagas '${name}' is closed.`, data);
       const left = Math.min(deadline, activeAt + UNAVAILABLE_MILLISECONDS) - host.now();
       if (signal?.aborted === true || (left <= 0 && isResent)) throw giveUp(call, data, signal, cause);
       const ref = [this.#active, ...this.#refs].find((one) => one !== undefined && !tried.includes(one));

@@ -145,7 +145,10 @@ export class SagaHandle<Data, Results> {
     const controller = new AbortController();
     const { signal } = controller;
     const next = async (cursor: EventCursor | null, timeout: number) =>
-      (await this.#call({ kind: 'events', cursor }, { signal }, timeout)) as { cursor: EventCursor; events: SagaEvent[] };
+      (await this.#call({ kind: 'events', cursor }, { signal }, timeout)) as {
+        cursor: EventCursor;
+        events: SagaEvent[];
+      };
     let { cursor } = await next(null, TIMEOUT_DEFAULT);
     const follow = async (): Promise<void> => {
       while (!signal.aborted && !this.#connection.isClosed) {
@@ -176,7 +179,11 @@ export class SagaHandle<Data, Results> {
 
   /** Returns 128 random bits. They come from the host, so that simulations are deterministic. */
   #randomId(): string {
-    const word = (): string => this.#connection.host.choose('saga id', 2 ** 32).toString(16).padStart(8, '0');
+    const word = (): string =>
+      this.#connection.host
+        .choose('saga id', 2 ** 32)
+        .toString(16)
+        .padStart(8, '0');
     return word() + word() + word() + word();
   }
 

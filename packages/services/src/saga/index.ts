@@ -17,5 +17,12 @@ export { SAGA_SERVICE_ERRORS, StepRejection } from './errors.ts';
 export type { ListOptions, RunOptions, SagaHandle } from './handle.ts';
 export type { AttemptMetrics, SagaMetrics } from './metrics.ts';
 export { type ConnectOptions, connect, type Sagas, type StartOptions, start } from './start.ts';
-export { type CompensationContext, type RetryOptions, type Step, type StepContext, type Steps, steps } from './steps.ts';
+export {
+  type CompensationContext,
+  type RetryOptions,
+  type Step,
+  type StepContext,
+  type Steps,
+  steps,
+} from './steps.ts';
 export type { SagaInfo, StepInfo } from './view.ts';

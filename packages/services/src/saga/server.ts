@@ -56,7 +56,8 @@ export class Server {
       case 'run': {
         const { id, data } = call;
         const known = this.session.state.runs.get(id)?.latest;
-        if (known !== undefined && !isSameValue(known.data, data)) return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
+        if (known !== undefined && !isSameValue(known.data, data))
+          return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
         const stored = call.kind === 'run' ? () => this.#wait(id, respond) : () => done(null);
         return this.#change({ kind: 'start', id, data }, respond, stored);
       }
@@ -80,7 +81,11 @@ export class Server {
 
   /** Gives every call that is still open this answer. Besides ending them, that bounds the memory of abandoned calls. */
   answerAll(answer: Answer): void {
-    const open = [...this.#writing, ...[...this.#waiting.values()].flat(), ...this.#watching.map(({ respond }) => respond)];
+    const open = [
+      ...this.#writing,
+      ...[...this.#waiting.values()].flat(),
+      ...this.#watching.map(({ respond }) => respond),
+    ];
     this.#writing.clear();
     this.#waiting.clear();
     this.#watching = [];
@@ -137,7 +142,8 @@ export class Server {
 
   #onEvent(event: SagaEvent): void {
     this.#history.add(event);
-    for (const { seen, respond } of this.#watching.splice(0)) this.#setup.host.soon(() => this.#sendEvents(seen, respond));
+    for (const { seen, respond } of this.#watching.splice(0))
+      this.#setup.host.soon(() => this.#sendEvents(seen, respond));
     if (event.kind !== 'status-changed' || !isSettled(event.status)) return;
     const { id } = event;
     if (event.status === 'failed')

@@ -126,7 +126,10 @@ export class Session {
   stop(): void {
     this.#isStopping = true;
     this.#wake?.();
-    const reason = sagaError('TROUPE_SAGA_NOT_RUNNING', 'The orchestrator stopped. Its successor repeats this attempt.');
+    const reason = sagaError(
+      'TROUPE_SAGA_NOT_RUNNING',
+      'The orchestrator stopped. Its successor repeats this attempt.',
+    );
     for (const attempt of this.#attempts.values()) attempt.abort(reason);
     this.#attempts.clear();
   }

@@ -118,7 +118,8 @@ export class Steps<Data, Env, Results, Earlier> {
     if (typeof name !== 'string' || !/^[^/]{1,100}$/u.test(name) || !name.isWellFormed())
       throw optionInvalid('the name of a step', 'a string of 1 to 100 characters without a slash', name);
     if (this.list.some((other) => other.name === name)) throw optionInvalid('the name of a step', 'unique', name);
-    if (this.list.length === STEPS_MAX) throw optionInvalid('the number of steps', `at most ${STEPS_MAX}`, STEPS_MAX + 1);
+    if (this.list.length === STEPS_MAX)
+      throw optionInvalid('the number of steps', `at most ${STEPS_MAX}`, STEPS_MAX + 1);
     mustHaveOnly(`the step '${name}'`, step, ['action', 'compensate', 'timeout', 'retry', 'compensationRetry']);
     const functions = step as DefinedStep['functions'];
     const { action, compensate, timeout = TIMEOUT_DEFAULT, retry = {}, compensationRetry = {} } = functions;

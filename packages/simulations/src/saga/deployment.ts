@@ -5,7 +5,15 @@
  */
 import { type Core, clonePlain, type Effects, type Event, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
 import type { AttemptOutcome, Orchestrator, OrchestratorOptions, SagaRecord, SagaWrite } from '@troupe/saga';
-import { applyChange, type Change, emptyStored, type LogCall, type ServiceCode, type Stored, type Work } from './services.ts';
+import {
+  applyChange,
+  type Change,
+  emptyStored,
+  type LogCall,
+  type ServiceCode,
+  type Stored,
+  type Work,
+} from './services.ts';
 
 export const LOG = 'n1' as NodeId;
 export const PARTICIPANT = 'n2' as NodeId;
@@ -17,7 +25,12 @@ const DELAY_MAX = 200;
 const DELAYED = 0;
 const CALLS_PER_BOOT = 1_000_000;
 
-type Invoke = Work & { readonly kind: 'invoke'; readonly epoch: number; readonly token: number; readonly attempt: number };
+type Invoke = Work & {
+  readonly kind: 'invoke';
+  readonly epoch: number;
+  readonly token: number;
+  readonly isDeclined: boolean;
+};
 
 type Message =
   | ({ readonly kind: 'log-call' } & LogCall)
@@ -89,12 +102,12 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
   }
 
   function execute(node: NodeState, from: NodeId, message: Invoke, out: Out): void {
-      const { epoch, token, id, step, phase, key } = message;
-      const reply = (outcome: AttemptOutcome, after?: number): void =>
-        out.send(from, { kind: 'outcome', epoch, token, outcome }, after);
-      if (out.buggify(`the ${phase} throws`)) return reply({ kind: 'failed', error: { message: 'busy', code: null } });
-      const written = store(node, { kind: 'work', id, step, phase, key, isDeclined: isDeclined(message) }, out);
-      reply(node.stored.outcome as AttemptOutcome, written);
+    const { epoch, token, id, step, phase, key, isDeclined } = message;
+    const reply = (outcome: AttemptOutcome, after?: number): void =>
+      out.send(from, { kind: 'outcome', epoch, token, outcome }, after);
+    if (out.buggify(`the ${phase} throws`)) return reply({ kind: 'failed', error: { message: 'busy', code: null } });
+    const written = store(node, { kind: 'work', id, step, phase, key, isDeclined }, out);
+    reply(node.stored.outcome as AttemptOutcome, written);
   }
 
   function onLogReply(node: NodeState, reply: Extract<Message, { kind: 'log-reply' }>, now: Ticks, out: Out): void {
@@ -132,7 +145,9 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
         if (request.kind === 'abort' || token === undefined) return;
         const work = { id: request.saga.id, step: request.step, phase: request.phase, key: request.key };
         out.indicate({ kind: 'invoked', ...work });
-        out.send(PARTICIPANT, { kind: 'invoke', epoch, token, attempt: request.attempt, ...work });
+        // Drawn by the sender, so that the participant gives all copies of one attempt the same answer.
+        const isDeclined = out.choose('the participant declines', request.attempt === 1 ? 10 : 3) === 1;
+        out.send(PARTICIPANT, { kind: 'invoke', epoch, token, isDeclined, ...work });
       },
     });
   }
@@ -140,7 +155,16 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
   return {
     name: 'saga deployment',
     init: (options, stored = emptyStored()) => {
-      return { options, stored, writes: 0, calls: 0, inFlight: undefined, isRestart: true, delayed: [], session: undefined };
+      return {
+        options,
+        stored,
+        writes: 0,
+        calls: 0,
+        inFlight: undefined,
+        isRestart: true,
+        delayed: [],
+        session: undefined,
+      };
     },
     fold: (stored = emptyStored(), change) => applyChange(code, stored, change),
     step(node, event, out) {
@@ -179,12 +203,4 @@ function callLog(node: NodeState, out: Out): void {
   }
   out.send(LOG, { kind: 'log-call', call: node.inFlight.call, command: node.inFlight.command });
   out.setTimer('log', RESEND);
-}
-
-/**
- * Declines about a tenth of the first attempts and half of the retries. All copies of an attempt get the same answer, because a rejection promises that
- * the attempt has no effect.
- */
-function isDeclined({ epoch, token, step, attempt }: Invoke): boolean {
-  return (token * 7 + epoch * 3 + step) % 10 < (attempt === 1 ? 1 : 5);
 }

@@ -70,7 +70,11 @@ export function applyChange(code: ServiceCode, stored: Stored, change: Change): 
   return stored;
 }
 
-function work(code: ServiceCode, { barrier, effects }: Stored, change: Extract<Change, { kind: 'work' }>): AttemptOutcome {
+function work(
+  code: ServiceCode,
+  { barrier, effects }: Stored,
+  change: Extract<Change, { kind: 'work' }>,
+): AttemptOutcome {
   const { id, step, phase, key, isDeclined } = change;
   const counts = effects.get(id) ?? [];
   effects.set(id, counts);
