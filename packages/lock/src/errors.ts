@@ -1,0 +1,37 @@
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+
+/** The error codes of locks, with their meanings and remedies. */
+export const LOCK_ERRORS = {
+  TROUPE_LOCK_TIMEOUT: 'The lock was not granted within the timeout. The caller has left the queue. Try again later.',
+  TROUPE_LOCK_CANCELLED: 'The signal aborted before the lock was granted. The caller has left the queue.',
+  TROUPE_LOCK_UNAVAILABLE:
+    'The backend did not answer within requestTimeout. The cause is its last error. A lock that could not be released expires after its TTL. Check that the server, or a quorum of servers, is running.',
+  TROUPE_LOCK_LOST:
+    'The lease expired or the backend no longer has the lock, so another owner may hold it. Stop the protected work, and acquire the lock again.',
+  TROUPE_LOCK_NOT_OWNER:
+    'This handle does not hold the lock with that key and token. Nothing was changed. Unlock or renew a lock through the handle that acquired it.',
+  TROUPE_LOCK_STALE_TOKEN:
+    'The resource has already seen a higher fencing token, so the lock has passed to another owner. Do not write. Acquire the lock again.',
+  TROUPE_LOCK_CLOSED: 'The handle has been closed, or its system or actor has stopped. Open another handle.',
+  TROUPE_LOCK_CLIENT_MISSING: 'The npm client of the backend could not be loaded. Install the package in data.package.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;
+
+/** A code in `LOCK_ERRORS`. */
+export type LockErrorCode = keyof typeof LOCK_ERRORS;
+
+/** Creates an error with a code from `LOCK_ERRORS`. */
+export function lockError(
+  code: LockErrorCode,
+  message: string,
+  data: Readonly<Record<string, unknown>> = {},
+  cause?: unknown,
+): TroupeError {
+  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
+}
+
+/** Reports that the backend did not answer a request to `action` a lock. */
+export function unavailable(action: string, key: string, cause: unknown): TroupeError {
+  const why = cause instanceof Error ? ` (${cause.message})` : '';
+  const message = `Cannot ${action} the lock '${key}': the backend did not answer in time${why}. Check that it is running.`;
+  return lockError('TROUPE_LOCK_UNAVAILABLE', message, { key }, cause);
+}

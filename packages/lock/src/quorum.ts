@@ -1,0 +1,166 @@
+/**
+ * Locks on a majority of independent servers, as in the Redlock algorithm, with fencing tokens added.
+ *
+ * Each server has its own token counter. A grant takes the highest token that its majority returned, and stores it on
+ * that same majority before the caller sees it. The next majority shares a server with this one, so its token is
+ * higher. The second round is skipped if the tokens were equal.
+ *
+ * There is no queue, because the servers could order the claims differently. Waiting claims poll with backoff.
+ */
+import type { Absent, Busy, Claim, Done, Failed, Granted, LockBackend, LockScheduler, Ticket } from './backend.ts';
+import { backoff } from './retry.ts';
+import { LOCK_RULES, type LockRules } from './rules.ts';
+import type { LockServer } from './server.ts';
+import type { LockCommand, LockResult } from './table.ts';
+
+/** The settings of `quorumBackend`. */
+export interface QuorumOptions {
+  readonly servers: readonly LockServer[];
+  readonly scheduler: LockScheduler;
+  /** How long a round waits for servers that do not answer. @units milliseconds */
+  readonly serverTimeout: number;
+  readonly rules?: LockRules;
+}
+
+/** The answers of one round, by server, and the last error of a server that failed. */
+interface Round {
+  readonly answers: Map<LockServer, LockResult>;
+  error: unknown;
+}
+
+const ABSENT: Absent = { kind: 'absent' };
+
+/** Returns a backend that stays available while a majority of the servers answers. */
+export function quorumBackend(options: QuorumOptions): LockBackend {
+  const quorum = new Quorum(options);
+  return { open: (claim) => new QuorumTicket(quorum, claim), info: (key, done) => quorum.info(key, done) };
+}
+
+class Quorum {
+  readonly options: QuorumOptions;
+  readonly majority: number;
+
+  constructor(options: QuorumOptions) {
+    this.options = options;
+    this.majority = Math.floor(options.servers.length / 2) + 1;
+  }
+
+  /** Sends a command to `servers`. The round ends when a majority agrees, all have answered, or the time is up. */
+  round(servers: readonly LockServer[], command: LockCommand, done: (round: Round) => void): void {
+    const round: Round = { answers: new Map(), error: undefined };
+    let pending = servers.length;
+    let isOver = false;
+    const finish = (): void => {
+      isOver = true;
+      cancelTimeout();
+      done(round);
+    };
+    const cancelTimeout = this.options.scheduler.after(this.options.serverTimeout, finish);
+    for (const server of servers) {
+      server.execute(command, (result) => {
+        if (isOver) return;
+        if (result.kind === 'failed') round.error = result.error;
+        else round.answers.set(server, result);
+        if (--pending === 0 || this.agreed(round) !== undefined) finish();
+      });
+    }
+  }
+
+  /** Returns the answer of a majority, if there is one. */
+  agreed({ answers }: Round): LockResult | undefined {
+    const all = [...answers.values()];
+    const nameOf = (answer: LockResult): string => (answer.kind === 'holder' ? answer.details : answer.kind);
+    return all.find((one) => all.filter((other) => nameOf(other) === nameOf(one)).length >= this.majority);
+  }
+
+  failure({ answers, error }: Round): Failed {
+    const detail = error instanceof Error ? `: ${error.message}` : '';
+    const message = `no majority among the ${answers.size} of ${this.options.servers.length} servers that answered${detail}`;
+    return { kind: 'failed', error: new Error(message, { cause: error }) };
+  }
+
+  info(key: string, done: Parameters<LockBackend['info']>[1]): void {
+    this.round(this.options.servers, { kind: 'info', key }, (round) => {
+      if (round.answers.size < this.majority) return done(this.failure(round));
+      const agreed = this.agreed(round);
+      const isComplete = round.answers.size === this.options.servers.length;
+      if (agreed?.kind === 'absent' || (agreed === undefined && isComplete)) return done(ABSENT);
+      // Without a majority, a holder may still have one that includes the servers that did not answer.
+      const holders = [...round.answers.values()].filter((answer) => answer.kind === 'holder');
+      const candidates = holders.filter(({ details }) => agreed?.kind !== 'holder' || details === agreed.details);
+      // A server outside the granting majority has another token until the first renewal.
+      const votes = (token: number): number => candidates.filter((holder) => holder.token === token).length;
+      done(candidates.toSorted((a, b) => votes(b.token) - votes(a.token) || b.token - a.token)[0] ?? ABSENT);
+    });
+  }
+}
+
+class QuorumTicket implements Ticket {
+  readonly #quorum: Quorum;
+  readonly #claim: Claim;
+  readonly #rules: LockRules;
+  #attempts = 0;
+  /** Each attempt has its own id. Otherwise the delayed release of a failed attempt could delete a later one. */
+  #id = '';
+  #token = 0;
+
+  constructor(quorum: Quorum, claim: Claim) {
+    this.#quorum = quorum;
+    this.#claim = claim;
+    this.#rules = quorum.options.rules ?? LOCK_RULES;
+  }
+
+  acquire(done: Done<Granted | Busy>): void {
+    const quorum = this.#quorum;
+    const { servers, scheduler } = quorum.options;
+    const { key, ttl, details } = this.#claim;
+    // The client asks again after a grant that arrived too late to use.
+    if (this.#token !== 0) this.#abandon();
+    const id = `${this.#claim.id}.${++this.#attempts}`;
+    this.#id = id;
+    const giveUp = (result: Busy | Failed): void => {
+      if (this.#rules.releasesMinority()) this.#abandon();
+      done(result);
+    };
+    quorum.round(servers, { kind: 'acquire', key, id, ttl, details, waits: false }, (round) => {
+      if (round.answers.size < quorum.majority) return giveUp(quorum.failure(round));
+      const grants = [...round.answers].filter(([, answer]) => answer.kind === 'granted');
+      if (grants.length < quorum.majority)
+        return giveUp({ kind: 'busy', retryAfter: backoff(scheduler, this.#attempts - 1) });
+      const tokens = grants.map(([, answer]) => (answer as Granted).token);
+      const token = Math.max(...tokens);
+      const grant = (): void => {
+        this.#token = token;
+        done({ kind: 'granted', token, ttl });
+      };
+      if (!this.#rules.mustStoreToken(tokens)) return grant();
+      const granting = grants.map(([server]) => server);
+      quorum.round(granting, { kind: 'renew', key, id, ttl, token }, (stored) =>
+        quorum.agreed(stored)?.kind === 'granted' ? grant() : giveUp(quorum.failure(stored)),
+      );
+    });
+  }
+
+  renew(done: Done<Granted | Absent>): void {
+    const quorum = this.#quorum;
+    const { key, ttl } = this.#claim;
+    quorum.round(quorum.options.servers, { kind: 'renew', key, id: this.#id, ttl, token: this.#token }, (round) =>
+      done((quorum.agreed(round) as Granted | Absent | undefined) ?? quorum.failure(round)),
+    );
+  }
+
+  release(done: Parameters<Ticket['release']>[0]): void {
+    const quorum = this.#quorum;
+    quorum.round(quorum.options.servers, { kind: 'release', key: this.#claim.key, id: this.#id }, (round) => {
+      if (round.answers.size < quorum.majority) return done(quorum.failure(round));
+      done(quorum.agreed(round)?.kind === 'absent' ? ABSENT : { kind: 'released' });
+    });
+  }
+
+  /** Releases the current attempt on all servers, including those that did not answer. */
+  #abandon(): void {
+    this.#token = 0;
+    const command: LockCommand = { kind: 'release', key: this.#claim.key, id: this.#id };
+    for (const server of this.#quorum.options.servers) server.execute(command, () => {});
+  }
+}

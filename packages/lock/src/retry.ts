@@ -1,0 +1,49 @@
+/** Repeats an idempotent request until the backend answers it. */
+import type { Cancel, Done, Failed, LockScheduler } from './backend.ts';
+
+const BACKOFF_MIN = 10;
+const BACKOFF_MAX = 250;
+
+/** Returns a random delay that grows with the number of earlier attempts. */
+export function backoff(scheduler: LockScheduler, attempts: number): number {
+  return 1 + scheduler.choose('backoff', Math.min(BACKOFF_MAX, BACKOFF_MIN * 2 ** attempts));
+}
+
+/**
+ * Calls `send` until it succeeds or `timeout` has passed, and then calls `done` once. `done` also gets the time at
+ * which the last attempt was sent, and the number of attempts that failed.
+ */
+export function retry<Result extends { readonly kind: string }>(
+  scheduler: LockScheduler,
+  timeout: number,
+  send: (done: Done<Result>) => void,
+  done: (result: Result | Failed, sentAt: number, failures: number) => void,
+): Cancel {
+  let isOver = false;
+  let failures = 0;
+  let sentAt = 0;
+  let error: unknown;
+  let cancelBackoff: Cancel | undefined;
+  const cancel = (): void => {
+    isOver = true;
+    cancelTimeout();
+    cancelBackoff?.();
+  };
+  const finish = (result: Result | Failed): void => {
+    cancel();
+    done(result, sentAt, failures);
+  };
+  const receive: Done<Result> = (result) => {
+    if (isOver) return;
+    if (result.kind !== 'failed') return finish(result);
+    ({ error } = result as Failed);
+    cancelBackoff = scheduler.after(backoff(scheduler, failures++), attempt);
+  };
+  const attempt = (): void => {
+    sentAt = scheduler.now();
+    send(receive);
+  };
+  const cancelTimeout = scheduler.after(timeout, () => finish({ kind: 'failed', error }));
+  attempt();
+  return cancel;
+}

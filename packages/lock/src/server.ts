@@ -1,0 +1,35 @@
+/** The backend for one server that executes lock commands atomically: a Raft group or a Redis server. */
+import type { Cancel, Claim, Done, LockBackend } from './backend.ts';
+import type { LockCommand, LockResult } from './table.ts';
+
+/** Executes commands with the semantics of `lockTable`. */
+export interface LockServer {
+  execute(command: LockCommand, done: Done<LockResult>): void;
+  /** Calls `wake` when a queued claim may have become the first. Notifications may be lost. */
+  watch?(claim: Claim, wake: () => void): Cancel;
+}
+
+/** Returns a backend with fair queueing. */
+export function serverBackend(server: LockServer): LockBackend {
+  return {
+    open(claim, wake) {
+      const { key, id, ttl, details, waits } = claim;
+      // The watch starts before the first request, because a notification can overtake that request's reply.
+      const unwatch = waits ? server.watch?.(claim, wake) : undefined;
+      let token = 0;
+      return {
+        acquire: (done) =>
+          server.execute({ kind: 'acquire', key, id, ttl, details, waits }, (result) => {
+            if (result.kind === 'granted') ({ token } = result);
+            (done as Done<LockResult>)(result);
+          }),
+        renew: (done) => server.execute({ kind: 'renew', key, id, ttl, token }, done as Done<LockResult>),
+        release(done) {
+          unwatch?.();
+          server.execute({ kind: 'release', key, id }, done as Done<LockResult>);
+        },
+      };
+    },
+    info: (key, done) => server.execute({ kind: 'info', key }, done as Done<LockResult>),
+  };
+}

@@ -1,0 +1,123 @@
+/** The options of locks, and the description of an owner that backends store. */
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
+
+/** Describes the work that a lock protects. `info` returns it to any client. */
+export type LockMetadata = Readonly<Record<string, string | number | boolean | null>>;
+
+/** The settings of a handle, for every backend. */
+export interface LocksOptions {
+  /**
+   * The name that `info` reports for this handle's locks. It does not have to be unique.
+   *
+   * @default the host name and process id, or the node's name for embedded locks
+   */
+  readonly owner?: string;
+  /**
+   * The default time to live of a lock, in milliseconds. The lock of an owner that crashed is free after this time.
+   *
+   * @default 10000
+   */
+  readonly ttl?: number;
+  /**
+   * How long a request is repeated while the backend does not answer, in milliseconds.
+   *
+   * @default 5000
+   */
+  readonly requestTimeout?: number;
+}
+
+/** The options of `tryLock`. */
+export interface TryLockOptions {
+  /** The time to live, in milliseconds. Overrides the handle's `ttl`. */
+  readonly ttl?: number;
+  /** Overrides the handle's `owner`. */
+  readonly owner?: string;
+  /** Stored with the lock. With the owner, it may have up to 4,096 characters as JSON. */
+  readonly metadata?: LockMetadata;
+  /**
+   * Whether the lease is renewed in the background, three times per TTL.
+   *
+   * @default true
+   */
+  readonly autoRenew?: boolean;
+  /** Cancels the request. It has no effect after the grant. */
+  readonly signal?: AbortSignal;
+}
+
+/** The options of `lock`. */
+export interface LockOptions extends TryLockOptions {
+  /**
+   * How long to wait for the lock, in milliseconds. With 0, the lock is requested once.
+   *
+   * @default Infinity
+   */
+  readonly timeout?: number;
+}
+
+/** The stored description of an owner. */
+export interface Details {
+  readonly version: 1;
+  readonly owner: string;
+  readonly ttl: number;
+  readonly metadata: LockMetadata;
+}
+
+export const HANDLE_OPTIONS = ['owner', 'ttl', 'requestTimeout'];
+const TRY_LOCK_OPTIONS = ['ttl', 'owner', 'metadata', 'autoRenew', 'signal'];
+const LOCK_OPTIONS = [...TRY_LOCK_OPTIONS, 'timeout'];
+
+const KEY_LENGTH_MAX = 512;
+const DETAILS_LENGTH_MAX = 4_096;
+const TTL_MIN = 50;
+/** The longest delay of a Node.js timer. */
+const DELAY_MAX = 2 ** 31 - 1;
+
+/** Validates a handle's settings and fills in the defaults. @throws TROUPE_OPTION_INVALID */
+export function settingsOf(options: LocksOptions, defaultOwner: string): Required<LocksOptions> {
+  const { owner = defaultOwner, ttl = 10_000, requestTimeout = 5_000 } = options;
+  checkText('owner', owner);
+  checkDuration('ttl', ttl, TTL_MIN);
+  checkDuration('requestTimeout', requestTimeout, 1);
+  return { owner, ttl, requestTimeout };
+}
+
+/** @throws TROUPE_OPTION_INVALID */
+export function checkLockOptions(method: 'lock' | 'tryLock', options: LockOptions): void {
+  mustBeObject(`the options of ${method}`, options);
+  mustHaveOnly(method, options, method === 'lock' ? LOCK_OPTIONS : TRY_LOCK_OPTIONS);
+  const { ttl, owner, metadata, autoRenew, signal, timeout } = options;
+  if (ttl !== undefined) checkDuration('ttl', ttl, TTL_MIN);
+  if (owner !== undefined) checkText('owner', owner);
+  if (metadata !== undefined && !isMetadata(metadata))
+    throw optionInvalid('metadata', 'an object of strings, finite numbers, booleans and nulls', metadata);
+  if (autoRenew !== undefined && typeof autoRenew !== 'boolean')
+    throw optionInvalid('autoRenew', 'true or false', autoRenew);
+  if (timeout !== undefined && timeout !== Number.POSITIVE_INFINITY) checkDuration('timeout', timeout, 0);
+  mustBeSignal(signal);
+}
+
+/** Validates a key, an owner or an address. @throws TROUPE_OPTION_INVALID */
+export function checkText(name: string, text: unknown): void {
+  if (typeof text !== 'string' || text === '' || text.length > KEY_LENGTH_MAX)
+    throw optionInvalid(name, `a string of 1 to ${KEY_LENGTH_MAX} characters`, text);
+}
+
+/** @throws TROUPE_OPTION_INVALID if the result is too long */
+export function encodeDetails(owner: string, ttl: number, metadata: LockMetadata = {}): string {
+  const text = JSON.stringify({ version: 1, owner, ttl, metadata } satisfies Details);
+  if (text.length <= DETAILS_LENGTH_MAX) return text;
+  throw optionInvalid('metadata', `at most ${DETAILS_LENGTH_MAX} characters as JSON`, text.length);
+}
+
+function checkDuration(name: string, value: unknown, min: number): void {
+  if (typeof value !== 'number' || !(value >= min && value <= DELAY_MAX))
+    throw optionInvalid(name, `${min} to ${DELAY_MAX} milliseconds`, value);
+}
+
+function isMetadata(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (![Object.prototype, null].includes(Object.getPrototypeOf(value))) return false;
+  return Object.values(value).every(
+    (field) => field === null || typeof field === 'string' || typeof field === 'boolean' || Number.isFinite(field),
+  );
+}
