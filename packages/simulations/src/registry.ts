@@ -17,6 +17,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   cluster: () => import('./cluster.ts'),
   commit: () => import('./commit.ts'),
   dht: () => import('./dht.ts'),
+  lock: () => import('./lock.ts'),
   membership: () => import('./membership.ts'),
   pbft: () => import('./pbft.ts'),
   raft: () => import('./raft.ts'),
