@@ -14,6 +14,8 @@ export type Extension<T extends object> = new (kernel: Kernel) => T;
 
 /** The kernel's events. Listeners are called synchronously, in the order in which they were added. */
 export interface KernelListener {
+  /** A node was added to the system and is about to start. */
+  onNodeAdded?(node: number): void;
   /** Another node has started or restarted. */
   onNodeUp?(node: number): void;
   /** Another node has exited. `isFinal` means that it will not be restarted. */
@@ -35,6 +37,7 @@ type EventName = keyof KernelListener;
 /** The listeners of each kernel event. */
 export class KernelEvents {
   private readonly listeners: { readonly [Name in EventName]: Required<Pick<KernelListener, Name>>[] } = {
+    onNodeAdded: [],
     onNodeUp: [],
     onNodeDown: [],
     onActorStopped: [],

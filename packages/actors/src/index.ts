@@ -94,6 +94,7 @@ export { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from './optio
 export { clause, plainError, readable } from './plain-error.ts';
 export type { AnyRef, Ask, AskOptions, OwnedRef, Ref, SelfRef, StreamOptions, Streams, Tell } from './ref.ts';
 export { isRef } from './ref.ts';
+export type { AddNodeOptions, RemoveNodeOptions } from './scaling/node-settings.ts';
 export { watchSegments } from './segments.ts';
 export { ActorAddress } from './snapshot/actor-address.ts';
 export { mustBeRecorded, mustBeSnapshot } from './snapshot/check-snapshot.ts';

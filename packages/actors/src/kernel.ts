@@ -300,6 +300,12 @@ export class Kernel {
     return this.nodes.isUp(index);
   }
 
+  /** Adds a node to the table before it starts. */
+  nodeAdded(index: number, name: string): void {
+    this.nodes.add(index, name);
+    for (const listener of this.events.of('onNodeAdded')) listener.onNodeAdded(index);
+  }
+
   /** Called by the host when another node has started or restarted. */
   nodeUp(index: number): void {
     this.nodes.up(index);

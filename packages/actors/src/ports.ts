@@ -83,6 +83,8 @@ export interface ClockPort {
   readonly recorder: HandlerRecorder | undefined;
   /** Called before the kernel's parts are created. */
   bind(kernel: Kernel): void;
+  /** @throws TROUPE_OPTION_INVALID if the clock's stamps have no entry for a node with this index */
+  mustAdmit(node: number): void;
   /** Timestamps a message that is about to enter a local mailbox. */
   sendHere(sender: Cell | undefined, target: Cell, kind: number): Postmark;
   /** Returns the timestamp of the message that an actor is handling. */

@@ -24,6 +24,8 @@ import type { KernelEvent, SystemEvent } from './observers/events.ts';
 import { type Subscription, type SubscriptionOptions, subscription } from './observers/subscription.ts';
 import { mustBeFunction, mustBeObject, mustHaveOnly, optionInvalid } from './option.ts';
 import { type AnyRef, mustBeRef, type OwnedRef, type Ref } from './ref.ts';
+import type { AddNodeOptions, RemoveNodeOptions } from './scaling/node-settings.ts';
+import { type NodeThreads, Scaling } from './scaling/scaling.ts';
 import type { ActorAddress } from './snapshot/actor-address.ts';
 import { refAt, restoreSystem } from './snapshot/restore-system.ts';
 import type { ActorSnapshot, SystemSnapshot } from './snapshot/system-snapshot.ts';
@@ -44,6 +46,8 @@ export interface SystemHost {
   quiet(timeout: number): Promise<boolean>;
   /** Terminates a node's thread, as a crash would. */
   kill(node: string, orderedBy: string): Promise<void>;
+  /** Set if the host can add and remove nodes. */
+  readonly threads?: NodeThreads;
   /** Set if the process is part of a cluster. */
   readonly cluster?: Cluster;
 }
@@ -135,7 +139,8 @@ export class System implements AsyncDisposable {
 
   /** The names of the nodes that are up. The first is the main node, on the thread that created the system. */
   get nodes(): readonly string[] {
-    return [this.kernel.name, ...this.kernel.nodes.othersUp().map((index) => this.kernel.nodeName(index))];
+    const { nodes } = this.kernel;
+    return nodes.all.filter((_, index) => nodes.accepts(index));
   }
 
   [Symbol.for('nodejs.util.inspect.custom')](): string {
@@ -294,6 +299,50 @@ export class System implements AsyncDisposable {
    */
   kill(node: string): Promise<void> {
     return this.host.kill(node, this.kernel.current.cell()?.toString() ?? 'the program');
+  }
+
+  /**
+   * Starts another worker node, and resolves when every node can send to it. New top-level actors are then spread over
+   * it too. Existing actors do not move.
+   *
+   * @param name A name that no running node has. The name of a removed node can be used again.
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_STOPPED
+   * @example
+   * ```ts
+   * await system.addNode('n3');
+   * const counter = await system.spawn(Counter, 0, { node: 'n3' });
+   * await system.removeNode('n3');
+   * ```
+   */
+  async addNode(name: string, options: AddNodeOptions = {}): Promise<void> {
+    mustBeObject('the options of addNode', options);
+    await this.kernel.use(Scaling).add(this.threads, name, options);
+  }
+
+  /**
+   * Drains a worker node and ends its thread. The node handles the messages that were already sent to it. Its actors
+   * then stop permanently, as with `stop`. Later tells to them become dead letters, and later asks reject with
+   * TROUPE_NODE_DOWN.
+   *
+   * @throws (rejects) TROUPE_NODE_UNKNOWN, TROUPE_OPTION_INVALID, TROUPE_STOPPED
+   */
+  async removeNode(name: string, options: RemoveNodeOptions = {}): Promise<void> {
+    mustBeObject('the options of removeNode', options);
+    mustHaveOnly('removeNode', options, ['timeout']);
+    const { timeout = this.drainTimeout } = options;
+    if (typeof timeout !== 'number' || !(timeout >= 0))
+      throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
+    await this.kernel.use(Scaling).remove(this.threads, name, timeout);
+  }
+
+  private get threads(): NodeThreads {
+    if (this.isClosing) throw stopped();
+    if (this.host.threads !== undefined) return this.host.threads;
+    throw actorError(
+      'TROUPE_OPTION_INVALID',
+      'Cannot add or remove a node of an inline system. Create the system with at least one worker node.',
+      { option: 'nodes' },
+    );
   }
 
   /**

@@ -12,6 +12,7 @@ import {
   REDELIVERIES,
   type Redelivery,
 } from '@troupe/actors';
+import { NODES_MAX } from '@troupe/actors/host';
 import { checkedLimits } from './resource-limits.ts';
 import { isRingSize, RING_BYTES_DEFAULT, RING_BYTES_MAX, RING_BYTES_MIN } from './ring/memory.ts';
 
@@ -72,8 +73,6 @@ const NODE_DEFAULTS = {
   hangTimeout: 5_000,
   redeliver: 'none',
 } as const;
-/** Each thread takes megabytes of memory, and each pair of communicating nodes needs its own rings. */
-const NODES_MAX = 256;
 
 /** The worker nodes of a system: either a count, or a list with a name or options for each node. */
 export type NodesOption = number | readonly (string | NodeOptions)[];
@@ -83,12 +82,12 @@ export function nodeOptions(nodes: NodesOption): NodePolicy[] {
   if (typeof nodes === 'number') {
     if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
       throw optionInvalid('nodes', `'inline', an integer from 1 to ${NODES_MAX}, or a list of options`, nodes);
-    return Array.from({ length: nodes }, (_, index) => policy({ name: `n${index + 1}` }));
+    return Array.from({ length: nodes }, (_, index) => nodePolicy({ name: `n${index + 1}` }));
   }
   if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > NODES_MAX)
     throw optionInvalid('nodes', `'inline', an integer from 1 to ${NODES_MAX}, or a list of as many options`, nodes);
   // Unlike `map`, `Array.from` does not skip holes in the array.
-  const policies = Array.from(nodes, (node) => policy(typeof node === 'string' ? { name: node } : node));
+  const policies = Array.from(nodes, (node) => nodePolicy(typeof node === 'string' ? { name: node } : node));
   const names = new Set<string>(['main']);
   for (const { name } of policies) {
     if (names.has(name)) throw optionInvalid('nodes', 'names that are unique, and not main', name);
@@ -107,7 +106,8 @@ export function ringBytesOption(bytes: number = RING_BYTES_DEFAULT): number {
   throw optionInvalid('ringBytes', `a power of two from ${RING_BYTES_MIN} to ${RING_BYTES_MAX}`, bytes);
 }
 
-function policy(options: NodeOptions): NodePolicy {
+/** Validates the options of one node. @throws TROUPE_OPTION_INVALID */
+export function nodePolicy(options: NodeOptions): NodePolicy {
   mustBeObject('each entry of nodes that is not a name', options);
   mustHaveOnly('a node', options, ['name', 'resourceLimits', ...Object.keys(NODE_DEFAULTS)]);
   const {

@@ -22,7 +22,7 @@ export interface NodeSetup {
   readonly cores: number;
   readonly ringBytes: number;
   /** The `redeliver` option of each node. */
-  readonly redelivery: readonly Redelivery[];
+  readonly redelivery: Redelivery[];
   /** Whether handlers that were awaiting are suspected of the previous incarnation's crash. */
   readonly blamesWaiting: boolean;
   /** The first actor id to use. It is higher than any id from an earlier incarnation. */
@@ -54,7 +54,7 @@ export type NodeReport =
 export interface NodeAdmin {
   /** Resolves once the node accepts frames. */
   ready(): void;
-  connect(node: number, port: MessagePort, life: number): void;
+  connect(node: number, port: MessagePort, life: number, redeliver: Redelivery): void;
   inherit(orphanedRings: readonly OrphanedRing[]): void;
   disconnect(node: number, reason: string, isFinal: boolean): void;
   /** Returns the number of frames written to other nodes if the node is idle, or else `undefined`. */

@@ -7,6 +7,7 @@
  * start concurrently are therefore always connected.
  */
 
+import { performance } from 'node:perf_hooks';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import {
   type Counters,
@@ -20,11 +21,12 @@ import {
   type SystemNetwork,
   statsBlock,
 } from '@troupe/actors';
+import { type NodeThreads, REMOVED } from '@troupe/actors/host';
 import * as Comlink from 'comlink';
 import type PQueue from 'p-queue';
 import { threadError } from './errors.ts';
 import { CALL_TIMEOUT, type NodeEnd, NodeLife } from './node-life.ts';
-import type { NodePolicy } from './node-options.ts';
+import { type NodePolicy, nodePolicy } from './node-options.ts';
 import type { NodeAdmin, NodePort } from './node-setup.ts';
 import { Doorbell, VACANT } from './ring/index.ts';
 import { RingRegistry } from './ring-registry.ts';
@@ -35,19 +37,18 @@ interface NodeSupervisorSetup {
   readonly kernel: Kernel;
   readonly transport: RingTransport;
   readonly nodes: readonly NodePolicy[];
-  /** The names of all nodes, starting with main. */
-  readonly names: readonly string[];
   readonly doorbells: SharedArrayBuffer;
   readonly cores: number;
   readonly ringBytes: number;
-  readonly redelivery: readonly Redelivery[];
+  /** The `redeliver` option of each node. The main node's transport reads this array. */
+  readonly redelivery: Redelivery[];
   readonly options: Partial<KernelOptions>;
   readonly network?: SystemNetwork | undefined;
 }
 
 interface Node {
   readonly index: number;
-  readonly policy: NodePolicy;
+  policy: NodePolicy;
   /** The counters of the current or next incarnation. */
   stats: SharedArrayBuffer;
   life: NodeLife | undefined;
@@ -61,6 +62,8 @@ interface Node {
   hasStarted: boolean;
   /** Whether the node is permanently down. */
   isGone: boolean;
+  /** Whether the node is being removed, and so must not be restarted. */
+  isLeaving: boolean;
 }
 
 const STOPPED = 'the system was stopped';
@@ -71,7 +74,7 @@ const CLOSE_TIMEOUT = 2_000;
 /** Starting a thread involves waiting for files, so several concurrent starts use a CPU core better than one. */
 const STARTS_PER_CORE = 4;
 
-export class NodeSupervisor {
+export class NodeSupervisor implements NodeThreads {
   private readonly setup: NodeSupervisorSetup;
   private readonly nodes: Node[];
   private readonly watchdog: Watchdog;
@@ -83,17 +86,7 @@ export class NodeSupervisor {
 
   constructor(setup: NodeSupervisorSetup) {
     this.setup = setup;
-    this.nodes = setup.nodes.map((policy, at) => ({
-      index: at + 1,
-      policy,
-      stats: newStats(),
-      life: undefined,
-      lives: 0,
-      record: new NodeLives(policy),
-      blamesWaiting: false,
-      hasStarted: false,
-      isGone: false,
-    }));
+    this.nodes = setup.nodes.map((policy, at) => newNode(at + 1, policy));
     this.watchdog = new Watchdog(setup.kernel.host.log, (name, why) => this.end(name, why));
   }
 
@@ -105,6 +98,42 @@ export class NodeSupervisor {
     await Promise.all(
       this.nodes.map((node) => starts.add(() => (this.isClosing ? undefined : this.startThread(node)))),
     );
+  }
+
+  prepare(name: string, options: object): (index: number) => Promise<void> {
+    const policy = nodePolicy({ ...options, name });
+    return async (index) => {
+      const node = (this.nodes[index - 1] ??= newNode(index, policy));
+      Object.assign(node, { policy, hasStarted: false, isGone: false, isLeaving: false, blamesWaiting: false });
+      node.record.reset(policy);
+      this.setup.redelivery[index] = policy.redeliver;
+      try {
+        if (this.isClosing)
+          throw threadError('TROUPE_NODE_START', `Cannot start node ${name}: ${STOPPED}.`, { node: name });
+        await this.startThread(node);
+      } catch (error) {
+        await node.life?.terminate('it did not start in time');
+        this.giveUp(node, 'it could not be started');
+        throw error;
+      }
+    };
+  }
+
+  async remove(index: number, drain: () => Promise<void>): Promise<void> {
+    const node = this.nodes[index - 1] as Node;
+    node.isLeaving = true;
+    await drain();
+    const { life } = node;
+    if (life?.isUp) await life.call('close', (admin) => admin.close(), CLOSE_TIMEOUT).catch(() => {});
+    await life?.terminate(REMOVED);
+    // The node was waiting for a restart.
+    if (!node.isGone) this.giveUp(node, REMOVED);
+  }
+
+  /** Declares a node without a thread permanently down. */
+  private giveUp(node: Node, reason: string): void {
+    this.setup.kernel.nodeDown(node.index, reason, true, this.settle(node, reason, true));
+    this.passOnRings();
   }
 
   counters(): ReadonlyMap<string, Counters> {
@@ -225,7 +254,9 @@ export class NodeSupervisor {
     node.life = life;
     transport.connect(index, home.port2, number);
     for (const { other, port } of meetings)
-      other.notify('connect', (admin) => admin.connect(index, Comlink.transfer(port, [port]), number));
+      other.notify('connect', (admin) =>
+        admin.connect(index, Comlink.transfer(port, [port]), number, node.policy.redeliver),
+      );
     await life.ready();
     node.hasStarted = true;
     node.record.up();
@@ -236,7 +267,7 @@ export class NodeSupervisor {
 
   /** @throws TROUPE_NODE_START if the thread cannot be created. */
   private newLife(node: Node, ports: readonly NodePort[]): NodeLife {
-    const { kernel, names, doorbells, cores, ringBytes, redelivery, options } = this.setup;
+    const { kernel, doorbells, cores, ringBytes, redelivery, options } = this.setup;
     const { index, stats, lives } = node;
     this.rings.begins(index, lives);
     // Rings whose writers have died, so that no other node will offer them to the new incarnation.
@@ -246,7 +277,7 @@ export class NodeSupervisor {
       {
         index,
         life: lives,
-        nodes: names,
+        nodes: kernel.nodes.all,
         options,
         causality: kernel.causality?.system?.begins(index, lives),
         network: this.setup.network?.workerSetup(),
@@ -280,7 +311,7 @@ export class NodeSupervisor {
     if (node === undefined)
       throw threadError(
         'TROUPE_NODE_UNKNOWN',
-        `Unknown worker node '${name}'. Use one of [${this.setup.names.slice(1).join(', ')}].`,
+        `Unknown worker node '${name}'. Use one of [${this.setup.kernel.nodes.all.slice(1).join(', ')}].`,
         { node: name },
       );
     if (node.isGone) throw this.setup.kernel.control.nodeDown(node.index);
@@ -302,7 +333,8 @@ export class NodeSupervisor {
     new Doorbell(doorbells, node.index, () => {}).set(VACANT);
     // A failed first start rejects `start()`, so the system is never created.
     if (!node.hasStarted) return;
-    const delay = this.isClosing ? undefined : node.record.nextStart(performance.now(), kernel.host.choose);
+    const delay =
+      this.isClosing || node.isLeaving ? undefined : node.record.nextStart(performance.now(), kernel.host.choose);
     const isFinal = delay === undefined;
     const { [Stat.Turns]: turns, [Stat.Serving]: serving } = statsBlock(node.stats);
     // An incarnation that never ran a turn gives no new evidence, so keep the previous value.
@@ -310,7 +342,8 @@ export class NodeSupervisor {
     const lost = this.settle(node, reason, isFinal);
     if (this.isClosing) return;
     const fields = { node: name, reason, lost, restarts: !isFinal, delay };
-    if (orderedBy === undefined) kernel.host.log.error({ ...fields, err: error }, 'node exited');
+    if (reason === REMOVED) kernel.host.log.info(fields, 'node was removed');
+    else if (orderedBy === undefined) kernel.host.log.error({ ...fields, err: error }, 'node exited');
     else kernel.host.log.warn({ ...fields, orderedBy }, 'node was killed');
     kernel.nodeDown(node.index, reason, isFinal, lost, delay);
     this.passOnRings();
@@ -328,7 +361,7 @@ export class NodeSupervisor {
     for (const other of this.nodes)
       other.life?.notify('disconnect', (admin) => admin.disconnect(node.index, reason, isFinal));
     // Replace the counters in the same step as adding them to the totals, so that they are never counted twice.
-    kernel.causality?.system?.ended(node.index, reason, kernel.host.clock.now(), !this.isClosing);
+    kernel.causality?.system?.ended(node.index, reason, kernel.host.clock.now(), !this.isClosing && reason !== REMOVED);
     node.record.over(stats);
     node.stats = newStats();
     return lost;
@@ -362,7 +395,8 @@ export class NodeSupervisor {
   private async restart(node: Node): Promise<void> {
     const starts = await this.startQueue();
     await starts.add(async () => {
-      if (this.isClosing) return;
+      // The node may have been removed, and even added again, during the backoff.
+      if (this.isClosing || node.isLeaving || node.life !== undefined) return;
       const start = this.startThread(node);
       const { life } = node;
       await start.catch(async (error) => {
@@ -373,6 +407,21 @@ export class NodeSupervisor {
       });
     });
   }
+}
+
+function newNode(index: number, policy: NodePolicy): Node {
+  return {
+    index,
+    policy,
+    stats: newStats(),
+    life: undefined,
+    lives: 0,
+    record: new NodeLives(policy),
+    blamesWaiting: false,
+    hasStarted: false,
+    isGone: false,
+    isLeaving: false,
+  };
 }
 
 function answers(life: NodeLife): Promise<boolean> {

@@ -58,7 +58,10 @@ function connect(node: number, port: MessagePort, life: number): void {
 
 const admin: NodeAdmin = {
   ready: () => {},
-  connect,
+  connect: (node, port, life, redeliver) => {
+    setup.redelivery[node] = redeliver;
+    connect(node, port, life);
+  },
   inherit: (orphanedRings) => transport.inherit(orphanedRings),
   disconnect: (node, reason, isFinal) => {
     const lost = transport.disconnect(node, isFinal);

@@ -17,6 +17,7 @@ import {
   type SystemNetwork,
   type SystemOptions,
 } from '@troupe/actors';
+import { NODES_MAX } from '@troupe/actors/host';
 import { type ComputePoolOptions, PiscinaPool } from './compute-pool.ts';
 import { quiet } from './inline-system.ts';
 import { nodeHost } from './node-host.ts';
@@ -64,7 +65,7 @@ const READ_TIMEOUT = 1_000;
 export async function threadedSystem(options: ThreadedOptions, log: Logger): Promise<System> {
   const nodes = nodeOptions(options.nodes);
   const names = ['main', ...nodes.map((node) => node.name)];
-  const doorbells = createDoorbellMemory(names.length);
+  const doorbells = createDoorbellMemory(1 + NODES_MAX);
   const cores = availableParallelism();
   const ringBytes = ringBytesOption(options.ringBytes);
   process.setSourceMapsEnabled(true);
@@ -82,7 +83,6 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     kernel,
     transport,
     nodes,
-    names,
     doorbells,
     cores,
     ringBytes,
@@ -111,6 +111,7 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     // One success is enough, because `isQuiet` already polls every node twice.
     quiet: (timeout) => quiet((left) => supervisor.isQuiet(left), timeout, 1),
     kill: (name, orderedBy) => supervisor.kill(name, orderedBy),
+    threads: supervisor,
   };
   const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.

@@ -1,5 +1,6 @@
 export type { ActorLogger, LogFunction } from '@troupe/actors';
 export {
+  type AddNodeOptions,
   type AnyRef,
   type Ask,
   type AskOptions,
@@ -48,6 +49,7 @@ export {
   type Ref,
   type RefOf,
   Refusal,
+  type RemoveNodeOptions,
   type RestartType,
   type Routees,
   type Router,

@@ -12,6 +12,7 @@ import { Receptionist } from '../naming/receptionist.ts';
 import { Topics } from '../naming/topics.ts';
 import { Arrivals } from '../nodes/arrivals.ts';
 import type { Assembly, Ports } from '../ports.ts';
+import { Scaling } from '../scaling/scaling.ts';
 import { Restoring } from '../snapshot/restoring.ts';
 import { Snapshots } from '../snapshot/snapshots.ts';
 import { Streams } from '../stream/streams.ts';
@@ -58,6 +59,7 @@ function install(kernel: BareKernel): Ports {
   kernel.use(Followed);
   kernel.use(Compute);
   kernel.use(Restoring);
+  kernel.use(Scaling);
   Causality.of(kernel)?.begin(kernel);
   return ports;
 }

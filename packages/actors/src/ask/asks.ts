@@ -93,7 +93,7 @@ export class Asks {
     const { target, asker } = pending;
     if (target.nodeIndex === kernel.index) return askAbsent(pending, payload, opens);
     // Tells are buffered while a node restarts, but asks fail.
-    if (!kernel.isUp(target.nodeIndex)) throw kernel.control.nodeDown(target.nodeIndex);
+    if (!kernel.nodes.accepts(target.nodeIndex)) throw kernel.control.nodeDown(target.nodeIndex);
     const { transport } = kernel.host;
     if (asker === undefined && !transport.hasRoom(target.nodeIndex)) throw laneFull(target, pending.kind, payload);
     pending.correlation = kernel.departures.nextCorrelation();

@@ -4,11 +4,12 @@
 
 import type { Question } from '../ask/question.ts';
 import type { Cell } from '../cell.ts';
+import { actorError } from '../errors.ts';
 import type { Transport } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import type { Postmark } from '../mailbox/held.ts';
 import type { ClockPort } from '../ports.ts';
-import type { ClockOption } from './clock-option.ts';
+import { type ClockOption, kindOf } from './clock-option.ts';
 import { ClockReadings, NodeClock } from './node-clock.ts';
 import { MarkedTell } from './postmark.ts';
 import { Recorder } from './recorder.ts';
@@ -43,6 +44,8 @@ export class Causality implements ClockPort {
   /** On the main node: the clock and trace of the whole system. */
   readonly system: SystemCausality | undefined;
   readonly #setup: CausalitySetup;
+  /** The names of all nodes. The clock reads this array, which grows when a node is added. */
+  private readonly names: string[];
   private readonly marks = new WeakMap<Question, Postmark>();
   private kernel: Kernel | undefined = undefined;
 
@@ -50,9 +53,14 @@ export class Causality implements ClockPort {
   constructor(setup: CausalitySetup, system?: SystemCausality) {
     this.#setup = setup;
     this.system = system;
-    const { clock, names } = setup;
-    const readings = new ClockReadings(setup.readings, names.length);
-    this.clock = new NodeClock(clock, setup, readings, () => this.kernel?.host.clock.now() ?? 0);
+    this.names = [...setup.names];
+    const node = { index: setup.index, names: this.names };
+    this.clock = new NodeClock(
+      setup.clock,
+      node,
+      new ClockReadings(setup.readings),
+      () => this.kernel?.host.clock.now() ?? 0,
+    );
   }
 
   /** Returns the node's instance, if the system has a clock or tracing. */
@@ -68,6 +76,12 @@ export class Causality implements ClockPort {
   /** Called at the start of the kernel's constructor, before any event has happened. */
   bind(kernel: Kernel): void {
     this.kernel = kernel;
+    kernel.events.listen({
+      onNodeAdded: (node) => {
+        this.names[node] = kernel.nodeName(node);
+        this.system?.added(node, kernel.nodeName(node));
+      },
+    });
     const { memory, cause } = this.#setup;
     if (memory !== undefined) this.recorder = new Recorder(kernel, this.clock, memory);
     this.clock.resume();
@@ -81,6 +95,17 @@ export class Causality implements ClockPort {
     if (recorder === undefined) return;
     recorder.started(this.#setup.cause);
     kernel.observers.add((event) => recorder.observe(event));
+  }
+
+  /** Checks that a node can join. Vector and matrix stamps have entries only for the nodes that the system started with. */
+  mustAdmit(node: number): void {
+    const kind = kindOf(this.#setup.clock);
+    if (node >= this.names.length && (kind === 'vector' || kind === 'matrix'))
+      throw actorError(
+        'TROUPE_OPTION_INVALID',
+        `Cannot add a node with a new name: a ${kind} clock covers only the nodes that the system started with. Use a lamport or hybrid clock, or the name of a removed node.`,
+        { option: 'clock' },
+      );
   }
 
   /** Stops writing to shared memory. Called when the node counts as exited but may still run briefly on this thread. */

@@ -78,3 +78,6 @@ export function systemClock(option: ClockOption, self: number, names: readonly s
     throw actorError('TROUPE_OPTION_INVALID', (error as Error).message, { option: 'clock' }, error);
   }
 }
+
+export const kindOf = (option: ClockOption | undefined): ClockKind | undefined =>
+  typeof option === 'object' ? option.kind : option;

@@ -11,8 +11,12 @@
 import { isCounter, mergeCounts, nextCount } from '@troupe/clocks';
 import type { Ticks } from '@troupe/protocol';
 import type { Milliseconds } from '../host.ts';
+import { NODES_MAX } from '../nodes/nodes.ts';
 import { type ClockOption, systemClock } from './clock-option.ts';
 import { MALFORMED, NO_TIMES, type SystemClock, type Times } from './system-clock.ts';
+
+/** One row for each node that the system may ever have. */
+const ROWS = 1 + NODES_MAX;
 
 /**
  * The shared clock values of all nodes. Each node has its Lamport time, followed by the numbers that the system's clock
@@ -22,13 +26,14 @@ export class ClockReadings {
   private readonly all: Float64Array;
   private readonly each: number;
 
-  constructor(memory: ArrayBufferLike, nodes: number) {
+  constructor(memory: ArrayBufferLike) {
     this.all = new Float64Array(memory);
-    this.each = 1 + nodes;
+    this.each = this.all.length / ROWS;
   }
 
+  /** A clock keeps at most one number for each of the nodes that the system starts with, or two if it is physical. */
   static bytes(nodes: number): number {
-    return nodes * (1 + nodes) * Float64Array.BYTES_PER_ELEMENT;
+    return ROWS * (1 + Math.max(nodes, 2)) * Float64Array.BYTES_PER_ELEMENT;
   }
 
   /** Returns a view of one node's values. */

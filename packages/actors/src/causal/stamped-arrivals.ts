@@ -28,7 +28,6 @@ export class StampedArrivals extends Arrivals {
   constructor(kernel: Kernel) {
     super(kernel);
     this.causality = Causality.of(kernel) as Causality;
-    for (let node = 0; node < kernel.nodes.count; node++) this.last.push(-1);
   }
 
   override receive(

@@ -4,7 +4,7 @@ import { actorError } from '../errors.ts';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
 import { causalOrder, type LifeEvents } from './causal-order.ts';
 import { Causality, type CausalitySetup } from './causality.ts';
-import { type ClockKind, type ClockOption, systemClock } from './clock-option.ts';
+import { type ClockOption, kindOf, systemClock } from './clock-option.ts';
 import { ClockReadings } from './node-clock.ts';
 import type { SystemClock } from './system-clock.ts';
 import type { SystemTrace, TracedLife } from './system-trace.ts';
@@ -57,7 +57,7 @@ interface Life {
 export class SystemCausality {
   /** The main node's own `Causality`. */
   readonly main: Causality;
-  private readonly names: readonly string[];
+  private readonly names: string[];
   private readonly option: ClockOption | undefined;
   private readonly clock: SystemClock | undefined;
   private readonly limit: number | undefined;
@@ -66,10 +66,10 @@ export class SystemCausality {
   readonly #lives: Life[][];
 
   private constructor(options: CausalityOptions, limit: number | undefined, names: readonly string[]) {
-    this.names = names;
+    this.names = [...names];
     this.option = options.clock;
     this.limit = limit;
-    this.clock = options.clock === undefined ? undefined : systemClock(options.clock, 0, names);
+    this.clock = options.clock === undefined ? undefined : systemClock(options.clock, 0, this.names);
     // A single-node system has one thread, so it needs no shared memory.
     this.isShared = names.length > 1;
     const size = ClockReadings.bytes(names.length);
@@ -83,6 +83,12 @@ export class SystemCausality {
     const limit = traceLimit(options.trace);
     if (options.clock === undefined && limit === undefined) return undefined;
     return new SystemCausality(options, limit, names);
+  }
+
+  /** Records that a node was added to the system. */
+  added(node: number, name: string): void {
+    this.names[node] = name;
+    this.#lives[node] ??= [];
   }
 
   /** Returns the configuration for a node incarnation that the main node is about to start. */
@@ -149,9 +155,6 @@ export class SystemCausality {
 export function traceOff(): Error {
   return actorError('TROUPE_TRACE_OFF', 'Tracing is disabled. Enable it with createSystem({ trace: true }).');
 }
-
-const kindOf = (option: ClockOption | undefined): ClockKind | undefined =>
-  typeof option === 'object' ? option.kind : option;
 
 /** @throws TROUPE_OPTION_INVALID */
 function traceLimit(trace: CausalityOptions['trace']): number | undefined {

@@ -109,7 +109,7 @@ class Routee implements Candidate {
   get isAlive(): boolean {
     const { cell, kernel, nodeIndex } = this.ref;
     return cell === undefined
-      ? kernel.isUp(nodeIndex) && !kernel.use(Followed).hasStopped(this.ref)
+      ? kernel.nodes.accepts(nodeIndex) && !kernel.use(Followed).hasStopped(this.ref)
       : (cell.flags & Flag.Stopped) === 0;
   }
 

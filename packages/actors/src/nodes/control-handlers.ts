@@ -239,6 +239,7 @@ async function spawnHere(kernel: Kernel, from: number, message: MessageOf<'spawn
     if (life !== kernel.nodes.life(from)) throw kernel.control.nodeDown(from);
     // The same applies if the system has already stopped its actors.
     if (kernel.root.hasEnded) throw systemStopped();
+    if (kernel.nodes.isDrained) throw kernel.control.nodeDown(kernel.index);
     const cell = kernel.lifecycle.start(new RemoteParent(kernel, from, message.parent), {
       type,
       argument,

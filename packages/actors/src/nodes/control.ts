@@ -10,7 +10,7 @@ import type { Kernel } from '../kernel.ts';
 import { plainError } from '../plain-error.ts';
 import { type Check, type Fields, firstWrong } from './control-check.ts';
 import type { ControlMessage, MessageOf } from './control-messages.ts';
-import { systemStopped } from './nodes.ts';
+import { REMOVED, systemStopped } from './nodes.ts';
 import { FrameType, isCount, NO_ACTOR } from './wire.ts';
 
 type Answer = { readonly op: 'answer'; readonly request: number; readonly value?: unknown; readonly error?: unknown };
@@ -202,6 +202,12 @@ export class Control {
     const { nodes } = this.kernel;
     if (nodes.isClosed) return systemStopped();
     const name = nodes.nameOf(node);
+    if (node === nodes.leaving || nodes.reason(node) === REMOVED)
+      return actorError('TROUPE_NODE_DOWN', `Node ${name} was removed, or is being removed, by system.removeNode.`, {
+        node: name,
+        isGone: true,
+        reason: REMOVED,
+      });
     const isGone = nodes.isGone(node);
     const reason = nodes.reason(node);
     const then = isGone

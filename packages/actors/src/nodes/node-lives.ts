@@ -49,7 +49,7 @@ const IDS_ASSUMED = 1 << 24;
 export class NodeLives {
   /** The first actor id for the next incarnation, above all ids used so far. */
   firstId = 1;
-  private readonly policy: NodeRestarts;
+  private policy: NodeRestarts;
   /** The summed counters of the incarnations that have exited. */
   private past: Counters | undefined = undefined;
   /** The times of the restarts within the period. */
@@ -60,6 +60,13 @@ export class NodeLives {
 
   constructor(policy: NodeRestarts) {
     this.policy = policy;
+  }
+
+  /** Forgets past restarts, because the node is being added again. Its ids and counters continue. */
+  reset(policy: NodeRestarts): void {
+    this.policy = policy;
+    this.restarts = [];
+    this.failedStarts = 0;
   }
 
   /** Records that the current incarnation started successfully. */

@@ -3,6 +3,7 @@
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
+import type { Message } from './control.ts';
 import type { ControlMessage } from './control-messages.ts';
 import { HOME } from './wire.ts';
 
@@ -11,10 +12,16 @@ type State = 'starting' | 'up' | 'restarting' | 'gone';
 /** The first index of the nodes of other processes. The nodes of this process have lower ones. */
 export const REMOTE_FIRST = 512;
 
+/** The most worker nodes. Each thread takes megabytes of memory, and each communicating pair needs its own rings. */
+export const NODES_MAX = 256;
+
+/** The reason for the exit of a node that `system.removeNode` ended. */
+export const REMOVED = 'it was removed';
+
 export class Nodes {
   private readonly kernel: Kernel;
   /** The node names, by index. */
-  readonly all: readonly string[];
+  private readonly names: string[];
   private readonly states: State[];
   /** How often each node has exited. Code that waits compares this to detect a restart. */
   private readonly ends: number[];
@@ -22,14 +29,23 @@ export class Nodes {
   private turn = 0;
   /** The system has stopped. */
   isClosed = false;
+  /** This node is being removed and has begun to stop its actors, so it must not start any. */
+  isDrained = false;
+  /** The node that is being removed, or -1. It is up, but gets no new messages or actors from other nodes. */
+  leaving = -1;
   /** The reason for each node's last exit. */
   private readonly reasons: (string | undefined)[] = [];
 
   constructor(kernel: Kernel, names: readonly string[]) {
     this.kernel = kernel;
-    this.all = names;
+    this.names = [...names];
     this.states = names.map((_, index) => (index === kernel.index ? 'up' : 'starting'));
     this.ends = names.map(() => 0);
+  }
+
+  /** The names of all nodes of this process, by index, including those that are permanently down. */
+  get all(): readonly string[] {
+    return this.names;
   }
 
   get count(): number {
@@ -47,6 +63,11 @@ export class Nodes {
 
   isUp(index: number): boolean {
     return this.states[index] === 'up';
+  }
+
+  /** Whether messages can be sent to the node. */
+  accepts(index: number): boolean {
+    return this.isUp(index) && index !== this.leaving;
   }
 
   /** Whether the node is permanently down. */
@@ -97,13 +118,13 @@ export class Nodes {
    * Sends a request, retrying across restarts of the node. Resolves without a reply if the node is permanently down,
    * since the actor to be stopped is then gone anyway.
    */
-  async insist(index: number, message: ControlMessage): Promise<void> {
+  async insist<M extends Message = ControlMessage>(index: number, message: M): Promise<void> {
     for (;;) {
       if (!this.isUp(index) && !this.mayComeUp(index)) return;
       const life = this.life(index);
       try {
         await this.whenUp(index);
-        await this.kernel.control.call(index, message);
+        await this.kernel.control.call(index, message as never);
         return;
       } catch (error) {
         if (this.isClosed || life === this.life(index)) throw error;
@@ -119,6 +140,19 @@ export class Nodes {
     for (const { reject } of this.waiting.splice(0)) reject(systemStopped());
   }
 
+  /** Adds a node that is about to start. `index` is the next one, or that of a node that is permanently down. */
+  add(index: number, name: string): void {
+    if (index === this.count) this.names.push(name);
+    else if (this.names[index] !== name || !this.isGone(index)) return;
+    this.states[index] = 'starting';
+    this.ends[index] ??= 0;
+    this.reasons[index] = undefined;
+  }
+
+  leave(index: number): void {
+    if (this.isUp(index)) this.leaving = index;
+  }
+
   up(index: number): void {
     this.states[index] = 'up';
     this.settle(index, (waiter) => waiter.resolve());
@@ -127,28 +161,36 @@ export class Nodes {
   down(index: number, reason: string, isFinal: boolean): void {
     this.states[index] = isFinal ? 'gone' : 'restarting';
     this.reasons[index] = reason;
+    if (this.leaving === index) this.leaving = -1;
     (this.ends[index] as number)++;
     if (isFinal) this.settle(index, (waiter) => waiter.reject(this.kernel.control.nodeDown(index)));
   }
 
+  /** @throws TROUPE_NODE_UNKNOWN */
+  indexOf(name: string): number {
+    const index = this.all.indexOf(name);
+    if (index >= 0) return index;
+    throw actorError('TROUPE_NODE_UNKNOWN', `There is no node '${name}'. The nodes are [${this.all.join(', ')}].`, {
+      node: name,
+      nodes: [...this.all],
+    });
+  }
+
   /** Returns the index of the named node, or chooses one if there is no name. @throws TROUPE_NODE_UNKNOWN */
   place(name: string | undefined): number {
-    if (name !== undefined) {
-      const index = this.all.indexOf(name);
-      if (index < 0)
-        throw actorError('TROUPE_NODE_UNKNOWN', `There is no node '${name}'. The nodes are [${this.all.join(', ')}].`, {
-          node: name,
-          nodes: [...this.all],
-        });
-      return index;
-    }
+    if (name !== undefined) return this.indexOf(name);
     // A worker node spawns locally. The main node spreads actors over the workers.
     if (this.kernel.index !== HOME) return this.kernel.index;
     for (let tries = 1; tries < this.all.length; tries++) {
       this.turn = (this.turn % (this.all.length - 1)) + 1;
-      if (this.states[this.turn] !== 'gone') return this.turn;
+      if (this.mayPlaceOn(this.turn)) return this.turn;
     }
     return HOME;
+  }
+
+  /** An added node gets actors only once it is up, because its start may fail. */
+  private mayPlaceOn(index: number): boolean {
+    return this.accepts(index) || this.states[index] === 'restarting';
   }
 
   private settle(index: number, settle: (waiter: (typeof this.waiting)[number]) => void): void {

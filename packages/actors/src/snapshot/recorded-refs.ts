@@ -54,6 +54,9 @@ export class RecordedRefs implements ReferenceHook {
   }
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
+    const ref = value as ActorRef;
+    if (ref.kernel.nodes.isRemote(ref.nodeIndex))
+      return [`a ref to an actor of another process, ${ref}`, 'A snapshot covers one process.'];
     return this.refs.refusal(value);
   }
 

@@ -59,11 +59,14 @@ const KEPT: ReadonlySet<string> = new Set<(ControlMessage | OfferMessage)['op'] 
 
 /** Encoders and tables that successive recordings reuse. */
 export class RecordingTools {
+  /** The number of nodes with which refs and asks are numbered. */
+  readonly nodeCount: number;
   readonly refs: RecordedRefs;
   readonly out: RecordWriter;
   readonly asks: AskNumbers;
 
   constructor(kernel: Kernel) {
+    this.nodeCount = kernel.nodes.count;
     this.asks = new AskNumbers(kernel);
     this.refs = new RecordedRefs(kernel);
     this.out = new RecordWriter(kernel.host.inspector, this.refs);

@@ -191,6 +191,11 @@ export class Snapshots implements SnapshotPort, KernelListener {
       taking.abort('a node ended', this.kernel.nodes.reason(node) ?? 'it has ended', node);
   }
 
+  /** Recorded refs are packed with the number of nodes, on which all nodes of a snapshot must agree. */
+  onNodeAdded(node: number): void {
+    this.onNodeUp(node);
+  }
+
   onNodeUp(node: number): void {
     if (this.kernel.nodes.isRemote(node)) return;
     for (const taking of [...this.takings.values()]) taking.abort('a node came up', this.kernel.nodeName(node), node);
@@ -284,8 +289,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
     const up = [kernel.index, ...kernel.nodes.othersUp()];
     const unknown = nodes.find((node) => !up.includes(node));
     if (unknown !== undefined) return ['a node ended', kernel.nodeName(unknown)];
-    const joined = up.find((node) => !nodes.includes(node));
-    if (joined !== undefined) return ['a node came up', kernel.nodeName(joined)];
+    const joined = kernel.nodes.all.findIndex((_, node) => !nodes.includes(node) && !kernel.nodes.isGone(node));
+    if (joined >= 0) return ['a node came up', kernel.nodeName(joined)];
     return kernel.recovery.isDone ? undefined : ['a node is starting its actors again', kernel.name];
   }
 
@@ -293,7 +298,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
     const taken = [...this.marking].reduce((bits, { bit }) => bits | bit, 0);
     let bit = 1 << MARKS_SHIFT;
     while ((taken & bit) !== 0) bit <<= 1;
-    const tools = this.tools.pop() ?? new RecordingTools(this.kernel);
+    const pooled = this.tools.pop();
+    const tools = pooled?.nodeCount === this.kernel.nodes.count ? pooled : new RecordingTools(this.kernel);
     const recording = new Recording(this.kernel, marker, bit, tools, this.ends);
     this.recordings.set(marker.id, recording);
     this.marking.add(recording);

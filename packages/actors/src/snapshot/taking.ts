@@ -112,7 +112,7 @@ export class Taking {
       version: SYSTEM_SNAPSHOT_VERSION,
       id,
       takenAt,
-      names: kernel.nodes.all,
+      names: [...kernel.nodes.all],
       root: this.root,
       policy: CHILD_DEFAULTS,
       nodes: [...this.parts.values()].map((part) => ({ ...part, lastId: part.lastId as number })),

@@ -322,6 +322,7 @@ class ActorRun<O> {
         return supervision.isQuiet;
       },
       kill: async (node, orderedBy) => supervision.kill(this.indexOf(node), orderedBy),
+      threads: supervision,
     };
   }
 

@@ -23,6 +23,8 @@ type NodeActivity = typeof VACANT | typeof AWAKE | typeof ASLEEP;
 
 const DOORBELL_SLOTS_MAX = 1024;
 const SLOT_WORDS = 32;
+/** This word of the first slot has the number of slots in use, so that `busyNodes` need not read the others. */
+const SLOTS_USED = 1;
 
 /** Allocates the doorbells for up to `slots` nodes. */
 export function createDoorbellMemory(slots: number): SharedArrayBuffer {
@@ -42,6 +44,10 @@ export class Doorbell {
     this.#words = words;
     this.#word = slot * SLOT_WORDS;
     this.#wake = wake;
+    for (let used = 0; used <= slot; ) {
+      const seen = Atomics.compareExchange(words, SLOTS_USED, used, slot + 1);
+      used = seen === used ? slot + 1 : seen;
+    }
   }
 
   get activity(): NodeActivity {
@@ -83,7 +89,8 @@ export class Doorbell {
   busyNodes(): number {
     const words = this.#words;
     let busy = 0;
-    for (let word = 0; word < words.length; word += SLOT_WORDS) {
+    const end = Math.min(words.length, (words[SLOTS_USED] as number) * SLOT_WORDS);
+    for (let word = 0; word < end; word += SLOT_WORDS) {
       if (Atomics.load(words, word) === AWAKE) busy++;
     }
     return busy;

@@ -119,7 +119,7 @@ export class Cluster {
   readonly buggify: Buggify;
   readonly loop: EventLoop;
   readonly options: ClusterOptions;
-  readonly names: readonly string[];
+  readonly names: string[];
   readonly logs: LogEntry[] = [];
   /** The node whose event is running. */
   current: SimHost | undefined = undefined;
@@ -129,8 +129,9 @@ export class Cluster {
   };
   /** Called when a node's code runs outside any event, which means that it awaited something real. */
   onEscape: (host: SimHost) => void = () => {};
-  private readonly clocks: readonly NodeClock[];
-  readonly links: Links;
+  private readonly clocks: NodeClock[];
+  private links: Links;
+  private isHealed = false;
   /** The time until which each paused node stays paused. */
   private readonly paused = new Map<SimHost, number>();
   /** The extra ticks that each event takes on a slow node, by node index. */
@@ -145,17 +146,30 @@ export class Cluster {
     this.buggify = new Buggify(world);
     this.loop = loop;
     this.options = options;
-    this.names = options.names;
-    const { clocks, links, delaySpread } = options.faults;
-    this.clocks = options.names.map(
-      (name) =>
-        new NodeClock(
-          this.around(`drift ${name}`, clocks.driftPerMillion),
-          this.around(`offset ${name}`, clocks.offsetMax),
-        ),
-    );
-    this.links = new Links(world, options.names, asynchronous, links, delaySpread);
+    this.names = [...options.names];
+    this.clocks = options.names.map((name) => this.newClock(name));
+    this.links = this.newLinks();
     this.busyUntil = options.names.map(() => 0);
+  }
+
+  /** Adds a node with the next index. */
+  addNode(name: string): void {
+    this.names.push(name);
+    this.clocks.push(this.newClock(name));
+    this.links = this.newLinks();
+    this.busyUntil.push(0);
+  }
+
+  private newClock(name: string): NodeClock {
+    const { driftPerMillion, offsetMax } = this.options.faults.clocks;
+    return new NodeClock(this.around(`drift ${name}`, driftPerMillion), this.around(`offset ${name}`, offsetMax));
+  }
+
+  private newLinks(): Links {
+    const { faults } = this.options;
+    const links = new Links(this.world, this.names, asynchronous, faults.links, faults.delaySpread);
+    if (this.isHealed) links.calm();
+    return links;
   }
 
   newHost(index: number, life: number): SimHost {
@@ -294,6 +308,7 @@ export class Cluster {
   /** Ends all pauses and slowness, and makes frames arrive quickly. */
   heal(): void {
     this.slowness.clear();
+    this.isHealed = true;
     this.links.calm();
     const paused = [...this.paused.keys()];
     this.paused.clear();

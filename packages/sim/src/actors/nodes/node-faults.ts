@@ -73,7 +73,9 @@ export class NodeFaults {
   private begin(kind: NodeFault): void {
     const { world, supervision } = this;
     const up = this.cluster.names.map((_, index) => index).filter((index) => index > 0 && supervision.living(index));
-    const faulty = this.cluster.names.filter((_, index) => index > 0 && this.isFaulty(index)).length;
+    const faulty = this.cluster.names.filter(
+      (_, index) => index > 0 && !supervision.wasRemoved(index) && this.isFaulty(index),
+    ).length;
     const candidates = kind === 'slow' ? up : up.filter((index) => !this.isFaulty(index) && this.mayCrash(kind, index));
     if (candidates.length === 0 || (kind === 'crash' && faulty >= this.faultyMax)) return;
     const index = candidates[world.choose('fault node', candidates.length)] as number;
@@ -88,7 +90,7 @@ export class NodeFaults {
     if (this.isOver || this.supervision.living(index) === undefined) return;
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
     if (kind === 'crash') {
-      this.crashes[index] = (this.crashes[index] as number) + 1;
+      this.crashes[index] = (this.crashes[index] ?? 0) + 1;
       this.supervision.crash(index, 'a fault of the simulation');
     } else if (kind === 'pause') {
       this.pausedUntil[index] = this.world.now + length;
@@ -102,10 +104,10 @@ export class NodeFaults {
   }
 
   private isFaulty(index: number): boolean {
-    return this.supervision.living(index) === undefined || (this.pausedUntil[index] as number) > this.world.now;
+    return this.supervision.living(index) === undefined || (this.pausedUntil[index] ?? 0) > this.world.now;
   }
 
   private mayCrash(kind: NodeFault, index: number): boolean {
-    return kind !== 'crash' || (this.crashes[index] as number) < this.supervision.restartsMax;
+    return kind !== 'crash' || (this.crashes[index] ?? 0) < this.supervision.restartsMax;
   }
 }

@@ -11,10 +11,12 @@ import {
   messagesLost,
   NodeLives,
   type NodeRestarts,
+  optionInvalid,
   STAT_COUNT,
   SystemCausality,
   statsBlock,
 } from '@troupe/actors';
+import { type NodeThreads, REMOVED } from '@troupe/actors/host';
 import { DELAY } from '../../choices/priority-chooser.ts';
 import type { Cluster } from './cluster.ts';
 import type { RedeliveryLane } from './redelivery-lane.ts';
@@ -38,6 +40,8 @@ interface Node {
   life: SimHost | undefined;
   lives: number;
   isGone: boolean;
+  /** Set from the start of a removal until the node is added again. */
+  isRemoved: boolean;
   stats: ArrayBuffer;
   /** The arrival time of the last notice sent to the node. */
   noticed: number;
@@ -45,12 +49,12 @@ interface Node {
   killers: (() => void)[];
 }
 
-export class NodeSupervision {
+export class NodeSupervision implements NodeThreads {
   readonly main: SimHost;
   private readonly cluster: Cluster;
   private readonly rules: NodeRules;
   private readonly options: Partial<KernelOptions> & CausalityOptions;
-  private readonly nodes: readonly Node[];
+  private readonly nodes: Node[];
   /** The incarnations that main knows to be dead. */
   private readonly ended: SimHost[] = [];
   /** Redelivery lanes whose writers have died. The supervisor hands them to the reader's next incarnation. */
@@ -62,17 +66,7 @@ export class NodeSupervision {
     this.rules = rules;
     this.options = options;
     this.main = cluster.newHost(0, 1);
-    this.nodes = cluster.names.slice(1).map((name, at) => ({
-      index: at + 1,
-      name,
-      record: new NodeLives(rules),
-      life: undefined,
-      lives: 0,
-      isGone: false,
-      stats: newStats(),
-      noticed: 0,
-      killers: [],
-    }));
+    this.nodes = cluster.names.slice(1).map((name, at) => this.newNode(at + 1, name));
     cluster.onThrown = (host, error) => this.thrown(host, error);
   }
 
@@ -85,7 +79,7 @@ export class NodeSupervision {
     main.start(home);
     home.observers.add((event) => main.observe(event));
     for (const node of this.nodes) {
-      this.startKernel(node, this.newLife(node), []);
+      this.startKernel(node, this.newLife(node), [], cluster.names);
       node.record.up();
     }
     const hosts = [main, ...this.nodes.map(({ life }) => life as SimHost)];
@@ -96,6 +90,33 @@ export class NodeSupervision {
         host.kernel.nodeUp(other.index);
       }
     }
+  }
+
+  /** Added nodes follow the simulation's own rules, so the options are ignored. */
+  prepare(name: string): (index: number) => Promise<void> {
+    if (typeof name !== 'string' || name === '') throw optionInvalid('the name of a node', 'a non-empty string', name);
+    return async (index) => {
+      if (index === this.cluster.names.length) this.cluster.addNode(name);
+      const node = (this.nodes[index - 1] ??= this.newNode(index, name));
+      node.isGone = false;
+      node.isRemoved = false;
+      node.record.reset(this.rules);
+      this.restart(node);
+      await this.main.kernel.nodes.whenUp(index);
+    };
+  }
+
+  async remove(index: number, drain: () => Promise<void>): Promise<void> {
+    const node = this.nodes[index - 1] as Node;
+    node.isRemoved = true;
+    await drain();
+    // A node that is waiting for a restart needs an incarnation, so that its exit is handled as usual.
+    if (node.life === undefined && !node.isGone) this.newLife(node);
+    await this.endAndWait(index, REMOVED);
+  }
+
+  wasRemoved(index: number): boolean {
+    return this.nodes[index - 1]?.isRemoved === true;
   }
 
   get restartsMax(): number {
@@ -139,7 +160,11 @@ export class NodeSupervision {
    */
   async kill(index: number, orderedBy: string): Promise<void> {
     if (this.isGone(index)) throw this.main.kernel.control.nodeDown(index);
-    this.endLife(index, `it was killed by order of ${orderedBy}`, undefined, true);
+    await this.endAndWait(index, `it was killed by order of ${orderedBy}`);
+  }
+
+  private async endAndWait(index: number, reason: string): Promise<void> {
+    this.endLife(index, reason, undefined, true);
     const { life, killers } = this.nodes[index - 1] as Node;
     if (life !== undefined && !this.isClosed) await new Promise<void>((resolve) => killers.push(resolve));
   }
@@ -148,7 +173,7 @@ export class NodeSupervision {
     const node = this.nodes[index - 1];
     const life = node?.life;
     if (node === undefined || life === undefined || !life.isAlive || this.isClosed) return;
-    life.loseUnpublished();
+    if (reason !== REMOVED) life.loseUnpublished();
     life.crash(isOrdered);
     // Unlike on a real thread, continuations may still run. Detach the counters and the trace so that they have no
     // effect.
@@ -195,19 +220,34 @@ export class NodeSupervision {
     this.crash(host.index, `it threw outside of an actor: ${String(error)}`, error);
   }
 
+  private newNode(index: number, name: string): Node {
+    return {
+      index,
+      name,
+      record: new NodeLives(this.rules),
+      life: undefined,
+      lives: 0,
+      isGone: false,
+      isRemoved: false,
+      stats: newStats(),
+      noticed: 0,
+      killers: [],
+    };
+  }
+
   private newLife(node: Node): SimHost {
     const host = this.cluster.newHost(node.index, ++node.lives);
     node.life = host;
     return host;
   }
 
-  private startKernel(node: Node, host: SimHost, recoverFrom: readonly number[]): void {
+  private startKernel(node: Node, host: SimHost, recoverFrom: readonly number[], names: readonly string[]): void {
     const setup = this.causality?.begins(node.index, host.life);
     const causality = setup === undefined ? undefined : new Causality(setup);
     if (causality !== undefined) host.transport = causality.over(host.transport);
     const kernel = new Kernel(host, {
       index: node.index,
-      nodes: this.cluster.names,
+      nodes: names,
       options: this.options,
       stats: node.stats,
       firstId: node.record.firstId,
@@ -227,12 +267,14 @@ export class NodeSupervision {
     node.life = undefined;
     for (const resolve of node.killers.splice(0)) resolve();
     if (this.isClosed) return;
-    const delay = node.record.nextStart(this.cluster.world.now, kernel.host.choose);
+    const delay = node.isRemoved ? undefined : node.record.nextStart(this.cluster.world.now, kernel.host.choose);
     const isFinal = delay === undefined;
     node.isGone = isFinal;
     const stats = statsBlock(node.stats);
     const lost = main.disconnect(life, isFinal) + this.betweenDead(life) + messagesLost(stats);
-    kernel.host.log.error({ node: node.name, reason, lost, restarts: !isFinal, delay, err: error }, 'node exited');
+    const fields = { node: node.name, reason, lost, restarts: !isFinal, delay, err: error };
+    if (reason === REMOVED) kernel.host.log.info(fields, 'node was removed');
+    else kernel.host.log.error(fields, 'node exited');
     if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
     for (const other of this.nodes) {
       this.notify(other, `the end of ${node.name}`, (host) => {
@@ -243,7 +285,7 @@ export class NodeSupervision {
     }
     this.orphans.push(...life.redeliveryLanes);
     this.passOnLanes();
-    this.causality?.ended(node.index, reason, kernel.host.clock.now(), true);
+    this.causality?.ended(node.index, reason, kernel.host.clock.now(), reason !== REMOVED);
     node.record.over(stats);
     node.stats = newStats();
     kernel.nodeDown(node.index, reason, isFinal, lost, delay);
@@ -290,7 +332,7 @@ export class NodeSupervision {
   }
 
   private restart(node: Node): void {
-    if (this.isClosed) return;
+    if (this.isClosed || node.isRemoved || node.life !== undefined) return;
     const { cluster, main } = this;
     const others = this.nodes.filter(({ index, life }) => index !== node.index && life !== undefined);
     const host = this.newLife(node);
@@ -298,6 +340,7 @@ export class NodeSupervision {
     main.connect(host);
     const known = [main, ...others.map(({ life }) => life as SimHost)];
     const gone = main.kernel.nodes.gone();
+    const names = [...main.kernel.nodes.all];
     for (const other of others)
       this.notify(other, `a new life of ${node.name}`, (there) => {
         there.connect(host);
@@ -313,6 +356,7 @@ export class NodeSupervision {
             node,
             host,
             known.map(({ index }) => index),
+            names,
           );
           for (const lane of orphanedLanes) host.inherit(lane.from.index, [lane]);
           for (const other of known) {

@@ -1,0 +1,185 @@
+/**
+ * Adds and removes worker nodes while the system runs. The main node directs each change, one at a time.
+ *
+ * To add a node, every node first learns its name, so that none receives a ref to an unknown node. To remove one:
+ * 1. Every node stops sending messages to it, and waits until it has read the earlier ones.
+ * 2. It handles its queued messages and stops its actors.
+ * 3. All lanes to and from it are read to the end, so that each message is handled or becomes a dead letter.
+ */
+
+import type { KernelListener } from '../extension.ts';
+import type { Milliseconds } from '../host.ts';
+import type { Kernel } from '../kernel.ts';
+import type { Channel } from '../nodes/control.ts';
+import { asked, measure, text } from '../nodes/control-check.ts';
+import { NODES_MAX, systemStopped } from '../nodes/nodes.ts';
+import { HOME, isCount } from '../nodes/wire.ts';
+import { optionInvalid } from '../option.ts';
+import { LaneBarriers } from './lane-barriers.ts';
+
+/** Starts and ends the threads of nodes. Implemented by hosts. */
+export interface NodeThreads {
+  /**
+   * Validates a new node's name and options.
+   *
+   * @returns a function that starts the node under an index, and resolves when it is up
+   * @throws TROUPE_OPTION_INVALID
+   */
+  prepare(name: string, options: object): (index: number) => Promise<void>;
+  /** Stops restarting a node, awaits `drain`, and then ends its thread. */
+  remove(index: number, drain: () => Promise<void>): Promise<void>;
+}
+
+type ScalingMessage =
+  | { readonly op: 'node-added'; readonly node: number; readonly name: string }
+  /** `node-up` is answered when the node is up, and `node-leaving` when it has read all that was sent to it. */
+  | { readonly op: 'node-up' | 'node-leaving'; readonly node: number }
+  /** To the leaving node: handle queued messages for up to `wait`, and stop all actors within `timeout`. */
+  | { readonly op: 'node-drain'; readonly wait: Milliseconds; readonly timeout: Milliseconds }
+  /** To the leaving node. Answered when the other nodes have read all that it sent. */
+  | { readonly op: 'node-flush' };
+
+/** The interval at which a leaving node checks whether its mailboxes are empty. */
+const POLL: Milliseconds = 2;
+/** The extra time that each step of a removal gets for its control messages. */
+const GRACE: Milliseconds = 1_000;
+
+export class Scaling implements KernelListener {
+  private readonly kernel: Kernel;
+  private readonly channel: Channel<ScalingMessage>;
+  /** On the main node: the last change that was requested. */
+  private last: Promise<unknown> = Promise.resolve();
+  /** On the main node: the node that is being removed. */
+  private leaving: number | undefined = undefined;
+
+  constructor(kernel: Kernel) {
+    this.kernel = kernel;
+    const barriers = kernel.use(LaneBarriers);
+    const fromMain =
+      <M>(handle: (message: M) => unknown) =>
+      (from: number, message: M): unknown => {
+        if (from !== HOME) throw kernel.control.malformed(from, 'a change of nodes from the main node only');
+        return handle(message);
+      };
+    const worker = ['node', (node: unknown) => isCount(node) && node > HOME && node <= NODES_MAX] as const;
+    this.channel = kernel.control.register<ScalingMessage>({
+      'node-added': {
+        fields: [worker, ['name', text]],
+        handle: fromMain(({ node, name }) => kernel.nodeAdded(node, name)),
+      },
+      'node-up': { fields: [...asked, worker], handle: fromMain(({ node }) => kernel.nodes.whenUp(node)) },
+      'node-leaving': {
+        fields: [...asked, worker],
+        handle: fromMain(({ node }) => {
+          kernel.nodes.leave(node);
+          return barriers.whenRead(node);
+        }),
+      },
+      'node-drain': {
+        fields: [...asked, ['wait', measure], ['timeout', measure]],
+        handle: fromMain(({ wait, timeout }) => this.drainHere(wait, timeout)),
+      },
+      'node-flush': {
+        fields: asked,
+        handle: fromMain(async () => {
+          await Promise.all(kernel.nodes.othersUp().map((node) => barriers.whenRead(node)));
+        }),
+      },
+    });
+  }
+
+  /** @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_STOPPED */
+  add(threads: NodeThreads, name: string, options: object): Promise<void> {
+    return this.inTurn(async () => {
+      const { nodes } = this.kernel;
+      const start = threads.prepare(name, options);
+      const known = nodes.all.indexOf(name);
+      if (known >= 0 && !nodes.isGone(known))
+        throw optionInvalid('the name of a new node', 'a name that no running node has', name);
+      // A name keeps its index, so that refs to the actors of a removed node stay valid, and dead.
+      const node = known >= 0 ? known : nodes.count;
+      if (node > NODES_MAX)
+        throw optionInvalid(
+          'the name of a new node',
+          `that of a removed node, after ${NODES_MAX} different names`,
+          name,
+        );
+      this.kernel.causality?.mustAdmit(node);
+      const others = nodes.all.flatMap((_, other) => (other === HOME || nodes.isGone(other) ? [] : [other]));
+      this.kernel.nodeAdded(node, name);
+      await Promise.all(others.map((other) => nodes.insist(other, { op: 'node-added', node, name })));
+      await start(node);
+      await Promise.allSettled(others.map((other) => this.channel.call(other, { op: 'node-up', node })));
+    });
+  }
+
+  /** @throws (rejects) TROUPE_NODE_UNKNOWN, TROUPE_OPTION_INVALID, TROUPE_STOPPED */
+  remove(threads: NodeThreads, name: string, timeout: Milliseconds): Promise<void> {
+    return this.inTurn(async () => {
+      const { nodes } = this.kernel;
+      const node = nodes.indexOf(name);
+      if (node === HOME) throw optionInvalid('the node to remove', 'a worker node', name);
+      // Let a restart finish, so that messages that are waiting for it are delivered.
+      await this.within(timeout, nodes.whenUp(node));
+      if (nodes.isGone(node)) return;
+      this.leaving = node;
+      try {
+        await threads.remove(node, () => this.drain(node, timeout));
+      } finally {
+        this.leaving = undefined;
+      }
+    });
+  }
+
+  /** A node that restarts during a removal has not been told about it. */
+  onNodeUp(node: number): void {
+    const { leaving } = this;
+    if (leaving !== undefined && !this.kernel.nodes.isRemote(node))
+      this.channel.call(node, { op: 'node-leaving', node: leaving }).catch(() => {});
+  }
+
+  private inTurn(change: () => Promise<void>): Promise<void> {
+    const done = this.last.then(() => {
+      if (this.kernel.nodes.isClosed || this.kernel.root.hasEnded) throw systemStopped();
+      return change();
+    });
+    this.last = done.catch(() => {});
+    return done;
+  }
+
+  private async drain(node: number, timeout: Milliseconds): Promise<void> {
+    const { nodes, timers } = this.kernel;
+    const closeLanes = (): Promise<unknown> =>
+      Promise.allSettled([HOME, ...nodes.othersUp()].map((to) => this.channel.call(to, { op: 'node-leaving', node })));
+    const until = timers.now() + timeout;
+    await this.within(timeout, closeLanes());
+    const wait = Math.max(0, until - timers.now());
+    await this.within(wait + timeout + GRACE, this.channel.call(node, { op: 'node-drain', wait, timeout }));
+    // A full mailbox may have blocked a lane until now.
+    await this.within(timeout + GRACE, closeLanes());
+    await this.within(timeout + GRACE, this.channel.call(node, { op: 'node-flush' }));
+  }
+
+  private async drainHere(wait: Milliseconds, timeout: Milliseconds): Promise<void> {
+    const { timers, lifecycle } = this.kernel;
+    const until = timers.now() + wait;
+    while (!this.kernel.isQuiet && timers.now() < until)
+      await new Promise<void>((resolve) => timers.after(POLL, resolve));
+    this.kernel.nodes.isDrained = true;
+    lifecycle.endWithin(timeout);
+    await lifecycle.stopGuests();
+  }
+
+  /** Resolves when `work` settles or the time is up. A node that fails or hangs must not prevent the removal. */
+  private within(time: Milliseconds, work: Promise<unknown>): Promise<void> {
+    const { timers } = this.kernel;
+    return new Promise((resolve) => {
+      const timer = time === Number.POSITIVE_INFINITY ? undefined : timers.after(time, resolve);
+      const settle = (): void => {
+        timers.cancel(timer);
+        resolve();
+      };
+      work.then(settle, settle);
+    });
+  }
+}
