@@ -22,7 +22,7 @@ export interface NodeSetup {
   readonly cores: number;
   readonly ringBytes: number;
   /** The `redeliver` option of each node. */
-  readonly redelivery: Redelivery[];
+  readonly redelivery: readonly Redelivery[];
   /** Whether handlers that were awaiting are suspected of the previous incarnation's crash. */
   readonly blamesWaiting: boolean;
   /** The first actor id to use. It is higher than any id from an earlier incarnation. */

@@ -396,7 +396,7 @@ export class NodeSupervisor implements NodeThreads {
     const starts = await this.startQueue();
     await starts.add(async () => {
       // The node may have been removed, and even added again, during the backoff.
-      if (this.isClosing || node.isLeaving || node.life !== undefined) return;
+      if (this.isClosing || node.isLeaving || hasThread(node)) return;
       const start = this.startThread(node);
       const { life } = node;
       await start.catch(async (error) => {
@@ -423,6 +423,8 @@ function newNode(index: number, policy: NodePolicy): Node {
     isLeaving: false,
   };
 }
+
+const hasThread = (node: Node): boolean => node.life !== undefined;
 
 function answers(life: NodeLife): Promise<boolean> {
   return life

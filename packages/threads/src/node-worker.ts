@@ -25,8 +25,11 @@ const log = loggerOf((level) => (fields, text) => report({ log: [level, jsonFiel
 const network =
   setup.network &&
   ((await import(setup.network.module)) as NetworkModule).workerNetwork(setup.network.data, setup.life);
+/** The transport reads this array, which grows when a node is added. */
+const redelivery = [...setup.redelivery];
 const transport = new RingTransport({
   ...setup,
+  redelivery,
   reports: { made: (made) => report({ made }), settled: (settled) => report({ settled }) },
 });
 const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
@@ -59,7 +62,7 @@ function connect(node: number, port: MessagePort, life: number): void {
 const admin: NodeAdmin = {
   ready: () => {},
   connect: (node, port, life, redeliver) => {
-    setup.redelivery[node] = redeliver;
+    redelivery[node] = redeliver;
     connect(node, port, life);
   },
   inherit: (orphanedRings) => transport.inherit(orphanedRings),

@@ -5,6 +5,7 @@ import type { Kernel } from '../kernel.ts';
 import type { StopReason } from '../lifecycle/reason.ts';
 import type { Message } from './control.ts';
 import type { ControlMessage } from './control-messages.ts';
+import type { RemoteNodes } from './remote-nodes.ts';
 import { HOME } from './wire.ts';
 
 type State = 'starting' | 'up' | 'restarting' | 'gone';
@@ -27,6 +28,8 @@ export class Nodes {
   private readonly ends: number[];
   private readonly waiting: { node: number; resolve: () => void; reject: (error: Error) => void }[] = [];
   private turn = 0;
+  /** Set if the process is part of a cluster. */
+  remote: RemoteNodes | undefined = undefined;
   /** The system has stopped. */
   isClosed = false;
   /** This node is being removed and has begun to stop its actors, so it must not start any. */
@@ -58,11 +61,13 @@ export class Nodes {
   }
 
   nameOf(index: number): string {
-    return this.all[index] ?? `node-${index}`;
+    return this.all[index] ?? this.remote?.nameOf(index) ?? `node-${index}`;
   }
 
   isUp(index: number): boolean {
-    return this.states[index] === 'up';
+    const state = this.states[index];
+    // A node of another process is connected on first use.
+    return state === 'up' || (state === undefined && !this.isClosed && this.remote?.nameOf(index) !== undefined);
   }
 
   /** Whether messages can be sent to the node. */
@@ -78,7 +83,7 @@ export class Nodes {
   /** Returns the nodes that are permanently down, with the reasons, for node incarnations that start later. */
   gone(): { readonly node: number; readonly reason: string }[] {
     return this.reasons.flatMap((reason, node) =>
-      reason !== undefined && this.isGone(node) ? [{ node, reason }] : [],
+      reason !== undefined && this.isGone(node) && !this.isRemote(node) ? [{ node, reason }] : [],
     );
   }
 
@@ -103,7 +108,7 @@ export class Nodes {
 
   othersUp(): number[] {
     const up: number[] = [];
-    for (let index = 0; index < this.states.length; index++)
+    for (let index = 0; index < this.count; index++)
       if (index !== this.kernel.index && this.isUp(index)) up.push(index);
     return up;
   }
@@ -145,7 +150,6 @@ export class Nodes {
     if (index === this.count) this.names.push(name);
     else if (this.names[index] !== name || !this.isGone(index)) return;
     this.states[index] = 'starting';
-    this.ends[index] ??= 0;
     this.reasons[index] = undefined;
   }
 
@@ -162,7 +166,7 @@ export class Nodes {
     this.states[index] = isFinal ? 'gone' : 'restarting';
     this.reasons[index] = reason;
     if (this.leaving === index) this.leaving = -1;
-    (this.ends[index] as number)++;
+    this.ends[index] = this.life(index) + 1;
     if (isFinal) this.settle(index, (waiter) => waiter.reject(this.kernel.control.nodeDown(index)));
   }
 
