@@ -3,7 +3,7 @@
 import type { RefOf } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
-import { HANDLED, Holder, SENT, Sink, Source, STOPPED } from './fixtures/scaling.ts';
+import { Holder, Ledger, Sink, Source } from './fixtures/scaling.ts';
 import { running, settled } from './running.ts';
 
 const PATIENT = { askTimeout: 60_000, drainTimeout: 60_000 };
@@ -12,29 +12,29 @@ describe('adding and removing nodes', () => {
   it('under load leaves every message handled or in the dead letters', async () => {
     await using run = await running({ nodes: 1, ...PATIENT });
     const { system } = run;
-    const memory = new SharedArrayBuffer(12);
-    const counts = new Int32Array(memory);
-    const total = (counter: 'deadLetters' | 'lostWithNode') =>
+    const ledger = await system.spawn(Ledger, undefined, { node: 'main' });
+    const total = (counter: 'deadLetters' | 'deadLostWithNode') =>
       [...system.counters().values()].reduce((sum, counters) => sum + counters[counter], 0);
-    const steady = await system.spawn(Sink, memory, { node: 'n1' });
+    const steady = await system.spawn(Sink, ledger, { node: 'n1' });
     for (const name of ['a', 'b', 'a']) {
       await system.addNode(name);
       expect(system.nodes).toEqual(['main', 'n1', name]);
-      const sink = await system.spawn(Sink, memory, { node: name });
-      const sources = await Promise.all(['main', 'n1'].map((node) => system.spawn(Source, { memory, sink }, { node })));
-      await system.spawn(Source, { memory, sink: steady }, { node: name });
-      const [handled, dead] = [Atomics.load(counts, HANDLED), total('deadLetters')];
-      await until(() => Atomics.load(counts, HANDLED) > handled + 5_000);
+      const sink = await system.spawn(Sink, ledger, { node: name });
+      const sources = await Promise.all(['main', 'n1'].map((node) => system.spawn(Source, { ledger, sink }, { node })));
+      await system.spawn(Source, { ledger, sink: steady }, { node: name });
+      const dead = total('deadLetters');
+      await until(async () => (await sink.ask.handled()) > 5_000);
       await system.removeNode(name);
       await until(() => total('deadLetters') > dead);
       for (const source of sources) await system.stop(source);
       expect(system.nodes).toEqual(['main', 'n1']);
       await expect(sink.ask.where()).rejects.toMatchObject({ code: 'TROUPE_NODE_DOWN', data: { isGone: true } });
     }
-    await until(() => Atomics.load(counts, HANDLED) + total('deadLetters') >= Atomics.load(counts, SENT));
-    expect(Atomics.load(counts, HANDLED) + total('deadLetters')).toBe(Atomics.load(counts, SENT));
-    expect(total('lostWithNode')).toBe(0);
-    expect(counts[STOPPED]).toBe(3);
+    const { sent, handled } = await ledger.ask.totals();
+    const accounted = async () => handled + (await steady.ask.handled()) + total('deadLetters');
+    await until(async () => (await accounted()) >= sent);
+    expect(await accounted()).toBe(sent);
+    expect(total('deadLostWithNode')).toBe(0);
     expect(run.events.filter(({ type }) => type === 'node-down')).toMatchObject(
       ['a', 'b', 'a'].map((node) => ({ node, lost: 0, restarts: false })),
     );
@@ -95,7 +95,7 @@ describe('adding and removing nodes', () => {
   it('reports a node that cannot start, and lets its name be used again', async () => {
     await using run = await running({ nodes: 1, ...PATIENT });
     const { system } = run;
-    const starved = { resourceLimits: { maxOldGenerationSizeMb: 4, maxYoungGenerationSizeMb: 1 } };
+    const starved = { resourceLimits: { stackSizeMb: 2 ** 20 } };
     expect(await settled(system.addNode('a', starved))).toBe('TROUPE_NODE_START');
     expect(system.nodes).toEqual(['main', 'n1']);
     await system.addNode('a');

@@ -32,14 +32,15 @@ export interface NodeThreads {
 
 type ScalingMessage =
   | { readonly op: 'node-added'; readonly node: number; readonly name: string }
-  /** `node-up` is answered when the node is up, and `node-leaving` when it has read all that was sent to it. */
-  | { readonly op: 'node-up' | 'node-leaving'; readonly node: number }
+  /** Answered when the receiver knows that the node is up, or permanently down. */
+  | { readonly op: 'node-up' | 'node-gone'; readonly node: number }
+  /** Answered when the node has read all that the receiver sent to it. */
+  | { readonly op: 'node-leaving'; readonly node: number }
   /** To the leaving node: handle queued messages for up to `wait`, and stop all actors within `timeout`. */
   | { readonly op: 'node-drain'; readonly wait: Milliseconds; readonly timeout: Milliseconds }
   /** To the leaving node. Answered when the other nodes have read all that it sent. */
   | { readonly op: 'node-flush' };
 
-/** The interval at which a leaving node checks whether its mailboxes are empty. */
 const POLL: Milliseconds = 2;
 /** The extra time that each step of a removal gets for its control messages. */
 const GRACE: Milliseconds = 1_000;
@@ -68,6 +69,10 @@ export class Scaling implements KernelListener {
         handle: fromMain(({ node, name }) => kernel.nodeAdded(node, name)),
       },
       'node-up': { fields: [...asked, worker], handle: fromMain(({ node }) => kernel.nodes.whenUp(node)) },
+      'node-gone': {
+        fields: [...asked, worker],
+        handle: fromMain(({ node }) => this.until(() => kernel.nodes.isGone(node), GRACE)),
+      },
       'node-leaving': {
         fields: [...asked, worker],
         handle: fromMain(({ node }) => {
@@ -128,6 +133,8 @@ export class Scaling implements KernelListener {
       } finally {
         this.leaving = undefined;
       }
+      const known = nodes.othersUp().map((other) => this.channel.call(other, { op: 'node-gone', node }));
+      await this.within(timeout + GRACE, Promise.allSettled(known));
     });
   }
 
@@ -161,13 +168,18 @@ export class Scaling implements KernelListener {
   }
 
   private async drainHere(wait: Milliseconds, timeout: Milliseconds): Promise<void> {
-    const { timers, lifecycle } = this.kernel;
-    const until = timers.now() + wait;
-    while (!this.kernel.isQuiet && timers.now() < until)
-      await new Promise<void>((resolve) => timers.after(POLL, resolve));
+    const { lifecycle } = this.kernel;
+    await this.until(() => this.kernel.isQuiet, wait);
     this.kernel.nodes.isDrained = true;
     lifecycle.endWithin(timeout);
     await lifecycle.stopGuests();
+  }
+
+  /** Polls until a condition holds or the time is up. */
+  private async until(holds: () => boolean, time: Milliseconds): Promise<void> {
+    const { timers } = this.kernel;
+    const end = timers.now() + time;
+    while (!holds() && timers.now() < end) await new Promise<void>((resolve) => timers.after(POLL, resolve));
   }
 
   /** Resolves when `work` settles or the time is up. A node that fails or hangs must not prevent the removal. */

@@ -14,7 +14,7 @@ interface Observed {
   isDone: boolean;
 }
 
-const total = ({ system }: Observed, counter: 'deadLetters' | 'lostWithNode') =>
+const total = ({ system }: Observed, counter: 'deadLetters' | 'deadLostWithNode') =>
   [...(system?.counters().values() ?? [])].reduce((sum, counters) => sum + counters[counter], 0);
 
 /** Each round adds a node with a sink and a source, and removes a node while all sources keep sending. */
@@ -64,7 +64,7 @@ const withoutCrashes: ActorSimulation<Observed> = {
   faults: { processes: { crashes: () => 0 } },
   finally: {
     ...scaling.finally,
-    'no message is lost with a node': ({ observed }) => total(observed, 'lostWithNode') === 0,
+    'no message is lost with a node': ({ observed }) => total(observed, 'deadLostWithNode') === 0,
   },
 };
 
