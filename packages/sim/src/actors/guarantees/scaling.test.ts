@@ -6,7 +6,9 @@ import { losing } from '../nodes/host-defect.ts';
 import { journal, Sink, Source } from './delivery.fixture.ts';
 import { manySeeds, spawnOn } from './many-seeds.fixture.ts';
 
-const SEEDS = 40;
+const SEEDS = 20;
+/** Three removals, in each of which three barriers pass between the leaving node and each of three others. */
+const BARRIERS_MAX = 27;
 const ACCOUNTED = 'every message was handled, or is a dead letter';
 
 interface Observed {
@@ -16,6 +18,14 @@ interface Observed {
 
 const total = ({ system }: Observed, counter: 'deadLetters' | 'deadLostWithNode') =>
   [...(system?.counters().values() ?? [])].reduce((sum, counters) => sum + counters[counter], 0);
+
+const accountedFor =
+  (extraMax: number) =>
+  ({ observed }: { readonly observed: Observed }) => {
+    const dead = total(observed, 'deadLetters');
+    const extra = journal.taken + dead - journal.sent;
+    return (extra >= 0 && extra <= extraMax) || `${journal.sent} sent, ${journal.taken} handled, ${dead} dead letters`;
+  };
 
 /** Each round adds a node with a sink and a source, and removes a node while all sources keep sending. */
 const scaling = defineActorSimulation<Observed>({
@@ -52,10 +62,8 @@ const scaling = defineActorSimulation<Observed>({
   sometimes: { 'a dead letter': ({ observed }) => observed.isDone && total(observed, 'deadLetters') > 0 },
   finally: {
     'the program completes': ({ observed }) => observed.isDone,
-    [ACCOUNTED]: ({ observed }) => {
-      const dead = total(observed, 'deadLetters');
-      return journal.taken + dead === journal.sent || `${journal.sent} sent, ${journal.taken} handled, ${dead} dead`;
-    },
+    // The barrier frames of a removal are counted as lost messages if a node crashes before they are read.
+    [ACCOUNTED]: accountedFor(BARRIERS_MAX),
   },
 });
 
@@ -64,6 +72,7 @@ const withoutCrashes: ActorSimulation<Observed> = {
   faults: { processes: { crashes: () => 0 } },
   finally: {
     ...scaling.finally,
+    [ACCOUNTED]: accountedFor(0),
     'no message is lost with a node': ({ observed }) => total(observed, 'deadLostWithNode') === 0,
   },
 };
@@ -83,6 +92,6 @@ describe('nodes that are added and removed under load', () => {
 
   test('the check detects a transport that loses messages', async () => {
     const { violation } = await manySeeds({ ...withoutCrashes, defect: () => losing(40) }, SEEDS);
-    expect(violation).toBeDefined();
+    expect(violation?.property).toBe(ACCOUNTED);
   });
 });

@@ -1,0 +1,3 @@
+/** Byzantine replicas for tests and simulations. */
+
+export * from '@troupe/pbft/testing';

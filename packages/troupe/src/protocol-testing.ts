@@ -1,0 +1,3 @@
+/** Tools for testing protocol cores. */
+
+export * from '@troupe/protocol/testing';

@@ -1,0 +1,3 @@
+/** Durable logs and key-value stores on disk. */
+
+export * from '@troupe/storage';
