@@ -13,13 +13,13 @@ import { watchSegments } from './segments.ts';
  * Creates a resource in which no `AsyncLocalStorage` has a store.
  *
  * A resource captures the context that creates it, and an application may import Troupe while it handles a request.
- * Node.js has no API that leaves all stores at once, so this function clears the captured ones.
+ * Node.js has no API that leaves all stores at once, so this function clears the captured ones. They are the
+ * resource's only symbol properties that are objects.
  */
 function emptyResource(): AsyncResource {
   const resource = new AsyncResource('Troupe', { requireManualDestroy: true });
   for (const key of Object.getOwnPropertySymbols(resource))
-    if (key.description === 'context_frame' || key.description === 'kResourceStore')
-      Reflect.set(resource, key, undefined);
+    if (typeof Reflect.get(resource, key) === 'object') Reflect.set(resource, key, undefined);
   return resource;
 }
 
@@ -33,23 +33,23 @@ function undoesEnterWith(): boolean {
   return isUndone;
 }
 
-const empty = emptyResource();
-const isEnterWithUndone = undoesEnterWith();
+const shared = emptyResource();
+/** Returns an empty resource. It is reused only if `enterWith` cannot leave a store in it. */
+const empty = undoesEnterWith() ? () => shared : emptyResource;
 
 /** Creates an `AsyncScope` that is backed by `AsyncLocalStorage`. For use by hosts. */
 export function asyncScope(): AsyncScope {
   const storage = new AsyncLocalStorage<object>();
   // `storage.run` copies the context twice: to enter it and to leave it. `enterWith` copies it once.
   const enter = <R>(value: object, body: () => R): R => {
-    if (!isEnterWithUndone) return storage.run(value, body);
     storage.enterWith(value);
     return body();
   };
   return {
-    run: <R>(value: object, body: () => R) => empty.runInAsyncScope(enter<R>, undefined, value, body),
+    run: <R>(value: object, body: () => R) => empty().runInAsyncScope(enter<R>, undefined, value, body),
     get: () => storage.getStore(),
-    outside: (body) => empty.runInAsyncScope(body),
-    // Entering the empty resource fires the `before` hook in the middle of the calling segment.
-    watch: (begins, ran) => watchSegments(() => executionAsyncId() !== empty.asyncId() && begins(), ran),
+    outside: (body) => empty().runInAsyncScope(body),
+    // Entering the shared resource fires the `before` hook in the middle of the calling segment.
+    watch: (begins, ran) => watchSegments(() => executionAsyncId() !== shared.asyncId() && begins(), ran),
   };
 }
