@@ -1,11 +1,12 @@
-import { type Core, EffectRecorder, fingerprint, keyed, nodeId, type Ticks } from '@troupe/protocol';
+import { type Core, EffectRecorder, fingerprint, keyed, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import { checkCore, mutate, TestNetwork } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
 import { BATCH_MAX, type Coalesced, coalesce } from './coalesce.ts';
 import type { RaftMessage } from './messages/messages.ts';
 import type { RaftOptions } from './options.ts';
 import { raft } from './raft.ts';
-import type { Raft } from './state.ts';
+import type { RaftRequest } from './requests/requests.ts';
+import type { Raft, RaftState } from './state.ts';
 import { listMachine } from './testing/list-machine.fixture.ts';
 
 const HEARTBEAT = 10 as Ticks;
@@ -53,7 +54,7 @@ const leaderOf = (net: TestNetwork<Coalesced>, key: string) =>
 describe('coalesce', () => {
   it('sends one message an interval to each node, whatever the number of groups', () => {
     const count = (groups: number): number => {
-      const net = network(coalesce(keyed(raft), { gatherTicks: HEARTBEAT }), 3, groups);
+      const net = network(coalesce(keyed(raft), { gatherTicks: HEARTBEAT }), 3, groups, { quiesceTicks: 0 as Ticks });
       net.run(600);
       let sent = 0;
       net.connected = () => {
@@ -155,5 +156,103 @@ describe('coalesce', () => {
 
   it('rejects an invalid interval', () => {
     expect(() => coalesce(keyed(raft), { gatherTicks: 0 as Ticks })).toThrow('gatherTicks');
+  });
+});
+
+describe('coalesced groups that are idle', () => {
+  const GROUPS = 6;
+  const keys = Array.from({ length: GROUPS }, (_, group) => `g${group}`);
+  const stateOf = (net: TestNetwork<Coalesced>, id: NodeId, key: string) =>
+    net.state(id).groups.instances.get(key)?.state as RaftState;
+  const areQuiescent = (net: TestNetwork<Coalesced>) =>
+    net.ids.every((id) => keys.every((key) => stateOf(net, id, key).volatile.isQuiescent === true));
+  const terms = (net: TestNetwork<Coalesced>) => keys.map((key) => stateOf(net, n1, key).durable.term);
+
+  function quiescent(options: Partial<RaftOptions> = {}, core = coalesce(keyed(raft))): TestNetwork<Coalesced> {
+    const net = network(core, 7, GROUPS, options);
+    net.run(600);
+    expect(areQuiescent(net)).toBe(true);
+    return net;
+  }
+
+  function ask(net: TestNetwork<Coalesced>, id: NodeId, request: RaftRequest, ticks: number) {
+    const asked = net.request(id, { kind: 'request', key: 'g0', request });
+    net.run(ticks);
+    return net.log.flatMap((entry) => (entry.kind === 'reply' && entry.id === asked ? [entry.reply] : []))[0];
+  }
+
+  it('take no steps and keep their leaders, and status requests do not wake them', () => {
+    let steps = 0;
+    const counted = mutate<Raft>(raft, {
+      event(event) {
+        if (event.kind !== 'request') steps++;
+        return event;
+      },
+    });
+    const net = quiescent({}, coalesce(keyed(counted)));
+    const [stepsBefore, termsBefore] = [steps, terms(net)];
+    expect(ask(net, n1, { kind: 'status' }, 5_000)).toMatchObject({ status: { isQuiescent: true } });
+    expect([steps, terms(net)]).toEqual([stepsBefore, termsBefore]);
+  });
+
+  it('serve a write or a follower read without an election, and quiesce again', () => {
+    const net = quiescent();
+    const before = terms(net);
+    const leader = leaderOf(net, 'g0') as NodeId;
+    const follower = net.ids.find((id) => id !== leader) as NodeId;
+    const write = { kind: 'propose', commands: [{ data: 'w', bytes: 1 }] } as const;
+    expect(ask(net, leader, write, 300)).toMatchObject({ kind: 'committed' });
+    expect(areQuiescent(net)).toBe(true);
+    const read = { kind: 'read', queries: [], consistency: 'read-index' } as const;
+    expect(ask(net, follower, read, 300)).toMatchObject({ kind: 'read', index: 2 });
+    expect([areQuiescent(net), terms(net)]).toEqual([true, before]);
+  });
+
+  it.each(['crashes', 'is cut off'])('replace a leader that %s without any request', (fault) => {
+    const net = quiescent();
+    const lost = leaderOf(net, 'g0') as NodeId;
+    if (fault === 'crashes') net.crash(lost);
+    else net.connected = (from, to) => from !== lost && to !== lost;
+    net.run(400);
+    const others = net.ids.filter((id) => id !== lost);
+    for (const key of keys)
+      expect(others.filter((id) => stateOf(net, id, key).volatile.role === 'leader')).toHaveLength(1);
+    if (fault === 'crashes') net.restart(lost);
+    else expect(stateOf(net, lost, 'g0').volatile.role).not.toBe('leader');
+    net.connected = () => true;
+    net.run(600);
+    expect(areQuiescent(net)).toBe(true);
+  });
+
+  it('hold no election after an outage that is shorter than the election timeout', () => {
+    const net = quiescent();
+    const before = terms(net);
+    net.connected = () => false;
+    net.run(35);
+    net.connected = () => true;
+    net.run(600);
+    expect([areQuiescent(net), terms(net)]).toEqual([true, before]);
+  });
+
+  it('answer no lease read from a lease that expired while they were quiescent', () => {
+    const net = quiescent({ leaseReads: { driftPerMillionMax: 0 } });
+    const leader = leaderOf(net, 'g0') as NodeId;
+    const read = { kind: 'read', queries: [], consistency: 'lease' } as const;
+    expect(ask(net, leader, read, 300)).toMatchObject({ kind: 'read' });
+    net.connected = () => false;
+    expect(ask(net, leader, read, 300)).toMatchObject({ kind: 'refused', reason: 'not-leader' });
+  });
+
+  it('count the quiescent time in log time, also under a new leader', () => {
+    const net = quiescent();
+    net.run(10_000);
+    net.crash(leaderOf(net, 'g0') as NodeId);
+    const crashedAt = net.now;
+    net.run(400);
+    const survivor = net.ids.find((id) => net.isUp(id)) as NodeId;
+    const time = stateOf(net, survivor, 'g0').durable.log.entries.at(-1)?.time as number;
+    // Log time began with the first election.
+    expect(time).toBeGreaterThan(crashedAt - 600);
+    expect(time).toBeLessThan(crashedAt);
   });
 });

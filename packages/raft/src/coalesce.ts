@@ -5,6 +5,8 @@
  * group behaves as it would alone on a network with that delay. A lease counts from the start of its round, so the
  * delay shortens it but keeps it safe.
  *
+ * Idle groups quiesce by default. An empty batch then serves as the heartbeat of the whole node: see `node-liveness.ts`.
+ *
  * @paper none; CockroachDB and TiKV gather heartbeats by node as well
  */
 import {
@@ -17,6 +19,7 @@ import {
   type RequestId,
   type Ticks,
 } from '@troupe/protocol';
+import { dependentOn, endPeriod, type MissedPeriods, periodOf } from './node-liveness.ts';
 import { RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 import type { Raft } from './state.ts';
 
@@ -43,17 +46,20 @@ export interface CoalescedState {
   readonly groups: Groups['State'];
   /** Waiting heartbeats, by destination. */
   readonly gathered: Map<NodeId, GroupMessage[]>;
+  /** The nodes that share a quiescent group with this one. Absent until a group first quiesces. */
+  watched?: MissedPeriods;
 }
 
 /** The core shape of many coalesced groups on one node. */
 export interface Coalesced extends Omit<Groups, 'State' | 'Message' | 'Timer'> {
   State: CoalescedState;
   Message: GroupMessage | Batch;
-  Timer: Groups['Timer'] | 'gather';
+  Timer: Groups['Timer'] | 'gather' | 'liveness';
 }
 
 /**
- * Wraps `keyed(raft)` so that all groups' heartbeats to one node share a message, as do their replies.
+ * Wraps `keyed(raft)` so that all groups' heartbeats to one node share a message, as do their replies. Groups that
+ * have been idle for an election timeout quiesce, unless their option `quiesceTicks` says otherwise.
  *
  * @throws TROUPE_CORE_OPTIONS
  */
@@ -62,12 +68,18 @@ export function coalesce(groups: Core<Groups>, { gatherTicks }: Partial<Coalesce
   assertOption(isTime, 'gatherTicks in whole ticks from 1 up', gatherTicks);
   return {
     name: `coalesce(${groups.name})`,
-    init: (given, durable) => ({ groups: groups.init(given, durable), gathered: new Map() }),
+    init(given, durable) {
+      const { electionTimeoutTicks = RAFT_DEFAULTS.electionTimeoutTicks, quiesceTicks = electionTimeoutTicks } = given;
+      return { groups: groups.init({ ...given, quiesceTicks }, durable), gathered: new Map() };
+    },
     step(state, event, out) {
+      if (event.kind === 'message' && state.watched?.has(event.from) === true) state.watched.set(event.from, 0);
       if (event.kind === 'message' && isBatch(event.message)) {
         onBatch(groups, state, event.from, event.message, event.now, out);
       } else if (event.kind === 'timeout' && event.timer === 'gather') {
         release(state, out);
+      } else if (event.kind === 'timeout' && event.timer === 'liveness') {
+        checkNodes(groups, state, event.now, out);
       } else if (isHeartbeatTimeout(event)) {
         const wait = Math.min(gatherTicks ?? Number.POSITIVE_INFINITY, gatherTicksMax(state.groups.options)) as Ticks;
         const port = new Gathering(out, (to, message) => gather(state, to, message, wait, out));
@@ -139,6 +151,33 @@ function onBatch(
   });
   for (const message of batch) groups.step(state.groups, { kind: 'message', now, from, message }, port);
   sendAll(out, from, answers);
+  if (state.watched?.has(from) !== true && batch.some(isAboutQuiescence)) watch(state, from, out);
+}
+
+function isAboutQuiescence(tagged: GroupMessage | null): boolean {
+  const message = tagged?.message;
+  if (message?.kind === 'append-entries') return message.quiesce === true;
+  return message?.kind === 'append-entries-reply' && message.isQuiescent === true;
+}
+
+function watch(state: CoalescedState, node: NodeId, out: Effects<Coalesced>): void {
+  state.watched ??= new Map();
+  if (state.watched.size === 0) out.setTimer('liveness', periodOf(state.groups.options));
+  state.watched.set(node, 0);
+}
+
+/** Sends this node's heartbeat, and wakes the groups that depend on an unresponsive node. */
+function checkNodes(groups: Core<Groups>, state: CoalescedState, now: Ticks, out: Effects<Coalesced>): void {
+  const { watched = new Map() } = state;
+  const { options } = state.groups;
+  const { nodes, silentTicks } = endPeriod(watched, options);
+  for (const node of [...watched.keys()].sort()) out.send(node, { batch: [] });
+  if (watched.size > 0) out.setTimer('liveness', periodOf(options));
+  if (nodes.length === 0) return;
+  for (const key of dependentOn(nodes, state.groups)) {
+    const request = { kind: 'request', key, request: { kind: 'wake', silentTicks } } as const;
+    groups.step(state.groups, { kind: 'request', now, id: null, request }, out as unknown as Effects<Groups>);
+  }
 }
 
 function sendAll(out: Effects<Coalesced>, to: NodeId, messages: readonly GroupMessage[]): void {

@@ -68,6 +68,7 @@ export type {
   RequestVote,
   RequestVoteReply,
   TimeoutNow,
+  Wake,
 } from './messages/messages.ts';
 export { JOINED_TERM_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
 export { raft } from './raft.ts';

@@ -49,6 +49,12 @@ export interface RaftOptions {
    */
   readonly thriftyTicks?: Ticks;
   /**
+   * A group that has been idle for this long stops its heartbeats and timers until it is used again. It then replaces a
+   * failed leader only when a request needs one. With 0 it never quiesces. `coalesce` uses the election timeout by
+   * default, and detects failed nodes itself. @units ticks
+   */
+  readonly quiesceTicks?: Ticks;
+  /**
    * The most data that a leader holds before it is committed and on its own disk. Further proposals are rejected.
    * @units bytes
    */
@@ -92,6 +98,7 @@ export const RAFT_DEFAULTS = {
   appendEntriesMax: 1_024,
   inflightMax: 4,
   thriftyTicks: 0 as Ticks,
+  quiesceTicks: 0 as Ticks,
   uncommittedBytesMax: 1 << 26,
   waitingReadsMax: 16_384,
   snapshotEntries: 65_536,

@@ -11,7 +11,7 @@ import {
   configurationsTruncated,
   latestOf,
 } from './membership/configurations.ts';
-import type { RequestVote } from './messages/messages.ts';
+import type { RaftMessage, RequestVote } from './messages/messages.ts';
 import type { Progress } from './replication/progress.ts';
 import type { Lease, RaftState } from './state.ts';
 import { type Disk, logTruncated } from './storage/disk.ts';
@@ -68,6 +68,12 @@ export interface Rules {
   mayInstall(lastIncludedIndex: LogIndex, commitIndex: LogIndex): boolean;
   /** Whether compaction keeps the entries that a peer needs after its log snapshot. Otherwise it may never catch up. */
   retainsEntriesFor(peer: Progress): boolean;
+  /** Whether a peer needs nothing more from the leader, so that the group may quiesce. */
+  isCaughtUp(peer: Progress, commitIndex: LogIndex): boolean;
+  /** Whether the leader may stop its heartbeats. A member that missed the last commit would never learn of it. */
+  haveAllQuiesced(peers: readonly Progress[]): boolean;
+  /** Whether a message wakes a quiescent follower. Its stickiness would otherwise block every election. */
+  wakes(kind: RaftMessage['kind']): boolean;
 }
 
 /** The correct decisions. */
@@ -102,4 +108,8 @@ export const RULES: Rules = {
   holdsLease: ({ startedAt, isVoid }, leaseTicks, now) => startedAt !== null && !isVoid && now < startedAt + leaseTicks,
   mayInstall: (lastIncludedIndex, commitIndex) => lastIncludedIndex > commitIndex,
   retainsEntriesFor: ({ isCatchingUp, isActive, wasActive }) => isCatchingUp === true && (isActive || wasActive),
+  isCaughtUp: ({ state, matchIndex, isDeparting }, commitIndex) =>
+    state === 'replicate' && matchIndex === commitIndex && !isDeparting,
+  haveAllQuiesced: (peers) => peers.every(({ isQuiescent }) => isQuiescent === true),
+  wakes: () => true,
 };

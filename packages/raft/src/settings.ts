@@ -22,6 +22,8 @@ export interface Settings {
   readonly appendEntriesMax: number;
   readonly window: Window;
   readonly thriftyTicks: Ticks;
+  /** Absent in a state restored from an older system snapshot. */
+  readonly quiesceTicks?: Ticks;
   readonly uncommittedBytesMax: number;
   readonly waitingReadsMax: number;
   readonly snapshotEntries: number;
@@ -91,6 +93,7 @@ export function settingsOf(options: RaftOptions): Settings {
     appendEntriesMax: given.appendEntriesMax,
     window: { messagesMax: given.inflightMax, bytesMax: given.inflightMax * given.appendBytesMax },
     thriftyTicks: given.thriftyTicks,
+    quiesceTicks: given.quiesceTicks,
     uncommittedBytesMax: given.uncommittedBytesMax,
     waitingReadsMax: given.waitingReadsMax,
     snapshotEntries: given.snapshotEntries,
@@ -117,7 +120,14 @@ const POSITIVE = [
   'waitingReadsMax',
   'snapshotChunkBytes',
 ] as const;
-const NATURAL = ['thriftyTicks', 'snapshotEntries', 'snapshotBytes', 'retainedEntries', 'retainedBytes'] as const;
+const NATURAL = [
+  'thriftyTicks',
+  'quiesceTicks',
+  'snapshotEntries',
+  'snapshotBytes',
+  'retainedEntries',
+  'retainedBytes',
+] as const;
 
 /**
  * A follower withholds its vote for an election timeout by its own clock, which may be faster than the leader's by the

@@ -52,6 +52,8 @@ export interface VolatileState {
    */
   appendedAt?: Ticks;
   ledAt?: Ticks;
+  /** The member has stopped its timers, because the group is idle. Absent until it first does. */
+  isQuiescent?: boolean;
   readonly configurations: Configurations;
   readonly disk: Disk;
   /** The proposals, or parts of them, whose results the machine still owes, oldest first. */
@@ -102,6 +104,8 @@ export interface Leadership {
   /** When the last transfer timed out. */
   transferFailedAt: Ticks | null;
   change: WaitingChange | null;
+  /** With `quiesceTicks`, when the group was last used. Absent in a state restored from an older system snapshot. */
+  activeAt?: Ticks;
 }
 
 export interface Lease {

@@ -13,6 +13,7 @@ import {
 import { RULES, type Rules, raftWith } from '@troupe/raft/testing';
 import { BlockReader, isBlock, type MemberCommand } from '@troupe/replication';
 import type { InjectedBug, Simulation } from '@troupe/sim';
+import { mostlyIdle } from './raft/mostly-idle.fixture.ts';
 import type { RaftObserved } from './raft/observer.ts';
 import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
 import { sustainedWrites } from './raft/sustained-writes.fixture.ts';
@@ -108,6 +109,17 @@ const rules: readonly RaftBug[] = [
       core: raftWith({ ...RULES, retainsEntriesFor: () => false }),
     }),
   },
+  inIdleWorld(
+    bug('raft-15', 'a vote request does not wake a quiescent follower, so its stickiness blocks every election', {
+      wakes: (kind) => kind !== 'pre-vote' && kind !== 'request-vote',
+    }),
+  ),
+  inIdleWorld(
+    bug('raft-16', 'a leader quiesces without its unresponsive members, which then never catch up', {
+      isCaughtUp: (peer, commitIndex) => !peer.isActive || RULES.isCaughtUp(peer, commitIndex),
+      haveAllQuiesced: (peers) => RULES.haveAllQuiesced(peers.filter(({ isActive }) => isActive)),
+    }),
+  ),
 ];
 
 /** Two bugs appear a second time, in worlds where only their visible consequences are checked. */
@@ -128,6 +140,10 @@ function seenBy(
     what: `${its?.what}: seen from outside, ${what}`,
     inject: (simulation) => its?.inject(world(simulation)) ?? simulation,
   };
+}
+
+function inIdleWorld(its: RaftBug): RaftBug {
+  return { ...its, inject: (simulation) => its.inject(mostlyIdle(simulation)) };
 }
 
 function bug(id: string, what: string, wrong: Partial<Rules>): RaftBug {

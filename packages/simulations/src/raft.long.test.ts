@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { firstViolation } from './first-violation.fixture.ts';
 import { injectBug, type LoadedSimulation, loadSimulation } from './load.ts';
 import { ofTwo } from './raft/exploration.ts';
+import { mostlyIdle } from './raft/mostly-idle.fixture.ts';
 import { driftingClocks, figure8, votesInDoubt } from './raft/outside.fixture.ts';
 import { sustainedWrites } from './raft/sustained-writes.fixture.ts';
 import type { AnySimulation } from './registry.ts';
@@ -71,6 +72,7 @@ describe('Raft, simulated without a bug', () => {
     ['drifting clocks', driftingClocks],
     ['votes in doubt', votesInDoubt],
     ['sustained writes', sustainedWrites],
+    ['mostly idle groups', mostlyIdle],
   ])('breaks no property in the world of %s', { timeout: 300_000 }, async (_, world) => {
     const simulation = world(loaded.simulation as never) as unknown as AnySimulation;
     expect(await firstViolation(simulation, 300)).toBeUndefined();

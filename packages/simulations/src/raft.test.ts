@@ -2,6 +2,7 @@ import { coreRunnable, RandomChooser } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { firstViolation } from './first-violation.fixture.ts';
 import { injectBug, type LoadedSimulation, loadSimulation } from './load.ts';
+import { mostlyIdle } from './raft/mostly-idle.fixture.ts';
 import type { RaftObserved } from './raft/observer.ts';
 import { mustBeReplayable } from './raft/schedule-check.ts';
 import { sustainedWrites } from './raft/sustained-writes.fixture.ts';
@@ -31,6 +32,8 @@ const FOUND_BY: Readonly<Record<string, readonly [seed: number, property: string
   'raft-13': [39, 'nothing goes back'],
   'raft-13-sessions': [6, 'the history of clients is linearizable'],
   'raft-14': [0, 'every member catches up while writes continue'],
+  'raft-15': [0, 'all that was asked for is done, and all members agree'],
+  'raft-16': [18, 'all that was asked for is done, and all members agree'],
   'raft-1-outside': [1718, 'state machine safety'],
   'raft-6-outside': [266, 'election safety'],
 };
@@ -49,6 +52,11 @@ describe('Raft, simulated', () => {
   it('lets a lagging member catch up under sustained writes', { timeout: 60_000 }, async () => {
     const simulation = sustainedWrites(loaded.simulation as never) as unknown as AnySimulation;
     expect(await firstViolation(simulation, 10)).toBeUndefined();
+  });
+
+  it('lets every member catch up although the group is mostly quiescent', { timeout: 60_000 }, async () => {
+    const simulation = mostlyIdle(loaded.simulation as never) as unknown as AnySimulation;
+    expect(await firstViolation(simulation, 20)).toBeUndefined();
   });
 
   it('keeps the findings of its audit out of the observed state, which properties must not change', {

@@ -33,6 +33,8 @@ const LIVENESS_TICKS = 4_000;
 const ELECTION_TICKS = 50;
 const SHORT_ELECTION_TICKS = 35;
 const HEARTBEAT_TICKS = 10;
+/** By the draw of the timing. Clients pause only briefly, so groups must quiesce much sooner than in production. */
+const QUIESCE_TICKS: Readonly<Record<number, number>> = { 4: 1, 5: HEARTBEAT_TICKS };
 /**
  * A clock runs between 1 − d and 1 + d times as fast as real time, so two clocks differ in rate by at most this much.
  */
@@ -102,6 +104,8 @@ export default defineSimulation<Raft, RaftObserved>({
     'a pre-vote is refused',
     'an entry is committed that a spare was not sent',
     'a log snapshot comes in several chunks',
+    'an idle group quiesces',
+    'a quiescent follower gets another leader',
   ),
   eventually: {
     'all that was asked for is done, and all members agree': (view) => isExcused(view) || hasSettled(view),
@@ -111,12 +115,14 @@ export default defineSimulation<Raft, RaftObserved>({
 
 function raftOptions(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): RaftOptions {
   const checkQuorum = checksQuorum(nodes.indexOf(self), draw('no check of the quorum', 8));
+  const timing = draw('shorter timeouts', 8);
   return {
     self,
     // The others join later.
     nodes: nodes.slice(0, Math.max(3, nodes.length - 2)),
     cluster: 'simulated',
-    electionTimeoutTicks: timeoutOf(nodes.indexOf(self), draw('shorter timeouts', 8)),
+    electionTimeoutTicks: timeoutOf(nodes.indexOf(self), timing),
+    quiesceTicks: (QUIESCE_TICKS[timing] ?? 0) as Ticks,
     heartbeatTicks: HEARTBEAT_TICKS as Ticks,
     preVote: hasPreVote(nodes.indexOf(self), draw('pre-votes', 4)),
     checkQuorum,
@@ -248,10 +254,10 @@ function lastIndex({ state }: NodeView<Raft>): number {
 
 /** There is a leader, every client is done, and every running member has caught up. */
 function hasSettled({ nodes, observed }: RaftView): boolean | string {
-  const leader = leaderOf(nodes);
-  if (leader === undefined) return 'there is no leader';
+  const leader = leaderOf(nodes) ?? mostAdvancedQuiescent(nodes);
   if (observed.done.size < observed.clients || observed.clients === 0)
     return `${observed.done.size} of ${observed.clients} clients are done`;
+  if (leader === undefined) return 'there is no leader';
   const { commitIndex } = leader.state.volatile;
   const { log } = leader.state.durable;
   if (commitIndex < log.base.index + log.entries.length) return `${leader.id} has entries that are not committed`;
@@ -266,4 +272,11 @@ function leaderOf(nodes: readonly NodeView<Raft>[]): NodeView<Raft> | undefined 
   return nodes
     .filter(({ isUp, state }) => isUp && state.volatile.role === 'leader')
     .toSorted((a, b) => b.state.durable.term - a.state.durable.term)[0];
+}
+
+/** A quiescent group needs no leader until its next request. */
+function mostAdvancedQuiescent(nodes: readonly NodeView<Raft>[]): NodeView<Raft> | undefined {
+  return nodes
+    .filter(({ isUp, state }) => isUp && state.volatile.isQuiescent === true)
+    .toSorted((a, b) => lastIndex(b) - lastIndex(a))[0];
 }

@@ -6,6 +6,7 @@ import { lastIndexOf, lastTermOf } from '../log/log.ts';
 import { configurationOf, isBlind, mayBeNeeded } from '../membership/member-roles.ts';
 import { votersOf } from '../membership/membership.ts';
 import type { PreVote, PreVoteReply, RaftMessage, RequestVote, RequestVoteReply } from '../messages/messages.ts';
+import { wakeVoters } from '../replication/quiescence.ts';
 import { giveUpTransfer } from '../requests/pending.ts';
 import type { RaftState, Step } from '../state.ts';
 import { sendWhenDurable, writeHardState } from '../storage/persistence.ts';
@@ -32,6 +33,7 @@ export function onElectionTimeout(step: Step, won: Won): void {
   if (mayCampaign(step)) return campaign(step, settings.preVote, won);
   if (volatile.role === 'follower') armElection(step);
   setLeader(step, null, false);
+  wakeVoters(step);
 }
 
 /**

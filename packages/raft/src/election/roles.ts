@@ -97,6 +97,7 @@ export function becomeLeader(step: Step): void {
     transfer: null,
     transferFailedAt: null,
     change: null,
+    activeAt: now,
   };
   volatile.incoming = null;
   setLeader(step, settings.self, true);

@@ -42,6 +42,7 @@ export function isRaftMessage(value: RaftMessage): boolean {
     case 'install-snapshot-reply':
       return isNumber(value.lastIncludedIndex) && isNumber(value.lastIncludedTerm) && isNumber(value.offset);
     case 'timeout-now':
+    case 'wake':
       return true;
     case 'read-index':
       return isId(value.id) && typeof value.isLease === 'boolean';

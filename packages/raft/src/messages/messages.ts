@@ -17,7 +17,8 @@ export type RaftMessage =
   | InstallSnapshotReply
   | TimeoutNow
   | ReadIndex
-  | ReadIndexReply;
+  | ReadIndexReply
+  | Wake;
 
 /** Asks for a vote. @paper Raft §5.2 */
 export interface RequestVote {
@@ -67,6 +68,8 @@ export interface AppendEntries {
   readonly leaderCommit: LogIndex;
   /** The leader's latest heartbeat round. A reply to it proves that the sender still led when it sent the message. */
   readonly round: number;
+  /** In a heartbeat: the group is idle, so the follower may stop its election timer. */
+  readonly quiesce?: true;
 }
 
 /** Acknowledges or rejects an `AppendEntries` message. */
@@ -86,6 +89,8 @@ export interface AppendEntriesReply {
    * it. 0 if its leases are off. @paper Ongaro's thesis §6.4.1
    */
   readonly shieldTicks: Ticks;
+  /** The follower has stopped its election timer. */
+  readonly isQuiescent?: true;
 }
 
 /** One chunk of a log snapshot. @paper Raft §7 */
@@ -134,4 +139,10 @@ export interface ReadIndexReply {
   readonly term: Term;
   readonly id: number;
   readonly readIndex: LogIndex;
+}
+
+/** Wakes a quiescent member. The sender's election timer is running, so it needs heartbeats. */
+export interface Wake {
+  readonly kind: 'wake';
+  readonly term: Term;
 }

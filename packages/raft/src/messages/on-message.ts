@@ -16,7 +16,8 @@ import { advanceTo } from '../replication/advance-commit.ts';
 import { acknowledge, hear, onAppendEntries, refuse } from '../replication/follower.ts';
 import { beginTerm, onAppendEntriesReply } from '../replication/leader.ts';
 import type { Progress } from '../replication/progress.ts';
-import { peerOf } from '../replication/replication.ts';
+import { wakeForMessage } from '../replication/quiescence.ts';
+import { peerOf, sendHeartbeat } from '../replication/replication.ts';
 import { answerConfirmed, onReadIndex, onReadIndexReply } from '../requests/reads.ts';
 import type { RaftRole } from '../requests/requests.ts';
 import type { Leadership, Step } from '../state.ts';
@@ -37,6 +38,8 @@ export function onMessage(step: Step, from: NodeId, message: RaftMessage): void 
   if (from === settings.self) return out.ignore('a message of its own');
   if (!volatile.disk.isIdentified) return out.ignore('a message before the store has its identity');
   if (isAnswer(message) && !isAsked(step, from)) return out.ignore('an answer of a stranger');
+  if (message.kind === 'wake' && !isAsked(step, from)) return out.ignore('a wake-up by a stranger');
+  if (settings.quiesceTicks) wakeForMessage(step, from, message);
   if (message.term > durable.term + TERM_STEP_MAX) return onDistantTerm(step, message);
   if (message.term > durable.term) {
     if (!enterLaterTerm(step, from, message)) return;
@@ -150,6 +153,9 @@ function dispatch(step: Step, from: NodeId, message: RaftMessage): void {
       return onReadIndex(step, from, message);
     case 'read-index-reply':
       return advanceTo(step, onReadIndexReply(step, from, message));
+    case 'wake':
+      if (step.state.leadership !== null) withPeer(step, from, (_leadership, peer) => sendHeartbeat(step, peer));
+      return;
     default:
       return unreachable(message);
   }

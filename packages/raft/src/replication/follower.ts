@@ -5,9 +5,10 @@ import type { Entry, LogIndex, Term } from '../log/entry.ts';
 import { appendTo, lastIndexOf, lastIndexUpToTerm, termAt, truncateFrom } from '../log/log.ts';
 import { configurationsAppended } from '../membership/configurations.ts';
 import { isBlank } from '../membership/member-roles.ts';
-import type { AppendEntries } from '../messages/messages.ts';
+import type { AppendEntries, AppendEntriesReply } from '../messages/messages.ts';
 import type { Step } from '../state.ts';
 import { sendWhenDurable, writeEntries } from '../storage/persistence.ts';
+import { quiesceFollower } from './quiescence.ts';
 
 /** Accepts `from` as the leader of this term. Returns false if the term already has another leader. */
 export function hear(step: Step, from: NodeId): boolean {
@@ -55,6 +56,7 @@ export function onAppendEntries(step: Step, from: NodeId, message: AppendEntries
   const hasNewConfiguration = fresh.length > 0 && take(step, (prevLogIndex + present + 1) as LogIndex, fresh);
   const equal = (prevLogIndex + (isBlocked ? present : left.length)) as LogIndex;
   if (equal > volatile.matchedIndex) volatile.matchedIndex = equal;
+  if (message.quiesce === true) quiesceFollower(step, message);
   // New entries are acknowledged once they are durable. While the disk fails, only heartbeats are answered, because an
   // immediate reply would make the leader resend immediately, in a loop.
   if (isNewRound || (fresh.length === 0 && !isBlocked)) acknowledge(step, from);
@@ -67,7 +69,7 @@ export function onAppendEntries(step: Step, from: NodeId, message: AppendEntries
 export function acknowledge(step: Step, leader: NodeId): void {
   const { durable, volatile, settings } = step.state;
   const { matchedIndex, disk, round } = volatile;
-  sendWhenDurable(step, leader, {
+  const reply: AppendEntriesReply = {
     kind: 'append-entries-reply',
     term: durable.term,
     success: true,
@@ -77,7 +79,8 @@ export function acknowledge(step: Step, leader: NodeId): void {
     hintTerm: NEVER,
     round,
     shieldTicks: settings.shieldTicks,
-  });
+  };
+  sendWhenDurable(step, leader, volatile.isQuiescent === true ? { ...reply, isQuiescent: true } : reply);
 }
 
 /** Rejects a message whose log position or term does not fit. */

@@ -11,8 +11,9 @@ import { beginHeartbeatRound, onRoundAnswered } from '../requests/reads.ts';
 import type { Leadership, Step } from '../state.ts';
 import { waitOf } from '../storage/disk.ts';
 import { tryCommit } from './advance-commit.ts';
-import type { Progress } from './progress.ts';
-import { appendOwn, logTime, repair, replicate, sendEntries, sendHeartbeats, takeReply } from './replication.ts';
+import { beginPeriod, type Progress } from './progress.ts';
+import { isIdle, quiesceLeader } from './quiescence.ts';
+import { appendOwn, logTime, repair, replicate, sendEntries, sendHeartbeat, takeReply } from './replication.ts';
 
 /** A leader transfers leadership if a disk write takes this many election timeouts. */
 export const STALLED_TIMEOUTS = 8;
@@ -51,6 +52,8 @@ export function onAppendEntriesReply(
   handOver(step, leadership, peer);
   tellDeparting(step, leadership);
   sendEntries(step, peer);
+  peer.isQuiescent = message.isQuiescent === true;
+  if (peer.isQuiescent) quiesceLeader(step, leadership);
 }
 
 /** Sends heartbeats, and resends whatever may have been lost. */
@@ -63,10 +66,15 @@ export function onHeartbeatTimeout(step: Step, leadership: Leadership): void {
     listenAnew(step, leadership);
   beginHeartbeatRound(step, leadership);
   repair(step, leadership);
-  sendHeartbeats(step, leadership);
+  const quiesce = isIdle(step, leadership);
+  for (const peer of leadership.peers) {
+    peer.isQuiescent = false;
+    sendHeartbeat(step, peer, quiesce);
+  }
   handOverIfStalled(step, leadership);
   // A single voter is its own quorum.
   onRoundAnswered(step, leadership);
+  if (quiesce) quiesceLeader(step, leadership);
 }
 
 /**
@@ -100,12 +108,7 @@ export function onCheckQuorum(step: Step, leadership: Leadership): void {
   listenAnew(step, leadership);
 }
 
-/** Starts a new period of activity tracking. */
 function listenAnew(step: Step, leadership: Leadership): void {
-  leadership.listensSince = step.now;
   forgetDeparting(leadership);
-  for (const peer of leadership.peers) {
-    peer.wasActive = peer.isActive;
-    peer.isActive = false;
-  }
+  beginPeriod(leadership, step.now);
 }

@@ -52,6 +52,8 @@ export interface Progress {
   isDeparting: boolean;
   /** The peer was sent a log snapshot and has not caught up since. Absent in a state restored from an older system snapshot. */
   isCatchingUp?: boolean;
+  /** The peer has reported since the last heartbeat that it is quiescent. Absent in a state restored from an older system snapshot. */
+  isQuiescent?: boolean;
 }
 
 export interface Window {
@@ -79,7 +81,17 @@ export function createProgress(node: NodeId, nextIndex: LogIndex, gets: Share): 
     offset: 0,
     isDeparting: false,
     isCatchingUp: false,
+    isQuiescent: false,
   };
+}
+
+/** Starts a new period of activity tracking. */
+export function beginPeriod(leadership: { listensSince: Ticks; readonly peers: Progress[] }, now: Ticks): void {
+  leadership.listensSince = now;
+  for (const peer of leadership.peers) {
+    peer.wasActive = peer.isActive;
+    peer.isActive = false;
+  }
 }
 
 /** Whether a message with entries may be sent now. */

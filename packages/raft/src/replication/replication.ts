@@ -4,7 +4,7 @@ import { type Entry, type LogIndex, type Term, weightOf } from '../log/entry.ts'
 import { lastIndexOf, lastIndexUpToTerm, lastTimeOf, sliceFrom, termAt } from '../log/log.ts';
 import { sendChunk } from '../log/snapshot-transfer.ts';
 import { configurationsAppended } from '../membership/configurations.ts';
-import type { AppendEntriesReply } from '../messages/messages.ts';
+import type { AppendEntries, AppendEntriesReply } from '../messages/messages.ts';
 import type { Leadership, RaftState, Step } from '../state.ts';
 import { writeEntries } from '../storage/persistence.ts';
 import {
@@ -84,13 +84,15 @@ function lastOf({ durable, volatile }: RaftState, share: Share): LogIndex {
 /**
  * Sends a heartbeat. It refers to the last entry sent, so a follower that missed that entry rejects it, which also
  * recovers a lost probe. If that entry has been compacted, the heartbeat only announces the leader.
+ *
+ * @param quiesce asks the follower to quiesce
  */
-export function sendHeartbeat(step: Step, peer: Progress): void {
+export function sendHeartbeat(step: Step, peer: Progress, quiesce = false): void {
   const prevLogIndex = (peer.state === 'snapshot' ? NOWHERE : peer.nextIndex - 1) as LogIndex;
   const prevLogTerm = prevLogIndex === 0 ? NEVER : termAt(step.state.durable.log, prevLogIndex);
   // Use a fresh array. Many groups' heartbeats share a message, and a message with a repeated object is slow to decode.
   if (prevLogTerm === undefined) send(step, peer, NOWHERE, NEVER, []);
-  else send(step, peer, prevLogIndex, prevLogTerm, []);
+  else send(step, peer, prevLogIndex, prevLogTerm, [], quiesce);
 }
 
 export function sendHeartbeats(step: Step, leadership: Leadership): void {
@@ -135,13 +137,20 @@ export function takeReply(step: Step, peer: Progress, message: AppendEntriesRepl
   return isNews;
 }
 
-function send(step: Step, peer: Progress, prevLogIndex: LogIndex, prevLogTerm: Term, entries: readonly Entry[]): void {
+function send(
+  step: Step,
+  peer: Progress,
+  prevLogIndex: LogIndex,
+  prevLogTerm: Term,
+  entries: readonly Entry[],
+  quiesce = false,
+): void {
   const { state, out } = step;
   const { durable, volatile, leadership } = state;
   const leaderCommit = volatile.commitIndex;
   peer.toldCommit = leaderCommit;
   const round = leadership?.round ?? 0;
-  out.send(peer.node, {
+  const message: AppendEntries = {
     kind: 'append-entries',
     term: durable.term,
     prevLogIndex,
@@ -149,7 +158,8 @@ function send(step: Step, peer: Progress, prevLogIndex: LogIndex, prevLogTerm: T
     entries,
     leaderCommit,
     round,
-  });
+  };
+  out.send(peer.node, quiesce ? { ...message, quiesce } : message);
 }
 
 /** Switches to sending the log snapshot, because the entries that the peer needs have been compacted. */

@@ -5,6 +5,8 @@ import { onTransferLeadership } from '../election/leadership-transfer.ts';
 import { onTakeSnapshot } from '../log/compaction.ts';
 import { onChangeMembership } from '../membership/configuration-change.ts';
 import { onPropose } from '../replication/propose.ts';
+import { wake } from '../replication/quiescence.ts';
+import { sendHeartbeats } from '../replication/replication.ts';
 import type { Step } from '../state.ts';
 import { onRead } from './reads.ts';
 import { refuse } from './rejection.ts';
@@ -14,6 +16,8 @@ import { statusOf } from './status.ts';
 export function onRequest(step: Step, id: RequestId | null, request: RaftRequest): void {
   const objection = objectionTo(request);
   if (objection !== undefined) return refuse(step, id, 'malformed-request', `Expected ${objection}.`);
+  if (step.state.settings.quiesceTicks && !isPassive(request))
+    wake(step, request.kind === 'wake' ? request.silentTicks : 0);
   switch (request.kind) {
     case 'propose':
       return onPropose(step, id, request.commands);
@@ -27,11 +31,25 @@ export function onRequest(step: Step, id: RequestId | null, request: RaftRequest
       return onTakeSnapshot(step, id);
     case 'member-ended':
       return onMemberEnded(step, request.member);
+    case 'wake':
+      return onWake(step, id);
     case 'status':
       return step.out.reply(id, { kind: 'status', status: statusOf(step) });
     default:
       return unreachable(request);
   }
+}
+
+/** Whether the member answers the request without the rest of the group. */
+function isPassive(request: RaftRequest): boolean {
+  return request.kind === 'status' || (request.kind === 'read' && request.consistency === 'stale');
+}
+
+/** A leader asks its peers immediately, so that its status soon shows which of them respond. */
+function onWake(step: Step, id: RequestId | null): void {
+  const { leadership } = step.state;
+  if (leadership !== null) sendHeartbeats(step, leadership);
+  if (id !== null) step.out.reply(id, { kind: 'status', status: statusOf(step) });
 }
 
 /** Returns what is wrong with a request, as the text after "Expected", or undefined if it is valid. */
@@ -60,6 +78,11 @@ function objectionTo(request: RaftRequest): string | undefined {
       return `the id of a node or null, got ${show(request.to)}`;
     case 'member-ended':
       return isNode(request.member) ? undefined : `the id of a node, got ${show(request.member)}`;
+    case 'wake': {
+      const { silentTicks = 0 } = request;
+      if (Number.isSafeInteger(silentTicks) && silentTicks >= 0) return undefined;
+      return `silentTicks as a non-negative integer, got ${show(silentTicks)}`;
+    }
     case 'take-snapshot':
     case 'status':
       return undefined;

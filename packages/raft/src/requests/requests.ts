@@ -35,6 +35,11 @@ export type RaftRequest =
    * election timeouts, unless leases are on. A wrong hint costs one election.
    */
   | { readonly kind: 'member-ended'; readonly member: NodeId }
+  /**
+   * Wakes a quiescent member, which then checks that the leader is alive. The reply is the member's status.
+   * `silentTicks` reports how long the leader has been unresponsive, and shortens the election timeout by that much.
+   */
+  | { readonly kind: 'wake'; readonly silentTicks?: Ticks }
   | { readonly kind: 'status' };
 
 /** One command of a `propose` request. */
@@ -134,6 +139,8 @@ export interface RaftStatus {
   readonly progress: readonly PeerStatus[];
   /** At a leader with lease reads, when its lease ends, by its own clock. */
   readonly leaseUntil: Ticks | null;
+  /** Present while the member is quiescent. `leader` and `progress` then date from when the group became idle. */
+  readonly isQuiescent?: true;
 }
 
 /** A leader's view of another member. */

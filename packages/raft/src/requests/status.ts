@@ -34,6 +34,7 @@ export function statusOf(step: Step): RaftStatus {
       shieldTicks,
     })),
     leaseUntil: leadership === null ? null : leaseUntil(step, leadership),
+    ...(volatile.isQuiescent === true && { isQuiescent: true }),
   };
 }
 

@@ -320,6 +320,7 @@ export class Dispatcher<Request, Reply, Answer> {
       if (now - batch.sentAt < UNRESPONSIVE_MILLISECONDS) continue;
       if (this.work.isForAnyMember === true && unsettled(batch.items).length > 0) this.tryAnother(batch);
       else if (!this.isWorthWaitingFor(batch)) this.retry(batch, UNRESPONSIVE, true, null);
+      else this.group.onSlowLeader();
     }
     const isOver = this.isIdle || this.closedWith !== undefined;
     this.cancelSweep = isOver ? undefined : this.scheduler.after(SWEEP_MILLISECONDS, this.sweep);

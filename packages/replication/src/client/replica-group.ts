@@ -53,6 +53,9 @@ export abstract class ReplicaGroup<Request, Reply> {
   /** Asks the replicas who leads, and passes their answers to `reportLeader`. */
   abstract findLeader(): void;
 
+  /** Called repeatedly while a request to the known leader is overdue. */
+  onSlowLeader(): void {}
+
   /** The leader, as far as this client knows. */
   get leader(): NodeId | null {
     return this.knownLeader;

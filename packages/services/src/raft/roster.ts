@@ -31,6 +31,7 @@ export interface Cluster extends ProposerOptions {
   readonly name: string;
   readonly machineVersion: string;
   readonly tickMilliseconds: number;
+  readonly mayQuiesce: boolean;
   readonly listener: RefOf<typeof RaftListener> & AsyncDisposable;
   readonly launcher: Launcher | undefined;
 }

@@ -10,6 +10,8 @@ interface Seen {
   readonly role: string;
   readonly term: number;
   readonly hasFailed: boolean;
+  /** Where it last quiesced as a follower, until it commits more. */
+  readonly quiesced: { readonly leader: NodeId | null; readonly commitIndex: number } | undefined;
   readonly incoming: Incoming | null;
   /** The last configuration that it knows to be committed. */
   readonly committed: Configuration | undefined;
@@ -55,9 +57,19 @@ export class Milestones {
       role,
       term: durable.term,
       hasFailed,
+      quiesced: this.#quiescence(state, before?.quiesced),
       incoming,
       ...this.#membership(id, state, known),
     });
+  }
+
+  #quiescence({ volatile }: RaftState, before: Seen['quiesced']): Seen['quiesced'] {
+    const { isQuiescent, role, leader, commitIndex } = volatile;
+    if (isQuiescent === true && role === 'leader') this.#reached.add('an idle group quiesces');
+    else if (isQuiescent === true) return { leader, commitIndex };
+    else if (before !== undefined && leader !== null && leader !== before.leader)
+      this.#reached.add('a quiescent follower gets another leader');
+    return before?.commitIndex === commitIndex ? before : undefined;
   }
 
   /** Tracks membership across incarnations. */

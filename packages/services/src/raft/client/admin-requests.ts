@@ -133,10 +133,12 @@ export class AdminRequests {
           replaced.resolve({ kind: 'replaced', by }),
         );
     });
+    const cancelCheck = this.members.scheduler.after(UNRESPONSIVE_MILLISECONDS, () => this.members.onSlowLeader());
     try {
       return await Promise.race([ask(), replaced.promise]);
     } finally {
       end();
+      cancelCheck();
       cancelTimer?.();
     }
   }

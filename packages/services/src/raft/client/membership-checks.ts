@@ -181,6 +181,11 @@ async function leaderStatus(members: Members): Promise<RaftStatus | undefined> {
   }
   const outcome = await members.ask(leader, { kind: 'status' }, UNRESPONSIVE_MILLISECONDS);
   const status = outcome.kind === 'replied' && outcome.reply.kind === 'status' ? outcome.reply.status : undefined;
+  if (status?.isQuiescent === true) {
+    // Its view of the other members is out of date.
+    members.wake(leader);
+    return undefined;
+  }
   if (status?.role === 'leader') return status;
   members.reportFailure(leader, status?.leader ?? null);
   return undefined;

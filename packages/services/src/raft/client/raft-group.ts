@@ -29,6 +29,8 @@ export type RaftReader = Reader<RaftRequest, RaftReply>;
 
 /** A Raft cluster as one client sees it. */
 export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
+  /** Whether the group may be quiescent, in which case it replaces a failed leader only when a client wakes it. */
+  mayQuiesce = false;
   /** Members with an unanswered status request from `findLeader`. */
   private readonly probed = new Set<NodeId>();
 
@@ -65,6 +67,15 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
     }
   }
 
+  override onSlowLeader(): void {
+    if (this.mayQuiesce) this.findLeader();
+  }
+
+  /** Makes a quiescent member check its leader, or its followers. */
+  wake(id: NodeId): void {
+    this.transmit(id, { kind: 'wake' }, UNRESPONSIVE_MILLISECONDS, () => {});
+  }
+
   /** Creates a proposer with its own session. */
   proposer(options: ProposerOptions): RaftProposer {
     const requestOf = (commands: Extract<RaftRequest, { kind: 'propose' }>['commands']): RaftRequest => ({
@@ -80,7 +91,8 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
     return new Reader(this, { isForAnyMember: consistency === 'stale', requestOf, answersIn });
   }
 
-  private onStatus(id: NodeId, { leader, term, diskFailure, configuration }: RaftStatus): void {
+  private onStatus(id: NodeId, { leader, term, diskFailure, configuration, isQuiescent }: RaftStatus): void {
+    if (isQuiescent === true) this.wake(id);
     this.reportLeader(leader, term);
     if (leader !== null) return;
     const { voters } = configuration;
