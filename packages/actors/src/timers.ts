@@ -3,31 +3,21 @@
  * set.
  */
 
+import { type Scheduled, TimeHeap } from '@troupe/protocol';
 import type { Alarm, Clock, Host, Milliseconds } from './host.ts';
 import { optionInvalid } from './option.ts';
 
 /** How long to fire due timers before yielding to the event loop. 100,000 may be due together. */
 const SLICE: Milliseconds = 10;
 
-export class Timer {
-  at: Milliseconds;
-  sequence: number;
+export interface Timer extends Scheduled {
   fire: () => void;
-  /** The position in the heap, or -1 after the timer has fired or been cancelled. */
-  index = -1;
-
-  constructor(at: Milliseconds, sequence: number, fire: () => void) {
-    this.at = at;
-    this.sequence = sequence;
-    this.fire = fire;
-  }
 }
 
 export class Timers {
-  private readonly heap: Timer[] = [];
+  private readonly heap = new TimeHeap<Timer>();
   private readonly alarm: Alarm;
   private readonly clock: Clock;
-  private sequence = 0;
   private alarmAt = Number.POSITIVE_INFINITY;
   private isClosed = false;
   /** True while due timers are firing. The alarm is set once, afterwards. */
@@ -41,7 +31,7 @@ export class Timers {
   }
 
   get size(): number {
-    return this.heap.length;
+    return this.heap.size;
   }
 
   now(): Milliseconds {
@@ -54,11 +44,9 @@ export class Timers {
    */
   set(at: Milliseconds, fire: () => void): Timer {
     if (typeof at !== 'number' || Number.isNaN(at)) throw optionInvalid('the time of a timer', 'milliseconds', at);
-    const timer = new Timer(at, this.sequence++, fire);
+    const timer = { at, order: 0, heapIndex: -1, fire };
     if (this.isClosed) return timer;
-    timer.index = this.heap.length;
-    this.heap.push(timer);
-    this.up(timer);
+    this.heap.add(at, timer);
     this.aim();
     return timer;
   }
@@ -68,8 +56,8 @@ export class Timers {
   }
 
   cancel(timer: Timer | undefined): void {
-    if (timer === undefined || timer.index < 0) return;
-    this.remove(timer);
+    if (timer === undefined || timer.heapIndex < 0) return;
+    this.heap.remove(timer);
     this.aim();
   }
 
@@ -80,13 +68,10 @@ export class Timers {
    * @returns false if the timer had already fired or been cancelled
    */
   move(timer: Timer, at: Milliseconds, fire: () => void): boolean {
-    if (timer.index < 0) return false;
-    timer.at = at;
-    timer.sequence = this.sequence++;
+    if (timer.heapIndex < 0) return false;
     timer.fire = fire;
-    this.up(timer);
-    this.down(timer);
-    if ((this.heap[0] as Timer).at < this.alarmAt) this.aim();
+    this.heap.move(at, timer);
+    if ((this.heap.first as Timer).at < this.alarmAt) this.aim();
     return true;
   }
 
@@ -97,8 +82,7 @@ export class Timers {
   }
 
   clear(): void {
-    for (const timer of this.heap) timer.index = -1;
-    this.heap.length = 0;
+    this.heap.clear();
     this.alarmAt = Number.POSITIVE_INFINITY;
     this.alarm.clear();
   }
@@ -108,8 +92,8 @@ export class Timers {
     this.isRinging = true;
     const now = this.clock.now();
     try {
-      for (let next = this.heap[0]; next !== undefined && next.at <= now; next = this.heap[0]) {
-        this.remove(next);
+      for (let next = this.heap.first; next !== undefined && next.at <= now; next = this.heap.first) {
+        this.heap.remove(next);
         next.fire();
         if (this.clock.now() - now > SLICE) break;
       }
@@ -122,7 +106,7 @@ export class Timers {
 
   private aim(): void {
     if (this.isRinging) return;
-    const next = this.heap[0];
+    const next = this.heap.first;
     if (next === undefined) {
       if (this.alarmAt !== Number.POSITIVE_INFINITY) this.alarm.clear();
       this.alarmAt = Number.POSITIVE_INFINITY;
@@ -131,46 +115,4 @@ export class Timers {
       this.alarm.set(next.at);
     }
   }
-
-  private remove(timer: Timer): void {
-    const last = this.heap.pop() as Timer;
-    const index = timer.index;
-    timer.index = -1;
-    if (last === timer) return;
-    last.index = index;
-    this.heap[index] = last;
-    this.up(last);
-    this.down(last);
-  }
-
-  private up(timer: Timer): void {
-    const heap = this.heap;
-    while (timer.index > 0) {
-      const parent = heap[(timer.index - 1) >> 1] as Timer;
-      if (!before(timer, parent)) return;
-      this.swap(timer, parent);
-    }
-  }
-
-  private down(timer: Timer): void {
-    const heap = this.heap;
-    for (;;) {
-      const left = heap[timer.index * 2 + 1];
-      const right = heap[timer.index * 2 + 2];
-      if (left === undefined) return;
-      const least = right !== undefined && before(right, left) ? right : left;
-      if (!before(least, timer)) return;
-      this.swap(least, timer);
-    }
-  }
-
-  private swap(a: Timer, b: Timer): void {
-    const index = a.index;
-    a.index = b.index;
-    b.index = index;
-    this.heap[a.index] = a;
-    this.heap[b.index] = b;
-  }
 }
-
-const before = (a: Timer, b: Timer): boolean => a.at < b.at || (a.at === b.at && a.sequence < b.sequence);

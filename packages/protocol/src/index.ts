@@ -48,10 +48,12 @@ export {
 export { type Carries, type Linked, type LinkIndication, type LinkRequest, linked } from './linked.ts';
 export { type KeyedName, labelOf, type Name, type ScopedName } from './name.ts';
 export { PartPort } from './part-port.ts';
+export { partsOf } from './parts.ts';
 export { clonePlain, fingerprint, PLAIN_DEPTH_MAX } from './plain-data.ts';
 export { preview, truncate } from './preview.ts';
 export { type Choose, chooseTame, EffectRecorder } from './recorder.ts';
 export { RequestNumbers } from './request-numbers.ts';
 export type { AnyShape, CoreShape, Shape } from './shape.ts';
 export { type Fits, type LayersOf, type Stacked, type StackOf, stack } from './stack.ts';
+export { type Scheduled, TimeHeap } from './time-heap.ts';
 export { type Unkeyed, unkeyed } from './unkeyed.ts';

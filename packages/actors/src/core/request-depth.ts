@@ -4,6 +4,7 @@
  */
 
 import { DEPTH_MAX } from '@troupe/codec';
+import { partsOf } from '@troupe/protocol';
 import { isRef } from '../ref.ts';
 
 /** The maximum nesting depth. The 50 spare levels are several times what the tallest protocol stack in Troupe needs. */
@@ -34,12 +35,3 @@ function isDeeperThan(levels: number, value: unknown, seen: Set<object>): boolea
 
 const isContainer = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !isRef(value) && !ArrayBuffer.isView(value);
-
-function partsOf(value: object): readonly unknown[] {
-  if (Array.isArray(value)) return value;
-  if (value instanceof Map) return [...value].flat();
-  if (value instanceof Set) return [...value];
-  // Some properties of an error, such as `cause`, are not enumerable.
-  if (value instanceof Error) return Object.getOwnPropertyNames(value).map((name) => Reflect.get(value, name));
-  return Object.values(value);
-}

@@ -1,5 +1,7 @@
 /** Estimates the memory that a payload retains, for size limits. Strings and buffers dominate the estimate. */
 
+import { partsOf } from '@troupe/protocol';
+
 /** The base size of every value, in bytes. */
 const SMALL = 16;
 /** The most values visited. The rest of a larger payload is not counted. */
@@ -17,12 +19,8 @@ export function payloadSize(payload: unknown, enough: number): number {
     if (typeof value !== 'object' || value === null || seen.has(value)) continue;
     seen.add(value);
     if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) size += value.byteLength;
-    else if (value instanceof Map) left.push(...[...value].slice(0, LOOKS_MAX).flat());
-    else if (value instanceof Set) left.push(...[...value].slice(0, LOOKS_MAX));
-    else if (Array.isArray(value)) {
-      size += 8 * value.length;
-      left.push(...value.slice(0, LOOKS_MAX));
-    } else if (!(value instanceof Error)) left.push(...Object.values(value).slice(0, LOOKS_MAX));
+    else if (Array.isArray(value)) size += 8 * value.length;
+    if (!(value instanceof Error)) left.push(...partsOf(value, LOOKS_MAX));
   }
   return size;
 }

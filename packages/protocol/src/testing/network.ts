@@ -10,8 +10,8 @@ import type { Event, RequestId } from '../event.ts';
 import { clonePlain } from '../plain-data.ts';
 import { RequestNumbers } from '../request-numbers.ts';
 import type { CoreShape } from '../shape.ts';
+import { type Scheduled, TimeHeap } from '../time-heap.ts';
 import type { CoreRun } from './check-core.ts';
-import { EventQueue } from './event-queue.ts';
 import { Random } from './random.ts';
 
 /** The maximum number of events in one tick. More indicates a zero-delay timer that is set in a loop. */
@@ -113,7 +113,7 @@ export class TestNetwork<S extends CoreShape> {
   readonly #core: Core<S>;
   readonly #options: NetworkOptions<S>;
   readonly #nodes = new Map<NodeId, Node<S>>();
-  readonly #events = new EventQueue<() => void>();
+  readonly #events = new TimeHeap<Scheduled & { readonly run: () => void }>();
   readonly #requests = new RequestNumbers();
   #now = 0;
 
@@ -154,7 +154,7 @@ export class TestNetwork<S extends CoreShape> {
 
   /** Schedules an action, such as a request or a crash, to run after `delay` ticks. */
   after(delay: number, action: () => void): void {
-    this.#events.add(this.#now + delay, action);
+    this.#events.add(this.#now + delay, { at: 0, order: 0, heapIndex: -1, run: action });
   }
 
   /** Delivers a request to a node. Returns the request's id, or `undefined` if the node is down. */
@@ -195,11 +195,11 @@ export class TestNetwork<S extends CoreShape> {
   run(duration: number): void {
     const end = this.#now + duration;
     let events = 0;
-    for (let at = this.#events.nextAt; at !== undefined && at <= end; at = this.#events.nextAt) {
+    for (let at = this.#events.first?.at; at !== undefined && at <= end; at = this.#events.first?.at) {
       events = at === this.#now ? events + 1 : 0;
       assert(events <= EVENTS_PER_TICK_MAX, 'time to advance (is a zero-delay timer set in a loop?)', { at });
       this.#now = at;
-      this.#events.take()?.();
+      this.#events.take()?.run();
     }
     this.#now = end;
   }

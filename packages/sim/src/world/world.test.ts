@@ -1,7 +1,8 @@
+import { TimeHeap } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import { type Chooser, defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';
-import { TimeOrderedQueue, WorldEvent } from './event-queue.ts';
+import { WorldEvent } from './event-queue.ts';
 import { World } from './world.ts';
 
 class Note extends WorldEvent {
@@ -35,7 +36,7 @@ describe('the event queue', () => {
   it('matches a stable sort by time under interleaved adds and takes', () => {
     for (let seed = 0; seed < 200; seed++) {
       const chooser = new RandomChooser(seed);
-      const queue = new TimeOrderedQueue();
+      const queue = new TimeHeap<WorldEvent>();
       const naive: WorldEvent[] = [];
       for (let i = 0; i < 100; i++) {
         if (chooser.choose('take', 3) === 0) {

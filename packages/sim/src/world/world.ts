@@ -2,10 +2,11 @@
  * Virtual time and the event loop, shared by simulations of cores and of actors. A run processes scheduled events in
  * order and never waits for real time. All nondeterministic decisions go through `World.choose`.
  */
+import { TimeHeap } from '@troupe/protocol';
 import type { Chooser } from '../choices/chooser.ts';
 import { simError } from '../errors.ts';
 import type { Tracer } from '../trace.ts';
-import { type EventQueue, TimeOrderedQueue, type WorldEvent } from './event-queue.ts';
+import type { EventQueue, WorldEvent } from './event-queue.ts';
 
 /** More events than this in one tick are treated as an infinite loop that stalls virtual time. */
 const EVENTS_OF_TICK_MAX = 1_000_000;
@@ -26,7 +27,7 @@ export class World {
   readonly #chooser: Chooser;
   #hash = 0x811c9dc5 | 0;
 
-  constructor(chooser: Chooser, tracer?: Tracer, queue: EventQueue = new TimeOrderedQueue()) {
+  constructor(chooser: Chooser, tracer?: Tracer, queue: EventQueue = new TimeHeap<WorldEvent>()) {
     this.#chooser = chooser;
     this.#queue = queue;
     this.tracer = tracer;

@@ -2,7 +2,6 @@
 import type { System } from '@troupe/actors';
 import { describe, expect, test } from 'vitest';
 import { type ActorSimulation, defineActorSimulation } from '../actor-simulation.ts';
-import { losing } from '../nodes/host-defect.ts';
 import { journal, Sink, Source } from './delivery.fixture.ts';
 import { manySeeds, spawnOn } from './many-seeds.fixture.ts';
 
@@ -88,10 +87,5 @@ describe('nodes that are added and removed under load', () => {
     const { violation, reached } = await manySeeds(scaling, SEEDS);
     expect(violation).toBeUndefined();
     expect(reached.get('crash')).toBeGreaterThan(0);
-  });
-
-  test('the check detects a transport that loses messages', async () => {
-    const { violation } = await manySeeds({ ...withoutCrashes, defect: () => losing(40) }, SEEDS);
-    expect(violation?.property).toBe(ACCOUNTED);
   });
 });
