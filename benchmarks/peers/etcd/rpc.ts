@@ -7,7 +7,8 @@
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export type Method = 'Put' | 'Range';
+/** A method of the KV service, or the full path of another. */
+export type Method = 'Put' | 'Range' | `/${string}`;
 
 export interface Rpc {
   /** Resolves with the reply message. Rejects if etcd returns an error or the connection is lost. */
@@ -191,7 +192,7 @@ function headers(method: Method): Buffer {
     block = Buffer.concat([
       Buffer.from([0x83, 0x86]), // :method POST, :scheme http
       Buffer.from([0x04]), // :path
-      text(`/etcdserverpb.KV/${method}`),
+      text(method.startsWith('/') ? method : `/etcdserverpb.KV/${method}`),
       Buffer.from([0x01]), // :authority
       text(HOST),
       Buffer.from([0x0f, 0x10]), // content-type

@@ -63,7 +63,7 @@ export async function startRedis(): Promise<RedisCluster> {
 }
 
 /** @returns a function that stops the server and removes its directory */
-function startServer(port: number, options: readonly string[]): () => Promise<void> {
+export function startServer(port: number, options: readonly string[]): () => Promise<void> {
   mkdirSync(FOLDER, { recursive: true });
   const folder = mkdtempSync(path.join(FOLDER, 'redis-'));
   const command = [
