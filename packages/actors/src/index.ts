@@ -13,7 +13,15 @@ export type { SystemTrace, TracedActor, TracedLife, TracedMessage, TraceEvent } 
 // For hosts.
 export type { Cell } from './cell.ts';
 export type { Cluster, ClusterMember, ClusterView, GroupAnnouncement, GroupStatus } from './cluster/cluster.ts';
-export type { NetworkModule, NetworkSetup, NodeNetwork, SystemNetwork } from './cluster/network.ts';
+export type {
+  ClusterConnection,
+  ClusterDefinitions,
+  ClusterOption,
+  NetworkModule,
+  NetworkSetup,
+  NodeNetwork,
+  SystemNetwork,
+} from './cluster/network.ts';
 export type { ComputePool } from './compute/compute.ts';
 export { type ComputeOptions, defineTask, type Task, type TaskArguments, type TaskInput } from './compute/task.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from './compute/work.ts';

@@ -2,6 +2,9 @@
 
 import {
   type CausalityOptions,
+  type Cluster,
+  type ClusterDefinitions,
+  type ClusterOption,
   type KernelOptions,
   type Logger,
   type LogLevel,
@@ -63,12 +66,21 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
    * a node for every node name in the snapshot. The application's own asks, streams and watches are not restored.
    */
   readonly restore?: SystemSnapshot;
+  /** Makes the system one process of a cluster. Create the value with `nats` from `troupe/nats`. */
+  readonly cluster?: ClusterOption | undefined;
+  /**
+   * The definitions and topics that the other processes of the cluster may reach: a list, a module, or the URL of a
+   * module that exports them. It has no effect without `cluster`.
+   */
+  readonly definitions?: ClusterDefinitions;
 }
 
 const OPTIONS: { readonly [K in keyof Required<CreateOptions>]: true } = {
   askTimeout: true,
   clock: true,
+  cluster: true,
   compute: true,
+  definitions: true,
   drainTimeout: true,
   handleSigterm: true,
   logger: true,
@@ -94,6 +106,9 @@ function checkOptions(options: CreateOptions): void {
     throw optionInvalid('logLevel', `one of ${[...LOG_LEVELS].join(', ')}`, logLevel);
   if (handleSigterm !== undefined && typeof handleSigterm !== 'boolean')
     throw optionInvalid('handleSigterm', 'true or false', handleSigterm);
+  // The value is not shown, because it may be a URL with credentials.
+  if (options.cluster !== undefined && typeof options.cluster?.connect !== 'function')
+    throw optionInvalid('cluster', "the result of nats() from 'troupe/nats'", typeof options.cluster);
   if (logger === undefined) return;
   for (const level of LOG_LEVELS)
     if (typeof (logger as Partial<Logger> | null)?.[level] !== 'function')
@@ -104,12 +119,18 @@ function checkOptions(options: CreateOptions): void {
       );
 }
 
+/** Creates an actor system that is one process of a cluster, so `system.cluster` is defined. */
+export function createSystem(
+  options: CreateOptions & { readonly cluster: ClusterOption },
+): Promise<System & { readonly cluster: Cluster }>;
 /**
  * Creates an actor system. The system runs, and keeps the process alive, until it is disposed or drained.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_NODE_VERSION, TROUPE_SYSTEM_IN_NODE
  * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED,
  * TROUPE_DEFINITION_MISSING or TROUPE_MODULE_LOAD if `restore` fails. The new system is then shut down.
+ * @throws (rejects) TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_NAME_TAKEN, TROUPE_CLUSTER_VERSION
+ * or TROUPE_CLUSTER_MISMATCH if it cannot join the `cluster`.
  * @example
  * ```ts
  * import { createSystem } from 'troupe';
@@ -121,20 +142,24 @@ function checkOptions(options: CreateOptions): void {
  * console.log(await counter.ask.get());
  * ```
  */
+export function createSystem(options?: CreateOptions): Promise<System>;
 export async function createSystem(options: CreateOptions = {}): Promise<System> {
   mustBeSupported();
   mustNotBeNode();
   checkOptions(options);
   const log = options.logger ?? jsonLogger(options.logLevel ?? 'warn', stderrWriter());
   const { nodes = 'inline' } = options;
-  const system = nodes === 'inline' ? inlineSystem(options, log) : await threadedSystem({ ...options, nodes }, log);
-  if (options.restore !== undefined) {
-    try {
-      await system.restore(options.restore);
-    } catch (error) {
-      await system[Symbol.asyncDispose]();
-      throw error;
-    }
+  const network = options.cluster && (await options.cluster.connect(options.definitions));
+  let system: System | undefined;
+  try {
+    const setup = { ...options, network };
+    system = nodes === 'inline' ? inlineSystem(setup, log) : await threadedSystem({ ...setup, nodes }, log);
+    if (options.restore !== undefined) await system.restore(options.restore);
+    if (network !== undefined) await network.join();
+  } catch (error) {
+    await system?.[Symbol.asyncDispose]();
+    await network?.abort();
+    throw error;
   }
   if (options.handleSigterm !== false) drainOnSigterm(system);
   return system;

@@ -1,4 +1,4 @@
-export type { ActorLogger, LogFunction } from '@troupe/actors';
+export type { ActorLogger, ClusterDefinitions, ClusterOption, LogFunction } from '@troupe/actors';
 export {
   type AddNodeOptions,
   type AnyRef,

@@ -13,6 +13,7 @@ export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host
 export type { Kernel as BareKernel } from '../kernel.ts';
 export { Held } from '../mailbox/held.ts';
 export { Names } from '../naming/names.ts';
+export type { RemoteOffers } from '../naming/receptionist.ts';
 export { Receptionist } from '../naming/receptionist.ts';
 export { Topics } from '../naming/topics.ts';
 export { Backlog, type FrameHead, type WaitingFrame } from '../nodes/backlog.ts';

@@ -33,3 +33,23 @@ export interface NetworkModule {
   /** Creates the network of a worker node. `life` is the node's incarnation number. */
   workerNetwork(data: unknown, life: number): NodeNetwork;
 }
+
+/** The value of the `cluster` option of `createSystem`. Create one with `nats` from `troupe/nats`. */
+export interface ClusterOption {
+  /** Connects to the broker, before the system starts. For use by `createSystem`. */
+  connect(definitions: ClusterDefinitions | undefined): Promise<ClusterConnection>;
+}
+
+/**
+ * The definitions and topics that other processes may reach: a list, an object such as a module namespace, or the URL
+ * of a module that exports them.
+ */
+export type ClusterDefinitions = URL | readonly object[] | Readonly<Record<string, unknown>>;
+
+/** The network of a system that is starting. For use by `createSystem`. */
+export interface ClusterConnection extends SystemNetwork {
+  /** Joins the cluster, after the system's nodes have started. */
+  join(): Promise<void>;
+  /** Closes the connection if the system could not start. */
+  abort(): Promise<void>;
+}

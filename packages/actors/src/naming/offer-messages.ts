@@ -28,7 +28,7 @@ export function offerMessages(receptionist: Receptionist): MessageSpecs<OfferMes
   return {
     offer: { ...offer, handle: (_from, { key, ref }) => receptionist.offerHere(key, ref) },
     withdraw: { ...offer, handle: (_from, { key, ref }) => receptionist.withdrawHere(key, ref) },
-    'find-offers': { fields: [keyed], reply: listOf(isRef), handle: (_from, { key }) => receptionist.list(key) },
+    'find-offers': { fields: [keyed], reply: listOf(isRef), handle: (_from, { key }) => receptionist.findHere(key) },
     'watch-offers': { fields: [keyed], reply: isOffers, handle: (from, { key }) => receptionist.watchFrom(from, key) },
     'unwatch-offers': { fields: [keyed], handle: (from, { key }) => receptionist.unwatchFrom(from, key) },
     offers: {

@@ -25,9 +25,23 @@ interface Watch {
   readonly tell: Map<Watcher, (() => void) | undefined>;
 }
 
+/** The actors that other processes have registered. A cluster implements it on the main node. */
+export interface RemoteOffers {
+  /** Returns the known actors for a watched key. Call `Receptionist.changed` when they change. */
+  list(key: string): readonly ActorRef[];
+  /** Asks the other processes for their actors. */
+  find(key: string): Promise<readonly ActorRef[]>;
+  /** Reports whether any node of this process watches a key. */
+  setWatched(key: string, isWatched: boolean): void;
+  /** Called shortly after the actors for a key may have changed. */
+  onChange(key: string): void;
+}
+
 type ReceptionistKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp' | 'name' | 'nodeName' | 'refs' | 'timers'>;
 
 export class Receptionist implements OfferPort, KernelListener {
+  /** Set on the main node of a process in a cluster. */
+  remote: RemoteOffers | undefined = undefined;
   private readonly kernel: ReceptionistKernel;
   private readonly channel: Channel<OfferMessage>;
   /** The keys that each local actor is registered for. */
@@ -89,8 +103,12 @@ export class Receptionist implements OfferPort, KernelListener {
   }
 
   async find(key: string): Promise<readonly ActorRef[]> {
-    if (this.kernel.index === HOME) return this.list(key);
+    if (this.kernel.index === HOME) return this.findHere(key);
     return (await this.channel.call(HOME, { op: 'find-offers', key })) as readonly ActorRef[];
+  }
+
+  findHere(key: string): readonly ActorRef[] | Promise<readonly ActorRef[]> {
+    return this.remote?.find(key).then((others) => [...this.listOwn(key), ...others]) ?? this.listOwn(key);
   }
 
   /**
@@ -117,11 +135,14 @@ export class Receptionist implements OfferPort, KernelListener {
   watchFrom(node: number, key: string): Offers {
     if (!this.watchingNodes.has(key, node)) this.watchQuota.take(node);
     this.watchingNodes.add(key, node);
+    this.reportWatched(key);
     return { version: this.version, refs: this.list(key) };
   }
 
   unwatchFrom(node: number, key: string): void {
-    if (this.watchingNodes.delete(key, node)) this.watchQuota.give(node);
+    if (!this.watchingNodes.delete(key, node)) return;
+    this.watchQuota.give(node);
+    this.reportWatched(key);
   }
 
   /**
@@ -159,6 +180,7 @@ export class Receptionist implements OfferPort, KernelListener {
   private open(key: string): Watch {
     const watch: Watch = { known: undefined, tell: new Map() };
     this.watches.set(key, watch);
+    this.reportWatched(key);
     if (this.kernel.index === HOME) watch.known = { version: this.version, refs: this.list(key) };
     else {
       this.channel.call(HOME, { op: 'watch-offers', key }).then(
@@ -173,18 +195,28 @@ export class Receptionist implements OfferPort, KernelListener {
   private closeWatch(key: string, watch: Watch): void {
     if (this.watches.get(key) !== watch) return;
     this.watches.delete(key);
+    this.reportWatched(key);
     if (this.kernel.index !== HOME && this.kernel.isUp(HOME)) this.channel.send(HOME, { op: 'unwatch-offers', key });
   }
 
-  list(key: string): readonly ActorRef[] {
+  private reportWatched(key: string): void {
+    this.remote?.setWatched(key, this.watches.has(key) || this.watchingNodes.of(key).size > 0);
+  }
+
+  /** Returns the actors of this process that are registered for a key. */
+  listOwn(key: string): readonly ActorRef[] {
     return [...this.offers.of(key)];
+  }
+
+  private list(key: string): readonly ActorRef[] {
+    return [...this.offers.of(key), ...(this.remote?.list(key) ?? [])];
   }
 
   /**
    * Schedules a notification. Watchers receive the whole list, so changes are batched, with a longer delay for a longer
    * list. Otherwise thousands of actors stopping in sequence would flood all nodes with lists.
    */
-  private changed(key: string): void {
+  changed(key: string): void {
     this.version++;
     if (this.changes.has(key)) return;
     this.changes.add(key);
@@ -196,6 +228,7 @@ export class Receptionist implements OfferPort, KernelListener {
 
   private tellOf(key: string): void {
     this.changes.delete(key);
+    this.remote?.onChange(key);
     const nodes = [...this.watchingNodes.of(key)].filter((node) => this.kernel.isUp(node));
     if (nodes.length === 0 && !this.watches.has(key)) return;
     const offers = { version: this.version, refs: this.list(key) };

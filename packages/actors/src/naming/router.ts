@@ -103,7 +103,7 @@ class Routee implements Candidate {
     this.ref = ref;
     // Export the actor so that it has an id, which all nodes agree on.
     if (ref.cell !== undefined) ref.kernel.refs.exportId(ref.cell);
-    this.identity = ref.name ?? `${ref.nodeIndex}/${ref.id}`;
+    this.identity = identityOf(ref);
   }
 
   get isAlive(): boolean {
@@ -150,6 +150,14 @@ class Routee implements Candidate {
         this.isAsking = false;
       });
   }
+}
+
+/** Returns a name for consistent hashing that is the same on every node, and in a cluster in every process. */
+function identityOf({ kernel: { nodes }, nodeIndex, id, name, node }: ActorRef): string {
+  const process = nodes.remote?.processOf(nodeIndex);
+  if (process === undefined) return name ?? `${nodeIndex}/${id}`;
+  if (name !== undefined) return `${process}/${name}`;
+  return nodes.isRemote(nodeIndex) ? `${node}/${id}` : `${process}/${node}/${id}`;
 }
 
 class RouterTable {

@@ -68,6 +68,8 @@ interface Publish {
 type TopicsKernel = Pick<Kernel, 'control' | 'copy' | 'host' | 'nodes' | 'tellUnattended'>;
 
 export class Topics {
+  /** Set on the main node of a process in a cluster. Receives everything that is published in this process. */
+  forward: ((topic: string, payload: unknown) => void) | undefined = undefined;
   private readonly kernel: TopicsKernel;
   private readonly channel: Channel<Publish>;
   private readonly subscribers = new Map<string, Map<Cell, Subscriber>>();
@@ -81,7 +83,10 @@ export class Topics {
       publish: {
         fields: [['topic', text]],
         kind: NEWS,
-        handle: (_from, { topic, payload }) => this.deliver(topic, payload),
+        handle: (_from, { topic, payload }) => {
+          this.forward?.(topic, payload);
+          this.deliver(topic, payload);
+        },
       },
     });
   }
@@ -89,6 +94,12 @@ export class Topics {
   publish(topic: AnyTopic, payload: unknown): void {
     const name = nameOf(topic);
     const value = this.kernel.copy(payload, 'payload');
+    this.forward?.(name, value);
+    this.publishInProcess(name, value);
+  }
+
+  /** Delivers a payload, which must be a copy, on all nodes of this process. */
+  publishInProcess(name: string, value: unknown): void {
     for (const node of this.kernel.nodes.othersUp())
       this.channel.send(node, { op: 'publish', topic: name, payload: value });
     // Deliver locally last. Listeners run synchronously, and anything they publish must follow this payload on every

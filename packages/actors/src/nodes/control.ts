@@ -210,6 +210,14 @@ export class Control {
       });
     const isGone = nodes.isGone(node);
     const reason = nodes.reason(node);
+    if (nodes.isRemote(node)) {
+      const advice = isGone ? 'Find the actor again with the receptionist.' : 'Its refs work again when it reconnects.';
+      return actorError('TROUPE_NODE_DOWN', `Node ${name} is down: ${reason}. ${advice}`, {
+        node: name,
+        isGone,
+        reason,
+      });
+    }
     const then = isGone
       ? 'It exceeded its restarts and restartPeriod limit, so it stays down.'
       : `It is restarting: await system.whenUp('${name}').`;

@@ -24,6 +24,8 @@ const ID_RANGE = 2 ** 32;
 /** The number of refs to stopped actors that are kept. */
 const STOPPED_MAX = 1_024;
 
+type SealedRefData = readonly [...RefData, seal?: number];
+
 export class RefTable implements ReferenceHook {
   declare private readonly kernel: Kernel;
   private readonly exports = new Map<number, Cell>();
@@ -40,6 +42,8 @@ export class RefTable implements ReferenceHook {
     const ofNode = this.remotes[(key - id) / ID_RANGE];
     if (ofNode?.get(id)?.deref() === undefined) ofNode?.delete(id);
   });
+  /** For refs of other processes: the proof that the process has issued the ref, which it demands when it gets it back. */
+  readonly seals = new WeakMap<ActorRef, number>();
   /** All live actors with serial numbers up to this one have been exported. */
   allKnownTo = 0;
   private readonly firstId: number;
@@ -172,17 +176,21 @@ export class RefTable implements ReferenceHook {
     return [`a ref of another system, ${ref}`, 'Use a single system, or send the data instead of the ref.'];
   }
 
-  encode(value: object): RefData {
+  encode(value: object): SealedRefData {
     const ref = value as ActorRef;
     if (ref.cell !== undefined && ref.id === 0) this.exportId(ref.cell);
     const { key, kinds, streams } = ref.interface;
-    return [ref.nodeIndex, ref.id, key, kinds, streams, ref.name ?? null];
+    const data: RefData = [ref.nodeIndex, ref.id, key, kinds, streams, ref.name ?? null];
+    const seal = this.kernel.nodes.isRemote(ref.nodeIndex) ? this.seals.get(ref) : undefined;
+    return seal === undefined ? data : [...data, seal];
   }
 
   /** @throws TROUPE_FRAME_MALFORMED */
   decode(data: unknown): ActorRef {
-    const [node, id, key, kinds, streams, name] = checkRefData(data, this.kernel.nodes.count);
-    return this.at(node, id, interfaceOf(key, kinds, streams), name ?? undefined);
+    const [node, id, key, kinds, streams, name, seal] = checkRefData(data, this.kernel.nodes);
+    const ref = this.at(node, id, interfaceOf(key, kinds, streams), name ?? undefined);
+    if (seal !== undefined) this.seals.set(ref, seal);
+    return ref;
   }
 
   at(node: number, id: number, of: Interface, name: string | undefined): ActorRef {
@@ -222,19 +230,19 @@ export class RefTable implements ReferenceHook {
   }
 }
 
-function checkRefData(data: unknown, nodes: number): RefData {
+function checkRefData(data: unknown, nodes: Kernel['nodes']): SealedRefData {
   const ok =
     Array.isArray(data) &&
-    data.length === 6 &&
     isCount(data[0]) &&
-    data[0] < nodes &&
+    (data[0] < nodes.count || nodes.remote?.nameOf(data[0]) !== undefined) &&
+    (data.length === 6 || (data.length === 7 && nodes.isRemote(data[0]) && isCount(data[6]))) &&
     isId(data[1]) &&
     typeof data[2] === 'string' &&
     Array.isArray(data[3]) &&
     Array.isArray(data[4]) &&
     (data[5] === null || typeof data[5] === 'string');
   if (!ok) throw malformed();
-  return data as unknown as RefData;
+  return data as unknown as SealedRefData;
 }
 
 /** A known interface was validated when it was created. @throws TROUPE_FRAME_MALFORMED */

@@ -1,0 +1,265 @@
+/** The main node's side of the cluster: it joins and leaves, informs the workers, and implements `system.cluster`. */
+
+import { randomBytes } from 'node:crypto';
+import { type NatsConnection, PermissionViolationError, RequestError } from '@nats-io/transport-node';
+import type * as actors from '@troupe/actors';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { listening, mustBeFunction, mustBeRef, subscription } from '@troupe/actors/host';
+import { openConnection } from '../broker/connection.ts';
+import { NatsBus } from '../broker/nats-bus.ts';
+import { encodeRecord } from '../broker/records.ts';
+import { subjectsOf } from '../broker/subjects.ts';
+import { clusterError } from '../errors.ts';
+import { type Allowed, readDefinitions } from '../node/allow-list.ts';
+import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-node.ts';
+import { LEFT } from '../node/link.ts';
+import { createNodeTableMemory } from '../node/node-table.ts';
+import type { Settings } from '../options.ts';
+import { groupsOf } from '../status.ts';
+import { HEADER_BYTES_MAX } from '../wire/packet.ts';
+import { WORKER_MODULE } from '../worker-network.ts';
+import { Directory } from './directory.ts';
+import { MembershipDriver, pollUntil } from './membership-driver.ts';
+
+/** Twice the size of a batch, so that only large messages are fragmented. */
+const SEGMENT_BYTES_MAX = 128 * 1024;
+/** How long a process with the same name may take to answer before it counts as dead, in milliseconds. */
+const NAME_TIMEOUT = 2_000;
+/** How long a process that stops waits for its last messages to be acknowledged, in milliseconds. */
+const FLUSH_TIMEOUT = 1_000;
+const ENDED = { unresponsive: undefined, left: LEFT, replaced: 'its process was restarted' } as const;
+
+/**
+ * Connects to NATS and claims the process name.
+ *
+ * @throws (rejects) TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_NAME_TAKEN
+ */
+export async function connectMain(
+  settings: Settings,
+  definitions: actors.ClusterDefinitions | undefined,
+): Promise<actors.ClusterConnection> {
+  const { allowed, topics } = await readDefinitions(definitions);
+  const connection = await openConnection(settings, `${settings.name}/${settings.process}/main`);
+  const segmentBytes = Math.min(SEGMENT_BYTES_MAX, (connection.info?.max_payload ?? 0) - HEADER_BYTES_MAX);
+  try {
+    await claimName(connection, settings);
+  } catch (error) {
+    await connection.close();
+    throw error;
+  }
+  const [incarnation, secret] = [randomBytes(8).toString('hex'), randomBytes(32).toString('hex')];
+  const self = { process: settings.process, incarnation, secret };
+  const table = createNodeTableMemory();
+  return new MainNetwork(
+    connection,
+    { settings, self, table, segmentBytes, allowed: allowed.entries, peers: [] },
+    topics,
+  );
+}
+
+/** The server reports immediately if no process has the name, so a restart does not wait for an eviction. */
+async function claimName(connection: NatsConnection, settings: Settings): Promise<void> {
+  const { name, prefix } = subjectsOf(settings.name);
+  connection.subscribe(name(settings.process), { callback: (error, message) => void (error ?? message.respond()) });
+  try {
+    await connection.request(name(settings.process), undefined, { timeout: NAME_TIMEOUT });
+  } catch (error) {
+    if (!(error instanceof RequestError && error.cause instanceof PermissionViolationError)) return;
+    const message = `The NATS user may not use the subjects of cluster '${settings.name}'. Allow it to publish and subscribe to '${prefix}.>'.`;
+    throw clusterError('TROUPE_CLUSTER_AUTH', message);
+  }
+  throw nameTaken(settings);
+}
+
+function nameTaken({ name, process }: Settings): Error {
+  return clusterError(
+    'TROUPE_CLUSTER_NAME_TAKEN',
+    `Another process of cluster '${name}' is running as '${process}'. Give each process its own name.`,
+    { cluster: name, process },
+  );
+}
+
+class MainNetwork implements actors.ClusterConnection {
+  private readonly connection: NatsConnection;
+  private readonly setup: NodeSetup;
+  private readonly topics: ReadonlySet<string>;
+  private readonly node: ClusterNode;
+  private readonly watchers = new Set<(view: actors.ClusterView) => void>();
+  private readonly groups = new Set<actors.GroupAnnouncement>();
+  private kernel!: actors.Kernel;
+  private directory!: Directory;
+  private membership: MembershipDriver | undefined = undefined;
+
+  constructor(connection: NatsConnection, setup: NodeSetup, topics: ReadonlySet<string>) {
+    this.connection = connection;
+    this.setup = setup;
+    this.topics = topics;
+    this.node = new ClusterNode(setup, 1, new NatsBus(setup.settings, connection));
+    this.node.onAllow = (entry) => this.allow(entry);
+  }
+
+  over(transport: actors.Transport): actors.Transport {
+    return this.node.over(transport);
+  }
+
+  attach(kernel: actors.Kernel): void {
+    this.kernel = kernel;
+    this.node.attach(kernel);
+    this.directory = new Directory(kernel, this.node, this.topics);
+    // A worker misses the changes made while it starts.
+    kernel.events.listen({
+      onNodeUp: (index) => kernel.nodes.isRemote(index) || this.node.channel.send(index, this.syncMessage()),
+    });
+  }
+
+  workerSetup(): actors.NetworkSetup {
+    const { allowed, peers } = this.syncMessage();
+    return { module: WORKER_MODULE, data: { ...this.setup, allowed, peers } satisfies NodeSetup };
+  }
+
+  around(host: actors.SystemHost): actors.SystemHost {
+    return {
+      ...host,
+      cluster: this.cluster(),
+      quiet: async (timeout) => {
+        const until = performance.now() + timeout;
+        return (await host.quiet(timeout)) && (await this.flush(until - performance.now()));
+      },
+      close: async () => {
+        await this.flush(FLUSH_TIMEOUT);
+        await this.membership?.leave();
+        await host.close();
+        await this.abort();
+      },
+    };
+  }
+
+  async join(): Promise<void> {
+    const { kernel, connection } = this;
+    const { settings, self } = this.setup;
+    const member = { process: self.process, incarnation: self.incarnation, version: settings.version };
+    const membership = new MembershipDriver(
+      kernel,
+      connection,
+      settings,
+      { ...member, nodes: [...kernel.nodes.all] },
+      {
+        view: (view) => {
+          for (const watcher of listening(this.watchers)) watcher(view);
+        },
+        peerUp: (incarnation, process) => {
+          const main = this.node.table.add({ id: `${incarnation}.0`, process, name: 'main' });
+          this.tellAll({ op: 'cluster-peer', incarnation, isUp: true });
+          this.directory.addPeer(main);
+        },
+        peerDown: (incarnation, reason) => {
+          this.directory.removePeer(this.node.table.indexOf(`${incarnation}.0`) as number);
+          this.tellAll({ op: 'cluster-peer', incarnation, isUp: false, ended: ENDED[reason] });
+        },
+        ended: (reason) => {
+          if (reason === 'replaced' && kernel.root.cell)
+            kernel.lifecycle.failed(kernel.root.cell, nameTaken(settings), 'cluster');
+        },
+      },
+    );
+    this.membership = membership;
+    const report = async (): Promise<Uint8Array> =>
+      encodeRecord(settings.name, { ...member, nodes: kernel.nodes.all, groups: await groupsOf(kernel, this.groups) });
+    connection.subscribe(subjectsOf(settings.name).status, {
+      // A report that fails is missing from the status, which shows the process as unresponsive.
+      callback: (error, message) =>
+        void (
+          error ??
+          report()
+            .then((bytes) => message.respond(bytes))
+            .catch(() => {})
+        ),
+    });
+    await membership.join();
+  }
+
+  async abort(): Promise<void> {
+    // Wait for the last heartbeat to reach the server, unless the server is unreachable.
+    let isSent = false;
+    const sent = (): void => {
+      isSent = true;
+    };
+    this.connection.flush().then(sent, sent);
+    await pollUntil(() => isSent, FLUSH_TIMEOUT);
+    await this.connection.close();
+  }
+
+  private cluster(): actors.Cluster {
+    const { kernel, node, watchers, groups } = this;
+    const currentView = (): actors.ClusterView => this.membership?.state.view ?? { number: 0, members: [] };
+    return {
+      name: this.setup.settings.name,
+      process: node.process,
+      get view() {
+        return currentView();
+      },
+      watch(listener, options) {
+        mustBeFunction('the listener', listener);
+        const watcher = kernel.current.outside((view: actors.ClusterView) => {
+          try {
+            listener(view);
+          } catch (error) {
+            kernel.host.log.error({ err: error }, 'a watcher of the cluster threw');
+          }
+        });
+        return subscription(() => {
+          watchers.add(watcher);
+          watcher(currentView());
+          return () => watchers.delete(watcher);
+        }, options);
+      },
+      processOf: (ref) => node.processOf(mustBeRef(ref, kernel).nodeIndex),
+      allow: (definition, name) => node.allow(definition, name),
+      announce(group) {
+        mustHaveOnly('a group', group, ['protocol', 'name', 'member', 'status']);
+        for (const field of ['protocol', 'name'] as const)
+          if (typeof group[field] !== 'string') throw optionInvalid(field, 'a string', group[field]);
+        if (group.status !== undefined) mustBeFunction('status', group.status);
+        const own = { ...group };
+        groups.add(own);
+        return subscription(() => () => groups.delete(own), undefined);
+      },
+    };
+  }
+
+  private async allow(entry: Allowed): Promise<void> {
+    const { node, kernel } = this;
+    const isNew = node.allowed.byKey(entry.key) === undefined;
+    node.allowed.add(entry);
+    // A worker that exits before it replies gets the list when it restarts.
+    const sync = (index: number): Promise<unknown> => node.channel.call(index, this.syncMessage()).catch(() => {});
+    await Promise.all(kernel.nodes.othersUp().map(sync));
+    if (isNew) this.directory.onListed(entry.key);
+  }
+
+  private syncMessage(): Extract<LocalMessage, { op: 'cluster-sync' }> {
+    return { op: 'cluster-sync', allowed: this.node.allowed.entries, peers: [...this.node.peers] };
+  }
+
+  private tellAll(message: Extract<LocalMessage, { op: 'cluster-peer' }>): void {
+    for (const index of this.kernel.nodes.othersUp()) this.node.channel.send(index, message);
+    this.node.setPeer(message.incarnation, message.isUp, message.ended);
+  }
+
+  /** Resolves with whether other processes acknowledged all frames from this one within the time. */
+  private async flush(timeout: number): Promise<boolean> {
+    const { kernel, node } = this;
+    const flushed = new Set<number>();
+    const asked = new Set<number>();
+    const isFlushed = (index: number): boolean => {
+      // Do not await the reply, because a worker may hang.
+      if (!asked.has(index)) {
+        asked.add(index);
+        const onReply = (isDone: unknown): unknown => (isDone ? flushed.add(index) : asked.delete(index));
+        node.channel.call(index, { op: 'cluster-flushed' }).then(onReply, () => onReply(true));
+      }
+      return flushed.has(index);
+    };
+    return await pollUntil(() => [kernel.index, ...kernel.nodes.othersUp()].map(isFlushed).every(Boolean), timeout);
+  }
+}

@@ -1,0 +1,155 @@
+/** Runs the membership core over NATS: heartbeats on core subjects, and views in JetStream. */
+
+import type { Msg, NatsConnection } from '@nats-io/transport-node';
+import { type Kernel, plainError } from '@troupe/actors';
+import * as core from '@troupe/cluster';
+import { isTroupeError } from '@troupe/protocol';
+import { decodeRecord, encodeRecord, heartbeatOf } from '../broker/records.ts';
+import { type Subjects, subjectsOf } from '../broker/subjects.ts';
+import { ViewLog } from '../broker/view-log.ts';
+import type { Settings } from '../options.ts';
+
+export type MembershipEvents = Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'>;
+
+/** The heartbeats per `evictAfter`. */
+const EVICT_TICKS = 10;
+/** How long a new process waits for the first heartbeats of the others, in milliseconds. */
+const GREETING_TIMEOUT = 250;
+/** How long a process that stops waits for the view without it, in milliseconds. */
+const LEAVE_TIMEOUT = 2_000;
+const POLL_INTERVAL = 5;
+
+/** Resolves with whether the condition held within the time. */
+export async function pollUntil(condition: () => boolean | Promise<boolean>, timeout: number): Promise<boolean> {
+  const until = performance.now() + timeout;
+  while (!(await condition())) {
+    if (performance.now() >= until) return false;
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL));
+  }
+  return true;
+}
+
+export class MembershipDriver {
+  readonly state: core.Membership;
+  private readonly kernel: Kernel;
+  private readonly connection: NatsConnection;
+  private readonly settings: Settings;
+  private readonly subjects: Subjects;
+  private readonly log: ViewLog;
+  private readonly effects: core.MembershipEffects;
+  private timer: NodeJS.Timeout | undefined = undefined;
+  /** Set after meeting a process or a view of another cluster or wire version. */
+  private incompatibility: Error | undefined = undefined;
+  /** When this process last answered the heartbeat of such a process. */
+  private answeredAt = Number.NEGATIVE_INFINITY;
+  /** The error of the last request to the log, if it failed. */
+  private logError: unknown = undefined;
+
+  constructor(
+    kernel: Kernel,
+    connection: NatsConnection,
+    settings: Settings,
+    self: core.Member,
+    events: MembershipEvents,
+  ) {
+    this.kernel = kernel;
+    this.connection = connection;
+    this.settings = settings;
+    this.subjects = subjectsOf(settings.name);
+    this.log = new ViewLog(connection, settings, Math.max(1_000, 2 * this.interval));
+    this.state = core.createMembership(self, EVICT_TICKS);
+    this.effects = {
+      ...events,
+      heartbeat: (heartbeat, to) => this.publish(heartbeat, to),
+      request: (id, proposal) => void this.request(id, proposal),
+    };
+  }
+
+  private get interval(): number {
+    return this.settings.evictAfter / EVICT_TICKS;
+  }
+
+  /**
+   * Starts to send heartbeats, and waits for a view with this process. If JetStream is unavailable, it logs a warning
+   * and joins later, because actors and protocols do not need the view.
+   *
+   * @throws (rejects) TROUPE_CLUSTER_VERSION, TROUPE_CLUSTER_MISMATCH
+   */
+  async join(): Promise<void> {
+    const { connection, subjects, state } = this;
+    const callback = (error: Error | null, message: Msg): void => void (error ?? this.onHeartbeat(message.data));
+    connection.subscribe(subjects.heartbeats, { callback });
+    connection.subscribe(subjects.heartbeatsFor(state.self.incarnation), { callback });
+    this.timer = setInterval(() => core.onTick(state, this.effects), this.interval).unref();
+    core.onTick(state, this.effects);
+    const timeout = this.hasJetStream ? this.settings.connectTimeout : GREETING_TIMEOUT;
+    const isPeer = ({ incarnation }: core.Member): boolean =>
+      incarnation === state.self.incarnation || state.contacts.get(incarnation)?.isPeer === true;
+    await pollUntil(() => state.phase !== 'joining' || this.incompatibility !== undefined, timeout);
+    await pollUntil(() => state.view.members.every(isPeer), GREETING_TIMEOUT);
+    if (this.incompatibility !== undefined) throw this.incompatibility;
+    if (state.phase !== 'joining') return;
+    const reason = this.hasJetStream
+      ? plainError(this.logError ?? 'timeout').message
+      : 'it is not enabled on the server';
+    this.kernel.host.log.warn(
+      { reason },
+      'JetStream is unavailable, so this process is not in the membership view yet',
+    );
+  }
+
+  async leave(): Promise<void> {
+    const { state, effects } = this;
+    if (state.phase === 'joined') {
+      core.leave(state, effects);
+      await pollUntil(() => this.state.phase === 'ended', LEAVE_TIMEOUT);
+    }
+    core.abandon(state, effects);
+    clearInterval(this.timer);
+  }
+
+  private get hasJetStream(): boolean {
+    return this.connection.info?.jetstream === true;
+  }
+
+  private onHeartbeat(bytes: Uint8Array): void {
+    const { state } = this;
+    try {
+      core.onHeartbeat(state, heartbeatOf(decodeRecord(this.settings.name, bytes)), this.effects);
+    } catch (error) {
+      this.kernel.refusals.add('a heartbeat', { err: error });
+      if (!this.isIncompatible(error) || performance.now() - this.answeredAt < this.interval) return;
+      // Answer, so that the other process fails to start instead of running alone.
+      this.answeredAt = performance.now();
+      const { process, incarnation } = state.self;
+      this.publish({ process, incarnation, view: state.view.number, isLast: state.phase === 'ended' }, undefined);
+    }
+  }
+
+  private isIncompatible(error: unknown): boolean {
+    if (!isTroupeError(error, 'TROUPE_CLUSTER_VERSION') && !isTroupeError(error, 'TROUPE_CLUSTER_MISMATCH'))
+      return false;
+    this.incompatibility = error;
+    return true;
+  }
+
+  private publish(heartbeat: core.Heartbeat, to: string | undefined): void {
+    const { connection, subjects } = this;
+    if (connection.isClosed()) return;
+    const subject = to === undefined ? subjects.heartbeats : subjects.heartbeatsFor(to);
+    connection.publish(subject, encodeRecord(this.settings.name, heartbeat));
+  }
+
+  private async request(id: number, proposal: core.LogEntry | undefined): Promise<void> {
+    let last: core.LogEntry | undefined;
+    try {
+      last = await (proposal === undefined ? this.log.read() : this.log.append(proposal));
+      this.logError = undefined;
+    } catch (error) {
+      if (!this.isIncompatible(error) && this.logError === undefined && this.state.phase === 'joined')
+        this.kernel.host.log.warn({ reason: plainError(error).message }, 'cannot read or change the membership view');
+      this.logError = error;
+    }
+    core.onLogResult(this.state, id, last, this.effects);
+  }
+}

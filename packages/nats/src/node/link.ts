@@ -1,0 +1,155 @@
+/** The connection from this node to one node of another process. It drives an association, and reports to the kernel. */
+
+import { actorError, FrameType, plainError } from '@troupe/actors';
+import { ITEM, NEWS } from '@troupe/actors/host';
+import * as core from '@troupe/cluster';
+import { type Frame, FrameWriter } from '../wire/frames.ts';
+import { Inbox, type InboxSetup } from './inbox.ts';
+
+const MIB = 1024 * 1024;
+/** Senders pause when this many bytes of tells and asks wait for credit. */
+const DATA_QUEUED_MAX = MIB / 4;
+
+/**
+ * Returns the limit for queued control frames and replies, whose senders cannot pause. Published payloads are dropped
+ * first and streams end next, which leaves space for replies.
+ */
+const controlQueuedMax = ({ type, kind }: Frame): number =>
+  type !== FrameType.Control ? 256 * MIB : kind === NEWS ? 32 * MIB : kind === ITEM ? 192 * MIB : 256 * MIB;
+
+export interface LinkSetup extends InboxSetup {
+  readonly options: core.AssociationOptions;
+  /** Sends a packet. `isHandshake` means that the peer may not know this node yet. */
+  publish(link: Link, packet: core.Packet, isHandshake: boolean): void;
+  /** Returns whether the process of a node sends heartbeats, so that the node may come up again. */
+  isPeer(link: Link): boolean;
+  /** Calls `link.flush` at the end of the turn. */
+  flushSoon(link: Link): void;
+}
+
+export class Link implements core.AssociationEffects {
+  /** The remote node's index and id. */
+  readonly index: number;
+  readonly id: string;
+  readonly association: core.Association;
+  readonly inbox: Inbox;
+  /** The ticks for which the link has been down and its process has sent no heartbeats. */
+  goneTicks = 0;
+  private readonly setup: LinkSetup;
+  /** The writers of the current session, created on first use. */
+  private data: FrameWriter | undefined = undefined;
+  private control: FrameWriter | undefined = undefined;
+  private isFlushDue = false;
+  private paused: (() => void)[] = [];
+
+  constructor(setup: LinkSetup, index: number, id: string, epoch: number) {
+    this.setup = setup;
+    this.index = index;
+    this.id = id;
+    this.association = core.createAssociation(setup.options, epoch);
+    if (!setup.kernel.isUp(index)) this.association.status = 'down';
+    this.inbox = new Inbox(setup, index, {
+      grant: (bytes) => core.grant(this.association, bytes, this),
+      failed: (error) => {
+        setup.kernel.refusals.add('a frame', { from: setup.kernel.nodeName(index), err: error });
+        this.reset(`it sent an invalid frame (${plainError(error).message})`);
+      },
+    });
+  }
+
+  get hasRoom(): boolean {
+    return this.association.session.dataBytes < DATA_QUEUED_MAX;
+  }
+
+  /** Whether the peer has acknowledged every frame. */
+  get isFlushed(): boolean {
+    return !this.isFlushDue && core.isFlushed(this.association);
+  }
+
+  /** Adds a frame to its lane's batch. The node must be up. @throws TROUPE_VALUE_REFUSED, TROUPE_NODE_BUSY */
+  write(frame: Frame): void {
+    if (frame.type <= FrameType.Ask) (this.data ??= this.newWriter('payload')).write(frame);
+    else if (this.association.session.controlBytes >= controlQueuedMax(frame)) throw this.busy();
+    else (this.control ??= this.newWriter('value')).write(frame);
+    if (this.isFlushDue) return;
+    this.isFlushDue = true;
+    this.setup.flushSoon(this);
+  }
+
+  /** Sends the batches. Control goes first, because a tell may stop an actor that an earlier frame monitors. */
+  flush(): void {
+    this.isFlushDue = false;
+    const { association, control, data } = this;
+    if (control !== undefined && control.frames > 0) core.write(association, true, control.take(), 0, this);
+    const messages = data?.frames ?? 0;
+    if (data !== undefined && messages > 0) core.write(association, false, data.take(), messages, this);
+  }
+
+  onRoom(resume: () => void): void {
+    this.paused.push(resume);
+  }
+
+  receive(packet: core.Packet): void {
+    core.receive(this.association, packet, this);
+    if (this.paused.length > 0 && this.hasRoom) this.resume();
+  }
+
+  reset(reason: string): void {
+    core.reset(this.association, reason, this);
+  }
+
+  send(packet: core.Packet): void {
+    this.setup.publish(this, packet, this.association.status !== 'up');
+  }
+
+  deliver(segment: core.Segment): void {
+    this.inbox.add(segment);
+  }
+
+  up(): void {
+    const { kernel } = this.setup;
+    this.goneTicks = 0;
+    this.inbox.beginSession();
+    if (kernel.isUp(this.index)) return;
+    kernel.host.log.info({ of: kernel.nodeName(this.index) }, 'a node of another process is up again');
+    kernel.nodeUp(this.index);
+  }
+
+  down(reason: string, unacknowledged: number): void {
+    const { kernel } = this.setup;
+    const lost = unacknowledged + (this.data?.frames ?? 0);
+    this.data = undefined;
+    this.control = undefined;
+    this.inbox.endSession();
+    if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
+    const level = reason === LEFT && lost === 0 ? 'debug' : 'warn';
+    kernel.host.log[level]({ of: kernel.nodeName(this.index), reason, lost }, 'a node of another process is down');
+    kernel.nodeDown(this.index, reason, !this.setup.isPeer(this));
+    this.resume();
+  }
+
+  private resume(): void {
+    for (const resume of this.paused.splice(0)) resume();
+  }
+
+  private newWriter(root: string): FrameWriter {
+    const { kernel, addresses } = this.setup;
+    return new FrameWriter({
+      inspector: kernel.host.inspector,
+      references: addresses,
+      root,
+      unmove: (value) => kernel.copy(value, root),
+      flush: () => this.flush(),
+    });
+  }
+
+  private busy(): Error {
+    const node = this.setup.kernel.nodeName(this.index);
+    return actorError('TROUPE_NODE_BUSY', `Node ${node} is not keeping up with its replies and signals. Send less.`, {
+      node,
+    });
+  }
+}
+
+/** The reason for which the nodes of a process are down after it has left in order. */
+export const LEFT = 'its process left the cluster';

@@ -1,0 +1,134 @@
+/** The status of a cluster: each process reports its protocol groups, and a client collects the reports. */
+
+import type { ClusterMember, GroupAnnouncement, GroupStatus, Kernel } from '@troupe/actors';
+import { Receptionist } from '@troupe/actors/host';
+import { compareIds, isTroupeError } from '@troupe/protocol';
+import { openConnection } from './broker/connection.ts';
+import { decodeRecord, isFields, memberOf } from './broker/records.ts';
+import { subjectsOf } from './broker/subjects.ts';
+import { ViewLog } from './broker/view-log.ts';
+import { type NatsConnectionOptions, settingsOf } from './options.ts';
+
+/** A process's part in a protocol group. */
+export interface GroupReport {
+  /** The protocol, such as `raft`. */
+  readonly protocol: string;
+  /** The name of the group. */
+  readonly name: string;
+  /** The id of the member in that process. */
+  readonly member?: string;
+  /** The member's state. */
+  readonly status: GroupStatus;
+}
+
+/** One process in the result of `clusterStatus`. */
+export interface ProcessStatus extends ClusterMember {
+  /** `up` is in the view and has answered, `unresponsive` has not answered, and `joining` is not in the view. */
+  readonly state: 'up' | 'unresponsive' | 'joining';
+  /** The protocol groups that have a member in the process. */
+  readonly groups: readonly GroupReport[];
+}
+
+/** The result of `clusterStatus`. */
+export interface ClusterStatus {
+  /** The name of the cluster. */
+  readonly cluster: string;
+  /** The number of the latest view, or null if JetStream is unavailable. */
+  readonly view: number | null;
+  /** The processes, sorted by name. */
+  readonly processes: readonly ProcessStatus[];
+}
+
+/** Actors that are registered under this key report groups through their `status` handler. */
+const GROUPS_KEY = 'troupe/groups';
+/** How long a process waits for the state of a group, in milliseconds. */
+const GROUP_TIMEOUT = 1_000;
+/** How long the client waits for reports, in milliseconds. */
+const REPORT_TIMEOUT = 1_500;
+
+/**
+ * Reads the membership view and asks every process for its protocol groups, without joining the cluster. This is what
+ * `troupe cluster status` shows.
+ *
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_VERSION,
+ * TROUPE_CLUSTER_MISMATCH
+ * @example
+ * ```ts
+ * const { processes } = await clusterStatus({ servers: '127.0.0.1:4222', name: 'shop' });
+ * for (const { process, state } of processes) console.log(process, state);
+ * ```
+ */
+export async function clusterStatus(options: NatsConnectionOptions): Promise<ClusterStatus> {
+  const settings = settingsOf({ ...options, process: 'status' });
+  const connection = await openConnection(settings, `${settings.name}/status`);
+  const readView = new ViewLog(connection, settings, REPORT_TIMEOUT).read().then(
+    ({ view }) => view,
+    (error) => (isTroupeError(error) ? error : undefined),
+  );
+  const processes = new Map<string, ProcessStatus>();
+  try {
+    const replies = await connection.requestMany(subjectsOf(settings.name).status, undefined, {
+      maxWait: REPORT_TIMEOUT,
+    });
+    for await (const { data } of replies) {
+      const report = readReport(settings.name, data);
+      if (report !== undefined) processes.set(report.incarnation, report);
+    }
+  } catch {
+    // No process is running, or the connection was lost. The members are then shown as unresponsive.
+  }
+  const view = await readView;
+  await connection.close();
+  if (view instanceof Error) throw view;
+  for (const member of view?.members ?? []) {
+    const report = processes.get(member.incarnation);
+    processes.set(
+      member.incarnation,
+      report ? { ...report, state: 'up' } : { ...member, state: 'unresponsive', groups: [] },
+    );
+  }
+  const sorted = [...processes.values()].sort((a, b) => compareIds(a.process, b.process));
+  return { cluster: settings.name, view: view?.number ?? null, processes: sorted };
+}
+
+/** Returns the groups of this process, with their current state. */
+export async function groupsOf(kernel: Kernel, announced: Iterable<GroupAnnouncement>): Promise<GroupReport[]> {
+  const late = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), GROUP_TIMEOUT).unref());
+  const inTime = (get: () => unknown): Promise<unknown> =>
+    Promise.race([
+      Promise.resolve()
+        .then(get)
+        .catch(() => undefined),
+      late,
+    ]);
+  const actors = kernel.use(Receptionist).listOwn(GROUPS_KEY);
+  const groups = await Promise.all([
+    ...Array.from(announced, async (group) => ({ ...group, status: await inTime(() => group.status?.()) })),
+    ...actors.map((ref) => inTime(() => (ref.ask as { status(): unknown }).status())),
+  ]);
+  return groupReports(groups.flat());
+}
+
+function readReport(cluster: string, bytes: Uint8Array): ProcessStatus | undefined {
+  try {
+    const record = decodeRecord(cluster, bytes);
+    return { ...memberOf(record), state: 'joining', groups: groupReports(record['groups']) };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Keeps the valid groups, and the status values that are text, numbers or flags. */
+function groupReports(groups: unknown): GroupReport[] {
+  return (Array.isArray(groups) ? groups.filter(isFields) : []).flatMap(({ protocol, name, member, status }) => {
+    if (typeof protocol !== 'string' || typeof name !== 'string') return [];
+    const entries = Object.entries(isFields(status) ? status : {});
+    const values = entries.filter(([, value]) => ['string', 'number', 'boolean'].includes(typeof value));
+    return {
+      protocol,
+      name,
+      ...(typeof member === 'string' && { member }),
+      status: Object.fromEntries(values) as GroupStatus,
+    };
+  });
+}
