@@ -48,6 +48,8 @@ export type {
 export {
   activeMembers,
   createRing,
+  findMember,
+  isLeaving,
   isRing,
   LAYOUT_DEFAULTS,
   type Layout,

@@ -4,9 +4,11 @@
  */
 
 import {
+  type AnyDefinition,
   actorError,
   type Context,
   type Definition,
+  isRef,
   type Logger,
   type OwnedRef,
   optionInvalid,
@@ -67,7 +69,7 @@ export class ClientHost implements Scheduler {
   /** The name of the node that the client runs on. */
   readonly node: string;
   /** The name of this process in its cluster, or undefined if the system is not in a cluster. */
-  readonly process: string | undefined = undefined;
+  readonly process: string | undefined;
   readonly log: Logger;
   private readonly owner: ClientOwner;
   private readonly kernel: BareKernel;
@@ -83,6 +85,7 @@ export class ClientHost implements Scheduler {
     this.owner = owner;
     this.kernel = kernel;
     this.node = kernel.name;
+    this.process = kernel.nodes.remote?.process;
     this.log = owner instanceof System ? kernel.host.log : owner.log;
     this.runDetached = kernel.current.outside((body) => body());
     if (owner instanceof System) void owner.whenEnded.then(() => this.end());
@@ -188,6 +191,21 @@ export class ClientHost implements Scheduler {
    */
   isUp(node: string): boolean {
     return node === this.node || this.kernel.isUp(this.kernel.nodes.place(node));
+  }
+
+  /** Whether an actor runs in another process. */
+  isRemote(ref: Ref<unknown>): boolean {
+    return isRef(ref) && this.kernel.nodes.isRemote(ref.nodeIndex);
+  }
+
+  /** Like `isUp`, for the node of an actor in any process. */
+  isNodeUp(ref: Ref<unknown>): boolean {
+    return isRef(ref) && this.isRemote(ref) ? this.kernel.isUp(ref.nodeIndex) : this.isUp(ref.node);
+  }
+
+  /** Lets other processes reach the actors of a definition. It does nothing outside a cluster. */
+  async allow(definition: AnyDefinition): Promise<void> {
+    await this.detached(() => this.kernel.nodes.remote?.allow(definition));
   }
 
   /** Calls `listener` when another node starts or restarts. Only the main node receives these events. */

@@ -7,6 +7,7 @@ export type { ComputePool } from '../compute/compute.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '../compute/work.ts';
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
+export { membersAmong } from '../core/peer-table.ts';
 export type { Extension, KernelListener } from '../extension.ts';
 export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */

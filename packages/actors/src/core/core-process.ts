@@ -105,7 +105,7 @@ export class CoreProcess<S extends CoreShape> {
       lookedFor: (member) => this.later({ what: 'release', member }),
       ended: settings.startsAlone ? (member) => this.ended(member) : undefined,
     };
-    this.links = new PeerLinks(ctx, start.group, this.self, events, record?.peers);
+    this.links = new PeerLinks(ctx, start.group, this.self, events, record?.peers, start.peersKey);
     const atClose = (work: () => void): void => ctx.cell.kernel.dispatcher.close.add(ctx.cell, work);
     this.commit = new GroupCommit(
       atClose,

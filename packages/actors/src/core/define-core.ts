@@ -112,6 +112,11 @@ export interface CoreStart<S extends CoreShape> {
    * node restarts.
    */
   readonly subscriber?: Ref<CoreSubscriber<S>>;
+  /**
+   * For a group across the processes of a cluster: the receptionist key that every member is spawned with (`offer`).
+   * Members then find each other by this key instead of by name. Their definition must be in the allow-list.
+   */
+  readonly peersKey?: string;
 }
 
 /** The reply to a group member's `status` message. */

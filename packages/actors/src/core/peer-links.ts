@@ -12,7 +12,8 @@ import type { NodeId } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
 import { FrameType } from '../nodes/wire.ts';
 import type { ActorRef, Ref } from '../ref.ts';
-import { PeerTable } from './peer-table.ts';
+import { ClusterPeers } from './cluster-peers.ts';
+import { type Peers, PeerTable } from './peer-table.ts';
 
 /** The most messages that a member may send to one node while the lane is full. */
 export const LINK_WAITING_MAX = 65_536;
@@ -40,24 +41,31 @@ export class PeerLinks {
   lost = 0;
   private readonly ctx: Context;
   private readonly self: NodeId;
-  private readonly table: PeerTable;
+  private readonly table: Peers;
   private readonly events: LinkEvents;
   /** By node: the number of messages sent since its lane became full. */
   private readonly waiting = new Map<number, number>();
   /** By peer: the messages buffered during its first lookup. */
   private readonly held = new Map<NodeId, unknown[]>();
 
-  /** @param known peers that have already been found */
+  /**
+   * @param known peers that have already been found
+   * @param peersKey see `CoreStart`
+   */
   constructor(
     ctx: Context,
     group: string,
     self: NodeId,
     events: LinkEvents,
     known?: ReadonlyMap<NodeId, Ref<unknown>>,
+    peersKey?: string,
   ) {
     this.ctx = ctx;
     this.self = self;
-    this.table = new PeerTable(ctx, group, self, events.ended, known);
+    this.table =
+      peersKey === undefined
+        ? new PeerTable(ctx, group, self, events.ended, known)
+        : new ClusterPeers(ctx, group, self, peersKey, events.ended);
     this.events = events;
   }
 

@@ -19,6 +19,21 @@ const SEARCHES_MAX = 1_024;
 /** Returns the actor name of a group member: `group/id`. */
 export const memberName = (group: string, id: NodeId): string => `${group}/${id}`;
 
+/** Returns the members of a group among some refs, by id. The later of two refs with the same name wins. */
+export function membersAmong<R extends { readonly name?: string | undefined }>(
+  group: string,
+  refs: readonly R[],
+): Map<NodeId, R> {
+  const prefix = memberName(group, '' as NodeId);
+  const members = refs.filter(({ name }) => name?.startsWith(prefix));
+  return new Map(members.map((ref) => [ref.name?.slice(prefix.length) as NodeId, ref]));
+}
+
+/** How a member finds its peers: `PeerTable` within a process, `ClusterPeers` across processes. */
+export interface Peers extends Pick<PeerTable, 'findAll' | 'find' | 'firstLook' | 'forget' | 'close'> {
+  readonly refs: ReadonlyMap<NodeId, Ref<unknown>>;
+}
+
 /** The search for a member that has not been found yet. */
 interface Search {
   readonly found: () => void;

@@ -11,7 +11,8 @@ import {
   type SpawnArguments,
   type SpawnOptions,
 } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { membersAmong } from '@troupe/actors/host';
+import { compareIds, type NodeId } from '@troupe/protocol';
 import type { Cancel, ClientHost } from '../client-host.ts';
 
 /** Identifies a group in a system or a cluster. */
@@ -24,22 +25,27 @@ export interface GroupName {
 /** A member that fails repeatedly must not exhaust the system's restart limit. */
 const BACKOFF = { min: 1_000, max: 30_000, factor: 2, jitter: 0.2 } as const;
 
-const membersKey = ({ protocol, group }: GroupName): string => `troupe/${protocol}/${group}`;
+/** The keys differ, so that processes can each run a local group of the same name. */
+const localKey = ({ protocol, group }: GroupName): string => `troupe/${protocol}/${group}`;
+const clusterKey = ({ protocol, group }: GroupName): string => `troupe/cluster/${protocol}/${group}`;
 
 /**
  * Spawns one member of a group. With `isClustered`, other processes can reach it, and it finds its peers there.
  *
  * @throws (rejects) the errors of `spawn`
  */
-export function spawnMember<S extends GroupShape>(
+export async function spawnMember<S extends GroupShape>(
   host: ClientHost,
   definition: CoreDefinition<S>,
   start: CoreStart<S>,
-  { protocol, node }: { readonly protocol: string; readonly node: string; readonly isClustered: boolean },
+  { protocol, node, isClustered }: { readonly protocol: string; readonly node: string; readonly isClustered: boolean },
 ): Promise<OwnedRef<CoreProtocol<S>>> {
   const { group, options } = start;
-  const offer = membersKey({ protocol, group });
-  return host.spawn(definition, start, { node, name: memberName(group, options.self), offer, backoff: BACKOFF });
+  const spawn = { node, name: memberName(group, options.self), backoff: BACKOFF };
+  if (!isClustered) return await host.spawn(definition, start, { ...spawn, offer: localKey({ protocol, group }) });
+  const offer = clusterKey({ protocol, group });
+  await host.allow(definition);
+  return await host.spawn(definition, { ...start, peersKey: offer }, { ...spawn, offer });
 }
 
 /**
@@ -47,18 +53,21 @@ export function spawnMember<S extends GroupShape>(
  *
  * @throws (rejects) the errors of `spawn`
  */
-export function spawnReachable<A extends readonly [argument?: unknown], S, P>(
+export async function spawnReachable<A extends readonly [argument?: unknown], S, P>(
   host: ClientHost,
   definition: Definition<A, S, P>,
   argument: A[0],
   options: SpawnOptions = {},
 ): Promise<OwnedRef<P>> {
-  return host.spawn(definition, ...([argument, { node: host.node, ...options }] as unknown as SpawnArguments<A>));
+  if (host.process !== undefined) await host.allow(definition);
+  return await host.spawn(definition, ...([argument, { node: host.node, ...options }] as unknown as SpawnArguments<A>));
 }
 
-/** Returns the running members of a group, in any process, sorted by name. */
+/** Returns the running members of a group, sorted by name. A group on this process's threads hides one across processes. */
 export async function findMembers<R = Ref<unknown>>(host: ClientHost, name: GroupName): Promise<Map<NodeId, R>> {
-  return byId(name, await host.find(membersKey(name)));
+  if (host.process === undefined) return byId(name, await host.find(localKey(name)));
+  const [local, clustered] = await Promise.all([host.find(localKey(name)), host.find(clusterKey(name))]);
+  return byId(name, preferLocal(host, local, clustered));
 }
 
 /** Calls `listener` with the running members of a group, and again after each change. A restarted process has a new ref. */
@@ -67,14 +76,26 @@ export function watchMembers<R = Ref<unknown>>(
   name: GroupName,
   listener: (members: Map<NodeId, R>) => void,
 ): Cancel {
-  return host.watch(membersKey(name), (refs) => listener(byId(name, refs)));
+  if (host.process === undefined) return host.watch(localKey(name), (refs) => listener(byId(name, refs)));
+  const lists: [Refs, Refs] = [[], []];
+  const cancels = [localKey(name), clusterKey(name)].map((key, at) =>
+    host.watch(key, (refs) => {
+      lists[at] = refs;
+      listener(byId(name, preferLocal(host, ...lists)));
+    }),
+  );
+  return () => {
+    for (const cancel of cancels) cancel();
+  };
 }
 
-function byId<R>({ group }: GroupName, refs: readonly Ref<unknown>[]): Map<NodeId, R> {
-  const prefix = memberName(group, '' as NodeId);
-  const members = refs.flatMap((ref) =>
-    ref.name?.startsWith(prefix) ? [[ref.name.slice(prefix.length) as NodeId, ref as R] as const] : [],
-  );
-  // The sort is stable, so the later of two registrations under one name wins.
-  return new Map(members.sort(([a], [b]) => Number(a > b) - Number(a < b)));
+type Refs = readonly Ref<unknown>[];
+
+function preferLocal(host: ClientHost, local: Refs, clustered: Refs): Refs {
+  const own = local.filter((ref) => !host.isRemote(ref));
+  return own.length > 0 ? own : clustered;
+}
+
+function byId<R>({ group }: GroupName, refs: Refs): Map<NodeId, R> {
+  return new Map([...membersAmong(group, refs)].sort(([a], [b]) => compareIds(a, b))) as Map<NodeId, R>;
 }

@@ -13,6 +13,8 @@ import { SHARD_ASK, ShardClient, type ShardRef } from './shard-client.ts';
 
 /** The options of {@link start}. Times are in milliseconds. */
 export interface StartOptions extends Pick<StoreOptions, (typeof STORE_OPTIONS)[number]> {
+  /** The members, each on a node of this system. */
+  readonly nodes: NonNullable<StoreOptions['nodes']>;
   /** @default 'cache' */
   readonly name?: string;
   /** The lifetime of entries that specify none. @default Infinity */

@@ -13,6 +13,7 @@ import {
   type Ring,
 } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
+import type { GroupName } from '@troupe/replication';
 import { defineRaft } from '../raft/define-raft.ts';
 import type { RaftHandle } from '../raft/handle.ts';
 import { memberStorage, type VolumeLocation } from './member-storage.ts';
@@ -45,7 +46,7 @@ export const DhtMember = defineCore(import.meta, 'DhtMember', dht, {
 /** The Raft group that orders ring changes and stores the `strong` keys. */
 export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine());
 
-/** Describes the store to clients that connect. It runs on the main node. */
+/** Describes the store to clients that connect. It runs on the main node of each process that has started the store. */
 export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
   init: (store: string) => ({ store, description: undefined as StoreDescription | undefined, clients: 0 }),
   on: {
@@ -59,6 +60,9 @@ export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
   },
 });
 
+export const groupName = (store: string): GroupName => ({ protocol: 'dht', group: store });
+/** The receptionist key of the directories of a store across processes. */
+export const directoryKey = (store: string): string => `troupe/dht/directory/${store}`;
 export const directoryName = (store: string): string => `${store}.directory`;
 export const controlName = (store: string): string => `${store}.raft`;
 export const memberTopic = (store: string): Topic<MemberEvent> => defineTopic(`troupe/dht/members/${store}`);

@@ -12,6 +12,7 @@ import {
   controlName,
   DhtControl,
   type DhtDirectory,
+  directoryKey,
   directoryName,
   ringTopic,
   type StoreDescription,
@@ -34,14 +35,23 @@ export function connectionTo(owner: ClientOwner, store: string): Promise<Connect
 
 async function connect(owner: ClientOwner, store: string, forget: () => void): Promise<Connection> {
   const host = clientHost(owner);
-  const directory = await host.whereis<RefOf<typeof DhtDirectory>>(directoryName(store));
-  const description = await directory?.ask.describe().catch(() => undefined);
-  if (description === undefined) throw notRunning(store);
+  const description = await describe(host, store);
   const members = new MemberRefs(host, store);
+  await members.findRemote();
   const ids = activeMembers(description.ring).map(({ id }) => id);
   const refs = await Promise.all(ids.map((id) => members.find(id)));
   const local = ids.find((_, at) => refs[at]?.node === host.node);
   return new Connection(owner, description, members, local, forget);
+}
+
+/** Asks this process's directory of the store, or else those of the other processes. */
+async function describe(host: ClientHost, store: string): Promise<StoreDescription & { readonly serial: number }> {
+  type Directory = RefOf<typeof DhtDirectory>;
+  const local = await host.whereis<Directory>(directoryName(store));
+  const directories =
+    local !== undefined ? [local] : host.process === undefined ? [] : await host.find(directoryKey(store));
+  const ask = async (directory: unknown) => (await (directory as Directory).ask.describe()) ?? Promise.reject();
+  return await Promise.any(directories.map(ask)).catch(() => Promise.reject(notRunning(store)));
 }
 
 export class Connection {
@@ -93,6 +103,7 @@ export class Connection {
       },
       { preferred, partitionStrategy, waitTicks: waitTimeout },
     );
+    void this.#drained.promise.then(() => members.close());
     this.#cleanups = [forget];
     this.#cleanups.push(
       host.subscribe(ringTopic(this.store), (next) => (next === null ? void this.close() : this.client.adopt(next))),

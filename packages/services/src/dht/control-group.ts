@@ -14,6 +14,12 @@ import type { StoreDirectory } from './store-directory.ts';
 
 export const VOTERS_MAX = 5;
 
+/** The committed ring. Unless the group is healthy, the controller reconciles it again soon. */
+export interface Reconciled {
+  readonly ring: Ring;
+  readonly isHealthy: boolean;
+}
+
 export class ControlGroup {
   readonly #system: System;
   readonly #store: string;
@@ -51,20 +57,16 @@ export class ControlGroup {
     }
   }
 
-  /** Commits a command and returns the resulting ring. */
-  async submit(command: RingCommand): Promise<Ring> {
-    const raft = this.#raft;
-    if (raft === undefined) throw errorOf(raftFailure('It is being rebuilt.', false));
-    return ringOf(await raft.propose(command).catch((error: unknown) => raftFailure(error, true)));
+  submit(command: RingCommand): Promise<Ring> {
+    return commit(this.#raft, command);
   }
 
   /**
    * Brings the voters in line with the ring. Calls must not overlap.
    *
    * @param latest returns the newest ring that has left this group
-   * @returns the committed ring, and whether every voter answered
    */
-  async reconcile(latest: () => Ring, nodeOf: (id: string) => string): Promise<{ ring: Ring; isHealthy: boolean }> {
+  async reconcile(latest: () => Ring, nodeOf: (id: string) => string): Promise<Reconciled> {
     const raft = this.#raft;
     if (raft === undefined) return await this.#rebuild(latest, nodeOf);
     const statuses = await raft.status();
@@ -108,7 +110,7 @@ export class ControlGroup {
    * A majority of the in-memory voters has crashed, so the group can never commit again. Every ring that a member knows
    * has passed through the controller, so a new group can continue from the controller's ring.
    */
-  async #rebuild(latest: () => Ring, nodeOf: (id: string) => string): Promise<{ ring: Ring; isHealthy: boolean }> {
+  async #rebuild(latest: () => Ring, nodeOf: (id: string) => string): Promise<Reconciled> {
     const lost = this.#raft;
     this.#raft = undefined;
     await lost?.close();
@@ -128,7 +130,13 @@ function eligibleVoters({ members, next }: Ring): string[] {
   return members.map(({ id }) => id).filter((id) => next === null || next.some((member) => member.id === id));
 }
 
-function ringOf(result: ControlResult): Ring {
+/** Commits a command and returns the resulting ring. */
+export async function commit(raft: ControlHandle | undefined, command: RingCommand): Promise<Ring> {
+  if (raft === undefined) throw errorOf(raftFailure('It is being rebuilt.', false));
+  return ringOf(await raft.propose(command).catch((error: unknown) => raftFailure(error, true)));
+}
+
+export function ringOf(result: ControlResult): Ring {
   if (result.kind === 'failed') throw errorOf(result);
   return (result as Extract<ControlResult, { kind: 'ring' }>).ring;
 }

@@ -1,16 +1,19 @@
 /**
  * The control plane of a store. It runs on the main node and takes no part in reads and writes. It submits ring changes
  * to the Raft group, passes committed rings to members and clients, paces transfers, and stops members that have left.
+ *
+ * A store across processes has one controller in each process, which looks after that process's member only.
  */
-import type { RefOf, System } from '@troupe/actors';
-import { activeMembers, type NewMember, type Ring, type RingCommand } from '@troupe/dht';
+import type { Cluster, RefOf, System } from '@troupe/actors';
+import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '@troupe/dht';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, clientHost } from '@troupe/replication';
 import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
-import { ControlGroup, VOTERS_MAX } from './control-group.ts';
+import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
 import { dhtError, notRunning } from './errors.ts';
 import { MemberActors } from './member-actors.ts';
 import { mustBeRunning, type StoreSettings } from './options.ts';
+import { ProcessGroup } from './process-group.ts';
 import { Rebalancer } from './rebalancer.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -26,7 +29,7 @@ export class Controller {
   readonly #settings: StoreSettings;
   readonly #files: StoreDirectory | undefined;
   readonly #directory: DirectoryRef;
-  readonly #control: ControlGroup;
+  readonly #control: ControlGroup | ProcessGroup;
   readonly #members: MemberActors;
   readonly #nodes: Map<string, string>;
   readonly #subscriptions: (() => void)[] = [];
@@ -49,8 +52,12 @@ export class Controller {
     this.#directory = directory;
     this.#ring = settings.firstRing;
     this.#nodes = new Map(settings.nodes);
-    this.#control = new ControlGroup(system, settings.name, files);
-    this.#members = new MemberActors(system, settings, files, directory);
+    const { name, process } = settings;
+    this.#control =
+      process === undefined
+        ? new ControlGroup(system, name, files)
+        : new ProcessGroup(system, settings, process, files);
+    this.#members = new MemberActors(system, settings, files, directory, () => this.#ring);
     this.rebalancer = new Rebalancer(this.#host, this.#members.refs, settings);
   }
 
@@ -60,27 +67,44 @@ export class Controller {
 
   /** After a rejection, the caller must call `close`. */
   async start(): Promise<void> {
-    const voters = this.#files?.voters() ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
-    this.#ring = await this.#control.start(this.#placed(voters), this.#ring);
-    const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
-    const ignored = [...this.#nodes.keys()].filter((id) => !ids.includes(id));
-    if (ignored.length > 0) {
-      this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
-    }
+    const control = this.#control;
+    const isClustered = control instanceof ProcessGroup;
+    if (isClustered) this.#ring = await control.start();
+    const nodes = isClustered ? this.#nodes : await this.#startOnThreads(control);
     this.rebalancer.begin(this.#ring.epoch);
     this.#subscriptions.push(
       this.#system.subscribe(memberTopic(this.#settings.name), (event) => this.#onMemberEvent(event)),
       this.#system.onEvent(({ type }) => type === 'node-up' && this.#reconcile()),
       this.#host.onEnd(() => this.#stopWorking()),
     );
-    await this.#members.startAll(this.#placed(ids), this.#ring);
+    const restarted = isClustered ? control.hasRun : this.#files?.isReopened === true;
+    await this.#members.startAll(nodes, this.#ring, restarted);
     await this.#describe();
-    if (this.#files?.isReopened) this.#reconcile();
+    if (isClustered) this.#subscriptions.push((this.#system.cluster as Cluster).watch(() => this.#reconcile()));
+    if (isClustered || restarted) this.#reconcile();
+    // The first reconciliation adds a new process's member to the ring.
+    if (isClustered) await this.#reconciling;
+  }
+
+  /** Starts the voters. @returns the node of each member of the stored ring */
+  async #startOnThreads(control: ControlGroup): Promise<ReadonlyMap<string, string>> {
+    const voters = this.#files?.voters() ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
+    this.#ring = await control.start(this.#placed(voters), this.#ring);
+    const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
+    const ignored = [...this.#nodes.keys()].filter((id) => !ids.includes(id));
+    if (ignored.length > 0) {
+      this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
+    }
+    return this.#placed(ids);
   }
 
   /** Starts a member and commits its addition. */
   async join({ node, ...member }: NewMember & { readonly node: string }): Promise<void> {
     const { id } = member;
+    if (this.#settings.process !== undefined)
+      throw dhtError('TROUPE_DHT_INVALID', `Cannot join '${id}' from here: a process joins by calling dht.start.`, {
+        id,
+      });
     mustBeRunning(this.#system, id, node);
     await this.#retiring.get(id);
     this.#mustBeOpen();
@@ -149,6 +173,8 @@ export class Controller {
   #onMemberEvent({ node, indication }: MemberEvent): void {
     if (indication.kind === 'ring') {
       if (indication.ring.epoch < this.#ring.epoch) this.#members.tell(node, { kind: 'ring', ring: this.#ring });
+      // Members pass on the rings that the controllers of other processes have committed.
+      else this.#adopt(indication.ring);
       this.#members.detector.report(node);
       this.rebalancer.report(node, indication.transfer);
     } else if (!this.#proposals.has(node)) {
@@ -174,8 +200,10 @@ export class Controller {
     for (const id of this.#members.ids) this.#members.tell(id, { kind: 'ring', ring });
     const active = new Set(activeMembers(ring).map(({ id }) => id));
     for (const { id } of activeMembers(former)) {
+      // In a cluster, a member that was removed while it was cut off keeps running, and joins again.
+      const stays = this.#settings.process !== undefined && !(this.#nodes.has(id) && isLeaving(former, id));
       // The pause lets the member finish the operations that it coordinates.
-      if (!active.has(id)) void this.#retire(id, 2 * this.#settings.core.retryTicks, ring.next === null);
+      if (!active.has(id) && !stays) void this.#retire(id, 2 * this.#settings.core.retryTicks, ring.next === null);
     }
     this.#reconcile();
     this.#ringChanged.resolve();
@@ -203,16 +231,23 @@ export class Controller {
       this.#isReconcileQueued = false;
       this.#cancelRetry?.();
       if (this.#isClosed) return;
-      const outcome = await this.#control
-        .reconcile(
-          () => this.#ring,
-          (id) => this.#nodes.get(id) ?? id,
-        )
-        .catch((err: unknown) => this.#warn(err, "cannot update the store's Raft group: retrying"));
+      const outcome = await this.#reconcileOnce().catch((err: unknown) =>
+        this.#warn(err, "cannot update the store's Raft group: retrying"),
+      );
       if (outcome !== undefined) this.#adopt(outcome.ring);
       if (outcome?.isHealthy || this.#isClosed) return;
       this.#cancelRetry = this.#host.after(RECONCILE_RETRY_DELAY, () => this.#reconcile());
     });
+  }
+
+  #reconcileOnce(): Promise<Reconciled> {
+    const control = this.#control;
+    if (control instanceof ProcessGroup)
+      return control.reconcile(() => this.#members.ids.some((id) => !this.#retiring.has(id)));
+    return control.reconcile(
+      () => this.#ring,
+      (id) => this.#nodes.get(id) ?? id,
+    );
   }
 
   async #describe(): Promise<void> {

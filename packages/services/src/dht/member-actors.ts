@@ -1,53 +1,63 @@
 /** Starts and stops the member actors of a store, each with its failure detector. */
-import { type CoreSubscriber, memberName, type OwnedRef, type Ref, type System } from '@troupe/actors';
-import type { Dht, DhtRequest, Ring } from '@troupe/dht';
+import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
+import { activeMembers, type Dht, type DhtRequest, type Ring } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
-import { clientHost } from '@troupe/replication';
-import { DhtMember } from './actors.ts';
+import { clientHost, spawnMember } from '@troupe/replication';
+import { DhtMember, groupName } from './actors.ts';
 import { FailureDetector } from './failure-detector.ts';
 import { MemberRefs } from './member-refs.ts';
 import type { StoreSettings } from './options.ts';
+import { ProcessDetector } from './process-detector.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
-/** A member that fails repeatedly must not exhaust the system's restart intensity. */
-const BACKOFF = { min: 1_000, max: 30_000 };
 /** A member answers its first request only after it has loaded its records. In milliseconds. */
 const START_TIMEOUT = 600_000;
 
 export class MemberActors {
   readonly refs: MemberRefs;
-  readonly detector: FailureDetector;
+  readonly detector: FailureDetector | ProcessDetector;
   readonly #system: System;
   readonly #settings: StoreSettings;
   readonly #directory: StoreDirectory | undefined;
   readonly #subscriber: Ref<CoreSubscriber<Dht>>;
   readonly #running = new Map<string, Promise<OwnedRef<unknown>>>();
 
-  /** @param subscriber receives the members' indications */
+  /**
+   * @param subscriber receives the members' indications
+   * @param ring returns the current ring
+   */
   constructor(
     system: System,
     settings: StoreSettings,
     directory: StoreDirectory | undefined,
     subscriber: Ref<CoreSubscriber<Dht>>,
+    ring: () => Ring,
   ) {
     this.#system = system;
     this.#settings = settings;
     this.#directory = directory;
     this.#subscriber = subscriber;
     this.refs = new MemberRefs(clientHost(system), settings.name);
-    this.detector = new FailureDetector(system, settings.name, (id, members) =>
-      this.tell(id, { kind: 'suspect', members }),
-    );
+    const { name, process } = settings;
+    const suspect = (id: string, members: readonly NodeId[]): void => this.tell(id, { kind: 'suspect', members });
+    const ids = (): NodeId[] => activeMembers(ring()).map(({ id }) => id);
+    this.detector =
+      process === undefined
+        ? new FailureDetector(system, name, suspect)
+        : new ProcessDetector(system, name, ids, (members) => suspect(process.self, members));
   }
 
   get ids(): readonly string[] {
     return [...this.#running.keys()];
   }
 
-  /** Starts the members of the ring, and waits until each has loaded its records. */
-  async startAll(nodes: ReadonlyMap<string, string>, ring: Ring): Promise<void> {
-    const restarted = this.#directory?.isReopened ?? false;
-    const missing = restarted ? [...nodes.keys()].filter((id) => !this.#directory?.hasMember(id)) : [];
+  /**
+   * Starts this process's members, and waits until each has loaded its records.
+   *
+   * @param restarted whether the members have run before
+   */
+  async startAll(nodes: ReadonlyMap<string, string>, ring: Ring, restarted: boolean): Promise<void> {
+    const missing = restarted ? [...nodes.keys()].filter((id) => this.#directory?.hasMember(id) === false) : [];
     if (missing.length > 0) {
       const message = 'the files of these members are missing: refilling them from the other replicas';
       clientHost(this.#system).log.warn({ store: this.#settings.name, missing }, message);
@@ -74,15 +84,17 @@ export class MemberActors {
   }
 
   async close(): Promise<void> {
+    this.refs.close();
     await Promise.all([this.detector.close(), ...this.ids.map((id) => this.#stop(id))]);
   }
 
   async #spawn(id: string, node: string, ring: Ring, restarted: boolean): Promise<void> {
-    const { name, core } = this.#settings;
+    const { name, core, process } = this.#settings;
     const self = id as NodeId;
     const options = { ...core, self, nodes: [self], ring, restarted, volume: this.#directory?.volumeOf(id) };
     const start = { group: name, options, subscriber: this.#subscriber };
-    const spawning = this.#system.spawn(DhtMember, start, { node, name: memberName(name, self), backoff: BACKOFF });
+    const where = { ...groupName(name), node, isClustered: process !== undefined };
+    const spawning = spawnMember(clientHost(this.#system), DhtMember, start, where);
     this.#running.set(id, spawning);
     await spawning;
     await this.refs.ask(self, { kind: 'status' }, { timeout: START_TIMEOUT });

@@ -1,9 +1,9 @@
-/** Finds member actors by name and asks them. */
+/** Finds member actors, by name or in other processes, and asks them. */
 import { type AskOptions, memberName } from '@troupe/actors';
 import { type DhtReply, type DhtRequest, errorOf } from '@troupe/dht';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { type ClientHost, unwrapRejection } from '@troupe/replication';
-import type { MemberRef } from './actors.ts';
+import { type Cancel, type ClientHost, findMembers, unwrapRejection, watchMembers } from '@troupe/replication';
+import { groupName, type MemberRef } from './actors.ts';
 import { dhtError } from './errors.ts';
 
 /** An ask that fails with one of these codes never reached a handler. */
@@ -16,10 +16,24 @@ export class MemberRefs {
   readonly #host: ClientHost;
   readonly #store: string;
   readonly #refs = new Map<NodeId, MemberRef>();
+  /** The members that are running in other processes. */
+  #remote: ReadonlyMap<NodeId, MemberRef> = new Map();
+  readonly #stopWatching: Cancel | undefined;
 
   constructor(host: ClientHost, store: string) {
     this.#host = host;
     this.#store = store;
+    if (host.process !== undefined)
+      this.#stopWatching = watchMembers<MemberRef>(host, groupName(store), (found) => this.#learn(found));
+  }
+
+  /** Asks the other processes for their members, which the watch reports only after a moment. */
+  async findRemote(): Promise<void> {
+    if (this.#host.process !== undefined) this.#learn(await findMembers(this.#host, groupName(this.#store)));
+  }
+
+  close(): void {
+    this.#stopWatching?.();
   }
 
   async find(id: NodeId): Promise<MemberRef | undefined> {
@@ -32,8 +46,8 @@ export class MemberRefs {
   send(id: NodeId, request: DhtRequest, options: AskOptions): Promise<DhtReply> {
     // An ask to a node that is down fails with the same error as an ask that was in flight when the node crashed.
     const ask = (ref: MemberRef | undefined): Promise<DhtReply> =>
-      ref !== undefined && this.#host.isUp(ref.node) ? ref.ask.request(request, options) : this.#notRunning(id);
-    const known = this.#refs.get(id);
+      ref !== undefined && this.#host.isNodeUp(ref) ? ref.ask.request(request, options) : this.#notRunning(id);
+    const known = this.#refs.get(id) ?? this.#remote.get(id);
     return known === undefined ? this.find(id).then(ask, () => this.#notRunning(id)) : ask(known);
   }
 
@@ -53,6 +67,10 @@ export class MemberRefs {
       .catch((error: unknown) => Promise.reject(unwrapRejection(error)));
     if (reply.kind === 'failed') throw errorOf(reply);
     return reply as Reply;
+  }
+
+  #learn(found: ReadonlyMap<NodeId, MemberRef>): void {
+    this.#remote = new Map([...found].filter(([, ref]) => this.#host.isRemote(ref)));
   }
 
   #notRunning(id: NodeId): Promise<never> {

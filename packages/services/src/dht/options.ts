@@ -36,7 +36,16 @@ export interface RebalanceOptions {
 /** The options of `start`. Times are in milliseconds. */
 export interface StartOptions<V = unknown> {
   /** The members of a new store. A store on disk remembers its members and takes only their nodes from this list. */
-  readonly nodes: readonly (string | MemberOptions)[];
+  readonly nodes?: readonly (string | MemberOptions)[];
+  /**
+   * Instead of `nodes`, runs one member in each process of a cluster that calls `start`. These processes create the store
+   * and order its changes. Any other process joins it by making the same call.
+   */
+  readonly processes?: readonly (string | NewMember)[];
+  /** With `processes`, the node that runs this process's member. @default 'main' */
+  readonly node?: string;
+  /** With `processes`, how long a member may be out of `system.cluster` before it is removed. @default 300000 */
+  readonly removeAfter?: number;
   /** Identifies the store in the system and on disk. @default 'dht' */
   readonly name?: string;
   /** The number of replicas of each key. @default 3 */
@@ -71,11 +80,21 @@ export interface StartOptions<V = unknown> {
   readonly rebalance?: RebalanceOptions | false;
 }
 
+/** The settings of one process of a store across processes. */
+export interface ProcessSettings {
+  /** The name of this process, which is also the id of its member. */
+  readonly self: string;
+  readonly node: string;
+  readonly removeAfter: number;
+}
+
 /** Validated options. */
 export interface StoreSettings {
   readonly name: string;
   readonly firstRing: Ring;
-  /** The node of each member. */
+  /** Undefined for a store on threads. */
+  readonly process: ProcessSettings | undefined;
+  /** The node of each member that runs in this process. */
   readonly nodes: ReadonlyMap<string, string>;
   readonly core: DhtSettings;
   readonly waitTimeout: number;
@@ -88,6 +107,9 @@ export const NAME_DEFAULT = 'dht';
 
 const OPTIONS: { readonly [K in keyof Required<StartOptions>]: true } = {
   nodes: true,
+  processes: true,
+  node: true,
+  removeAfter: true,
   name: true,
   n: true,
   r: true,
@@ -107,10 +129,12 @@ const OPTIONS: { readonly [K in keyof Required<StartOptions>]: true } = {
 };
 
 /** @throws TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER */
-export function storeSettings<V>(options: StartOptions<V>): StoreSettings {
+export function storeSettings<V>(options: StartOptions<V>, system?: System): StoreSettings {
   mustHaveOnly('dht.start', options, Object.keys(OPTIONS));
-  const { name = NAME_DEFAULT, nodes, storage = 'memory', rebalance = {}, level, conflicts } = options;
+  const { name = NAME_DEFAULT, storage = 'memory', rebalance = {}, level, conflicts } = options;
   const { waitTimeout = 30_000, probeInterval = 250, quorumTimeout, antiEntropyInterval } = options;
+  const process = processSettings(options, system);
+  const nodes = options.processes ?? options.nodes;
   if (!Array.isArray(nodes)) throw optionInvalid('nodes', "a list of nodes, such as ['n1', 'n2', 'n3']", nodes);
   if (rebalance !== false) mustHaveOnly('rebalance', rebalance, ['concurrency', 'bytesPerSecond', 'chunkBytes']);
   const { concurrency = 2, bytesPerSecond = Infinity, chunkBytes } = rebalance || {};
@@ -147,8 +171,26 @@ export function storeSettings<V>(options: StartOptions<V>): StoreSettings {
     pacedTransfers: true,
   });
   const throttle = rebalance === false ? undefined : { concurrency, bytesPerSecond };
-  const placed = new Map(members.map(({ id, node }) => [id, node]));
-  return { name, firstRing, nodes: placed, core, waitTimeout, probeInterval, directory, throttle };
+  const local =
+    process === undefined ? members : [placedMember({ id: process.self, node: process.node }, directory !== undefined)];
+  const placed = new Map(local.map(({ id, node }) => [id, node]));
+  return { name, firstRing, process, nodes: placed, core, waitTimeout, probeInterval, directory, throttle };
+}
+
+function processSettings<V>(options: StartOptions<V>, system: System | undefined): ProcessSettings | undefined {
+  const { nodes, processes, node = 'main', removeAfter = 300_000 } = options;
+  if (processes === undefined) {
+    for (const name of ['node', 'removeAfter'] as const)
+      if (options[name] !== undefined) throw optionInvalid(name, "absent unless 'processes' is given", options[name]);
+    return undefined;
+  }
+  if (nodes !== undefined) throw optionInvalid('nodes', "absent when 'processes' is given", nodes);
+  if (!Array.isArray(processes))
+    throw optionInvalid('processes', "a list of processes, such as ['a', 'b', 'c']", processes);
+  if (system?.cluster === undefined)
+    throw optionInvalid('processes', "absent in a system without the option 'cluster' (use 'nodes')", processes);
+  mustBePositive({ removeAfter }, true);
+  return { self: system.cluster.process, node, removeAfter };
 }
 
 /** @throws TROUPE_OPTION_INVALID */

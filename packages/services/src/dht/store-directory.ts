@@ -44,6 +44,7 @@ export class StoreDirectory {
   /**
    * Opens the store in a directory, or creates it if the directory is missing or empty.
    *
+   * @param voters the members to create Raft logs for. Empty for a store across processes, which creates them later.
    * @throws (rejects) TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING
    */
   static async open(directory: string, layout: Layout, voters: readonly string[]): Promise<StoreDirectory> {
@@ -61,7 +62,8 @@ export class StoreDirectory {
     const manifest: Manifest = { format: FORMAT, version: VERSION, id: randomUUID(), layout };
     const created = new StoreDirectory(path, manifest, false);
     await mkdir(join(path, 'members'));
-    await bootstrap({ cluster: controlName(layout.store), nodes: voters, directory: created.raftPath });
+    if (voters.length > 0)
+      await bootstrap({ cluster: controlName(layout.store), nodes: voters, directory: created.raftPath });
     await writeFile(`${file}.new`, `${JSON.stringify(manifest, null, 2)}\n`, { flush: true });
     await rename(`${file}.new`, file);
     await using handle = await open(path, 'r');

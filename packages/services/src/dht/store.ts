@@ -2,8 +2,8 @@
 import { optionInvalid, type System } from '@troupe/actors';
 import { createRing } from '@troupe/dht';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
-import { clientHost, type RequestOptions } from '@troupe/replication';
-import { DhtDirectory, directoryName } from './actors.ts';
+import { clientHost, type RequestOptions, spawnReachable } from '@troupe/replication';
+import { DhtDirectory, directoryKey, directoryName } from './actors.ts';
 import { type Connection, connectionTo } from './connection.ts';
 import { VOTERS_MAX } from './control-group.ts';
 import { Controller } from './controller.ts';
@@ -29,6 +29,8 @@ export interface ChangeOptions extends RequestOptions {
  * Starts a replicated key-value store with one member on each listed node. With `storage: { directory }`, it creates the
  * store on first use and reopens it afterwards. If a member cannot start, nothing is left running.
  *
+ * With `processes`, each process of a cluster that makes this call runs one member, and needs a directory of its own.
+ *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_NAME_TAKEN; on disk
  * also TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING and the errors of the storage
  * @example
@@ -39,15 +41,18 @@ export interface ChangeOptions extends RequestOptions {
  */
 export async function start<V = unknown>(system: System, options: StartOptions<V>): Promise<DhtStore<V>> {
   if (typeof system?.whenUp !== 'function') throw optionInvalid('the first argument of dht.start', 'a system', system);
-  const settings = storeSettings(options);
-  const { name, nodes, directory: path, firstRing } = settings;
+  const settings = storeSettings(options, system);
+  const { name, nodes, directory: path, firstRing, process } = settings;
   for (const [id, node] of nodes) mustBeRunning(system, id, node);
-  const directory = await system
-    .spawn(DhtDirectory, name, { node: clientHost(system).node, name: directoryName(name) })
-    .catch((error: unknown) => Promise.reject(explainNameTaken(error, name)));
+  const host = clientHost(system);
+  const spawn = { node: host.node, name: directoryName(name) };
+  const directory = await (process === undefined
+    ? system.spawn(DhtDirectory, name, spawn)
+    : spawnReachable(host, DhtDirectory, name, { ...spawn, offer: directoryKey(name) })
+  ).catch((error: unknown) => Promise.reject(explainNameTaken(error, name)));
   let controller: Controller | undefined;
   try {
-    const voters = [...nodes.keys()].slice(0, VOTERS_MAX);
+    const voters = process === undefined ? [...nodes.keys()].slice(0, VOTERS_MAX) : [];
     const files = path === undefined ? undefined : await StoreDirectory.open(path, firstRing.layout, voters);
     controller = new Controller(system, settings, files, directory);
     await controller.start();
@@ -74,6 +79,7 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements AsyncDisposab
 
   /**
    * Starts a new member, and resolves when it has received its share of the keys. The store keeps serving meanwhile.
+   * A store across processes rejects this call, because a process joins by calling `start`.
    *
    * @throws (rejects) TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_UNAVAILABLE
    */

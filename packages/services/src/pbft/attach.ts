@@ -6,8 +6,10 @@ import {
   type ClientOwner,
   cachedClient,
   clientHost,
+  findMembers,
   type GroupName,
   spawnReachable,
+  watchMembers,
 } from '@troupe/replication';
 import type { PbftDefinition } from './define-pbft.ts';
 import { serviceError } from './errors.ts';
@@ -62,11 +64,13 @@ async function connect<Command, Query, Result, Answer>(
   onClose?: () => void,
 ): Promise<PbftHandle<Command, Query, Result, Answer>> {
   const { group, clientKeys } = prepare(options);
-  const replicas = new Map<NodeId, ReplicaRef>();
+  const local = new Map<NodeId, ReplicaRef>();
   for (const id of group.nodes) {
     const ref = await host.whereis<ReplicaRef>(memberName(group.group, id));
-    if (ref !== undefined) replicas.set(id, ref);
+    if (ref !== undefined) local.set(id, ref);
   }
+  const listed = host.process === undefined ? [] : await findMembers<ReplicaRef>(host, groupName(group.group));
+  const replicas = new Map([...listed, ...local].filter(([id]) => group.nodes.includes(id)));
   if (replicas.size < group.quorum)
     throw serviceError(
       'TROUPE_PBFT_NOT_RUNNING',
@@ -75,7 +79,7 @@ async function connect<Command, Query, Result, Answer>(
     );
   return await open(host, group, clientKeys, async (subscriber, owned) => {
     const subscribe = (): void => {
-      for (const ref of replicas.values()) ref.tell.subscribe(subscriber);
+      for (const ref of local.values()) ref.tell.subscribe(subscriber);
     };
     host.detached(subscribe);
     // A replica forgets its subscribers when its node restarts.
@@ -123,7 +127,7 @@ export async function open<Command, Query, Result, Answer>(
   host: ClientHost,
   group: GroupSettings,
   keys: KeySet,
-  findReplicas: (subscriber: never, owned: AsyncDisposable[]) => Promise<ReadonlyMap<NodeId, ReplicaRef>>,
+  findReplicas: (subscriber: never, owned: AsyncDisposable[]) => Promise<Map<NodeId, ReplicaRef>>,
 ): Promise<PbftHandle<Command, Query, Result, Answer>> {
   let handle: PbftHandle<Command, Query, Result, Answer> | undefined;
   const id = `${host.node} ${host.random()} ${host.random()}`;
@@ -136,10 +140,29 @@ export async function open<Command, Query, Result, Answer>(
     receivers.set(id, (event) => handle?.notify(event));
     const listener = await spawnReachable(host, PbftListener, id);
     owned.push(listener);
-    handle = new PbftHandle({ host, group, keys, replicas: await findReplicas(listener as never, owned), release });
+    const replicas = await findReplicas(listener as never, owned);
+    if (host.process !== undefined) owned.push(followProcesses(host, group, replicas, listener as never));
+    handle = new PbftHandle({ host, group, keys, replicas, release });
     return handle;
   } catch (error) {
     await release();
     throw error;
   }
+}
+
+/** Keeps the refs of the replicas in other processes current, and subscribes to each. */
+function followProcesses(
+  host: ClientHost,
+  { group, nodes }: GroupSettings,
+  replicas: Map<NodeId, ReplicaRef>,
+  subscriber: never,
+): AsyncDisposable {
+  const cancel = watchMembers<ReplicaRef>(host, groupName(group), (found) => {
+    for (const [id, ref] of found) {
+      if (!nodes.includes(id) || !host.isRemote(ref)) continue;
+      replicas.set(id, ref);
+      ref.tell.subscribe(subscriber);
+    }
+  });
+  return { [Symbol.asyncDispose]: async () => cancel() };
 }

@@ -24,7 +24,7 @@ export type AttachOptions<Command, Query, Result, Answer> = Partial<StartOptions
   Pick<StartOptions<Command, Query, Result, Answer>, 'machine'>;
 
 /**
- * Returns a handle to a cluster that is already running in the system. Closing the handle leaves the cluster running.
+ * Returns a handle to a cluster that is already running in the system, or in any processes of its NATS cluster. Closing the handle leaves the cluster running.
  *
  * In an actor, pass its `ctx`. The handle closes when the actor stops or restarts. Until then, further calls for the same
  * definition and cluster return the same handle, so call `attach` in each handler. Do not keep the handle in the actor's state,
@@ -71,9 +71,10 @@ async function open<Command, Query, Result, Answer>(
   const members = await (placement === undefined || placement.isClustered
     ? findAll(host, cluster)
     : findNamed(host, cluster, placement.members));
-  const { key } = machine.core;
+  const { key, name } = machine.core;
+  // Across processes, definitions are identified by name.
   for (const ref of members.values())
-    if (isRef(ref) && ref.interface.key !== key)
+    if (isRef(ref) && (host.isRemote(ref) ? ref.interface.name !== name : ref.interface.key !== key))
       throw optionInvalid('machine', `the definition that ${ref} runs, ${ref.interface.key}`, key);
   const handle = await createHandle(host, plan, false);
   for (const [id, ref] of members) handle.roster.adopt(id, ref);

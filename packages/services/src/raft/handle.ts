@@ -75,7 +75,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     this.parts = parts;
     this.cluster = parts.name;
     this.members = new Members(parts.host, this.closing.signal);
-    this.members.mayQuiesce = parts.mayQuiesce;
+    this.members.probesSlowLeader = parts.probesSlowLeader;
     this.admin = new AdminRequests(this.members);
     this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);

@@ -31,7 +31,7 @@ export interface Cluster extends ProposerOptions {
   readonly name: string;
   readonly machineVersion: string;
   readonly tickMilliseconds: number;
-  readonly mayQuiesce: boolean;
+  readonly probesSlowLeader: boolean;
   readonly listener: RefOf<typeof RaftListener> & AsyncDisposable;
   readonly launcher: Launcher | undefined;
 }
@@ -43,6 +43,8 @@ export class Roster {
   private readonly members: Members;
   /** The members that stop when the handle closes. */
   private readonly owned = new Map<NodeId, OwnedRef<never>>();
+  /** The members that are registered with the receptionist now. */
+  private listed: ReadonlyMap<NodeId, MemberRef> = new Map();
   private readonly subscriptions: readonly Cancel[];
 
   constructor(cluster: Cluster, members: Members) {
@@ -51,10 +53,21 @@ export class Roster {
     // A member whose node restarts remembers only the listener that it was spawned with. Only the main node gets node-up
     // events. Other nodes learn of the restart when the member registers again.
     const resubscribe = (): void => {
-      for (const id of members.ids) if (this.owned.get(id) !== members.find(id)) this.subscribeTo(id);
+      for (const id of members.ids)
+        if (this.owned.get(id) !== members.find(id) && !this.isGone(id)) this.subscribeTo(id);
     };
     const { host, name } = cluster;
-    this.subscriptions = [host.onNodeUp(resubscribe), watchMembers(host, groupName(name), resubscribe)];
+    this.subscriptions = [
+      host.onNodeUp(resubscribe),
+      watchMembers<MemberRef>(host, groupName(name), (found) => {
+        this.listed = found;
+        const remote = [...found].filter(([, ref]) => host.isRemote(ref));
+        for (const [id, ref] of remote) members.add(id, ref);
+        resubscribe();
+        // Members report only later changes to a new subscriber.
+        if (remote.length > 0) members.findLeader();
+      }),
+    ];
     members.onLeader((leader) => this.discover([leader]));
   }
 
@@ -106,6 +119,11 @@ export class Roster {
     return this.cluster.host.whereis<MemberRef>(memberName(this.cluster.name, id));
   }
 
+  /** Whether a member of another process has stopped or is out of reach. */
+  private isGone(id: NodeId): boolean {
+    return this.cluster.host.isRemote(this.members.ref(id)) && !this.listed.has(id);
+  }
+
   private subscribeTo(id: NodeId): void {
     const { host, listener } = this.cluster;
     host.detached(() => this.members.ref(id).tell.subscribe(listener as never));
@@ -115,7 +133,8 @@ export class Roster {
     // A lost member may never have run in this system.
     const ref = (this.members.find(id) ?? (await this.running(id))) as OwnedRef<unknown> | undefined;
     this.owned.delete(id);
-    await ref?.[Symbol.asyncDispose]();
+    // A member in another process stops when that process closes its handle.
+    if (ref !== undefined && !this.cluster.host.isRemote(ref)) await ref[Symbol.asyncDispose]();
     // Forget it only now. Earlier, a follower could still name it as leader, and `discover` would adopt it again.
     this.members.delete(id);
   }

@@ -143,7 +143,7 @@ export async function createHandle<Command, Query, Result, Answer>(
     commandBytesMax: machine.commandBytesMax,
     sessionLifetime: machine.sessionLifetime,
     tickMilliseconds: machine.settings.tickMilliseconds,
-    mayQuiesce: (machine.settings.raft?.quiesceTicks ?? 0) > 0,
+    probesSlowLeader: (machine.settings.raft?.quiesceTicks ?? 0) > 0 || host.process !== undefined,
     listener,
     launcher,
   });

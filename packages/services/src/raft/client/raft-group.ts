@@ -29,8 +29,11 @@ export type RaftReader = Reader<RaftRequest, RaftReply>;
 
 /** A Raft cluster as one client sees it. */
 export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
-  /** Whether the group may be quiescent, in which case it replaces a failed leader only when a client wakes it. */
-  mayQuiesce = false;
+  /**
+   * Whether to ask the other members while the leader is overdue. A quiescent group replaces its leader only when a client
+   * wakes it, and the report of a new leader may be lost between processes.
+   */
+  probesSlowLeader = false;
   /** Members with an unanswered status request from `findLeader`. */
   private readonly probed = new Set<NodeId>();
 
@@ -68,7 +71,7 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
   }
 
   override onSlowLeader(): void {
-    if (this.mayQuiesce) this.findLeader();
+    if (this.probesSlowLeader) this.findLeader();
   }
 
   /** Makes a quiescent member check its leader, or its followers. */
