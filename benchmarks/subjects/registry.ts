@@ -27,6 +27,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   moleculer: () => import('./moleculer.ts'),
   nats: () => import('./nats.ts'),
   'limit:async-queue': () => import('./limit-async-queue.ts'),
+  workerd: () => import('./workerd.ts'),
   lmdb: () => import('./lmdb.ts'),
   'limit:array-queue': () => import('./limit-array-queue.ts'),
   'limit:raw-ring': () => import('./limit-raw-ring.ts'),

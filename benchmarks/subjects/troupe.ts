@@ -6,6 +6,7 @@ import { cluster } from './troupe.cluster.ts';
 import { codec, copy } from './troupe.codec.ts';
 import { commit } from './troupe.commit.ts';
 import { dht } from './troupe.dht.ts';
+import { entities } from './troupe.entities.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
 import { createOneByOne, local, spawn, threadRing } from './troupe.local.ts';
@@ -44,6 +45,7 @@ export const subjects: readonly Subject[] = [
       dht,
       pbft,
       cluster,
+      entities,
       commit,
       saga,
       lock,

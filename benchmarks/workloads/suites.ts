@@ -4,6 +4,7 @@ import { CLUSTER } from './cluster.ts';
 import { CODEC } from './codec.ts';
 import { COMMIT } from './commit.ts';
 import { DHT } from './dht.ts';
+import { ENTITIES } from './entities.ts';
 import { HASH_RING } from './hash-ring.ts';
 import { LOCAL } from './local.ts';
 import { LOCK } from './lock.ts';
@@ -40,6 +41,7 @@ export const SUITES: Readonly<Record<SuiteName, readonly Workload[]>> = {
   saga: SAGA,
   commit: COMMIT,
   cluster: CLUSTER,
+  entities: ENTITIES,
 };
 
 export const SUITE_NAMES = Object.keys(SUITES) as readonly SuiteName[];

@@ -49,7 +49,8 @@ export type SuiteName =
   | 'lock'
   | 'saga'
   | 'commit'
-  | 'cluster';
+  | 'cluster'
+  | 'entities';
 
 export function rate(name: string, unit: string): Result {
   return { name, unit, better: 'higher' };
