@@ -4,6 +4,7 @@ import { serverBackend } from '@troupe/lock';
 import {
   type ClientHost,
   type ClientOwner,
+  cachedClient,
   clientHost,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
@@ -40,8 +41,6 @@ export interface StartOptions extends AttachOptions, PlacementOptions {
 
 const DEFAULT_MEMBERS = 3;
 
-/** The handles of each actor incarnation, by their options. */
-const actorHandles = new WeakMap<ClientHost, Map<string, Locks>>();
 /** The number of handles that each owner has opened. */
 const handleCounts = new WeakMap<ClientHost, number>();
 
@@ -88,13 +87,9 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   mustHaveOnly('lock.attach', options, [...HANDLE_OPTIONS, 'name']);
   const host = clientHost(owner);
   const plan = planOf(host, options);
-  const group = await attachGroup(owner, { machine: LockTable, cluster: plan.name });
-  if (owner instanceof System) return open(owner, group, plan.settings);
-  const handles = actorHandles.get(host) ?? new Map<string, Locks>();
-  actorHandles.set(host, handles);
-  const key = JSON.stringify(plan);
-  if (handles.get(key)?.isClosed !== false) handles.set(key, open(owner, group, plan.settings));
-  return handles.get(key) as Locks;
+  const openHandle = async (onClose?: () => void): Promise<Locks> =>
+    open(owner, await attachGroup(owner, { machine: LockTable, cluster: plan.name }), plan.settings, onClose);
+  return await (owner instanceof System ? openHandle() : cachedClient(host, `lock ${JSON.stringify(plan)}`, openHandle));
 }
 
 function planOf(host: ClientHost, options: AttachOptions): { name: string; settings: Required<LocksOptions> } {
@@ -108,7 +103,7 @@ function defaultNodes({ nodes }: System): readonly string[] {
   return nodes.length > DEFAULT_MEMBERS ? nodes.slice(1, 1 + DEFAULT_MEMBERS) : nodes.slice(0, 1);
 }
 
-function open(owner: ClientOwner, group: LockGroup, settings: Required<LocksOptions>): Locks {
+function open(owner: ClientOwner, group: LockGroup, settings: Required<LocksOptions>, onClose = (): void => {}): Locks {
   const host = clientHost(owner);
   const { clock } = (owner instanceof System ? owner : owner.cell).kernel.host;
   const connection = {
@@ -116,8 +111,12 @@ function open(owner: ClientOwner, group: LockGroup, settings: Required<LocksOpti
     backend: serverBackend(new RaftServer(group, settings.requestTimeout / 2)),
     scheduler: host,
     wallClock: () => clock.wall(),
-    // The handles of an actor share one Raft handle, which closes with the actor.
-    close: () => (owner instanceof System ? group.close() : subscription[Symbol.dispose]()),
+    async close(): Promise<void> {
+      onClose();
+      subscription[Symbol.dispose]();
+      // The handles of an actor share one Raft handle, which closes with the actor.
+      if (owner instanceof System) await group.close();
+    },
   };
   const locks = new Locks(connection, settings, handleId(owner));
   const subscription = group.onClose(() => locks.stop());

@@ -144,11 +144,6 @@ export class Locks implements AsyncDisposable {
     return this.close();
   }
 
-  /** @internal Whether `close` or `stop` has been called. */
-  get isClosed(): boolean {
-    return this.#isClosed;
-  }
-
   /** @internal Fails all calls without waiting for the backend. Used when no timer or request can finish any more. */
   stop(): void {
     this.#abortAll();

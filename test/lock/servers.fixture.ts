@@ -1,0 +1,160 @@
+/** Real lock servers on loopback, which tests kill, restart and pause, and whose wall clocks they shift. */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, globSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+export type ServerKind = 'redis' | 'zookeeper' | 'etcd';
+
+const HOST = '127.0.0.1';
+const ZOOKEEPER_JAR = '/usr/share/java/zookeeper.jar';
+const [FAKETIME] = globSync('/usr/lib/*/faketime/libfaketimeMT.so.1');
+/** Prints the server's process id, and kills the server when stdin closes, so that it never outlives the tests. */
+const GUARD = 'env "$@" >/dev/null 2>&1 & pid=$!; echo $pid; cat >/dev/null; kill -KILL $pid; wait $pid';
+
+const runs = (program: string, flag: string): boolean => spawnSync(program, [flag]).status === 0;
+
+/** Returns whether the server is installed. */
+export function isInstalled(kind: ServerKind): boolean {
+  if (kind === 'zookeeper') return existsSync(ZOOKEEPER_JAR) && runs('java', '-version');
+  return runs(kind === 'redis' ? 'redis-server' : 'etcd', '--version');
+}
+
+/** etcd reads the clock without the C library, so libfaketime cannot shift it. */
+export function canShiftClock(kind: ServerKind): boolean {
+  return FAKETIME !== undefined && kind !== 'etcd';
+}
+
+/** One server process, which keeps its port and its directory across restarts. */
+export class Server {
+  readonly address: string;
+  readonly #command: readonly string[];
+  #guard: ChildProcess | undefined;
+  #pid = 0;
+
+  constructor(port: number, command: readonly string[]) {
+    this.address = `${HOST}:${port}`;
+    this.#command = command;
+  }
+
+  /** Starts the process, if it is not running. It may not accept connections yet. */
+  async start(): Promise<void> {
+    if (this.#guard !== undefined) return;
+    const guard = spawn('sh', ['-c', GUARD, 'guard', ...this.#command], { stdio: ['pipe', 'pipe', 'ignore'] });
+    this.#guard = guard;
+    this.#pid = Number(String(await once(guard.stdout, 'data')));
+  }
+
+  /** Kills the process with SIGKILL. */
+  async kill(): Promise<void> {
+    const guard = this.#guard;
+    if (guard === undefined) return;
+    this.#guard = undefined;
+    guard.stdin?.end();
+    await once(guard, 'close');
+  }
+
+  pause(): void {
+    process.kill(this.#pid, 'SIGSTOP');
+  }
+
+  resume(): void {
+    if (this.#guard !== undefined) process.kill(this.#pid, 'SIGCONT');
+  }
+}
+
+export interface Servers extends AsyncDisposable {
+  readonly all: readonly Server[];
+  readonly addresses: readonly string[];
+  /** Sets the offset of the servers' wall clocks. Requires the option `hasFakeClock`. */
+  shiftClock(seconds: number): void;
+}
+
+interface ServerOptions {
+  readonly count?: number;
+  /** Whether Redis runs without `appendfsync always`. */
+  readonly isVolatile?: boolean;
+  readonly hasFakeClock?: boolean;
+}
+
+/** Starts independent Redis servers, or a ZooKeeper or etcd cluster. */
+export async function startServers(kind: ServerKind, options: ServerOptions = {}): Promise<Servers> {
+  const { count = 1, isVolatile = false, hasFakeClock = false } = options;
+  const root = mkdtempSync(join(tmpdir(), 'troupe-lock-'));
+  const clockFile = join(root, 'clock');
+  const shiftClock = (seconds: number): void => {
+    writeFileSync(`${clockFile}.new`, `${seconds < 0 ? '' : '+'}${seconds}\n`);
+    renameSync(`${clockFile}.new`, clockFile);
+  };
+  shiftClock(0);
+  // The C library comes before Redis's allocator, whose start would otherwise deadlock with libfaketime's.
+  const fakeClock = [`LD_PRELOAD=${FAKETIME} libc.so.6`, `FAKETIME_TIMESTAMP_FILE=${clockFile}`, 'FAKETIME_NO_CACHE=1'];
+  fakeClock.push('FAKETIME_DONT_FAKE_MONOTONIC=1', 'FAKETIME_FORCE_MONOTONIC_FIX=0');
+  const ports = await freePorts(3 * count);
+  const members = Array.from({ length: count }, (_, index) => ports.slice(3 * index, 3 * index + 3) as Ports);
+  const all = members.map(([port], index) => {
+    const directory = join(root, String(index));
+    mkdirSync(directory);
+    const command = COMMANDS[kind]({ directory, index, port, members, isVolatile });
+    return new Server(port, hasFakeClock ? [...fakeClock, ...command] : command);
+  });
+  await Promise.all(all.map((server) => server.start()));
+  return {
+    all,
+    addresses: all.map(({ address }) => address),
+    shiftClock,
+    async [Symbol.asyncDispose]() {
+      await Promise.all(all.map((server) => server.kill()));
+      rmSync(root, { recursive: true, force: true });
+    },
+  };
+}
+
+type Ports = [client: number, peer: number, election: number];
+
+interface Member {
+  readonly directory: string;
+  readonly index: number;
+  readonly port: number;
+  readonly members: readonly Ports[];
+  readonly isVolatile: boolean;
+}
+
+const COMMANDS: Readonly<Record<ServerKind, (member: Member) => string[]>> = {
+  redis: ({ directory, port, isVolatile }) => [
+    ...['redis-server', '--bind', HOST, '--port', String(port), '--dir', directory, '--save', ''],
+    ...(isVolatile ? [] : ['--appendonly', 'yes', '--appendfsync', 'always']),
+  ],
+  etcd({ directory, index, port, members }) {
+    const peers = members.map(([, peer]) => `http://${HOST}:${peer}`);
+    const [client, peer] = [`http://${HOST}:${port}`, peers[index] as string];
+    return [
+      ...['etcd', '--name', `m${index}`, '--data-dir', directory],
+      ...['--listen-client-urls', client, '--advertise-client-urls', client],
+      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+      ...['--initial-cluster', peers.map((url, member) => `m${member}=${url}`).join()],
+    ];
+  },
+  zookeeper({ directory, index, port, members }) {
+    const ensemble = members.map(([, peer, election], member) => `server.${member + 1}=${HOST}:${peer}:${election}`);
+    const settings = [`dataDir=${directory}`, `clientPortAddress=${HOST}`, `clientPort=${port}`, 'tickTime=200'];
+    settings.push('initLimit=100', 'syncLimit=15', 'maxSessionTimeout=7200000', 'maxClientCnxns=0', 'preAllocSize=64');
+    settings.push('admin.enableServer=false', '4lw.commands.whitelist=wchp', ...(members.length > 1 ? ensemble : []));
+    writeFileSync(join(directory, 'zoo.cfg'), settings.join('\n'));
+    writeFileSync(join(directory, 'myid'), String(index + 1));
+    return [
+      ...['java', '-Xmx64m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-cp', ZOOKEEPER_JAR],
+      ...['org.apache.zookeeper.server.quorum.QuorumPeerMain', join(directory, 'zoo.cfg')],
+    ];
+  },
+};
+
+async function freePorts(count: number): Promise<number[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, HOST));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const ports = servers.map((server) => (server.address() as AddressInfo).port);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return ports;
+}
