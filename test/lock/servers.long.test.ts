@@ -99,7 +99,7 @@ for (const { name, kind, count } of DEPLOYMENTS) {
     });
 
     it.runIf(IS_FULL && count > 1)('keeps working while any one server is paused or down', async () => {
-      const settings = { ttl: 30_000 };
+      const settings = { ttl: 15_000 };
       const [a, b] = await Promise.all([openFor(backend, settings), openFor(backend, settings)]);
       let held = await a.lock('minority');
       for (const [index, server] of servers.all.entries()) {

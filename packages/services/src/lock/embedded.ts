@@ -89,7 +89,9 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
   const plan = planOf(host, options);
   const openHandle = async (onClose?: () => void): Promise<Locks> =>
     open(owner, await attachGroup(owner, { machine: LockTable, cluster: plan.name }), plan.settings, onClose);
-  return await (owner instanceof System ? openHandle() : cachedClient(host, `lock ${JSON.stringify(plan)}`, openHandle));
+  return await (owner instanceof System
+    ? openHandle()
+    : cachedClient(host, `lock ${JSON.stringify(plan)}`, openHandle));
 }
 
 function planOf(host: ClientHost, options: AttachOptions): { name: string; settings: Required<LocksOptions> } {

@@ -36,10 +36,12 @@ export class Session {
   readonly number: number;
   isEnded = false;
   readonly #client: ZooKeeperClient;
+  readonly #requestTimeout: number;
   readonly #pending = new Set<(error: unknown) => void>();
   #watchdog: NodeJS.Timeout | undefined;
 
-  constructor(client: ZooKeeperClient, number: number) {
+  constructor(client: ZooKeeperClient, number: number, requestTimeout: number) {
+    this.#requestTimeout = requestTimeout;
     this.#client = client;
     this.number = number;
     client.on('expired', () => this.#end('the ZooKeeper session has expired'));
@@ -81,7 +83,9 @@ export class Session {
   /** The client has no read timeout, so it would stay with a server that hangs. Reconnecting keeps the session. */
   #restartWatchdog(): void {
     clearInterval(this.#watchdog);
-    if (this.#pending.size > 0) this.#watchdog = setInterval(() => this.#disconnect(), this.timeout / 3).unref();
+    if (this.#pending.size === 0) return;
+    const interval = Math.min(this.timeout / 5, this.#requestTimeout / 3);
+    this.#watchdog = setInterval(() => this.#disconnect(), interval).unref();
   }
 
   #disconnect(): void {

@@ -50,7 +50,8 @@ export function openZooKeeper(settings: ExternalSettings, sessionTimeout: number
   }
   // The client's own retries could create a node twice.
   const options = { sessionTimeout, spinDelay: 2 * RETRY_MILLISECONDS, ...settings.clientOptions, retries: 0 };
-  const connect = (number: number) => new Session(zookeeper.createClient(settings.addresses.join(), options), number);
+  const connect = (number: number) =>
+    new Session(zookeeper.createClient(settings.addresses.join(), options), number, settings.requestTimeout);
   let session = connect(1);
   let isClosed = false;
   const currentSession = (): Session => {
