@@ -1,13 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import { type Book, list, newBook, progressOf, startReader, startShard, take, takeOrder } from './book.ts';
-import type { Order } from './protocol.ts';
+import type { Skip } from './piece.ts';
+import type { Ack, Order } from './protocol.ts';
 
-const SHARDS = 3;
+const NODES = 2;
 
-function bookOf(pieces: number, readers = 2): Book {
-  const book = newBook(SHARDS, readers);
-  for (let shard = 0; shard < SHARDS; shard++) startShard(book, shard);
-  for (let reader = 0; reader < readers; reader++) startReader(book, reader);
+function bookOf(pieces: number): Book {
+  const book = newBook(NODES);
+  for (let node = 0; node < NODES; node++) {
+    startShard(book, node);
+    startReader(book, node);
+  }
   list(
     book,
     Array.from({ length: pieces }, (_, id) => ({ id, slices: [] })),
@@ -16,35 +19,32 @@ function bookOf(pieces: number, readers = 2): Book {
   return book;
 }
 
-/** Reports the order as delivered to shards with the given incarnations. */
-function report(book: Book, reader: number, order: Order, incarnations = incarnationsOf(book), isRepeat = false): void {
-  const acks = new Map(order.shards.map((shard) => [shard, { incarnation: incarnations[shard] ?? 0, isRepeat }]));
-  take(book, { reader, piece: order.piece.id, acks, skipped: [], retries: 0 });
+function report(book: Book, reader: number, { piece, target }: Order, ack: Ack = 'added', skipped: Skip[] = []): void {
+  take(book, { reader, piece: piece.id, target, ack, skipped, retries: 0 });
 }
 
-const incarnationsOf = (book: Book): readonly number[] => progressOf(book).incarnations;
-const mustTake = (book: Book, reader: number): Order => {
+function mustTake(book: Book, reader: number): Order {
   const order = takeOrder(book, reader);
   if (order === undefined) throw new Error('Expected an order, got none.');
   return order;
-};
+}
 
 function finish(book: Book): void {
   for (let order = takeOrder(book, 0); order !== undefined; order = takeOrder(book, 0)) report(book, 0, order);
 }
 
 describe('the book of the index', () => {
-  it('is complete when every shard has confirmed every piece, and not before all are listed', () => {
+  it('is complete when every piece is listed and confirmed', () => {
     const book = bookOf(5);
     book.isListed = false;
     finish(book);
-    expect(progressOf(book)).toMatchObject({ confirmed: 15, batches: 15, isComplete: false });
+    expect(progressOf(book)).toMatchObject({ confirmed: 5, batches: 5, isComplete: false });
     book.isListed = true;
     expect(progressOf(book).isComplete).toBe(true);
   });
 
   it('is not complete before its shards have started', () => {
-    const book = newBook(SHARDS, 1);
+    const book = newBook(NODES);
     book.isListed = true;
     expect(progressOf(book).isComplete).toBe(false);
   });
@@ -58,53 +58,35 @@ describe('the book of the index', () => {
     expect(mustTake(book, 0).piece.id).toBe(2);
   });
 
-  it('reorders all pieces for a restarted shard only', () => {
+  it('requeues only the pieces of a restarted shard', () => {
     const book = bookOf(4);
+    report(book, 1, mustTake(book, 1));
     finish(book);
     expect(startShard(book, 1)).toBe(2);
-    expect(progressOf(book)).toMatchObject({ confirmed: 8, isComplete: false, lost: 4 });
-    expect(mustTake(book, 1).shards).toEqual([1]);
-    startReader(book, 1);
-    finish(book);
-    expect(progressOf(book)).toMatchObject({ confirmed: 12, isComplete: true });
+    expect(progressOf(book)).toMatchObject({ confirmed: 3, isComplete: false, lost: 1 });
+    expect(mustTake(book, 0)).toMatchObject({ piece: { id: 0 }, target: { shard: 0 } });
+    expect(takeOrder(book, 0)).toBeUndefined();
   });
 
-  it('ignores a confirmation from an earlier incarnation', () => {
-    const book = bookOf(1);
-    const order = mustTake(book, 0);
-    const before = incarnationsOf(book);
-    startShard(book, 2);
-    report(book, 0, order, before);
-    expect(progressOf(book)).toMatchObject({ confirmed: 2, isComplete: false });
-    expect(mustTake(book, 0)).toMatchObject({ piece: { id: 0 }, shards: [2] });
-  });
-
-  it('reassigns the orders of a restarted reader, and still accepts its late report', () => {
+  it('keeps the target of a restarted reader, because the shard may have its batch', () => {
     const book = bookOf(1);
     const order = mustTake(book, 0);
     startReader(book, 0);
-    const again = mustTake(book, 1);
-    expect(again).toEqual(order);
-    report(book, 0, order);
-    expect(progressOf(book).isComplete).toBe(true);
-    report(book, 1, again, incarnationsOf(book), true);
-    expect(progressOf(book)).toMatchObject({ isComplete: true, confirmed: 3, repeats: 3 });
+    expect(mustTake(book, 1)).toEqual(order);
+    report(book, 1, order, 'repeat');
+    expect(progressOf(book)).toMatchObject({ isComplete: true, confirmed: 1, repeats: 1 });
   });
 
   it('counts a skipped file once, however often it is read', () => {
     const book = bookOf(1);
-    for (const shard of [0, 1]) {
-      const { piece, shards } = mustTake(book, 0);
-      const acks = new Map(
-        shards.map((one) => [one, { incarnation: incarnationsOf(book)[one] ?? 0, isRepeat: false }]),
-      );
-      take(book, { reader: 0, piece: piece.id, acks, skipped: ['binary', 'unreadable'], retries: 0 });
-      expect(progressOf(book).skipped).toEqual({ binary: 1, unreadable: 1, changed: 0 });
-      startShard(book, shard);
+    for (const node of [0, 1]) {
+      report(book, node, mustTake(book, node), 'added', ['binary', 'unreadable']);
+      expect(progressOf(book).skipped).toEqual({ binary: 1, generated: 0, unreadable: 1, changed: 0 });
+      startShard(book, node);
     }
   });
 
-  it('completes after any sequence of restarts', () => {
+  it('leaves each piece in exactly one shard after any sequence of restarts and late reports', () => {
     for (let seed = 1; seed <= 200; seed++) {
       let state = seed;
       const draw = (n: number): number => {
@@ -112,22 +94,32 @@ describe('the book of the index', () => {
         return (state >>> 8) % n;
       };
       const book = bookOf(20);
-      const open: { reader: number; order: Order; incarnations: readonly number[] }[] = [];
+      const held = [new Set<number>(), new Set<number>()];
+      const deliver = ({ piece, target }: Order): Ack => {
+        if (target.incarnation !== book.incarnations[target.shard]) return 'outdated';
+        held[target.shard]?.add(piece.id);
+        return 'added';
+      };
+      const inFlight: (() => void)[] = [];
       for (let step = 0; step < 200; step++) {
-        const reader = draw(2);
-        const order = draw(3) > 0 ? takeOrder(book, reader) : undefined;
-        if (order !== undefined) open.push({ reader, order, incarnations: incarnationsOf(book) });
-        else if (open.length > 0 && draw(4) > 0) {
-          const [one] = open.splice(draw(open.length), 1);
-          if (one !== undefined) report(book, one.reader, one.order, one.incarnations);
-        }
-        if (draw(20) === 0) startShard(book, draw(SHARDS));
-        if (draw(20) === 0) startReader(book, reader);
+        const node = draw(NODES);
+        const order = draw(3) > 0 ? takeOrder(book, node) : undefined;
+        if (order === undefined) inFlight.splice(draw(inFlight.length + 1), 1)[0]?.();
+        else
+          inFlight.push(() => {
+            const ack = deliver(order);
+            inFlight.push(() => report(book, node, order, ack));
+          });
+        if (draw(20) === 0) startReader(book, node);
+        if (draw(20) !== 0) continue;
+        held[node]?.clear();
+        startShard(book, node);
       }
-      startReader(book, 0);
-      startReader(book, 1);
-      finish(book);
-      expect(progressOf(book), `seed ${seed}`).toMatchObject({ isComplete: true, confirmed: 60 });
+      for (let node = 0; node < NODES; node++) startReader(book, node);
+      for (let order = takeOrder(book, 0); order; order = takeOrder(book, 0)) report(book, 0, order, deliver(order));
+      expect(progressOf(book).isComplete, `seed ${seed}`).toBe(true);
+      const pieces = held.flatMap((shard) => [...shard]).sort((a, b) => a - b);
+      expect(pieces, `seed ${seed}`).toEqual(Array.from({ length: 20 }, (_, id) => id));
     }
   });
 });

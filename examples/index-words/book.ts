@@ -1,19 +1,23 @@
 /**
- * The bookkeeping of the index: which shards hold each piece, and which reader is working on it. This module has only
+ * The bookkeeping of the index: which shard holds each piece, and which reader is working on it. This module has only
  * plain data and functions. The `Ledger` actor wraps it.
  *
- * A piece is settled once the current incarnation of every shard has confirmed its batch. A restarted shard is empty,
- * so all settled pieces are read again for that shard only. Nothing is counted twice: shards deduplicate batches by
- * piece id, and confirmations from earlier incarnations are ignored.
+ * A piece goes to the shard on its reader's node, so a node that dies loses only the pieces that it has read. Nothing is
+ * counted twice: a piece keeps its target until that shard restarts, and a shard rejects duplicates and batches for
+ * its earlier incarnations.
  */
 
 import type { Piece, Skip } from './piece.ts';
-import type { Order, Report } from './protocol.ts';
+import type { Order, Report, Target } from './protocol.ts';
 
 interface Entry {
   readonly piece: Piece;
   state: 'waiting' | 'ordered' | 'settled';
-  /** The files skipped in the most recent read. */
+  /** The only incarnation of a shard that may hold the piece. */
+  target: Target | undefined;
+  /** The reader of the latest order. */
+  reader: number | undefined;
+  /** The files skipped in the read that settled the piece. */
   skipped: readonly Skip[];
 }
 
@@ -21,14 +25,12 @@ export interface Book {
   readonly entries: Entry[];
   isListed: boolean;
   settled: number;
-  /**
-   * From index `next` on, the ids of pieces waiting for a reader. Some may have been settled since they were queued.
-   */
+  /** From index `next` on, the ids of pieces waiting for a reader. Some may have been settled since they were queued. */
   readonly queue: number[];
   next: number;
-  readonly shards: { incarnation: number; held: Set<number> }[];
-  /** The pieces assigned to each reader. */
-  readonly readers: { starts: number; orders: Set<number> }[];
+  /** The current incarnation of each shard. Shard N and reader N run on the same node. */
+  readonly incarnations: number[];
+  readonly readers: { starts: number; orders: number }[];
   /** The number of skipped files, by reason. */
   readonly skipped: Record<Skip, number>;
   retries: number;
@@ -38,8 +40,7 @@ export interface Book {
 }
 
 export interface Progress {
-  readonly pieces: number;
-  /** The number of batches that the shards hold, out of `batches`. */
+  /** The number of batches that the shards hold, out of `batches`. Each piece has one batch. */
   readonly confirmed: number;
   readonly batches: number;
   readonly isListed: boolean;
@@ -57,19 +58,17 @@ export interface Progress {
 
 /** The maximum orders per reader: one in progress, and one queued so that the reader is never idle. */
 const ORDERS_MAX = 2;
-/** The queue is compacted after this many entries have been consumed. */
-const QUEUE_DONE_MAX = 4_096;
 
-export function newBook(shards: number, readers: number): Book {
+export function newBook(nodes: number): Book {
   return {
     entries: [],
     isListed: false,
     settled: 0,
     queue: [],
     next: 0,
-    shards: Array.from({ length: shards }, () => ({ incarnation: 0, held: new Set() })),
-    readers: Array.from({ length: readers }, () => ({ starts: 0, orders: new Set() })),
-    skipped: { binary: 0, unreadable: 0, changed: 0 },
+    incarnations: Array.from({ length: nodes }, () => 0),
+    readers: Array.from({ length: nodes }, () => ({ starts: 0, orders: 0 })),
+    skipped: { binary: 0, generated: 0, unreadable: 0, changed: 0 },
     retries: 0,
     repeats: 0,
     lost: 0,
@@ -79,81 +78,71 @@ export function newBook(shards: number, readers: number): Book {
 /** Adds pieces, which must arrive in id order starting at 0. */
 export function list(book: Book, pieces: readonly Piece[]): void {
   for (const piece of pieces) {
-    book.entries.push({ piece, state: 'waiting', skipped: [] });
+    book.entries.push({ piece, state: 'waiting', target: undefined, reader: undefined, skipped: [] });
     book.queue.push(piece.id);
   }
 }
 
-/** Records that a shard has started empty, and returns its new incarnation. */
+/** Records that a shard has started empty, requeues its pieces, and returns its new incarnation. */
 export function startShard(book: Book, shard: number): number {
-  const started = at(book.shards, shard);
-  book.lost += started.held.size;
-  started.held = new Set();
-  started.incarnation++;
   for (const entry of book.entries) {
-    if (entry.state !== 'settled') continue;
-    book.settled--;
-    wait(book, entry);
+    if (entry.target?.shard !== shard) continue;
+    if (entry.state === 'settled') {
+      book.settled--;
+      book.lost++;
+      for (const skip of entry.skipped) book.skipped[skip]--;
+    }
+    entry.target = undefined;
+    requeue(book, entry);
   }
-  return started.incarnation;
+  book.incarnations[shard] = at(book.incarnations, shard) + 1;
+  return at(book.incarnations, shard);
 }
 
 /** Records that a reader has started, and requeues the orders of its previous incarnation. */
 export function startReader(book: Book, reader: number): void {
   const started = at(book.readers, reader);
   started.starts++;
-  for (const id of started.orders) {
-    const entry = at(book.entries, id);
-    if (entry.state === 'ordered') wait(book, entry);
-  }
-  started.orders.clear();
+  started.orders = 0;
+  for (const entry of book.entries) if (entry.state === 'ordered' && entry.reader === reader) requeue(book, entry);
 }
 
 /** Returns the next order for a reader, unless it is at its limit or no work is left. */
 export function takeOrder(book: Book, reader: number): Order | undefined {
-  const { orders } = at(book.readers, reader);
-  while (orders.size < ORDERS_MAX && book.next < book.queue.length) {
+  const taker = at(book.readers, reader);
+  while (taker.orders < ORDERS_MAX && book.next < book.queue.length) {
     const entry = at(book.entries, at(book.queue, book.next++));
-    if (book.next >= QUEUE_DONE_MAX) {
-      book.queue.splice(0, book.next);
-      book.next = 0;
-    }
     if (entry.state !== 'waiting') continue;
     entry.state = 'ordered';
-    orders.add(entry.piece.id);
-    return { piece: entry.piece, shards: lacking(book, entry.piece.id) };
+    entry.reader = reader;
+    entry.target ??= { shard: reader, incarnation: at(book.incarnations, reader) };
+    taker.orders++;
+    return { piece: entry.piece, target: entry.target };
   }
   return undefined;
 }
 
-export function take(book: Book, report: Report): void {
-  const entry = at(book.entries, report.piece);
-  const wasOrdered = at(book.readers, report.reader).orders.delete(report.piece);
-  book.retries += report.retries;
-  for (const [shard, ack] of report.acks) {
-    if (ack.isRepeat) book.repeats++;
-    const { incarnation, held } = at(book.shards, shard);
-    if (ack.incarnation === incarnation) held.add(report.piece);
-  }
-  for (const skip of entry.skipped) book.skipped[skip]--;
-  for (const skip of report.skipped) book.skipped[skip]++;
-  entry.skipped = report.skipped;
-  if (entry.state === 'settled') return;
-  if (lacking(book, report.piece).length === 0) {
-    entry.state = 'settled';
-    book.settled++;
-  } else if (wasOrdered) wait(book, entry);
+/** Records a report. If its target has restarted, `startShard` has already requeued the piece. */
+export function take(book: Book, { reader, piece, target, ack, skipped, retries }: Report): void {
+  const entry = at(book.entries, piece);
+  const taker = at(book.readers, reader);
+  taker.orders = Math.max(0, taker.orders - 1);
+  book.retries += retries;
+  if (ack === 'repeat') book.repeats++;
+  if (entry.state === 'settled' || target.incarnation !== at(book.incarnations, target.shard)) return;
+  entry.state = 'settled';
+  entry.skipped = skipped;
+  book.settled++;
+  for (const skip of skipped) book.skipped[skip]++;
 }
 
 export function progressOf(book: Book): Progress {
-  const isStarted = book.shards.every(({ incarnation }) => incarnation > 0);
   return {
-    pieces: book.entries.length,
-    confirmed: book.shards.reduce((sum, { held }) => sum + held.size, 0),
-    batches: book.entries.length * book.shards.length,
+    confirmed: book.settled,
+    batches: book.entries.length,
     isListed: book.isListed,
-    isComplete: isStarted && book.isListed && book.settled === book.entries.length,
-    incarnations: book.shards.map(({ incarnation }) => incarnation),
+    isComplete: !book.incarnations.includes(0) && book.isListed && book.settled === book.entries.length,
+    incarnations: [...book.incarnations],
     readerStarts: book.readers.map(({ starts }) => starts),
     skipped: { ...book.skipped },
     retries: book.retries,
@@ -162,11 +151,7 @@ export function progressOf(book: Book): Progress {
   };
 }
 
-function lacking(book: Book, piece: number): number[] {
-  return book.shards.flatMap(({ held }, shard) => (held.has(piece) ? [] : [shard]));
-}
-
-function wait(book: Book, entry: Entry): void {
+function requeue(book: Book, entry: Entry): void {
   entry.state = 'waiting';
   book.queue.push(entry.piece.id);
 }

@@ -17,6 +17,7 @@ beforeAll(() => {
     writeFileSync(join(folder, `d${at % 7}`, `${at}.txt`), `word${at % 50} shared __proto__ `.repeat(400));
   }
   writeFileSync(join(folder, 'binary'), 'a\0b');
+  writeFileSync(join(folder, 'a.js.map'), 'CAAC');
   symlinkSync(join(folder, 'd0'), join(folder, 'link'));
 });
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -34,19 +35,20 @@ describe('the index of a folder', () => {
     system.onEvent(({ type }) => {
       if (type === 'node-down') doneAtDeath = done;
     });
-    const options = { folder, kill: 'n2', signal: never, onProgress };
+    const options = { folder, isAll: false, pieceBytes: 4_096, kill: 'n2', signal: never, onProgress };
     const { counts, files, passed, progress } = await buildIndex(system, options);
-    const plain = await plainCount(folder, Date.now() + 1_000, never, () => {});
+    const plain = await plainCount(options, Date.now() + 1_000, never, () => {});
     expect(differences(counts, plain.counts, 10)).toEqual([]);
     expect(counts.get('shared')).toBe(FILES * 400);
     expect(counts.size).toBe(52);
     expect({ files, links: passed.links, binary: progress.skipped.binary }).toEqual({
-      files: 401,
+      files: 402,
       links: 1,
       binary: 1,
     });
-    expect(plain).toMatchObject({ found: files, files: FILES, binary: 1, changed: 0 });
-    expect(progress.incarnations).toEqual([1, 2, 1, 2]);
+    expect(plain).toMatchObject({ found: files, files: FILES, changed: 0 });
+    expect(progress.incarnations).toEqual([1, 2]);
+    expect(progress.skipped.generated).toBe(1);
     expect(progress.lost).toBeGreaterThan(0);
     expect(doneAtDeath).toBeGreaterThanOrEqual(0.5);
     expect(done).toBe(1);
@@ -57,12 +59,12 @@ describe('the index of a folder', () => {
     const interruption = new AbortController();
     const onProgress = () => interruption.abort(new Error('enough'));
     await expect(
-      buildIndex(system, { folder, kill: undefined, signal: interruption.signal, onProgress }),
+      buildIndex(system, { folder, isAll: false, kill: undefined, signal: interruption.signal, onProgress }),
     ).rejects.toThrow(/enough|aborted/);
   });
 
   it.runIf(process.platform === 'linux')('treats files of size 0 as empty, even if they have content', async () => {
-    const { counts, files } = await plainCount('/proc/sys/kernel/random', 0, never, () => {});
+    const { counts, files } = await plainCount({ folder: '/proc/sys/kernel/random', isAll: false }, 0, never, () => {});
     expect(counts.size).toBe(0);
     expect(files).toBeGreaterThan(0);
   });

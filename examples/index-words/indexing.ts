@@ -1,20 +1,24 @@
 /**
- * Indexes a folder with a ledger on `main`, and one reader and several shards on each worker node. One node is killed
+ * Indexes a folder with a ledger on `main`, and one reader and one shard on each worker node. One node is killed
  * halfway, and the data that it loses is read again.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { isTroupeError, type OwnedRef, type ProtocolFrom, type Ref, type System } from 'troupe';
 import type { Progress } from './book.ts';
 import { Ledger } from './ledger.ts';
-import { cut, type Piece } from './piece.ts';
-import type { ShardProtocol } from './protocol.ts';
+import { cut } from './piece.ts';
+import { addEntries, type ShardProtocol } from './protocol.ts';
 import { Reader } from './reader.ts';
 import { Shard } from './shard.ts';
 import { type Passed, walk } from './walk.ts';
 
 export interface IndexingOptions {
   readonly folder: string;
+  /** Whether generated files are counted too. */
+  readonly isAll: boolean;
+  /** The size of a piece. Tests make it small. */
+  readonly pieceBytes?: number;
   /** The node to kill halfway. */
   readonly kill: string | undefined;
   readonly signal: AbortSignal;
@@ -34,28 +38,25 @@ interface Crew {
   readonly shards: readonly Ref<ShardProtocol>[];
 }
 
-export const SHARDS_PER_NODE = 2;
-/** The number of pieces per message to the ledger. */
-const LISTED_AT_ONCE = 16;
 /** The piece list is kept in memory, so its size is limited. */
 const PIECES_MAX = 250_000;
 /** How often the ledger is polled, in milliseconds. */
-const POLL_INTERVAL = 50;
+const POLL_INTERVAL = 15;
 /**
  * Give up after this many polls without progress, about 30 seconds. Polls are counted instead of time, because time
  * also passes while the process is suspended.
  */
-const IDLE_POLLS_MAX = 600;
+const IDLE_POLLS_MAX = 2_000;
 
 /** @throws (rejects) if the signal aborts or progress stops. */
 export async function buildIndex(system: System, options: IndexingOptions): Promise<Index> {
-  const crew = await spawnCrew(system);
+  const crew = await spawnCrew(system, options.isAll);
   const ending = new AbortController();
   const signal = AbortSignal.any([options.signal, ending.signal]);
   const passed: Passed = { links: 0, unreadable: 0, tooLarge: 0 };
   try {
     const [files, done] = await Promise.all([
-      listFiles(crew, options.folder, passed, signal),
+      listFiles(crew, options, passed, signal),
       watch(system, crew, options, signal),
     ]);
     return { ...done, files, passed };
@@ -65,38 +66,38 @@ export async function buildIndex(system: System, options: IndexingOptions): Prom
 }
 
 /** Spawns the actors. The system restarts each on the same node, and its name and refs stay valid. */
-async function spawnCrew(system: System): Promise<Crew> {
+async function spawnCrew(system: System, isAll: boolean): Promise<Crew> {
   const workers = system.nodes.filter((node) => node !== 'main');
-  const size = { shards: workers.length * SHARDS_PER_NODE, readers: workers.length };
-  const ledger = await system.spawn(Ledger, size, { node: 'main', name: 'ledger' });
+  const ledger = await system.spawn(Ledger, workers.length, { node: 'main', name: 'ledger' });
   const shards = await Promise.all(
-    Array.from({ length: size.shards }, (_, shard) => {
-      const node = workers[shard % workers.length] as string;
-      return system.spawn(Shard, { shard, ledger }, { node, name: `shard-${shard}` });
-    }),
+    workers.map((node, shard) => system.spawn(Shard, { shard, ledger }, { node, name: `shard-${shard}` })),
   );
-  for (const [reader, node] of workers.entries())
-    await system.spawn(Reader, { reader, ledger, shards }, { node, name: `reader-${reader}` });
+  await Promise.all(
+    workers.map((node, reader) =>
+      system.spawn(Reader, { reader, ledger, shards, isAll }, { node, name: `reader-${reader}` }),
+    ),
+  );
   return { ledger, shards };
 }
 
 /** @returns how many files there are */
-async function listFiles({ ledger }: Crew, folder: string, passed: Passed, signal: AbortSignal): Promise<number> {
+async function listFiles(
+  { ledger }: Crew,
+  options: IndexingOptions,
+  passed: Passed,
+  signal: AbortSignal,
+): Promise<number> {
   let files = 0;
-  let listed: Piece[] = [];
-  for await (const piece of cut(walk(folder, passed))) {
+  for (const piece of cut(walk(options.folder, passed), options.isAll, options.pieceBytes)) {
     signal.throwIfAborted();
     if (piece.id >= PIECES_MAX)
-      throw new RangeError(`${folder} has more than ${PIECES_MAX} pieces of work. Index a smaller folder.`);
+      throw new RangeError(`${options.folder} has more than ${PIECES_MAX} pieces of work. Index a smaller folder.`);
     files += piece.slices.filter(({ from }) => from === 0).length;
-    listed.push(piece);
-    if (listed.length < LISTED_AT_ONCE) continue;
     await ledger.room();
-    ledger.tell.list(listed);
-    listed = [];
+    ledger.tell.list([piece]);
+    // The walk is synchronous, and the ledger runs on this thread.
+    await nextTurn();
   }
-  await ledger.room();
-  ledger.tell.list(listed);
   await ledger.room();
   ledger.tell.listed();
   return files;
@@ -137,13 +138,16 @@ async function collect(
 ): Promise<Map<string, number> | undefined> {
   const all = new Map<string, number>();
   try {
-    for (const [shard, ref] of shards.entries()) {
-      for await (const { incarnation, words, counts } of ref.stream.entries()) {
-        if (incarnation !== incarnations[shard]) return undefined;
-        for (const [at, word] of words.entries()) all.set(word, counts[at] ?? 0);
-      }
-    }
-    return all;
+    const areCurrent = await Promise.all(
+      shards.map(async (ref, shard) => {
+        for await (const entries of ref.stream.entries()) {
+          if (entries.incarnation !== incarnations[shard]) return false;
+          addEntries(all, entries);
+        }
+        return true;
+      }),
+    );
+    return areCurrent.includes(false) ? undefined : all;
   } catch (error) {
     if (isTroupeError(error)) return undefined;
     throw error;

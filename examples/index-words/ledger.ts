@@ -11,10 +11,7 @@ interface State {
 }
 
 export const Ledger = defineActor(import.meta, 'Ledger', {
-  init: (size: { readonly shards: number; readonly readers: number }): State => ({
-    book: newBook(size.shards, size.readers),
-    readers: Array.from({ length: size.readers }, () => undefined),
-  }),
+  init: (nodes: number): State => ({ book: newBook(nodes), readers: Array.from({ length: nodes }, () => undefined) }),
   on: {
     list(state, pieces: readonly Piece[]) {
       list(state.book, pieces);

@@ -66,6 +66,7 @@ async function run(options: Options, signal: AbortSignal): Promise<Report> {
   const startedAt = performance.now();
   const index = await buildIndex(system, {
     folder: options.folder,
+    isAll: options.isAll,
     kill: options.kill,
     signal,
     onProgress: ({ confirmed, batches, isListed }) => {
@@ -74,7 +75,7 @@ async function run(options: Options, signal: AbortSignal): Promise<Report> {
   });
   const indexedAt = performance.now();
   view.log(`indexed ${index.files} files; verifying with a single-threaded count`);
-  const plain = await plainCount(options.folder, since, signal, (files) => {
+  const plain = await plainCount(options, since, signal, (files) => {
     heading = progressLine('counting', files, index.files, 'files');
   });
   const seconds = { index: (indexedAt - startedAt) / 1_000, plain: (performance.now() - indexedAt) / 1_000 };

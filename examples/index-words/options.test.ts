@@ -8,11 +8,12 @@ describe('the options of npm start', () => {
   afterEach(() => vi.unstubAllEnvs());
 
   it('default to four nodes and kill the second', () => {
-    expect(readOptions([here])).toEqual({ folder: here, nodes: 4, kill: 'n2', top: 10, isJson: false });
+    expect(readOptions([here])).toEqual({ folder: here, nodes: 4, kill: 'n2', top: 10, isAll: false, isJson: false });
     expect(readOptions([here, '--nodes', '1'])?.kill).toBe('n1');
-    expect(readOptions([here, '--kill', 'none', '--json', '--top', '3'])).toMatchObject({
+    expect(readOptions([here, '--kill', 'none', '--json', '--all', '--top', '3'])).toMatchObject({
       kill: undefined,
       top: 3,
+      isAll: true,
       isJson: true,
     });
     expect(readOptions(['--help'])).toBeUndefined();

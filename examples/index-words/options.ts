@@ -10,17 +10,20 @@ export interface Options {
   /** The node to kill halfway, if any. */
   readonly kill: string | undefined;
   readonly top: number;
+  /** Whether generated files are counted too. */
+  readonly isAll: boolean;
   readonly isJson: boolean;
 }
 
-export const USAGE = `Usage: npm start [-- FOLDER] [--nodes N] [--kill NODE|none] [--top N] [--json] [--help]
+export const USAGE = `Usage: npm start [-- FOLDER] [--nodes N] [--kill NODE|none] [--top N] [--all] [--json] [--help]
 
-Counts the identifiers in every text file under FOLDER (default: this project's node_modules), using actors on several
-threads. Kills one thread halfway and recovers. Then checks the result against a single-threaded count.
+Counts the identifiers in the UTF-8 and UTF-16 files under FOLDER (default: this project's node_modules), using actors
+on several threads. Kills one thread halfway and recovers. Then checks the result against a single-threaded count.
 
   --nodes N    The number of worker threads. Default: 4.
   --kill NODE  The node to kill, or none. Default: n2, or n1 if there is only one node.
   --top N      How many of the most frequent identifiers to show. Default: 10.
+  --all        Also counts generated files: source maps, minified code and lock files.
   --json       Prints one JSON object. Use \`npm start --silent\` to suppress npm's own output.
 
 Exit code: 0 if the counts are equal, 1 if they differ or an error occurs, 2 for a usage error, 130 after Ctrl+C.
@@ -59,6 +62,7 @@ export function readOptions(args: readonly string[]): Options | undefined {
     nodes,
     kill: kill === 'none' ? undefined : kill,
     top: integer('--top', values.top, TOP_MAX),
+    isAll: values.all,
     isJson: values.json,
   };
 }
@@ -89,6 +93,7 @@ function parse(args: readonly string[]) {
         nodes: { type: 'string', default: '4' },
         kill: { type: 'string' },
         top: { type: 'string', default: '10' },
+        all: { type: 'boolean', default: false },
         json: { type: 'boolean', default: false },
         help: { type: 'boolean', short: 'h', default: false },
       },

@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { IDENTIFIERS } from './identifiers.ts';
 import { type Counted, countPiece, cut, type Piece } from './piece.ts';
 import type { File } from './walk.ts';
 
@@ -12,62 +11,54 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function write(name: string, text: string): File {
+function write(name: string, text: string | Buffer): File {
   const path = join(folder, name);
-  writeFileSync(path, text, 'latin1');
+  writeFileSync(path, text);
   const { size, mtimeMs } = statSync(path);
   return { path, size, modified: mtimeMs };
 }
 
-async function* each<T>(items: readonly T[]): AsyncGenerator<T> {
-  yield* items;
-}
+const pieces = (files: readonly File[], bytes: number, isAll = false): Piece[] => [...cut(files, isAll, bytes)];
 
-async function pieces(files: readonly File[], bytes: number): Promise<Piece[]> {
-  const all: Piece[] = [];
-  for await (const piece of cut(each(files), bytes)) all.push(piece);
-  return all;
-}
-
-function countAll(all: readonly Piece[]): Counted {
+function countAll(all: readonly Piece[], isAll = false): Counted {
   const counts = new Map<string, number>();
   const skipped = all.flatMap((piece) => {
-    const counted = countPiece(piece);
+    const counted = countPiece(piece, isAll);
     for (const [word, count] of counted.counts) counts.set(word, (counts.get(word) ?? 0) + count);
     return [...counted.skipped];
   });
   return { counts, skipped };
 }
 
-function naive(texts: readonly string[]): Map<string, number> {
-  const counts = new Map<string, number>();
-  for (const text of texts)
-    for (const [word] of text.matchAll(IDENTIFIERS)) counts.set(word, (counts.get(word) ?? 0) + 1);
-  return counts;
-}
+const TEXT = `const größe = größe × 9x; // 名前。𝒳1 ab$ ${'m'.repeat(128)} ${'n'.repeat(129)} 9×tail`;
+const WORDS = { const: 1, größe: 2, 名前: 1, 𝒳1: 1, ab$: 1, ['m'.repeat(128)]: 1, tail: 1 };
 
 describe('pieces', () => {
-  it('count each identifier once, wherever files are cut', async () => {
-    const texts = [
-      '',
-      'one',
-      'const ab = one + 9x; // ab$ _c',
-      `${'l'.repeat(127)} ${'m'.repeat(128)} ${'n'.repeat(129)} é${'o'.repeat(3)}é`,
-      'x'.repeat(300),
-      'tail9 9tail',
-    ];
-    const files = texts.map((text, at) => write(`${at}.txt`, text));
-    const expected = naive(texts);
-    for (let bytes = 1; bytes < 600; bytes++) {
-      const all = await pieces(files, bytes);
-      expect(all.map(({ id }) => id)).toEqual(all.map((_, at) => at));
-      expect(countAll(all).counts, `pieces of ${bytes} bytes`).toEqual(expected);
-    }
+  it.each([
+    ['UTF-8', Buffer.from(TEXT)],
+    ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${TEXT}`)],
+    ['UTF-16LE', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
+    ['UTF-16BE', Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16()],
+    ['UTF-16LE without a byte order mark', Buffer.from(TEXT, 'utf16le')],
+    ['UTF-16BE without a byte order mark', Buffer.from(TEXT, 'utf16le').swap16()],
+  ])('count each identifier in %s once, wherever the file is cut', (name, bytes) => {
+    const files = [write('empty', ''), write(name, bytes)];
+    for (let size = 1; size <= bytes.length; size++)
+      expect(Object.fromEntries(countAll(pieces(files, size)).counts), `pieces of ${size} bytes`).toEqual(WORDS);
   });
 
-  it('combine small files and split large ones', async () => {
+  it('skip generated files unless all files are wanted', () => {
+    const names = ['a.js.map', 'a.min.js', 'package-lock.json'];
+    const files = [...names.map((name) => write(name, 'CAAC')), write('bundle.js', 'e=1;'.repeat(500))];
+    files.push(write('prose.md', 'word '.repeat(500)));
+    const { counts, skipped } = countAll(pieces(files, 100));
+    expect([[...counts], skipped]).toEqual([[['word', 500]], Array(4).fill('generated')]);
+    expect(Object.fromEntries(countAll(pieces(files, 100, true), true).counts)).toEqual({ CAAC: 3, e: 500, word: 500 });
+  });
+
+  it('combine small files and split large ones', () => {
     const files = ['aa', 'bb', 'c'.repeat(10)].map((text, at) => write(`size-${at}.txt`, text));
-    const all = await pieces(files, 6);
+    const all = pieces(files, 6);
     expect(all.map(({ slices }) => slices.map(({ from, to }) => [from, to]))).toEqual([
       [
         [0, 2],
@@ -79,12 +70,12 @@ describe('pieces', () => {
     ]);
   });
 
-  it('skip binary, changed and deleted files, and report each once', async () => {
+  it('skip binary, changed and deleted files, and report each once', () => {
     const binary = write('binary', `text ${'x '.repeat(50)}\0`);
     const changed = write('changed', 'text');
     utimesSync(changed.path, 1, 1);
     const gone = { path: join(folder, 'gone'), size: 4, modified: 1 };
-    const { counts, skipped } = countAll(await pieces([binary, changed, gone], 20));
+    const { counts, skipped } = countAll(pieces([binary, changed, gone], 20));
     expect(counts.size).toBe(0);
     expect(skipped.toSorted()).toEqual(['binary', 'changed', 'unreadable']);
   });

@@ -1,13 +1,11 @@
 /**
  * Divides files into pieces of similar size, which bounds memory and balances the work. Small files are combined and
- * large files are split.
- *
- * An identifier belongs to the piece in which it starts. Each slice is therefore read with one byte before it, and
- * enough bytes after it for the longest identifier.
+ * large files are split. A reader moves each cut forward to the next separator, so that no identifier is split.
  */
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { BINARY_PREFIX, IDENTIFIER_MAX, IDENTIFIERS, isBinary } from './identifiers.ts';
+import { decode, type Encoding, HEAD_BYTES, kindOf } from './file-kind.ts';
+import { countIdentifiers, isSeparator } from './identifiers.ts';
 import type { File } from './walk.ts';
 
 /** The byte range of a file from `from` up to, but excluding, `to`. */
@@ -23,7 +21,7 @@ export interface Piece {
 }
 
 /** Why a file was skipped. */
-export type Skip = 'binary' | 'unreadable' | 'changed';
+export type Skip = 'binary' | 'generated' | 'unreadable' | 'changed';
 
 export interface Counted {
   readonly counts: Map<string, number>;
@@ -31,74 +29,81 @@ export interface Counted {
   readonly skipped: readonly Skip[];
 }
 
-export const PIECE_BYTES = 2 ** 17;
+/** A larger piece repeats more of its identifiers, so its batch is smaller in proportion. */
+export const PIECE_BYTES = 2 ** 20;
 /** The maximum slices per piece. Empty files would otherwise never fill one. */
 const SLICES_MAX = 256;
+/** The number of bytes read at a time in the search for a separator. */
+const SEARCH_BYTES = 512;
 
 /** Yields pieces with consecutive ids starting at 0. */
-export async function* cut(files: AsyncIterable<File>, bytes: number = PIECE_BYTES): AsyncGenerator<Piece> {
+export function* cut(files: Iterable<File>, isAll: boolean, bytes: number = PIECE_BYTES): Generator<Piece> {
   let id = 0;
   let slices: Slice[] = [];
-  let room = bytes;
-  for await (const file of files) {
+  let free = bytes;
+  for (const file of files) {
+    // A large file that will be skipped is no work. Its empty slice lets a reader report it.
+    const isSkipped = file.size > bytes && readSlice({ file, from: 0, to: 0 }, isAll, () => {}) !== undefined;
+    const size = isSkipped ? 0 : file.size;
     let from = 0;
     do {
-      const to = Math.min(file.size, from + room);
+      const to = Math.min(size, from + free);
       slices.push({ file, from, to });
-      room -= to - from;
+      free -= to - from;
       from = to;
-      if (room > 0 && slices.length < SLICES_MAX) continue;
+      if (free > 0 && slices.length < SLICES_MAX) continue;
       yield { id: id++, slices };
       slices = [];
-      room = bytes;
-    } while (from < file.size);
+      free = bytes;
+    } while (from < size);
   }
   if (slices.length > 0) yield { id, slices };
 }
 
-/**
- * Counts the identifiers that start in a piece. Reads synchronously, which is much faster for small files and blocks
- * only a worker thread.
- */
-export function countPiece({ slices }: Piece): Counted {
+/** Counts the identifiers of a piece. Reads synchronously, which is faster and blocks only a worker thread. */
+export function countPiece({ slices }: Piece, isAll: boolean): Counted {
   const counts = new Map<string, number>();
   const skipped: Skip[] = [];
   for (const slice of slices) {
-    const skip = countSlice(slice, counts);
+    const skip = readSlice(slice, isAll, (text) => countIdentifiers(text, counts));
     if (skip !== undefined && slice.from === 0) skipped.push(skip);
   }
   return { counts, skipped };
 }
 
-function countSlice({ file, from, to }: Slice, counts: Map<string, number>): Skip | undefined {
-  let descriptor: number;
+/** Passes the text of a slice to `use`, or returns why its file is skipped. */
+function readSlice({ file, from, to }: Slice, isAll: boolean, use: (text: string) => void): Skip | undefined {
+  let descriptor: number | undefined;
   try {
     descriptor = openSync(file.path, 'r');
-  } catch {
-    return 'unreadable';
-  }
-  try {
     const { size, mtimeMs } = fstatSync(descriptor);
     if (size !== file.size || mtimeMs !== file.modified) return 'changed';
-    if (from > 0 && isBinary(readBytes(descriptor, 0, BINARY_PREFIX))) return 'binary';
-    const lead = from > 0 ? 1 : 0;
-    const bytes = readBytes(descriptor, from - lead, Math.min(size, to + Math.max(IDENTIFIER_MAX, BINARY_PREFIX)));
-    if (from === 0 && isBinary(bytes)) return 'binary';
-    countFrom(bytes.toString('latin1', 0, lead + to - from + IDENTIFIER_MAX), lead, lead + to - from, counts);
+    const isWhole = from === 0 && to === size;
+    const head = readBytes(descriptor, 0, isWhole ? size : Math.min(size, HEAD_BYTES));
+    const kind = kindOf(file.path, head, isAll);
+    if (kind === 'binary' || kind === 'generated') return kind;
+    const start = from === 0 ? 0 : nextSeparator(descriptor, kind, from, to);
+    if (isWhole) use(decode(head, kind));
+    else if (start < to) use(decode(readBytes(descriptor, start, nextSeparator(descriptor, kind, to, size)), kind));
     return undefined;
   } catch {
     return 'unreadable';
   } finally {
-    closeSync(descriptor);
+    if (descriptor !== undefined) closeSync(descriptor);
   }
 }
 
-function countFrom(text: string, begin: number, end: number, counts: Map<string, number>): void {
-  for (const match of text.matchAll(IDENTIFIERS)) {
-    if (match.index < begin) continue;
-    if (match.index >= end) break;
-    counts.set(match[0], (counts.get(match[0]) ?? 0) + 1);
+/** Returns the offset of the first separator at or after `from`, or `end` if none starts before it. */
+function nextSeparator(descriptor: number, encoding: Encoding, from: number, end: number): number {
+  const width = encoding === 'utf8' ? 1 : 2;
+  for (let offset = from + (from % width); offset < end; offset += SEARCH_BYTES) {
+    const bytes = readBytes(descriptor, offset, offset + SEARCH_BYTES);
+    for (let at = 0; at + width <= bytes.length && offset + at < end; at += width) {
+      const code = encoding === 'utf16be' ? bytes.readUInt16BE(at) : bytes.readUIntLE(at, width);
+      if (isSeparator(code)) return offset + at;
+    }
   }
+  return end;
 }
 
 function readBytes(descriptor: number, from: number, to: number): Buffer {

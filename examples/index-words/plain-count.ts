@@ -1,7 +1,8 @@
 /** Counts the identifiers in a single-threaded loop, as a reference for the index. */
 
 import { open } from 'node:fs/promises';
-import { IDENTIFIERS, isBinary } from './identifiers.ts';
+import { decode, kindOf } from './file-kind.ts';
+import { countIdentifiers } from './identifiers.ts';
 import { walk } from './walk.ts';
 
 export interface PlainCount {
@@ -10,7 +11,6 @@ export interface PlainCount {
   readonly found: number;
   /** Text files, which were counted. */
   readonly files: number;
-  readonly binary: number;
   /** The number of files modified after `since`. If there are any, the counts may differ. */
   readonly changed: number;
 }
@@ -20,7 +20,7 @@ export interface PlainCount {
  * @param onFile Called with the number of files found so far.
  */
 export async function plainCount(
-  folder: string,
+  { folder, isAll }: { readonly folder: string; readonly isAll: boolean },
   since: number,
   signal: AbortSignal,
   onFile: (files: number) => void,
@@ -28,27 +28,20 @@ export async function plainCount(
   const counts = new Map<string, number>();
   let found = 0;
   let files = 0;
-  let binary = 0;
   let changed = 0;
-  for await (const { path, size, modified } of walk(folder, { links: 0, unreadable: 0, tooLarge: 0 })) {
+  for (const { path, size, modified } of walk(folder, { links: 0, unreadable: 0, tooLarge: 0 })) {
     signal.throwIfAborted();
     onFile(++found);
     if (modified >= since) changed++;
     const bytes = await read(path, size).catch(() => undefined);
     if (bytes === undefined) continue;
-    if (isBinary(bytes)) {
-      binary++;
-      continue;
-    }
-    for (const [word] of bytes.toString('latin1').matchAll(IDENTIFIERS)) {
-      const count = counts.get(word);
-      // Copy each new word. A match is a slice of the file's text, and as a key it would keep all that text in memory.
-      if (count === undefined) counts.set(Buffer.from(word, 'latin1').toString('latin1'), 1);
-      else counts.set(word, count + 1);
-    }
+    const kind = kindOf(path, bytes, isAll);
+    if (kind === 'binary' || kind === 'generated') continue;
+    // Copy each new word. A match is a slice of the file's text, and as a key it would keep all that text in memory.
+    countIdentifiers(decode(bytes, kind), counts, (word) => Buffer.from(word).toString());
     files++;
   }
-  return { counts, found, files, binary, changed };
+  return { counts, found, files, changed };
 }
 
 /** Reads at most the listed size. Files in `/proc` report size 0, and some never end. */

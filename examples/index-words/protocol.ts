@@ -3,41 +3,43 @@
 import type { Ref } from 'troupe';
 import type { Piece, Skip } from './piece.ts';
 
-/** Read this piece, and deliver its identifiers to these shards. */
-export interface Order {
-  readonly piece: Piece;
-  readonly shards: readonly number[];
+/** One incarnation of a shard. */
+export interface Target {
+  readonly shard: number;
+  readonly incarnation: number;
 }
 
-/** The identifiers of one piece that belong to one shard. Resent until confirmed, and deduplicated by piece id. */
-export interface Batch {
-  readonly piece: number;
-  readonly words: readonly string[];
+/** Read this piece, and deliver its identifiers to this incarnation of a shard. */
+export interface Order {
+  readonly piece: Piece;
+  readonly target: Target;
+}
+
+/** Identifiers with their counts, for one incarnation of a shard or from it. */
+export interface Entries {
+  readonly incarnation: number;
+  /** Separated by spaces. One string is cheaper to send than many, and keeps no file's text in memory. */
+  readonly words: string;
   readonly counts: readonly number[];
 }
 
-/** Confirms that this incarnation of the shard holds the batch. `isRepeat` means that it already had it. */
-export interface Ack {
-  readonly incarnation: number;
-  readonly isRepeat: boolean;
+/** The identifiers of one piece. Resent until the shard answers, and deduplicated by piece id. */
+export interface Batch extends Entries {
+  readonly piece: number;
 }
+
+/** `repeat` means that the shard already had the batch, and `outdated` that it was for an earlier incarnation. */
+export type Ack = 'added' | 'repeat' | 'outdated';
 
 /** The result of an order. */
 export interface Report {
   readonly reader: number;
   readonly piece: number;
-  /** By shard. */
-  readonly acks: ReadonlyMap<number, Ack>;
+  readonly target: Target;
+  readonly ack: Ack;
   readonly skipped: readonly Skip[];
   /** The number of retried deliveries. */
   readonly retries: number;
-}
-
-/** A chunk of a shard's counts. */
-export interface Entries {
-  readonly incarnation: number;
-  readonly words: readonly string[];
-  readonly counts: readonly number[];
 }
 
 export interface LedgerProtocol {
@@ -58,4 +60,13 @@ export interface ReaderProtocol {
 export interface ShardProtocol {
   add(batch: Batch): Ack;
   entries(): AsyncIterable<Entries>;
+}
+
+/** Adds entries to a table of counts. */
+export function addEntries(table: Map<string, number>, { words, counts }: Entries): void {
+  const list = words.split(' ');
+  for (let at = 0; at < counts.length; at++) {
+    const word = list[at] as string;
+    table.set(word, (table.get(word) ?? 0) + (counts[at] as number));
+  }
 }

@@ -1,10 +1,6 @@
-/**
- * Reads pieces and sends each shard its batch, retrying until the shard confirms it. A reader handles one piece at a
- * time, so it has at most one unconfirmed batch per shard.
- */
+/** Reads one piece at a time and sends its batch to a shard, retrying until the shard answers. */
 
 import { type Context, defineActor, isTroupeError, type Ref } from 'troupe';
-import { shardOf } from './identifiers.ts';
 import { countPiece } from './piece.ts';
 import type { Ack, Batch, LedgerProtocol, Order, ShardProtocol } from './protocol.ts';
 
@@ -15,46 +11,31 @@ const RETRY_DELAY = 10;
 /** After this many retries the reader fails, and its supervisor restarts it. */
 const ATTEMPTS_MAX = 10;
 
-export interface ReaderPlace {
+export interface ReaderSetup {
   readonly reader: number;
   readonly ledger: Ref<LedgerProtocol>;
   readonly shards: readonly Ref<ShardProtocol>[];
+  /** Whether generated files are counted too. */
+  readonly isAll: boolean;
 }
 
 export const Reader = defineActor(import.meta, 'Reader', {
-  init: (place: ReaderPlace) => ({ ...place }),
+  init: (setup: ReaderSetup) => ({ ...setup }),
   hooks: {
     started({ reader, ledger }, ctx) {
       ledger.tell.readerStarts({ reader, ref: ctx.self });
     },
   },
   on: {
-    async read({ reader, ledger, shards }, { piece, shards: lacking }: Order, ctx) {
-      const { counts, skipped } = countPiece(piece);
-      const batches = split(counts, piece.id, shards.length);
-      const delivered = await Promise.all(
-        lacking.map((shard) => deliver(shards[shard] as Ref<ShardProtocol>, batches[shard] as Batch, ctx)),
-      );
-      ledger.tell.report({
-        reader,
-        piece: piece.id,
-        acks: new Map(lacking.map((shard, at) => [shard, (delivered[at] as Delivery).ack])),
-        skipped,
-        retries: delivered.reduce((sum, { retries }) => sum + retries, 0),
-      });
+    async read({ reader, ledger, shards, isAll }, { piece, target }: Order, ctx) {
+      const { counts, skipped } = countPiece(piece, isAll);
+      const words = [...counts.keys()].join(' ');
+      const batch = { piece: piece.id, incarnation: target.incarnation, words, counts: [...counts.values()] };
+      const { ack, retries } = await deliver(shards[target.shard] as Ref<ShardProtocol>, batch, ctx);
+      ledger.tell.report({ reader, piece: piece.id, target, ack, skipped, retries });
     },
   },
 });
-
-function split(counts: ReadonlyMap<string, number>, piece: number, shards: number): Batch[] {
-  const batches = Array.from({ length: shards }, () => ({ piece, words: [] as string[], counts: [] as number[] }));
-  for (const [word, count] of counts) {
-    const batch = batches[shardOf(word, shards)];
-    batch?.words.push(word);
-    batch?.counts.push(count);
-  }
-  return batches;
-}
 
 interface Delivery {
   readonly ack: Ack;

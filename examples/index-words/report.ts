@@ -1,6 +1,7 @@
 /** The results of `npm start`, as data and as text. */
 
 import type { Index } from './indexing.ts';
+import { isName } from './names.ts';
 import type { Options } from './options.ts';
 import { differences, type PlainCount } from './plain-count.ts';
 import type { Timeline } from './timeline.ts';
@@ -17,18 +18,24 @@ export interface Seconds {
 
 export function makeReport(options: Options, index: Index, plain: PlainCount, seconds: Seconds, timeline: Timeline) {
   const { counts, files, passed, progress } = index;
-  const { binary, unreadable, changed } = progress.skipped;
-  const indexed = files - binary - unreadable - changed;
+  const { binary, generated, unreadable, changed } = progress.skipped;
+  const indexed = files - binary - generated - unreadable - changed;
   const different = differences(counts, plain.counts, DIFFERENCES_MAX);
+  const ranked = [...counts].sort(([a, m], [b, n]) => n - m || (a < b ? -1 : 1));
+  const topOf = (isShown: (word: string) => boolean) =>
+    ranked
+      .values()
+      .filter(([word]) => isShown(word))
+      .take(options.top)
+      .map(([word, count]) => ({ word, count }))
+      .toArray();
   return {
     folder: options.folder,
     nodes: options.nodes,
-    files: { indexed, binary, changed, ...passed, unreadable: passed.unreadable + unreadable },
+    files: { indexed, binary, generated, changed, ...passed, unreadable: passed.unreadable + unreadable },
     identifiers: { total: sum(counts), different: counts.size },
-    top: [...counts]
-      .sort(([a, m], [b, n]) => n - m || (a < b ? -1 : 1))
-      .slice(0, options.top)
-      .map(([word, count]) => ({ word, count })),
+    top: topOf(() => true),
+    topNames: topOf(isName),
     seconds,
     batches: {
       confirmed: progress.confirmed,
@@ -56,18 +63,14 @@ export function makeReport(options: Options, index: Index, plain: PlainCount, se
   };
 }
 
-export function renderReport({ folder, nodes, files, identifiers, top, seconds, batches, supervision, proof }: Report) {
-  const width = Math.max(...top.map(({ word }) => word.length), 0);
+export function renderReport(report: Report): string {
+  const { folder, nodes, files, identifiers, seconds, batches, supervision, proof } = report;
   const lines = [
     `Indexed ${n(files.indexed)} text files in ${folder}: ${n(identifiers.total)} identifiers, ${n(identifiers.different)} distinct.`,
-    `Skipped: ${n(files.binary)} binary, ${n(files.links)} symbolic links, ${n(files.tooLarge)} too large, ${n(files.unreadable)} unreadable, ${n(files.changed)} changed during the run.`,
+    `Skipped: ${n(files.binary)} binary, ${n(files.generated)} generated (see --all), ${n(files.links)} symbolic links, ${n(files.tooLarge)} too large, ${n(files.unreadable)} unreadable, ${n(files.changed)} changed during the run.`,
     `Took ${seconds.index.toFixed(2)} s on ${nodes} ${nodes === 1 ? 'node' : 'nodes'}, including any recovery. The single-threaded count took ${seconds.plain.toFixed(2)} s.`,
     '',
-    'Most frequent',
-    ...top.map(
-      ({ word, count }, at) => `${String(at + 1).padStart(4)}  ${word.padEnd(width)}  ${n(count).padStart(12)}`,
-    ),
-    ...(top.length === 0 ? ['  No identifiers were found.'] : []),
+    ...renderTop(report),
     '',
     'What the supervisor did',
     ...supervision.happenings.map(({ at, what }) => `  ${at.toFixed(2).padStart(6)} s  ${what}`),
@@ -80,6 +83,21 @@ export function renderReport({ folder, nodes, files, identifiers, top, seconds, 
     ...renderProof(proof, identifiers),
   ];
   return `${lines.join('\n')}\n`;
+}
+
+/** Shows the two rankings side by side. */
+function renderTop({ top, topNames }: Report): string[] {
+  if (top.length === 0) return ['No identifiers were found.'];
+  const column = (heading: string, ranking: Report['top']): string[] => {
+    const width = Math.max(...ranking.map(({ word }) => word.length), 12);
+    const rows = ranking.map(
+      ({ word, count }, at) => `${String(at + 1).padStart(4)}  ${word.padEnd(width)}  ${n(count).padStart(10)}`,
+    );
+    return [heading, ...rows].map((row) => row.padEnd(width + 24));
+  };
+  const names = column('Most frequent names', topNames);
+  const all = column('With keywords and common words', top);
+  return all.map((row, at) => `${names[at] ?? ' '.repeat(names[0]?.length ?? 0)}${row}`.trimEnd());
 }
 
 function renderProof(proof: Report['proof'], identifiers: Report['identifiers']): string[] {

@@ -1,21 +1,21 @@
 /**
- * One partition of the index, kept only in memory. A shard starts empty, and notifies the ledger before it accepts
+ * The counts of some pieces, kept only in memory. A shard starts empty, and notifies the ledger before it accepts
  * batches.
  */
 
 import { defineActor, type Ref } from 'troupe';
-import type { Ack, Batch, Entries, LedgerProtocol } from './protocol.ts';
+import { type Ack, addEntries, type Batch, type Entries, type LedgerProtocol } from './protocol.ts';
 
 /** The number of words per chunk of `entries`. */
 const CHUNK = 2_048;
 
-export interface ShardPlace {
+export interface ShardSetup {
   readonly shard: number;
   readonly ledger: Ref<LedgerProtocol>;
 }
 
 export const Shard = defineActor(import.meta, 'Shard', {
-  init: ({ shard, ledger }: ShardPlace) => ({
+  init: ({ shard, ledger }: ShardSetup) => ({
     shard,
     ledger,
     incarnation: 0,
@@ -29,24 +29,18 @@ export const Shard = defineActor(import.meta, 'Shard', {
     },
   },
   on: {
-    add({ incarnation, held, counts }, { piece, words, counts: more }: Batch): Ack {
-      if (held.has(piece)) return { incarnation, isRepeat: true };
-      held.add(piece);
-      for (const [at, word] of words.entries()) counts.set(word, (counts.get(word) ?? 0) + (more[at] ?? 0));
-      return { incarnation, isRepeat: false };
+    add({ incarnation, held, counts }, batch: Batch): Ack {
+      if (batch.incarnation !== incarnation) return 'outdated';
+      if (held.has(batch.piece)) return 'repeat';
+      held.add(batch.piece);
+      addEntries(counts, batch);
+      return 'added';
     },
     async *entries({ incarnation, counts }): AsyncGenerator<Entries> {
-      let words: string[] = [];
-      let numbers: number[] = [];
-      for (const [word, count] of counts) {
-        words.push(word);
-        numbers.push(count);
-        if (words.length < CHUNK) continue;
-        yield { incarnation, words, counts: numbers };
-        words = [];
-        numbers = [];
-      }
-      yield { incarnation, words, counts: numbers };
+      const [words, numbers] = [[...counts.keys()], [...counts.values()]];
+      // An empty shard yields once too, to report its incarnation.
+      for (let at = 0; at === 0 || at < words.length; at += CHUNK)
+        yield { incarnation, words: words.slice(at, at + CHUNK).join(' '), counts: numbers.slice(at, at + CHUNK) };
     },
   },
 });

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { walk } from './walk.ts';
 
 // Root may enter every folder.
-it.skipIf(process.getuid?.() === 0)('walk skips files in a folder that can be listed but not entered', async () => {
+it.skipIf(process.getuid?.() === 0)('walk skips files in a folder that can be listed but not entered', () => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-walk-'));
   const closed = join(folder, 'closed');
   mkdirSync(closed);
@@ -15,7 +15,7 @@ it.skipIf(process.getuid?.() === 0)('walk skips files in a folder that can be li
   try {
     const passed = { links: 0, unreadable: 0, tooLarge: 0 };
     const found: string[] = [];
-    for await (const { path } of walk(folder, passed)) found.push(path);
+    for (const { path } of walk(folder, passed)) found.push(path);
     expect({ found, passed }).toEqual({
       found: [join(folder, 'open')],
       passed: { links: 0, unreadable: 1, tooLarge: 0 },

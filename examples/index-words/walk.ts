@@ -1,7 +1,6 @@
 /** Lists the files under a folder in a deterministic order, without following symbolic links. */
 
-import { type Dirent, lstatSync, type Stats } from 'node:fs';
-import { readdir } from 'node:fs/promises';
+import { type Dirent, lstatSync, readdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 
 export interface File {
@@ -23,10 +22,10 @@ export interface Passed {
 export const FILE_MAX = 2 ** 28;
 
 /** @param passed Receives the counts of skipped entries. */
-export async function* walk(folder: string, passed: Passed): AsyncGenerator<File> {
+export function* walk(folder: string, passed: Passed): Generator<File> {
   let entries: Dirent[];
   try {
-    entries = await readdir(folder, { withFileTypes: true });
+    entries = readdirSync(folder, { withFileTypes: true });
   } catch {
     passed.unreadable++;
     return;
