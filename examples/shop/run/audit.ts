@@ -54,20 +54,35 @@ export function audit({ products, carts, statuses }: Expectations, books: Books)
     'every failed order was compensated': [...statuses]
       .filter(([, status]) => status !== 'completed' && status !== 'compensated')
       .map(([id, status]) => `${id} is ${status}`),
-    'the order book has exactly the completed orders': differences(oncePerCompleted, totals(orders, ({ id }) => [id, 1])),
+    'the order book has exactly the completed orders': differences(
+      oncePerCompleted,
+      totals(orders, ({ id }) => [id, 1]),
+    ),
     'payments match the orders': differences(due, ledger.charged),
-    'sold items match the orders': differences(ordered, totals(stock.products.values(), ({ sku, sold }) => [sku, sold])),
-    'all other items are in stock': differences(left, totals(stock.products.values(), ({ sku, available }) => [sku, available])),
+    'sold items match the orders': differences(
+      ordered,
+      totals(stock.products.values(), ({ sku, sold }) => [sku, sold]),
+    ),
+    'all other items are in stock': differences(
+      left,
+      totals(stock.products.values(), ({ sku, available }) => [sku, available]),
+    ),
     'nothing was oversold': [...left].filter(([, count]) => count < 0).map(([sku, count]) => `${sku}: ${count} left`),
     'no reservation is open': [...stock.reservations.keys()],
     'no user is over the spending limit': [...spent]
       .filter(([, cents]) => cents > SPENDING_LIMIT_CENTS)
       .map(([user, cents]) => `${user} spent ${cents}`),
-    'exactly the completed orders were mailed': differences(oncePerCompleted, totals(mailed, (id) => [id, 1])),
+    'exactly the completed orders were mailed': differences(
+      oncePerCompleted,
+      totals(mailed, (id) => [id, 1]),
+    ),
   };
 }
 
-function totals<T>(items: Iterable<T>, entry: (item: T) => readonly [key: string, amount: number]): Map<string, number> {
+function totals<T>(
+  items: Iterable<T>,
+  entry: (item: T) => readonly [key: string, amount: number],
+): Map<string, number> {
   const sums = new Map<string, number>();
   for (const item of items) {
     const [key, amount] = entry(item);

@@ -10,7 +10,12 @@ export interface Outcomes {
   readonly failures: Record<string, number>;
 }
 
-export async function placeOrders(shop: Shop, carts: Generator<Cart>, customers: number, progress: Progress): Promise<Outcomes> {
+export async function placeOrders(
+  shop: Shop,
+  carts: Generator<Cart>,
+  customers: number,
+  progress: Progress,
+): Promise<Outcomes> {
   const { statuses, failures }: Outcomes = { statuses: new Map(), failures: {} };
   // The customers share one generator, so each cart is placed once.
   const customer = async (): Promise<void> => {

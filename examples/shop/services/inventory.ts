@@ -43,7 +43,13 @@ export const Inventory = defineRaft(
   import.meta,
   'Inventory',
   plainMachine({
-    create: (): State => ({ products: new Map(), reservations: new Map(), expired: 0, barrier: new Map(), checkedAt: 0 }),
+    create: (): State => ({
+      products: new Map(),
+      reservations: new Map(),
+      expired: 0,
+      barrier: new Map(),
+      checkedAt: 0,
+    }),
     apply(state: State, command: Command, { time }): Verdict {
       expire(state, time);
       switch (command.kind) {

@@ -23,15 +23,15 @@ type MailServerRef = RefOf<typeof MailServer>;
 export const Mailer = defineActor(import.meta, 'Mailer', {
   init: (server: MailServerRef) => ({ server }),
   hooks: {
-    started: (_state, ctx) => void ctx.every(POLL_MILLISECONDS, 'poll'),
+    started: (_state, ctx) => void ctx.after(POLL_MILLISECONDS, 'poll'),
   },
   on: {
     async poll({ server }, _none: undefined, ctx) {
       // Nothing is lost on an error, because the queue delivers unacknowledged events again.
       await deliver(server, ctx).catch((error: unknown) => ctx.log.warn({ err: error }, 'Could not deliver mail.'));
+      ctx.after(POLL_MILLISECONDS, 'poll');
     },
   },
-  mailbox: { kinds: { poll: { overflow: 'coalesce' } } },
 });
 
 async function deliver(server: MailServerRef, ctx: Context): Promise<void> {

@@ -30,7 +30,9 @@ export const Registry = defineActor(import.meta, 'Registry', {
     },
     /** Returns each healthy instance of a service in turn. */
     lookup(state, service: string, ctx): Ref<unknown> {
-      const healthy = healthOf(state, ctx.now()).filter((instance) => instance.service === service && instance.isHealthy);
+      const healthy = healthOf(state, ctx.now()).filter(
+        (instance) => instance.service === service && instance.isHealthy,
+      );
       const chosen = healthy[state.lookups++ % healthy.length];
       if (chosen === undefined) throw new Refusal(`No instance of '${service}' is healthy.`);
       return chosen.ref;
