@@ -1,12 +1,12 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposable, readFile } from 'node:fs/promises';
+import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { applyOnce, type Barrier, compensateOnce } from 'troupe/saga';
 import { expect, it } from 'vitest';
+import { effectsIn, keysOf } from './fixtures/recorded.ts';
 
 const KILLS = Number(process.env['TROUPE_KILLS'] ?? (process.env['TROUPE_LONG'] === 'short' ? 2 : 20));
 const VICTIM = join(import.meta.dirname, 'fixtures/victim.ts');
@@ -44,16 +44,7 @@ it.each(['local', 'replicated'])(
       [],
     );
 
-    const barrier: Barrier<unknown> = new Map();
-    const effects = new Set<string>();
-    for (const line of (await readFile(join(directory.path, 'calls'), 'utf8')).trim().split('\n')) {
-      const [kind, key = ''] = line.split(' ');
-      if (kind === 'apply') applyOnce(barrier, key, 0, () => effects.add(key));
-      else compensateOnce(barrier, key, 0, () => effects.delete(key));
-    }
-    const completed = outcomes.filter(({ isDeclined }) => !isDeclined);
-    expect([...effects].sort()).toEqual(
-      completed.flatMap(({ id }) => [...'abcd'].map((step) => `${id}/${step}`)).sort(),
-    );
+    const completed = outcomes.filter(({ isDeclined }) => !isDeclined).map(({ id }) => id);
+    expect(effectsIn(join(directory.path, 'calls'))).toEqual(keysOf(completed));
   },
 );

@@ -15,9 +15,9 @@ const ASK_TIMEOUT = 2 * PENDING_MILLISECONDS;
 const UNAVAILABLE_MILLISECONDS = 30_000;
 const PAUSE_MILLISECONDS = { min: 10, max: 250 };
 
-/** Returns the receptionist key of the orchestrators that share a log. */
-export function orchestratorsKey(name: string): string {
-  return `troupe/saga/${name}`;
+/** Returns the receptionist key of the orchestrators that share a log. A log within one process is private to it. */
+export function orchestratorsKey({ process = '' }: ClientHost, name: string, isClustered: boolean): string {
+  return isClustered ? `troupe/saga/cluster/${name}` : `troupe/saga/process/${encodeURIComponent(process)}/${name}`;
 }
 
 export class Connection {
@@ -29,11 +29,11 @@ export class Connection {
   #active: OrchestratorRef | undefined;
   #isClosed = false;
 
-  constructor(host: ClientHost, name: string, refs: readonly OrchestratorRef[]) {
+  constructor(host: ClientHost, name: string, key: string, refs: readonly OrchestratorRef[]) {
     this.host = host;
     this.name = name;
     this.#refs = refs;
-    this.#stopWatching = host.watch(orchestratorsKey(name), (current) => {
+    this.#stopWatching = host.watch(key, (current) => {
       this.#refs = current as readonly OrchestratorRef[];
     });
   }

@@ -1,4 +1,5 @@
 /** Counts the events of one epoch, and keeps the latest of them for watchers. */
+import type { ClientHost } from '@troupe/replication';
 import { type OrchestratorState, SAGA_STATUSES, type SagaEvent, type SagaStatus } from '@troupe/saga';
 
 /** A watcher that falls behind by more events than this may miss some. */
@@ -20,6 +21,8 @@ export interface SagaMetrics {
   readonly epoch: number;
   /** The node of the orchestrator. */
   readonly node: string;
+  /** The process of the orchestrator, or undefined outside a cluster. */
+  readonly process: string | undefined;
   /** The sagas in the log now, by status. */
   readonly stored: Readonly<Record<SagaStatus, number>>;
   /** How many sagas were started, were resumed, and reached each of these statuses. */
@@ -55,10 +58,10 @@ export class EventHistory {
     return Array.from({ length: this.count - from }, (_, at) => this.#ring[(from + at) % EVENTS_KEPT] as SagaEvent);
   }
 
-  metrics(epoch: number, node: string, { runs }: OrchestratorState): SagaMetrics {
+  metrics(epoch: number, { node, process }: ClientHost, { runs }: OrchestratorState): SagaMetrics {
     const stored = Object.fromEntries(SAGA_STATUSES.map((status) => [status, 0])) as Record<SagaStatus, number>;
     for (const run of runs.values()) if (run.stored !== undefined) stored[run.stored.status]++;
-    return { epoch, node, stored, totals: this.#totals, steps: Object.fromEntries(this.#steps) };
+    return { epoch, node, process, stored, totals: this.#totals, steps: Object.fromEntries(this.#steps) };
   }
 }
 

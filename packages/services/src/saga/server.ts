@@ -73,7 +73,7 @@ export class Server {
       case 'list':
         return done(this.#list(call));
       case 'metrics':
-        return done(this.#history.metrics(this.session.epoch, this.#setup.host.node, this.session.state));
+        return done(this.#history.metrics(this.session.epoch, this.#setup.host, this.session.state));
       case 'events':
         return this.#watch(call.cursor, respond);
     }

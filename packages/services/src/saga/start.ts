@@ -100,23 +100,19 @@ export async function start<Data, Env, Results>(
     mustBeName('storage.directory', storage.directory);
   }
 
-  // Handles could not tell the orchestrators of separate logs apart, because the receptionist spans the cluster.
-  if (host.process !== undefined && options.processes === undefined)
-    throw optionInvalid('processes', 'the processes that keep the log, in a system with a cluster', undefined);
-
   await using resources = new AsyncDisposableStack();
   const logs = await prepareLog(system, name, options, lease, resources);
+  const offer = orchestratorsKey(host, name, options.processes !== undefined);
   const refs: OwnedRef<OrchestratorProtocol>[] = [];
   for (const [node, log] of logs) {
     const setup: CandidateSetup = { name, log, env, unfinishedMax, finishedMax };
-    const offer = orchestratorsKey(name);
     // A restart would silently forget the sagas in memory.
     const restart = log === 'memory' ? 'temporary' : 'transient';
     const spawning = spawnReachable(host, saga.actor, setup, { node, offer, restart, name: `${offer}/${refs.length}` });
     refs.push(resources.use(await spawning.catch((error: unknown) => Promise.reject(explainNameTaken(error, name)))));
   }
   await Promise.all(refs.map((ref) => ref.ask.ready(undefined, { timeout: Infinity })));
-  const connection = resources.adopt(new Connection(host, name, refs), (opened) => opened.close());
+  const connection = resources.adopt(new Connection(host, name, offer, refs), (opened) => opened.close());
   const owned = resources.move();
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => (closing ??= owned.disposeAsync());
@@ -137,12 +133,15 @@ export async function connect<Data, Env, Results>(
   mustHaveOnly('saga.connect', options, ['saga', 'name']);
   const host = clientHost(owner);
   const name = nameOf(options);
-  return await cachedClient(host, orchestratorsKey(name), () => open<Data, Results>(host, name));
+  return await cachedClient(host, `saga/${name}`, () => open<Data, Results>(host, name));
 }
 
 async function open<Data, Results>(host: ClientHost, name: string): Promise<SagaHandle<Data, Results>> {
-  const refs = (await host.find(orchestratorsKey(name))) as readonly OrchestratorRef[];
-  if (refs.length > 0) return new SagaHandle(new Connection(host, name, refs));
+  for (const isClustered of [false, true]) {
+    const key = orchestratorsKey(host, name, isClustered);
+    const refs = (await host.find(key)) as readonly OrchestratorRef[];
+    if (refs.length > 0) return new SagaHandle(new Connection(host, name, key, refs));
+  }
   const message = `No orchestrator of the sagas '${name}' is running. Call saga.start first, or check the name.`;
   throw sagaError('TROUPE_SAGA_NOT_RUNNING', message, { name });
 }
