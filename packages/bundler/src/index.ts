@@ -1,1 +1,2 @@
-export { IDENTITY } from './identity.ts';
+export { BUNDLER_ERRORS } from './errors.ts';
+export { type TroupePlugin, troupePlugin } from './plugin.ts';
