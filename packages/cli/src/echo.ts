@@ -1,4 +1,4 @@
-/** The actor that `troupe doctor` spawns on every worker node. */
+/** The actor that `troupe doctor` and `troupe bench` spawn on worker nodes. */
 
 import { defineActor } from '@troupe/actors';
 
@@ -9,7 +9,7 @@ export const Echo = defineActor(import.meta, 'Echo', {
   init: (_?: undefined) => ({ heard: 0 }),
   on: {
     echo: (_state, value: Value) => value,
-    hear(state, _n: number) {
+    hear(state, _value: Value) {
       state.heard++;
     },
     heard: (state) => state.heard,
