@@ -33,7 +33,7 @@ function refuseThreads(count: number): Disposable {
   return { [Symbol.dispose]: () => use(Real) };
 }
 
-it('a bundled system fails with advice to mark packages as external', async () => {
+it('a bundled system fails with advice to use the bundler plugin', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const input = fileURLToPath(import.meta.resolve('troupe'));
@@ -42,7 +42,7 @@ it('a bundled system fails with advice to mark packages as external', async () =
   const { createSystem } = await import(pathToFileURL(file).href);
   await expect(createSystem({ nodes: 1, logLevel: 'fatal' })).rejects.toMatchObject({
     code: 'TROUPE_NODE_START',
-    message: expect.stringContaining('is missing because Troupe was bundled: mark packages as external'),
+    message: expect.stringContaining('is missing because Troupe was bundled: use the plugin in'),
   });
 });
 

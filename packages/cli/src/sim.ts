@@ -46,6 +46,12 @@ const COUNT_MAX = 2 ** 31;
 /** Below the longest delay of a Node.js timer. */
 const SECONDS_MAX = 2_000_000;
 
+const USAGE_CODES: ReadonlySet<string> = new Set([
+  'TROUPE_SIM_DEFINITION',
+  'TROUPE_SIM_SCHEDULE',
+  'TROUPE_SIM_RUNTIME',
+]);
+
 const HELP = `Usage: troupe sim PROTOCOL|MODULE [--seeds N | --seed N | --replay FILE] [OPTION …]
        troupe sim --list [--json]
 
@@ -85,7 +91,7 @@ export const sim: Command = {
     try {
       return parsed.replay === undefined ? await runSeeds(parsed) : await replay(parsed, parsed.replay);
     } catch (error) {
-      if (isTroupeError(error) && (error.code === 'TROUPE_SIM_DEFINITION' || error.code === 'TROUPE_SIM_SCHEDULE'))
+      if (isTroupeError(error) && USAGE_CODES.has(error.code))
         throw new UsageError('sim', definitionErrorText(parsed, error));
       throw error;
     }

@@ -31,6 +31,7 @@ export const SIM_ERRORS = {
   TROUPE_SIM_ENDLESS:
     'A handler, step or property did not return in time. Look for an infinite loop in the event that the message names.',
   TROUPE_SIM_MEMORY: 'A run exceeded its memory limit. Look for unbounded growth in the event that the message names.',
+  TROUPE_SIM_RUNTIME: 'The simulator was started on Bun or Deno. Run it with Node.js.',
   TROUPE_SIM_MODEL: 'A model or property threw during state exploration. Fix the error that the message reports.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 

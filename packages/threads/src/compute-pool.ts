@@ -18,6 +18,7 @@ import {
 import { isTroupeError } from '@troupe/protocol';
 import type PQueue from 'p-queue';
 import type { Piscina } from 'piscina';
+import { isCommonJs } from './import-module.ts';
 import { safeLogger } from './log.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
@@ -36,6 +37,9 @@ export interface ComputePoolOptions {
   readonly queueMax?: number;
 }
 
+const ENTRY = isCommonJs
+  ? new URL('./compute-task.ts', import.meta.url)
+  : new URL('./compute-worker.ts', import.meta.url);
 const QUEUE_MAX_DEFAULT = 4_096;
 /** How long a thread may be idle before it is stopped, in milliseconds. */
 const IDLE = 10_000;
@@ -98,7 +102,8 @@ export class PiscinaPool implements ComputePool {
     try {
       const [{ Piscina: Pool }, { default: Queue }] = await Promise.all([import('piscina'), import('p-queue')]);
       const pool = new Pool({
-        filename: new URL('./compute-worker.ts', import.meta.url).href,
+        filename: ENTRY.href,
+        name: 'work',
         minThreads: 1,
         maxThreads: this.threadsMax,
         idleTimeout: IDLE,

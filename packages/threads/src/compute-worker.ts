@@ -1,5 +1,5 @@
 /**
- * The entry point of a compute pool thread.
+ * The entry point of a compute pool thread, if the main thread loaded Troupe as an ES module.
  *
  * piscina loads this file with `require`. A loader such as tsx would then compile static imports to CommonJS, and the
  * task's module would import a second copy of Troupe. A dynamic import always loads the ES module.
@@ -9,6 +9,6 @@ import type { WorkBytes, WorkOrder } from '@troupe/actors';
 
 const loading = import('./compute-task.ts');
 
-export default async function work(order: WorkOrder): Promise<WorkBytes> {
+export async function work(order: WorkOrder): Promise<WorkBytes> {
   return (await loading).work(order);
 }

@@ -6,7 +6,8 @@ import { TroupeError } from '@troupe/protocol';
 export const THREAD_ERRORS = {
   TROUPE_NODE_START:
     'A node could not start. Check the cause of the error, which is usually a module loader, a worker option, or an operating system limit on threads.',
-  TROUPE_NODE_VERSION: 'This version of Node.js is too old. Install the version that the message names.',
+  TROUPE_NODE_VERSION:
+    'This version of Node.js is too old, or the runtime is Deno. Install the version of Node.js that the message names.',
   TROUPE_NODE_CALL:
     'A node did not answer a control call in time because it hung or exited. Check the log for that node.',
   TROUPE_SYSTEM_IN_NODE:

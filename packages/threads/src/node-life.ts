@@ -3,12 +3,14 @@
  * fails if the thread exits.
  */
 
+import { clearTimeout, setTimeout } from 'node:timers';
 import { setFlagsFromString } from 'node:v8';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { clause, type Logger, plainError } from '@troupe/actors';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { threadError } from './errors.ts';
+import { isCommonJs } from './import-module.ts';
 import type { NodePolicy } from './node-options.ts';
 import { readReport } from './node-report.ts';
 import type { NodeAdmin, NodeSetup } from './node-setup.ts';
@@ -68,7 +70,7 @@ const ENTRY = new URL('./node-worker.ts', import.meta.url).href;
  * terminated threads do not write it.
  *
  * Much of the remaining time goes to module resolution, so a hook resolves relative imports among Troupe's own files
- * without touching the file system.
+ * without touching the file system. See `import-module.ts` for `isCommonJs`.
  */
 const BOOT = new URL(
   `data:text/javascript,${encodeURIComponent(`
@@ -76,7 +78,7 @@ const BOOT = new URL(
     import { workerData } from 'node:worker_threads';
     module.enableCompileCache();
     const own = new URL('../../', workerData.entry).href;
-    const hooks = module.registerHooks?.({
+    const hooks = workerData.isCommonJs ? undefined : module.registerHooks?.({
       resolve(specifier, context, next) {
         const { parentURL } = context;
         const isOwn = specifier.startsWith('.') && parentURL !== undefined && parentURL.startsWith(own);
@@ -86,7 +88,8 @@ const BOOT = new URL(
         return url.endsWith('.js') ? { url, format: 'module', shortCircuit: true } : next(specifier, context);
       },
     });
-    await import(workerData.entry);
+    const path = () => process.getBuiltinModule('node:url').fileURLToPath(workerData.entry);
+    await (workerData.isCommonJs ? module.createRequire(workerData.entry)(path()) : import(workerData.entry));
     hooks?.deregister();
     setTimeout(module.flushCompileCache, 1_000).unref();
   `)}`,
@@ -123,8 +126,15 @@ export class NodeLife {
     try {
       this.worker = new Worker(BOOT, {
         name: policy.name,
-        workerData: { ...setup, gate: this.gate.memory, reports: channel.port2, entry: ENTRY } satisfies NodeSetup & {
+        workerData: {
+          ...setup,
+          gate: this.gate.memory,
+          reports: channel.port2,
+          entry: ENTRY,
+          isCommonJs,
+        } satisfies NodeSetup & {
           readonly entry: string;
+          readonly isCommonJs: boolean;
         },
         transferList: [...setup.ports.map(({ port }) => port), channel.port2],
         resourceLimits: policy.resourceLimits,
@@ -268,7 +278,7 @@ function thrownReason(error: unknown): string {
   if (code === 'ERR_WORKER_OUT_OF_MEMORY')
     return 'it ran out of memory: raise its resourceLimits, or reduce its memory use';
   if (code === 'ERR_MODULE_NOT_FOUND' && url === ENTRY)
-    return `${ENTRY} is missing because Troupe was bundled: mark packages as external, for example with esbuild --packages=external`;
+    return `${ENTRY} is missing because Troupe was bundled: use the plugin in 'troupe/bundler'`;
   // Any value can be thrown, including ones that cannot be converted to a string.
   const { name, message } = plainError(error);
   const text = error instanceof Error ? `${name}: ${message}` : message;

@@ -6,8 +6,10 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { TroupeError } from '@troupe/protocol';
 import { threadError } from './errors.ts';
+import { importModule } from './import-module.ts';
 
 interface NodeThread {
   readonly name: string;
@@ -115,6 +117,8 @@ function importInTime(url: string, limit: number): Promise<unknown> {
       );
     const timer = setTimeout(late, limit);
     timer.unref();
-    import(url).then(resolve, reject).finally(() => clearTimeout(timer));
+    importModule(url)
+      .then(resolve, reject)
+      .finally(() => clearTimeout(timer));
   });
 }

@@ -12,6 +12,15 @@ it('rejects a Node.js version that is too old, and names the required one', () =
   );
 });
 
+it('rejects Deno', () => {
+  process.versions['deno'] = '2.8.0';
+  try {
+    expect(() => mustBeSupported()).toThrow('Troupe does not run on Deno (2.8.0)');
+  } finally {
+    delete process.versions['deno'];
+  }
+});
+
 it('accepts the versions that the package manifest declares', () => {
   const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
   const { engines } = JSON.parse(manifest) as { engines: { node: string } };

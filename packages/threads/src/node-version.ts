@@ -12,9 +12,17 @@ export const isSupported = (version: string): boolean => Number.parseInt(version
 /**
  * Checks that the Node.js version is supported.
  *
- * @throws TROUPE_NODE_VERSION if it is too old.
+ * @throws TROUPE_NODE_VERSION if it is too old, or if the runtime is Deno.
  */
 export function mustBeSupported(version: string = process.versions.node): void {
+  const { deno } = process.versions;
+  // Deno reports a supported version of Node.js, but lacks APIs that every system needs, such as the clock's.
+  if (deno !== undefined)
+    throw threadError(
+      'TROUPE_NODE_VERSION',
+      `Troupe does not run on Deno (${deno}). Run the program with Node.js ${MAJOR_LEAST} or later.`,
+      { version, deno },
+    );
   if (isSupported(version)) return;
   throw threadError(
     'TROUPE_NODE_VERSION',

@@ -4,6 +4,7 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Causality, Kernel, loggerOf, type NetworkModule, Stat } from '@troupe/actors';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
+import { importModule } from './import-module.ts';
 import { jsonFields } from './log.ts';
 import { nodeHost } from './node-host.ts';
 import type { NodeAdmin, NodeReport, NodeSetup } from './node-setup.ts';
@@ -15,71 +16,79 @@ import { ThreadGate } from './thread-gate.ts';
 const HEARTBEAT = 50;
 
 const setup = workerData as NodeSetup;
-becomeNodeThread(setup.nodes[setup.index] as string, (reason) => kernel.current.unawaited(reason));
+let blameActor = (_reason: unknown): boolean => false;
+becomeNodeThread(setup.nodes[setup.index] as string, (reason) => blameActor(reason));
 new ThreadGate(setup.gate).guardThisThread();
 process.setSourceMapsEnabled(true);
 setup.reports.unref();
 const report = (what: NodeReport): void => setup.reports.postMessage(what);
 const log = loggerOf((level) => (fields, text) => report({ log: [level, jsonFields(fields), text] }));
 
-const network =
-  setup.network &&
-  ((await import(setup.network.module)) as NetworkModule).workerNetwork(setup.network.data, setup.life);
-/** The transport reads this array, which grows when a node is added. */
-const redelivery = [...setup.redelivery];
-const transport = new RingTransport({
-  ...setup,
-  redelivery,
-  reports: { made: (made) => report({ made }), settled: (settled) => report({ settled }) },
-});
-const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
-const local = causality?.over(transport) ?? transport;
-const kernel = new Kernel(nodeHost(network?.over(local) ?? local, log), {
-  ...setup,
-  causality,
-  recoverFrom: setup.firstId > 1 ? setup.ports.map(({ node }) => node) : [],
-});
-network?.attach(kernel);
-transport.start(kernel);
-transport.inherit(setup.orphanedRings);
-for (const { node, port, life } of setup.ports) connect(node, port, life);
-for (const { node, reason } of setup.gone) kernel.nodeDown(node, reason, true);
-kernel.observers.add((event) => {
-  if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
-});
-
-// The heartbeat for the watchdog. A blocked event loop runs no timers, so the counter stops.
-setInterval(() => {
-  (kernel.stats[Stat.Heartbeat] as number)++;
-  transport.recheck();
-}, HEARTBEAT).unref();
-
-function connect(node: number, port: MessagePort, life: number): void {
-  transport.connect(node, port, life);
-  kernel.nodeUp(node);
+// This file has no top-level await, so that it can be part of a CommonJS bundle.
+if (setup.network === undefined) start(undefined);
+else {
+  const { module, data } = setup.network;
+  void importModule(module).then((loaded) => start((loaded as NetworkModule).workerNetwork(data, setup.life)));
 }
 
-const admin: NodeAdmin = {
-  ready: () => {},
-  connect: (node, port, life, redeliver) => {
-    redelivery[node] = redeliver;
-    connect(node, port, life);
-  },
-  inherit: (orphanedRings) => transport.inherit(orphanedRings),
-  disconnect: (node, reason, isFinal) => {
-    const lost = transport.disconnect(node, isFinal);
-    if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
-    kernel.nodeDown(node, reason, isFinal);
-  },
-  writtenIfQuiet: () => (kernel.isQuiet && transport.isQuiet ? transport.written : undefined),
-  isRead: () => {
-    kernel.deadLetters.sendHome();
-    transport.flush();
-    return transport.isQuiet;
-  },
-  close: () => {
-    kernel.close();
-    transport.close();
-  },
-};
-Comlink.expose(admin, nodeEndpoint(parentPort as MessagePort));
+function start(network: ReturnType<NetworkModule['workerNetwork']> | undefined): void {
+  /** The transport reads this array, which grows when a node is added. */
+  const redelivery = [...setup.redelivery];
+  const transport = new RingTransport({
+    ...setup,
+    redelivery,
+    reports: { made: (made) => report({ made }), settled: (settled) => report({ settled }) },
+  });
+  const causality = setup.causality === undefined ? undefined : new Causality(setup.causality);
+  const local = causality?.over(transport) ?? transport;
+  const kernel = new Kernel(nodeHost(network?.over(local) ?? local, log), {
+    ...setup,
+    causality,
+    recoverFrom: setup.firstId > 1 ? setup.ports.map(({ node }) => node) : [],
+  });
+  blameActor = (reason) => kernel.current.unawaited(reason);
+  network?.attach(kernel);
+  transport.start(kernel);
+  transport.inherit(setup.orphanedRings);
+  for (const { node, port, life } of setup.ports) connect(node, port, life);
+  for (const { node, reason } of setup.gone) kernel.nodeDown(node, reason, true);
+  kernel.observers.add((event) => {
+    if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
+  });
+
+  // The heartbeat for the watchdog. A blocked event loop runs no timers, so the counter stops.
+  setInterval(() => {
+    (kernel.stats[Stat.Heartbeat] as number)++;
+    transport.recheck();
+  }, HEARTBEAT).unref();
+
+  function connect(node: number, port: MessagePort, life: number): void {
+    transport.connect(node, port, life);
+    kernel.nodeUp(node);
+  }
+
+  const admin: NodeAdmin = {
+    ready: () => {},
+    connect: (node, port, life, redeliver) => {
+      redelivery[node] = redeliver;
+      connect(node, port, life);
+    },
+    inherit: (orphanedRings) => transport.inherit(orphanedRings),
+    disconnect: (node, reason, isFinal) => {
+      const lost = transport.disconnect(node, isFinal);
+      if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
+      kernel.nodeDown(node, reason, isFinal);
+    },
+    writtenIfQuiet: () => (kernel.isQuiet && transport.isQuiet ? transport.written : undefined),
+    isRead: () => {
+      kernel.deadLetters.sendHome();
+      transport.flush();
+      return transport.isQuiet;
+    },
+    close: () => {
+      kernel.close();
+      transport.close();
+    },
+  };
+  Comlink.expose(admin, nodeEndpoint(parentPort as MessagePort));
+}

@@ -7,6 +7,8 @@
  * it is terminated.
  */
 
+import { performance } from 'node:perf_hooks';
+import { setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 
 const INSIDE = 1;

@@ -12,6 +12,9 @@
  */
 
 import inspector from 'node:inspector';
+import { performance } from 'node:perf_hooks';
+// Fake timers replace the globals, and advancing them would make every node look hung.
+import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, Stat, type StatsBlock, statsBlock } from '@troupe/actors';
 
@@ -75,7 +78,7 @@ export class Watchdog {
       timeout,
       beat: -1,
       since: 0,
-      utilization: worker.performance.eventLoopUtilization(),
+      utilization: utilizationOf(worker),
       silences: 0,
       isSampling: false,
     };
@@ -103,11 +106,11 @@ export class Watchdog {
     watched.beat = beat;
     watched.since = now;
     watched.silences = 0;
-    watched.utilization = watched.worker.performance.eventLoopUtilization();
+    watched.utilization = utilizationOf(watched.worker);
   }
 
   private async judge(node: string, watched: Watched, now: number): Promise<void> {
-    const { utilization } = watched.worker.performance.eventLoopUtilization(watched.utilization);
+    const { utilization } = utilizationOf(watched.worker, watched.utilization);
     if (utilization < BUSY) return this.begin(watched, watched.beat, now);
     if (watched.isSampling) return;
     watched.isSampling = true;
@@ -123,6 +126,12 @@ export class Watchdog {
     const why = `it was unresponsive for ${silence} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
     this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'failed to terminate a hung node'));
   }
+}
+
+/** Bun cannot measure a worker's event loop, so there a node without a heartbeat counts as busy. */
+function utilizationOf(worker: Worker, since?: Watched['utilization']): Watched['utilization'] {
+  if (process.versions['bun'] !== undefined) return { idle: 0, active: 0, utilization: 1 };
+  return worker.performance.eventLoopUtilization(since);
 }
 
 /**

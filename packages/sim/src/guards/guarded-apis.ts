@@ -92,5 +92,5 @@ export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
 export const GUARDED_GETTERS: readonly (readonly [where: string, holder: () => object, names: readonly string[]])[] = [
   ['event', () => Event.prototype, ['timeStamp']],
   ['performance', () => Object.getPrototypeOf(performance), ['timeOrigin']],
-  ['performance.nodeTiming', () => performance.nodeTiming, Object.getOwnPropertyNames(performance.nodeTiming)],
+  ['performance.nodeTiming', () => performance.nodeTiming, Object.getOwnPropertyNames(performance.nodeTiming ?? {})],
 ];

@@ -2,8 +2,9 @@
  * Replaces real clocks, timers, randomness and network calls with guards that throw while simulated code runs. Between
  * events the guards forward to the originals, and after the run they are removed.
  */
-import { syncBuiltinESMExports } from 'node:module';
+import module from 'node:module';
 import { simError } from '../errors.ts';
+import { mustRunOnNode } from '../runtime.ts';
 import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, hasNoDate } from './guarded-apis.ts';
 
 export type GuardCode =
@@ -79,6 +80,7 @@ function refuse(what: string, code: GuardCode, entry: AnyFunction): void {
 
 /** @returns a function that restores the originals. */
 function replaceAll(): () => void {
+  mustRunOnNode();
   const undo: (() => void)[] = [];
   const replace = (holder: object, name: string, make: (original: AnyFunction) => unknown): void => {
     const own = Object.getOwnPropertyDescriptor(holder, name);
@@ -131,10 +133,10 @@ function replaceAll(): () => void {
       }),
     );
   }
-  syncBuiltinESMExports();
+  module.syncBuiltinESMExports();
   return () => {
     for (const restore of undo.reverse()) restore();
-    syncBuiltinESMExports();
+    module.syncBuiltinESMExports();
   };
 }
 

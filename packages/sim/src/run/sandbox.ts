@@ -10,6 +10,7 @@ import { Worker } from 'node:worker_threads';
 import * as Comlink from 'comlink';
 import nodeEndpoint from 'comlink/dist/esm/node-adapter.mjs';
 import { simError } from '../errors.ts';
+import { mustRunOnNode } from '../runtime.ts';
 import { keepLoopsInterruptible } from './interruptible-loops.ts';
 import { type Beat, Pulse } from './pulse.ts';
 import { LOAD_MILLISECONDS, type SandboxOptions } from './sandbox-options.ts';
@@ -67,6 +68,7 @@ export class Sandbox implements AsyncDisposable {
 
   /** With `isCareful`, the worker records each event's label for error messages, which is slower. */
   constructor(options: SandboxOptions, isCareful = false) {
+    mustRunOnNode();
     this.#options = options;
     const { loader, argument, strategy, heapMegabytes } = options;
     setFlagsFromString(GENERIC_WRAPPERS);

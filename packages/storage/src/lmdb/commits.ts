@@ -9,6 +9,7 @@
  * - if the disk has no space for a journal, until the volume is reopened.
  */
 
+import { setImmediate } from 'node:timers';
 import { batchBytes, type JournalBatch } from '../journal/batch-codec.ts';
 import { appendBytes, Journal, removeJournals } from '../journal/journal.ts';
 import type { StoreBatch } from '../store.ts';

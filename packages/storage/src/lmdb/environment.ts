@@ -12,6 +12,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, linkSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers';
 import type { Key, RootDatabase } from 'lmdb';
 import { hasDurableWrites, syncFile } from '../sync-path.ts';
 import { lmdbUnavailable } from '../volume-errors.ts';
