@@ -1,39 +1,33 @@
 /**
- * `npm run pack` writes a tarball of every package to `dist/tarballs`, checks each with publint and
- * are-the-types-wrong, and runs a plain JavaScript project that installs them all.
+ * `npm run pack` writes tarballs to `dist/tarballs` and checks each with publint and are-the-types-wrong:
+ * - `troupe-VERSION.tgz` is self-contained.
+ * - `troupe-NAME-VERSION.tgz` is the package `@troupe/NAME`.
+ * - `troupe-facade-VERSION.tgz` is `troupe` as a facade that depends on those packages. `npm install *.tgz` installs it
+ *   instead of the self-contained one because it sorts later, so the project gets one copy of each package.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
-import { runTool, TOOL_ENV } from '../run-tool.ts';
-import { ROOT, readJson, readPackages } from '../workspace.ts';
+import { runTool } from '../run-tool.ts';
+import { ROOT, readJson } from '../workspace.ts';
+import { build, packFolder, type Staged } from './build.ts';
 import type { PublishedManifest } from './publish-manifest.ts';
 import { smoke } from './smoke.ts';
-import { stage } from './stage.ts';
+import { FACADE } from './standalone.ts';
 
-const STAGING = join(ROOT, 'dist', 'packages');
 const TARBALLS = join(ROOT, 'dist', 'tarballs');
 
 const problems: string[] = [];
-if (!(await runTool(['tsc', '-b']))) process.exit(1);
+const tarballs: string[] = [];
+const { separate, standalone } = await build();
 rmSync(TARBALLS, { recursive: true, force: true });
 mkdirSync(TARBALLS, { recursive: true });
 
-const packages = readPackages();
-const tarballs: string[] = [];
-for (const pack of packages) {
-  const folder = join(STAGING, pack.id);
-  const files = await stage(pack, folder);
-  const tarball = packFolder(folder, files);
-  tarballs.push(tarball);
-  console.log(`packed ${pack.manifest.name} ${pack.manifest.version}: ${files.length} files`);
-  problems.push(...(await lint(folder, tarball)));
-  const typesAreRight = await runTool(['attw', tarball, '--profile', 'esm-only', '--quiet']);
-  if (!typesAreRight) problems.push(`${pack.manifest.name}: are-the-types-wrong found problems: attw ${tarball}`);
-}
-if (problems.length === 0) problems.push(...(await smoke(packages, tarballs)));
+for (const [{ id, manifest }, staged] of separate)
+  await pack(staged, id === FACADE ? `troupe-facade-${manifest.version}.tgz` : undefined);
+await pack(standalone);
+if (problems.length === 0) problems.push(...(await smoke([...separate.keys()], tarballs.toSorted())));
 
 for (const problem of problems) console.error(problem);
 console.log(
@@ -41,23 +35,15 @@ console.log(
 );
 process.exitCode = problems.length === 0 ? 0 : 1;
 
-/** Packs a folder, and checks that the tarball holds exactly the staged files. */
-function packFolder(folder: string, staged: readonly string[]): string {
-  const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', TARBALLS];
-  const output = execFileSync('npm', args, {
-    cwd: folder,
-    env: TOOL_ENV,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  const [made] = Object.values(JSON.parse(output)) as { filename: string; files: { path: string }[] }[];
-  if (made === undefined) throw new Error(`Expected npm to name the tarball of ${folder}, got ${output}`);
-  const packed = made.files.map((file) => file.path).sort();
-  const missing = staged.filter((path) => !packed.includes(path));
-  const foreign = packed.filter((path) => !staged.includes(path));
-  if (missing.length + foreign.length > 0)
-    problems.push(`${made.filename}: expected what was staged, missing [${missing}], foreign [${foreign}]`);
-  return join(TARBALLS, made.filename.replace(/^@/, '').replace('/', '-'));
+async function pack(staged: Staged, name?: string): Promise<void> {
+  const packed = packFolder(staged, TARBALLS);
+  const tarball = join(TARBALLS, name ?? basename(packed));
+  renameSync(packed, tarball);
+  tarballs.push(tarball);
+  console.log(`packed ${basename(tarball)}: ${staged.files.length} files`);
+  problems.push(...(await lint(staged.folder, tarball)));
+  const typesAreRight = await runTool(['attw', tarball, '--profile', 'esm-only', '--quiet']);
+  if (!typesAreRight) problems.push(`are-the-types-wrong found problems: attw ${tarball}`);
 }
 
 async function lint(folder: string, tarball: string): Promise<string[]> {

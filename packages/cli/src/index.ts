@@ -18,6 +18,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   check: async () => (await import('./check.ts')).check,
   raft: async () => (await import('./raft.ts')).raft,
   pbft: async () => (await import('./pbft.ts')).pbft,
+  bench: async () => (await import('./bench.ts')).bench,
 };
 
 async function help(): Promise<string> {

@@ -1,0 +1,46 @@
+/** The steps that `npm run pack`, an installation from Git and the toolchain tests share. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { runTool, TOOL_ENV } from '../run-tool.ts';
+import { type Package, ROOT, readPackages } from '../workspace.ts';
+import { stage } from './stage.ts';
+import { stageStandalone } from './standalone.ts';
+
+/** A package that is laid out for `npm pack`. */
+export interface Staged {
+  readonly folder: string;
+  readonly files: readonly string[];
+}
+
+/** Compiles the workspace, and stages every package and the self-contained `troupe` package below `output`. */
+export async function build(
+  output: string = join(ROOT, 'dist'),
+): Promise<{ readonly separate: ReadonlyMap<Package, Staged>; readonly standalone: Staged }> {
+  if (!(await runTool(['tsc', '-b']))) throw new Error('Cannot pack: tsc -b failed.');
+  const packages = readPackages();
+  const staging = join(output, 'packages');
+  const separate = new Map<Package, Staged>();
+  for (const pack of packages) {
+    const folder = join(staging, pack.id);
+    separate.set(pack, { folder, files: await stage(pack, folder) });
+  }
+  const folder = join(output, 'standalone');
+  return { separate, standalone: { folder, files: stageStandalone(packages, staging, folder) } };
+}
+
+/** Writes a tarball to `destination` and returns its path. @throws Error unless it holds exactly the staged files. */
+export function packFolder({ folder, files }: Staged, destination: string): string {
+  const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', destination];
+  const output = execFileSync('npm', args, {
+    cwd: folder,
+    env: TOOL_ENV,
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'ignore'],
+    maxBuffer: 2 ** 26,
+  });
+  const [made] = Object.values(JSON.parse(output)) as { filename: string; files: { path: string }[] }[];
+  if (made === undefined) throw new Error(`Expected npm to name the tarball of ${folder}, got ${output}`);
+  const different = new Set(made.files.map(({ path }) => path)).symmetricDifference(new Set(files));
+  if (different.size > 0) throw new Error(`${made.filename} and ${folder} differ in these files: ${[...different]}`);
+  return join(destination, made.filename.replace(/^@/, '').replace('/', '-'));
+}

@@ -1,0 +1,82 @@
+/**
+ * Lays out the self-contained `troupe` package: the facade, with every other package below `lib/`. Imports between the
+ * packages become relative, so no package manager has to find `@troupe/*` in a registry.
+ */
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, posix, sep } from 'node:path';
+import type { Manifest, Package } from '../workspace.ts';
+import { builtPath, publishManifest } from './publish-manifest.ts';
+
+export const FACADE = 'troupe';
+
+const folderOf = ({ id }: Package): string => (id === FACADE ? '.' : `lib/${id}`);
+
+/**
+ * Writes the package to `folder`, and returns the paths of its files there.
+ *
+ * @param staging The directory that holds the staged packages, by id.
+ */
+export function stageStandalone(packages: readonly Package[], staging: string, folder: string): string[] {
+  rmSync(folder, { recursive: true, force: true });
+  cpSync(join(staging, FACADE), folder, { recursive: true });
+  for (const pack of packages.filter(({ id }) => id !== FACADE)) {
+    const [from, to] = [join(staging, pack.id), join(folder, folderOf(pack))];
+    mkdirSync(to, { recursive: true });
+    cpSync(join(from, 'dist'), join(to, 'dist'), { recursive: true });
+    if (existsSync(join(from, 'lint'))) cpSync(join(from, 'lint'), join(folder, 'lint'), { recursive: true });
+    // The command line reads its version from here, and bundlers and their plugin read the other fields.
+    const { name, version, type, sideEffects, peerDependencies } = pack.manifest as Manifest & {
+      sideEffects?: unknown;
+    };
+    writeJson(join(to, 'package.json'), { name, version, type, sideEffects, peerDependencies });
+  }
+  writeJson(join(folder, 'package.json'), standaloneManifest(packages));
+  const files = globSync('**/*', { cwd: folder, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) =>
+      join(entry.parentPath, entry.name)
+        .slice(folder.length + 1)
+        .split(sep)
+        .join('/'),
+    );
+  for (const path of files.filter((file) => /\.(js|d\.ts)$/.test(file)))
+    writeFileSync(join(folder, path), linkImports(packages, path, readFileSync(join(folder, path), 'utf8')));
+  return files;
+}
+
+/** Returns the facade's manifest, with the dependencies and peer dependencies of all packages. */
+export function standaloneManifest(packages: readonly Package[]): object {
+  const facade = publishManifest((packages.find(({ id }) => id === FACADE) as Package).manifest);
+  return {
+    ...facade,
+    files: [...(facade.files ?? []), 'lib', 'manual'],
+    dependencies: merged(packages, 'dependencies'),
+    peerDependencies: merged(packages, 'peerDependencies'),
+    peerDependenciesMeta: merged(packages, 'peerDependenciesMeta'),
+  };
+}
+
+/** Merges a field of all manifests, leaving out Troupe's own packages. */
+export function merged(packages: readonly Package[], field: string): Record<string, unknown> {
+  const own = new Set(packages.map(({ manifest }) => manifest.name));
+  const entries = packages.flatMap(({ manifest }) => Object.entries(Reflect.get(manifest, field) ?? {}));
+  return Object.fromEntries(entries.filter(([name]) => !own.has(name)).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Matches a module specifier, or a line of a docstring, whose examples must stay as they are. */
+const SPECIFIER = /^\s*\*.*|(?<=\b(?:from|import|module)\s*\(?\s*["'])(@troupe\/[\w-]+)([\w/-]*)(?=["'])/gm;
+
+/** Replaces the `@troupe/*` specifiers in the file at `path` with relative paths. */
+export function linkImports(packages: readonly Package[], path: string, text: string): string {
+  return text.replace(SPECIFIER, (match, name: string | undefined, subpath: string) => {
+    if (name === undefined) return match;
+    const pack = packages.find(({ manifest }) => manifest.name === name);
+    const source = pack?.manifest.exports?.[`.${subpath}`];
+    if (pack === undefined || typeof source !== 'string')
+      throw new Error(`${path} imports ${match}, which no package exports.`);
+    const target = posix.relative(posix.dirname(path), posix.join(folderOf(pack), builtPath(source, '.js')));
+    return target.startsWith('../') ? target : `./${target}`;
+  });
+}
+
+const writeJson = (path: string, value: object): void => writeFileSync(path, `${JSON.stringify(value, null, 2)}\n`);

@@ -1,0 +1,65 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { expect, inject, test } from 'vitest';
+import { NPM_INSTALL, OUTPUT, Project, program, ROOT, tool } from './project.fixture.ts';
+
+const installed = (name: string, files = program('.ts')) => new Project(join(inject('installed'), name), files);
+const fresh = (name: string) => new Project(join(inject('outside'), name), program('.ts'));
+
+test('npm installs the one tarball', async () => {
+  expect(await installed('node').run('node', 'src/main.ts')).toBe(OUTPUT);
+});
+
+test('pnpm installs the one tarball', async () => {
+  const project = fresh('pnpm');
+  await project.run(
+    'node',
+    tool('pnpm/bin/pnpm.mjs'),
+    'add',
+    '--prefer-offline',
+    '--ignore-scripts',
+    inject('tarball'),
+  );
+  expect(await project.run('node', 'src/main.ts')).toBe(OUTPUT);
+  // LMDB loads without its install script.
+  const store =
+    "import { bootstrap } from 'troupe/raft'; await bootstrap({ cluster: 'A', nodes: ['n1'], directory: 'data' });";
+  await project.run('node', '--input-type=module', '--eval', store);
+  expect(readdirSync(join(project.folder, 'data'))).not.toEqual([]);
+});
+
+// This installs the last commit, without uncommitted changes.
+test('npm installs from a Git URL', async () => {
+  const project = fresh('git');
+  await project.run(...NPM_INSTALL, `troupe@git+${pathToFileURL(ROOT)}`);
+  expect(await project.run('node', 'src/main.ts')).toBe(OUTPUT);
+  expect(await project.run('node_modules/.bin/troupe', 'sim', '--list')).toContain('raft');
+});
+
+test('every entry point loads without the optional peer dependencies', async () => {
+  const { exports } = JSON.parse(readFileSync(join(inject('installed'), 'node_modules/troupe/package.json'), 'utf8'));
+  const entries = Object.keys(exports).filter((name) => exports[name] !== null);
+  const main = `${entries.map((name) => `import 'troupe${name.slice(1)}';`).join('\n')} console.log('loaded');`;
+  expect(await installed('entries', { 'main.js': main }).run('node', 'main.js')).toBe('loaded\n');
+});
+
+test("import 'troupe' loads no dependency that actors do not need", async () => {
+  const main = `
+    import { registerHooks } from 'node:module';
+    const packages = new Set();
+    const load = (url, context, next) => (packages.add(/node_modules.([^/]+)/.exec(url)?.[1]), next(url, context));
+    registerHooks({ load });
+    await import('troupe');
+    console.log([...packages].filter(Boolean).sort().join());`;
+  expect(await installed('lean', { 'main.js': main }).run('node', 'main.js')).toBe('comlink,troupe\n');
+});
+
+test('troupe bench runs in an installed package', async () => {
+  const bin = join(inject('installed'), 'node_modules/.bin/troupe');
+  const report = JSON.parse(await installed('bench', {}).run(bin, 'bench', '--seconds', '0.2', '--json'));
+  for (const result of [report.troupe, report.messagePort]) {
+    expect(result.messagesPerSecond).toBeGreaterThan(0);
+    expect(result.roundTripP99Microseconds).toBeGreaterThanOrEqual(result.roundTripP50Microseconds);
+  }
+});

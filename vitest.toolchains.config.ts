@@ -1,0 +1,12 @@
+/** `npm run test:toolchains`: installs Troupe outside the checkout, and runs a program with each supported toolchain. */
+import type { ViteUserConfig } from 'vitest/config';
+
+export default {
+  test: {
+    watch: false,
+    include: ['test/toolchains/*.toolchain.ts'],
+    globalSetup: ['test/toolchains/install.setup.ts'],
+    maxWorkers: 2,
+    testTimeout: 600_000,
+  },
+} satisfies ViteUserConfig;
