@@ -12,7 +12,6 @@ import {
   VALUE_BYTES,
 } from '../workloads/raft.ts';
 import { askBench } from '../workloads/round-trips.ts';
-import { cluster } from './etcd.cluster.ts';
 import { lock } from './etcd.lock.ts';
 import type { Subject } from './subject.ts';
 
@@ -23,7 +22,7 @@ export const subjects: readonly Subject[] = [
     note: `etcd ${etcdVersion() ?? ''}: three server processes on loopback; puts and gets go to the leader over gRPC`,
     unavailable: () => (etcdVersion() === undefined ? '`etcd` is not on the PATH' : undefined),
     suites: {
-      cluster,
+      cluster: { 'raft-put-256': () => puts(256) },
       lock,
       raft: {
         'put-durable-1': () => puts(1),

@@ -67,14 +67,14 @@ async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}):
 }
 
 /** Throws if the state machine did not apply the put. */
-async function put(handle: KeyValueHandle, n: number): Promise<number> {
+export async function put(handle: KeyValueHandle, n: number): Promise<number> {
   const result = await handle.propose({ kind: 'put', key: keys[n % KEYS] as string, value: VALUE });
   if (result.kind !== 'put') throw new Error(`Expected a put, got ${JSON.stringify(result)}`);
   return result.revision;
 }
 
 /** Each put increments the store's revision, which therefore counts the handled puts. */
-function puts({ handle }: Cluster, outstanding: number): Bench {
+export function puts({ handle }: Pick<Cluster, 'handle'>, outstanding: number): Bench {
   let last = 0;
   const ask = async (n: number) => {
     const revision = await put(handle, n);

@@ -1,3 +1,0 @@
-import type { Prepare } from './subject.ts';
-
-export const cluster: Readonly<Record<string, Prepare>> = {};

@@ -1,0 +1,89 @@
+/** PBFT and the DHT with one member in each child process, and a client in the test's process. */
+import { mkdtempDisposable, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { hasNatsServer } from '@troupe/nats/testing';
+import { createSystem } from 'troupe';
+import * as dht from 'troupe/dht';
+import { nats } from 'troupe/nats';
+import * as pbft from 'troupe/pbft';
+import { describe, expect, it } from 'vitest';
+import { eventually, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { Ledger } from './fixtures/machines.ts';
+import { Processes } from './fixtures/processes.ts';
+
+const PATIENT = { timeout: 60_000 };
+
+describe.skipIf(!hasNatsServer())('groups in child processes (needs nats-server)', { timeout: 300_000 }, () => {
+  const servers = sharedBroker();
+  const settings = (name: string, process: string) => ({ servers, name, process, peerTimeout: 2_000 });
+
+  it('PBFT replaces a killed primary, which rejoins from its disk', async () => {
+    const processes = ['a', 'b', 'c', 'd'];
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-pbft-'));
+    const keys = pbft.generateKeys({ nodes: processes });
+    // Each process gets only its own private key, and that of the client.
+    const keysOf = (name: string) => ({
+      ...keys,
+      privateKeys: keys.privateKeys.filter((key) => key.name === name || !processes.includes(key.name)),
+    });
+    for (const name of processes) await pbft.writeKeys(join(folder.path, `keys-${name}`), keysOf(name));
+    await using members = new Processes((name) => ({
+      protocol: 'pbft',
+      cluster: settings('pbft', name),
+      processes,
+      directory: join(folder.path, name),
+      keys: join(folder.path, `keys-${name}`),
+    }));
+    await members.start(...processes);
+    await using system = await createSystem({ cluster: nats(settings('pbft', 'client')), logLevel: 'fatal' });
+    await using handle = await pbft.attach(system, { machine: Ledger, keys: keysOf('client') });
+    using store = new pbft.KeyValueStore(handle);
+
+    for (let n = 1; n <= 10; n++) expect(await store.put(`k${n}`, n, PATIENT)).toBe(n);
+    await members.kill('a');
+    for (let n = 11; n <= 20; n++) expect(await store.put(`k${n}`, n, PATIENT)).toBe(n);
+    await members.start('a');
+    // Without d, every quorum needs the restarted replica.
+    await members.kill('d');
+    expect(await store.put('k21', 21, PATIENT)).toBe(21);
+    expect((await store.get('k5', PATIENT))?.value).toBe(5);
+  });
+
+  it('the DHT serves without a killed member, refills a lost disk, and admits a new process', async () => {
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-dht-'));
+    await using members = new Processes((name) => ({
+      protocol: 'dht',
+      cluster: settings('dht', name),
+      processes: ['a', 'b', 'c'],
+      directory: join(folder.path, name),
+    }));
+    await members.start('a', 'b', 'c');
+    await using system = await createSystem({ cluster: nats(settings('dht', 'client')), logLevel: 'fatal' });
+    const store = await dht.connect<number>(system);
+    const keys = ['strong', ...Array.from({ length: 50 }, (_, n) => `k${n}`)];
+    const putAll = (value: number) => eventually(() => Promise.all(keys.map((key) => store.put(key, value))));
+    const settled = (ids: string[]) =>
+      eventually(async () => {
+        const { ring, members } = await store.status();
+        expect([ring.next, [...members]]).toMatchObject([null, ids.map((id) => [id, { role: 'active' }])]);
+      });
+
+    await putAll(1);
+    await members.kill('a');
+    await putAll(2);
+    await members.start('a');
+    await settled(['a', 'b', 'c']);
+
+    await members.kill('b');
+    await rm(join(folder.path, 'b'), { recursive: true });
+    await members.start('b', 'd');
+    await settled(['a', 'b', 'c', 'd']);
+    expect((await store.status()).members.get('d')).toSatisfy(({ keys }) => keys > 0);
+
+    // The strong key now needs the vote of the process that lost its disk.
+    await members.kill('c');
+    const values = await eventually(() => Promise.all(keys.map((key) => store.get(key))));
+    expect(values).toEqual(keys.map(() => 2));
+  });
+});
