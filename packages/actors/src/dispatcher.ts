@@ -10,26 +10,22 @@
  * so the slow-message log is precise when it matters and cheap otherwise.
  */
 
-import { isTroupeError } from '@troupe/protocol';
-import { type HandlerFunction, Signal } from './actor-type.ts';
-import { isAsyncIterable } from './ask/opens-stream.ts';
+import type { HandlerFunction } from './actor-type.ts';
 import type { Question } from './ask/question.ts';
 import { ASK, type Cell, Flag, HELD, KIND_MASK, type Origin, UNEVENTFUL } from './cell.ts';
 import type { Context } from './context.ts';
+import { afterHandler, kindName, onThrown, reply } from './handler-outcome.ts';
 import type { Host, Milliseconds } from './host.ts';
 import { intercept } from './interceptor.ts';
 import type { Kernel } from './kernel.ts';
 import { Suspension } from './lifecycle/incarnation.ts';
 import type { Held } from './mailbox/held.ts';
-import { MessageQueue, Taken } from './mailbox/message-queue.ts';
-import { readable } from './plain-error.ts';
+import { Taken } from './mailbox/message-queue.ts';
 import type { HandlerRecorder } from './ports.ts';
 import { Queue } from './queue.ts';
 import { Stat } from './stats.ts';
 import { TurnClose } from './turn-close.ts';
 
-/** Flags that suppress the reply when the handler returns. */
-const UNANSWERED = Flag.Stash | Flag.Deferred;
 /** The most messages that an actor handles in a row, and between two clock reads. */
 const BATCH_MAX = 64;
 /** A batch ends early once it has queued this many local messages, so that their receivers can run. */
@@ -348,12 +344,12 @@ export class Dispatcher {
       }
     } catch (error) {
       (stats[Stat.Ended] as number)++;
-      this.thrown(cell, kind, error, question);
+      onThrown(cell, kind, error, question);
       return;
     }
-    if (question !== undefined && (cell.flags & UNANSWERED) === 0) reply(cell, kind, question, result);
+    if (question !== undefined) reply(cell, kind, question, result);
     (stats[Stat.Ended] as number)++;
-    if ((cell.flags & ~UNEVENTFUL) !== 0) this.afterSegment(cell, kind, payload, origin);
+    if ((cell.flags & ~UNEVENTFUL) !== 0) afterHandler(cell, kind, payload, origin);
   };
 
   /** Handles a held message, and notifies its `Held` when the handler starts and finishes. */
@@ -385,138 +381,52 @@ export class Dispatcher {
     else ctx.run = undefined;
     this.kernel.suspended.add(suspension);
     if (question !== undefined) question.serving = ctx;
-    const settle = (failed: boolean, value: unknown): void => {
-      if (ctx.revoked) {
-        (this.kernel.stats[Stat.Revoked] as number)++;
-        return;
-      }
-      cell.record();
-      cell.ended(kind);
-      const now = this.kernel.host.clock.now();
-      const took = now - suspension.since;
-      if (took > this.kernel.options.slowHandler)
-        this.kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
-      cell.flags &= ~Flag.Suspended;
-      this.kernel.suspended.remove(suspension);
-      ctx.suspended = undefined;
-      try {
-        this.settled(cell, ctx, kind, payload, origin, question, failed, value);
-      } catch (error) {
-        this.kernel.lifecycle.broken(cell, error);
-      }
-      ctx.letGo();
-      this.stampTurn(now);
-      cell.wake();
-      this.unstamp();
-    };
     // A foreign thenable may throw or settle twice.
     const promise = result instanceof Promise ? result : Promise.resolve(result);
     promise.then(
-      (value) => settle(false, value),
-      (error) => settle(true, error),
+      (value) => this.settle(ctx, origin, question, false, value),
+      (error) => this.settle(ctx, origin, question, true, error),
     );
     // The actor was told to stop before the handler's first `await`, when there was nothing to abort yet.
     if ((cell.flags & Flag.Stopping) !== 0) ctx.abortToStop();
   }
 
-  private settled(
-    cell: Cell,
+  /** Finishes the message of a suspended handler whose promise has settled, and lets the actor take its next one. */
+  private readonly settle = (
     ctx: Context,
-    kind: number,
-    payload: unknown,
     origin: Origin,
     question: Question | undefined,
-    failed: boolean,
+    hasFailed: boolean,
     value: unknown,
-  ): void {
-    if (question !== undefined) question.serving = undefined;
-    if (failed) {
-      this.thrown(cell, kind, value, question);
-      ctx.end();
+  ): void => {
+    const { kernel } = this;
+    if (ctx.revoked) {
+      (kernel.stats[Stat.Revoked] as number)++;
       return;
     }
-    if (question !== undefined && (cell.flags & UNANSWERED) === 0) reply(cell, kind, question, value);
-    ctx.end();
-    this.afterSegment(cell, kind, payload, origin);
-  }
-
-  private thrown(cell: Cell, kind: number, thrown: unknown, question: Question | undefined): void {
-    cell.flags &= ~UNANSWERED;
-    const error = readable(thrown);
-    if (!this.survives(cell, kind, error, question)) this.kernel.lifecycle.failed(cell, error, kindName(cell, kind));
-    question?.fail(error);
-    this.afterIdle(cell);
-  }
-
-  /** Whether the actor keeps running after its handler threw this error. */
-  private survives(cell: Cell, kind: number, error: unknown, question: Question | undefined): boolean {
-    // The handler threw because its ask was cancelled.
-    if ((cell.ctx as Context).endedBy(error)) return true;
-    // An error in a start hook leaves the actor half initialized.
-    if (cell.type.isStart(kind & KIND_MASK)) return false;
-    // This includes a `Refusal` that was passed on from another actor.
-    if (isTroupeError(error, 'TROUPE_REFUSED')) return true;
-    const { log } = this.kernel.host;
+    const suspension = ctx.suspended as Suspension;
+    const { cell, kind } = suspension;
+    cell.record();
+    cell.ended(kind);
+    const now = kernel.host.clock.now();
+    const took = now - suspension.since;
+    if (took > kernel.options.slowHandler) kernel.observers.slow(cell, took, 1, 'elapsed', kindName(cell, kind));
+    cell.flags &= ~Flag.Suspended;
+    kernel.suspended.remove(suspension);
+    ctx.suspended = undefined;
+    if (question !== undefined) question.serving = undefined;
     try {
-      if (!cell.type.rejects(error)) return false;
-    } catch (err) {
-      log.error({ actor: cell.toString(), in: 'rejects', err }, 'the rejects function of a definition threw');
-      return false;
+      if (hasFailed) onThrown(cell, kind, value, question);
+      else if (question !== undefined) reply(cell, kind, question, value);
+      ctx.end();
+      if (!hasFailed) afterHandler(cell, kind, suspension.payload, origin);
+    } catch (error) {
+      kernel.lifecycle.broken(cell, error);
     }
-    // A stream step passes the error to its reader.
-    if (question === undefined && (kind & KIND_MASK) !== cell.type.signals + Signal.Step)
-      log.warn({ actor: cell.toString(), in: kindName(cell, kind), err: error }, 'an actor rejected a message');
-    return true;
-  }
-
-  /** Applies what the finished handler requested, such as stashing its message or stopping the actor. */
-  private afterSegment(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
-    cell.flags &= ~Flag.Deferred;
-    if ((cell.flags & Flag.Stash) !== 0) {
-      cell.flags &= ~Flag.Stash;
-      // The stash is gone if the handler called `unstashAll()` after `stash()`.
-      const stash = (cell.extra.stash ??= new MessageQueue());
-      const held = cell.ctx?.held;
-      if (held === undefined) stash.push(kind, payload, origin);
-      else {
-        stash.push(kind | HELD, payload, held);
-        held.putAside();
-        (cell.ctx as Context).held = undefined;
-      }
-      (this.kernel.stats[Stat.Stashed] as number)++;
-    }
-    this.afterIdle(cell);
-  }
-
-  private afterIdle(cell: Cell): void {
-    const { more } = cell;
-    const idle = more?.idle;
-    if (idle === undefined && (cell.flags & Flag.Leaving) === 0) return;
-    const { running, onStack } = this.kernel;
-    this.kernel.running = undefined;
-    this.kernel.onStack = undefined;
-    if (more !== undefined && idle !== undefined) {
-      more.idle = undefined;
-      for (const run of idle) run();
-    }
-    if ((cell.flags & Flag.Leaving) !== 0) this.kernel.lifecycle.leave(cell);
-    this.kernel.running = running;
-    this.kernel.onStack = onStack;
-  }
+    ctx.letGo();
+    // The turn that this schedules starts now, so it needs no clock reading of its own.
+    this.stampTurn(now);
+    cell.wake();
+    this.unstamp();
+  };
 }
-
-/** Sends a handler's result. If the result cannot be sent, the ask rejects and the actor keeps running. */
-function reply(cell: Cell, kind: number, question: Question, result: unknown): void {
-  try {
-    question.reply(result);
-  } catch (error) {
-    // The caller may have used `ask` on a stream.
-    question.fail(
-      isAsyncIterable(result)
-        ? cell.kernel.ports.streams.askedInstead(cell, kind & KIND_MASK, result)
-        : readable(error),
-    );
-  }
-}
-
-const kindName = (cell: Cell, kind: number): string => cell.type.handlerName(kind & KIND_MASK);
