@@ -19,6 +19,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   raft: async () => (await import('./raft.ts')).raft,
   pbft: async () => (await import('./pbft.ts')).pbft,
   bench: async () => (await import('./bench.ts')).bench,
+  cluster: async () => (await import('./cluster.ts')).cluster,
 };
 
 async function help(): Promise<string> {

@@ -133,14 +133,17 @@ export function onTick(state: Membership, out: MembershipEffects): void {
   sendHeartbeat(state, out);
   state.isTickCounted = false;
   let hasSuspect = false;
+  let peers = 0;
   for (const [incarnation, contact] of state.contacts) {
     if (++contact.silentTicks > state.evictTicks) dropPeer(incarnation, contact, 'unresponsive', out);
+    if (contact.isPeer) peers++;
     if (contact.isPeer && contact.silentTicks < SUSPECT_TICKS) continue;
     if (hasMember(state.view, incarnation)) hasSuspect = true;
     else if (!contact.isPeer) state.contacts.delete(incarnation);
   }
   if (++state.requestTicks > REQUEST_TICKS_MAX && state.isWaiting) onLogResult(state, state.request, undefined, out);
-  const isSettled = state.phase === 'joined' && hasMember(state.view, state.self.incarnation);
+  const { view, self } = state;
+  const isSettled = state.phase === 'joined' && hasMember(view, self.incarnation) && view.members.length === 1 + peers;
   if (!state.isWaiting && (hasSuspect || !isSettled || state.requestTicks >= REFRESH_TICKS)) request(state, out);
 }
 

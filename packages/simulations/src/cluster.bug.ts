@@ -32,9 +32,10 @@ export const bugs: readonly Bug[] = [
     ...packet,
     sequence: Math.min(packet.sequence, session.received + 1),
   })),
-  packetBug('cluster-13', 'a packet of an earlier session is accepted', (packet, { status, epoch, peerEpoch }) =>
-    status === 'up' && packet.epoch < peerEpoch ? { ...packet, epoch: peerEpoch, peerEpoch: epoch } : packet,
-  ),
+  packetBug('cluster-13', 'a session continues after the peer has reset it', (packet, association) => {
+    association.peerEpoch = Math.max(association.peerEpoch, packet.epoch);
+    return packet;
+  }),
   packetBug('cluster-14', 'credit is granted on receipt, before the consumer has read', (packet, { session }) => {
     session.granted += packet.segment?.bytes.length ?? 0;
     return packet;

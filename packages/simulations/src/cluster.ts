@@ -98,9 +98,10 @@ function clients(world: ClientWorld<Process>): void {
   at(stallAt + 1 + world.choose('stall for', 500), stalled, { kind: 'stall', isOn: false });
   if (world.choose('leave', 4) === 1) at(world.choose('leave at', FAULTS_END), pick('leaver'), { kind: 'leave' });
   if (world.choose('outage', 2) === 0) return;
+  const end = OUTAGE_END - world.choose('outage ends early', 150);
   for (const node of processes) {
     at(OUTAGE_START, node, { kind: 'cut-off', isOn: true });
-    at(OUTAGE_END + world.choose('reconnect', RECONNECT_TICKS), node, { kind: 'cut-off', isOn: false });
+    at(end + world.choose('reconnect', RECONNECT_TICKS), node, { kind: 'cut-off', isOn: false });
   }
 }
 

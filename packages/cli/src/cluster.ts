@@ -1,0 +1,102 @@
+/** `troupe cluster status`: shows the processes of a cluster, their versions and their protocol groups. */
+
+import type { ClusterStatus, NatsConnectionOptions } from '@troupe/nats';
+import { isTroupeError } from '@troupe/protocol';
+import { type Command, oneOf, parseWords, UsageError } from './command.ts';
+
+const HELP = `Usage: troupe cluster status --name CLUSTER [--servers HOST:PORT,…] [--json]
+
+Shows the processes of a cluster, their versions and their protocol groups. It does not join the cluster. Exits with
+code 1 if no process is running, a process is unresponsive or not in the view, or the view cannot be read.
+
+  --name CLUSTER   The name of the cluster.
+  --servers LIST   The NATS servers, separated by commas. Default: $NATS_URL, or 127.0.0.1:4222.
+  --creds FILE     A NATS credentials file.
+  --tls            Requires TLS.
+  --tls-ca FILE    The certificate authority of the servers.
+  --tls-cert FILE  The client certificate.
+  --tls-key FILE   The private key of the client certificate.
+  --json           Prints one JSON object.
+
+Other credentials come from the environment, so that they do not appear in the process list: NATS_TOKEN, NATS_USER
+with NATS_PASSWORD, or NATS_NKEY_SEED.
+`;
+
+export const cluster: Command = {
+  name: 'cluster',
+  summary: 'Shows the members and protocol groups of a cluster.',
+  help: HELP,
+  async run(args) {
+    const { options, json } = parse(args);
+    const { clusterStatus } = await import('@troupe/nats');
+    let status: ClusterStatus;
+    try {
+      status = await clusterStatus(options);
+    } catch (error) {
+      if (isTroupeError(error, 'TROUPE_OPTION_INVALID')) throw new UsageError('cluster', error.message);
+      if (json || !isTroupeError(error)) throw error;
+      process.stderr.write(`troupe: ${error.message}\n`);
+      return 1;
+    }
+    const { view, processes } = status;
+    const ok = view !== null && processes.length > 0 && processes.every(({ state }) => state === 'up');
+    process.stdout.write(json ? `${JSON.stringify({ ok, ...status })}\n` : statusText(status));
+    return ok ? 0 : 1;
+  },
+};
+
+function parse(args: readonly string[]): { readonly options: NatsConnectionOptions; readonly json: boolean } {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
+  const tlsOptions = { tls: flag, 'tls-ca': text, 'tls-cert': text, 'tls-key': text };
+  const { values, positionals } = parseWords('cluster', {
+    args: [...args],
+    allowPositionals: true,
+    options: { name: text, servers: text, creds: text, json: flag, ...tlsOptions },
+  });
+  oneOf('cluster', 'the action', positionals.join(' '), ['status']);
+  if (values.name === undefined) throw new UsageError('cluster', 'Give the name of the cluster with --name.');
+  const { NATS_URL, NATS_TOKEN, NATS_USER, NATS_PASSWORD, NATS_NKEY_SEED } = process.env;
+  const tls = defined({ caFile: values['tls-ca'], certFile: values['tls-cert'], keyFile: values['tls-key'] });
+  const credentials = { token: NATS_TOKEN, user: NATS_USER, pass: NATS_PASSWORD, nkey: NATS_NKEY_SEED };
+  const options = {
+    name: values.name,
+    servers: values.servers ?? (NATS_URL || '127.0.0.1:4222'),
+    ...(values.creds === undefined ? defined(credentials) : { credsFile: values.creds }),
+    ...((values.tls || Object.keys(tls).length > 0) && { tls }),
+  };
+  return { options, json: values.json === true };
+}
+
+const defined = (fields: Readonly<Record<string, string | undefined>>): object =>
+  Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
+
+function statusText({ cluster: name, view, processes }: ClusterStatus): string {
+  const title = `Cluster ${name}: ${view === null ? 'no view, because JetStream is unavailable' : `view ${view}`}\n`;
+  if (processes.length === 0) return `${title}No process is running.\n`;
+  const members = processes.map((each) => [
+    each.process,
+    each.state,
+    each.version,
+    each.incarnation,
+    each.nodes.join(),
+  ]);
+  const groups = processes.flatMap(({ process, groups }) =>
+    groups.map(({ protocol, name, member = '', status }) => {
+      const fields = Object.entries(status).map(([field, value]) => `${field}=${value}`);
+      return [name, protocol, member, process, fields.join(' ')];
+    }),
+  );
+  return [
+    title,
+    table(['PROCESS', 'STATE', 'VERSION', 'INCARNATION', 'NODES'], members),
+    ...(groups.length === 0 ? [] : [table(['GROUP', 'PROTOCOL', 'MEMBER', 'PROCESS', 'STATUS'], groups.sort())]),
+  ].join('\n');
+}
+
+/** The cells come from other processes, so control characters are replaced before they reach the terminal. */
+function table(header: readonly string[], rows: readonly (readonly string[])[]): string {
+  const all = [header, ...rows].map((row) => row.map((cell) => cell.replace(/\p{Cc}/gu, '?') || '-'));
+  const widths = header.map((_, column) => Math.max(...all.map((row) => row[column]?.length ?? 0)));
+  const line = (row: string[]): string => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  ');
+  return all.map((row) => `${line(row).trimEnd()}\n`).join('');
+}

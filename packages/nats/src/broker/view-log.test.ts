@@ -1,0 +1,66 @@
+import { jetstreamManager } from '@nats-io/jetstream';
+import { connect } from '@nats-io/transport-node';
+import { createSystem } from 'troupe';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { nats } from '../index.ts';
+import { settingsOf } from '../options.ts';
+import { hasNatsServer, type NatsBroker, startNats } from '../testing/index.ts';
+import { subjectsOf } from './subjects.ts';
+import { ViewLog } from './view-log.ts';
+
+describe.skipIf(!hasNatsServer())('the view log (needs nats-server)', { timeout: 60_000 }, () => {
+  let broker: NatsBroker;
+  beforeAll(async () => {
+    broker = await startNats();
+  });
+  afterAll(() => broker[Symbol.asyncDispose]());
+
+  async function open(name: string) {
+    const connection = await connect({ servers: [...broker.urls] });
+    onTestFinished(() => connection.close());
+    const options = { servers: broker.urls, name, process: 'a' };
+    const start = (process: string) =>
+      createSystem({
+        logLevel: 'fatal',
+        handleSigterm: false,
+        cluster: nats({ ...options, process, evictAfter: 1_000 }),
+      });
+    return { connection, start, subjects: subjectsOf(name), log: new ViewLog(connection, settingsOf(options), 20_000) };
+  }
+
+  it('accepts exactly one of several concurrent appends, including the first', async () => {
+    const { log } = await open('races');
+    for (let round = 1; round <= 3; round++) {
+      const { position } = await log.read();
+      const proposals = [1, 2, 3, 4].map((number) => log.append({ position, view: { number, members: [] } }));
+      const results = await Promise.all(proposals);
+      expect(results).toEqual(Array(4).fill(await log.read()));
+      expect(results[0]?.position).toBe(round);
+    }
+  });
+
+  it('is restored with a higher view number after the server has lost it (cluster-12)', async () => {
+    const { connection, start, subjects, log } = await open('lost');
+    await using a = await start('a');
+    await (await jetstreamManager(connection as never)).streams.delete(subjects.stream);
+    await using b = await start('b');
+    await vi.waitFor(async () => {
+      const { view } = await log.read();
+      expect([view.members.length, a.cluster.view, b.cluster.view]).toEqual([2, view, view]);
+    }, 30_000);
+    expect(a.cluster.view.number).toBeGreaterThan(1);
+  });
+
+  it.each([
+    ['TROUPE_CLUSTER_VERSION', { wire: 2, cluster: 'TROUPE_CLUSTER_VERSION' }],
+    ['TROUPE_CLUSTER_MISMATCH', { wire: 1, cluster: 'another' }],
+  ])('makes a new process fail with %s if the running ones are incompatible', async (code, record) => {
+    const { connection, start, subjects } = await open(code);
+    connection.subscribe(subjects.heartbeats, {
+      callback: (_, { data }) => void (`${Buffer.from(data)}`.includes('process') && answer()),
+    });
+    const answer = (): void => connection.publish(subjects.heartbeats, JSON.stringify(record));
+    await connection.flush();
+    await expect(start('a')).rejects.toMatchObject({ code });
+  });
+});
