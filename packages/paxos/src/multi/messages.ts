@@ -1,0 +1,151 @@
+/** The messages, requests, replies and machine commands of Multi-Paxos. */
+import type { NodeId, Ticks } from '@troupe/protocol';
+import { type Ballot, isCount } from '../roles.ts';
+import type { Decree, Entry, Slot } from './log.ts';
+
+/** A message between nodes. `chosen` is always the end of the sender's chosen prefix. */
+export type PaxosMessage =
+  /** Asks whether the acceptor has lost its leader too. It changes no state. */
+  | { readonly kind: 'poll'; readonly configuration: string }
+  | { readonly kind: 'support'; readonly promised: Ballot; readonly chosen: Slot }
+  /** Phase 1a, for all slots after `chosen`. */
+  | { readonly kind: 'prepare'; readonly configuration: string; readonly ballot: Ballot; readonly chosen: Slot }
+  /** Phase 1b, with the votes in all slots that neither node knows to be chosen. */
+  | { readonly kind: 'promise'; readonly ballot: Ballot; readonly chosen: Slot; readonly entries: readonly Entry[] }
+  /** Phase 2a. */
+  | { readonly kind: 'accept'; readonly configuration: string; readonly entry: Entry; readonly chosen: Slot }
+  /** Phase 2b. */
+  | { readonly kind: 'accepted'; readonly ballot: Ballot; readonly slot: Slot }
+  /** The acceptor has promised this higher ballot. */
+  | { readonly kind: 'nack'; readonly ballot: Ballot }
+  | {
+      readonly kind: 'heartbeat';
+      readonly configuration: string;
+      readonly ballot: Ballot;
+      readonly chosen: Slot;
+      readonly round: number;
+      readonly sentAt: Ticks;
+    }
+  | { readonly kind: 'heartbeat-ack'; readonly ballot: Ballot; readonly round: number; readonly sentAt: Ticks }
+  /** Asks for the slots after `chosen`. The sender has `offset` bytes of the receiver's log snapshot of `slot`. */
+  | { readonly kind: 'fetch'; readonly chosen: Slot; readonly slot: Slot; readonly offset: number }
+  | { readonly kind: 'learn'; readonly chosen: Slot; readonly entries: readonly Entry[] }
+  | {
+      readonly kind: 'snapshot';
+      readonly chosen: Slot;
+      readonly slot: Slot;
+      readonly time: Ticks;
+      readonly size: number;
+      readonly offset: number;
+      readonly data: Uint8Array;
+    };
+
+export type MessageOf<Kind extends PaxosMessage['kind']> = Extract<PaxosMessage, { kind: Kind }>;
+
+/** A request from a client. The commands of one `propose` share a slot. */
+export type PaxosRequest =
+  | { readonly kind: 'propose'; readonly commands: readonly { readonly data: unknown; readonly bytes: number }[] }
+  /** Only the leader answers a linearizable read. Any node answers a stale one. */
+  | { readonly kind: 'read'; readonly queries: readonly unknown[]; readonly consistency: 'linearizable' | 'stale' }
+  | { readonly kind: 'status' };
+
+/** The reply to a `PaxosRequest`. */
+export type PaxosReply =
+  | { readonly kind: 'committed'; readonly results: readonly unknown[] }
+  | { readonly kind: 'read'; readonly answers: readonly unknown[] }
+  | { readonly kind: 'status'; readonly status: PaxosStatus }
+  /** The request had no effect. */
+  | {
+      readonly kind: 'rejected';
+      readonly reason: 'not-leader' | 'too-many-outstanding' | 'command-too-large' | 'malformed-request';
+      readonly leader: NodeId | null;
+    }
+  /** The node stopped leading. Another leader may still choose the commands. */
+  | { readonly kind: 'outcome-unknown' };
+
+/** A node's report of its state. */
+export interface PaxosStatus {
+  readonly self: NodeId;
+  readonly role: 'follower' | 'candidate' | 'leader';
+  readonly leader: NodeId | null;
+  /** The highest ballot that the node has promised. */
+  readonly ballot: Ballot;
+  /** All slots up to this one are chosen and applied. */
+  readonly chosen: Slot;
+  /** The last slot in the log snapshot. */
+  readonly snapshot: Slot;
+  /** The number of slots in memory. */
+  readonly entries: number;
+  /** Why the last write failed, or null if it succeeded. */
+  readonly diskFailure: string | null;
+}
+
+/** A notification from a node to the application. */
+export interface PaxosIndication {
+  readonly kind: 'leader-changed';
+  readonly leader: NodeId | null;
+  readonly ballot: Ballot;
+}
+
+/** A command to the node's state machine. It has the same form as Raft's, so `machineOf` runs both. */
+export type PaxosCommand =
+  | {
+      readonly kind: 'apply';
+      readonly commands: readonly { readonly index: Slot; readonly time: Ticks; readonly data: unknown }[];
+    }
+  | { readonly kind: 'query'; readonly queries: readonly unknown[] }
+  /** `goesOn` is true when the core asks again for a log snapshot that was not ready. */
+  | { readonly kind: 'snapshot'; readonly goesOn: boolean }
+  | { readonly kind: 'restore'; readonly data: Uint8Array };
+
+/** The machine's result for a `PaxosCommand`. */
+export type PaxosResult =
+  | { readonly kind: 'applied'; readonly results: readonly unknown[] }
+  | { readonly kind: 'answered'; readonly answers: readonly unknown[] }
+  /** `data` is null if the log snapshot is not ready. */
+  | { readonly kind: 'snapshot'; readonly data: Uint8Array | null }
+  | { readonly kind: 'restored' };
+
+const isDecree = (decree: Decree): boolean =>
+  isCount(decree?.time) && isCount(decree.bytes) && Array.isArray(decree.commands);
+const isEntry = (entry: Entry): boolean => isCount(entry?.slot) && isCount(entry.ballot) && isDecree(entry.decree);
+const areEntries = (entries: readonly Entry[]): boolean => Array.isArray(entries) && entries.every(isEntry);
+
+export function isMessage(message: PaxosMessage): boolean {
+  switch (message?.kind) {
+    case 'accept':
+      return isCount(message.chosen) && isEntry(message.entry);
+    case 'accepted':
+      return isCount(message.ballot) && isCount(message.slot);
+    case 'poll':
+      return true;
+    case 'support':
+      return isCount(message.promised) && isCount(message.chosen);
+    case 'prepare':
+      return isCount(message.ballot) && isCount(message.chosen);
+    case 'promise':
+      return isCount(message.ballot) && isCount(message.chosen) && areEntries(message.entries);
+    case 'nack':
+      return isCount(message.ballot);
+    case 'heartbeat':
+      return [message.ballot, message.chosen, message.round].every(isCount);
+    case 'heartbeat-ack':
+      return isCount(message.ballot) && isCount(message.round) && Number.isFinite(message.sentAt);
+    case 'fetch':
+      return [message.chosen, message.slot, message.offset].every(isCount);
+    case 'learn':
+      return isCount(message.chosen) && areEntries(message.entries);
+    case 'snapshot': {
+      const { chosen, slot, time, size, offset, data } = message;
+      return [chosen, slot, time, size, offset].every(isCount) && data instanceof Uint8Array;
+    }
+    default:
+      return false;
+  }
+}
+
+export function isRequest(request: PaxosRequest): boolean {
+  if (request?.kind === 'read') return Array.isArray(request.queries);
+  if (request?.kind !== 'propose') return request?.kind === 'status';
+  return Array.isArray(request.commands) && request.commands.every((command) => isCount(command?.bytes));
+}

@@ -1,0 +1,157 @@
+/** The Multi-Paxos core: its initial state, and the dispatch of events to the roles. */
+import { type Core, type Event, type NodeId, type RequestId, type Ticks, unreachable } from '@troupe/protocol';
+import { leadIfReady, onElectionTimeout, onNack, onPromise, onSupport } from './candidate.ts';
+import { onAccept, onHeartbeat, onPoll, onPrepare, startElectionTimer } from './follower.ts';
+import { onAccepted, onHeartbeatAck, onHeartbeatTimeout, onPropose, onRead } from './leader.ts';
+import { applyNext, onFetch, onLearn, onSnapshotChunk, onSnapshotTaken, restore } from './learner.ts';
+import { emptyLog, fold } from './log.ts';
+import { isMessage, isRequest, type PaxosMessage, type PaxosRequest, type PaxosStatus } from './messages.ts';
+import { paxosSettings } from './options.ts';
+import { RULES, type Rules } from './rules.ts';
+import type { MultiPaxos, PaxosState, Step } from './state.ts';
+
+/** Creates the Multi-Paxos core with other rules. Only tests should call it. */
+export function multiPaxosWith(rules: Rules): Core<MultiPaxos> {
+  return {
+    name: 'multi-paxos',
+    init: (options, durable = emptyLog()) => ({
+      settings: paxosSettings(options),
+      log: { ...durable, entries: new Map(durable.entries) },
+      role: { kind: 'following' },
+      now: 0 as Ticks,
+      leader: null,
+      leaderSeenAt: 0 as Ticks,
+      highestSeen: 0,
+      watermark: { ballot: 0, slot: 0 },
+      time: 0 as Ticks,
+      writes: [],
+      writingBytes: 0,
+      nextToken: 0,
+      diskFailure: null,
+      appliedBytes: 0,
+      taking: null,
+      fetchedAt: null,
+      receiving: null,
+    }),
+    step(state, event, out) {
+      state.now = event.now;
+      onEvent({ state, out, rules }, event);
+    },
+    fold,
+  };
+}
+
+/**
+ * Multi-Paxos: a replicated log with a stable leader, for a fixed set of nodes. The leader runs phase 1 once for all
+ * slots, fills gaps with no-ops, and then needs one round trip per slot. Nodes compact their logs into snapshots, and a
+ * node that is behind fetches chosen slots or a snapshot.
+ *
+ * Nodes may crash and recover from their records, writes may fail, and links may lose, duplicate and reorder messages.
+ * Safety does not depend on clocks. `start` in `troupe/paxos` runs this core with a client and storage.
+ *
+ * @paper Lamport: Paxos made simple (2001), §3; Chandra, Griesemer, Redstone: Paxos made live (2007)
+ */
+export const multiPaxos: Core<MultiPaxos> = multiPaxosWith(RULES);
+
+function onEvent(step: Step, event: Event<MultiPaxos>): void {
+  const { state, out } = step;
+  switch (event.kind) {
+    case 'start':
+      return onStart(step);
+    case 'message':
+      return onMessage(step, event.from, event.message);
+    case 'request':
+      return onRequest(step, event.id, event.request);
+    case 'timeout':
+      return state.role.kind === 'leading' ? onHeartbeatTimeout(step, state.role) : onElectionTimeout(step);
+    case 'persisted':
+    case 'persist-failed':
+      state.writingBytes -= state.writes.shift() ?? 0;
+      state.diskFailure = event.kind === 'persisted' ? null : event.reason;
+      if (event.kind === 'persist-failed') out.forget(event.token);
+      return;
+    case 'applied': {
+      const { token, result } = event;
+      if (result.kind === 'applied') out.reply(token, { kind: 'committed', results: result.results });
+      else if (result.kind === 'answered') out.reply(token, { kind: 'read', answers: result.answers });
+      else if (result.kind === 'snapshot') onSnapshotTaken(step, token, result.data);
+    }
+  }
+}
+
+/** Rebuilds the machine from the log snapshot and the chosen slots after it. */
+function onStart(step: Step): void {
+  const { log } = step.state;
+  const { chosen } = log;
+  log.chosen = 0;
+  if (log.snapshot !== null) restore(step, log.snapshot);
+  while (log.chosen < chosen) applyNext(step, null);
+  startElectionTimer(step);
+}
+
+function onMessage(step: Step, from: NodeId, message: PaxosMessage): void {
+  const { state, out } = step;
+  const { settings, role } = state;
+  if (!settings.nodes.includes(from) || !isMessage(message)) return out.ignore('an invalid message');
+  if ('configuration' in message && message.configuration !== settings.configuration)
+    return out.ignore('a proposer with other nodes, acceptors or quorums');
+  switch (message.kind) {
+    case 'accept':
+      return onAccept(step, from, message);
+    case 'accepted':
+    case 'heartbeat-ack':
+      if (role.kind !== 'leading' || role.ballot !== message.ballot) return out.ignore('a reply to a former leader');
+      if (message.kind === 'accepted') return onAccepted(step, role, from, message);
+      return onHeartbeatAck(step, role, from, message);
+    case 'heartbeat':
+      return onHeartbeat(step, from, message);
+    case 'poll':
+      return onPoll(step, from);
+    case 'support':
+      return onSupport(step, from, message);
+    case 'prepare':
+      return onPrepare(step, from, message);
+    case 'promise':
+      return onPromise(step, from, message);
+    case 'nack':
+      return onNack(step, message);
+    case 'fetch':
+      return onFetch(step, from, message);
+    case 'learn':
+    case 'snapshot':
+      // A leader's watermark vouches for its own proposals. It must not cover a decree that a later ballot chose.
+      if (role.kind === 'leading') return out.ignore('chosen slots sent to a leader');
+      if (message.kind === 'learn') onLearn(step, from, message);
+      else onSnapshotChunk(step, from, message);
+      return leadIfReady(step);
+    default:
+      unreachable(message);
+  }
+}
+
+function onRequest(step: Step, id: RequestId | null, request: PaxosRequest): void {
+  const { state, out } = step;
+  const { role, leader } = state;
+  if (!isRequest(request)) return out.reply(id, { kind: 'rejected', reason: 'malformed-request', leader });
+  if (request.kind === 'status') return out.reply(id, { kind: 'status', status: statusOf(state) });
+  if (request.kind === 'read' && request.consistency === 'stale')
+    return out.apply({ kind: 'query', queries: request.queries }, id ?? undefined);
+  if (role.kind !== 'leading') return out.reply(id, { kind: 'rejected', reason: 'not-leader', leader });
+  if (request.kind === 'propose') onPropose(step, role, id, request);
+  else if (id !== null) onRead(step, role, id, request.queries);
+}
+
+const ROLES = { following: 'follower', polling: 'candidate', preparing: 'candidate', leading: 'leader' } as const;
+
+function statusOf({ settings, role, leader, log, diskFailure }: PaxosState): PaxosStatus {
+  return {
+    self: settings.self,
+    role: ROLES[role.kind],
+    leader,
+    ballot: log.promised,
+    chosen: log.chosen,
+    snapshot: log.snapshot?.slot ?? 0,
+    entries: log.entries.size,
+    diskFailure,
+  };
+}

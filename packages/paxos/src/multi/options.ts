@@ -1,0 +1,70 @@
+import { assertOption, type Ticks } from '@troupe/protocol';
+import { isCount, type RoleOptions, type Roles, rolesOf } from '../roles.ts';
+
+/** The timeouts and limits of `multiPaxos`. `PAXOS_DEFAULTS` has the default values. */
+export interface PaxosLimits {
+  /** A proposer campaigns after one to two times this long without a leader. @units ticks */
+  readonly electionTimeoutTicks: Ticks;
+  /** The interval of the leader's heartbeats. @units ticks */
+  readonly heartbeatTicks: Ticks;
+  /** The maximum size of one command. */
+  readonly commandBytesMax: number;
+  /** The maximum number of slots that are proposed but not chosen. The leader rejects further proposals. */
+  readonly windowSlots: number;
+  /** The same limit in bytes. */
+  readonly windowBytes: number;
+  /** A node takes a log snapshot after this many slots, and drops the slots before its previous snapshot. */
+  readonly snapshotSlots: number;
+  /** The same threshold in bytes. */
+  readonly snapshotBytes: number;
+  /** The target size of a message that carries chosen slots or part of a log snapshot. */
+  readonly chunkBytes: number;
+}
+
+/** The options of `multiPaxos`. */
+export interface PaxosOptions extends RoleOptions, Partial<PaxosLimits> {}
+
+/** The default values of `PaxosLimits`. */
+export const PAXOS_DEFAULTS: PaxosLimits = {
+  electionTimeoutTicks: 150 as Ticks,
+  heartbeatTicks: 30 as Ticks,
+  commandBytesMax: 1 << 23,
+  windowSlots: 1_024,
+  windowBytes: 1 << 24,
+  snapshotSlots: 8_192,
+  snapshotBytes: 1 << 24,
+  chunkBytes: 1 << 18,
+};
+
+const BYTES_MAX = 1 << 24;
+
+/** Validated options with all defaults. */
+export interface PaxosSettings extends Roles, PaxosLimits {
+  /** Identifies the nodes, roles and quorums. A node ignores a proposer that has another configuration. */
+  readonly configuration: string;
+}
+
+/**
+ * Validates the options of `multiPaxos` and fills in the defaults.
+ *
+ * @throws TROUPE_CORE_OPTIONS
+ */
+export function paxosSettings(options: PaxosOptions): PaxosSettings {
+  const roles = rolesOf(options);
+  const limits: Record<keyof PaxosLimits, number> = { ...PAXOS_DEFAULTS };
+  for (const name of Object.keys(limits) as (keyof PaxosLimits)[]) {
+    limits[name] = options[name] ?? limits[name];
+    assertOption(isCount(limits[name]) && limits[name] > 0, `${name} to be a positive integer`, limits[name]);
+  }
+  // A promise carries a whole window, and must fit in one message.
+  for (const name of ['commandBytesMax', 'windowBytes', 'chunkBytes'] as const)
+    assertOption(limits[name] <= BYTES_MAX, `${name} to be at most ${BYTES_MAX}`, limits[name]);
+  const { heartbeatTicks, electionTimeoutTicks } = limits;
+  assertOption(2 * heartbeatTicks <= electionTimeoutTicks, 'heartbeatTicks to be at most half of electionTimeoutTicks', {
+    heartbeatTicks,
+    electionTimeoutTicks,
+  });
+  const { nodes, acceptors, phase1Quorum, phase2Quorum } = roles;
+  const configuration = `nodes ${nodes}; acceptors ${acceptors}; quorums ${phase1Quorum}/${phase2Quorum}`;
+  return { ...roles, ...(limits as PaxosLimits), configuration };
+}

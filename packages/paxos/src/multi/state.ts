@@ -1,0 +1,108 @@
+import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
+import type { Ballot } from '../roles.ts';
+import type { Entry, PaxosDurable, PaxosRecord, Slot, Watermark } from './log.ts';
+import type { PaxosCommand, PaxosIndication, PaxosMessage, PaxosReply, PaxosRequest, PaxosResult } from './messages.ts';
+import type { PaxosOptions, PaxosSettings } from './options.ts';
+import type { Rules } from './rules.ts';
+
+/** A proposer that asks whether the acceptors have lost their leader. */
+export interface Polling {
+  readonly kind: 'polling';
+  readonly supporters: Set<NodeId>;
+}
+
+/** A proposer in phase 1. */
+export interface Preparing {
+  readonly kind: 'preparing';
+  readonly ballot: Ballot;
+  readonly promisers: Set<NodeId>;
+  /** The vote to propose again in each slot. */
+  readonly votes: Map<Slot, Entry>;
+  /** Promises omit chosen slots, so the proposer must learn all slots up to this one before it leads. */
+  mustLearn: Slot;
+}
+
+/** A slot in phase 2. */
+export interface Proposal {
+  readonly entry: Entry;
+  readonly voters: NodeId[];
+  readonly request: RequestId | null;
+  sentAt: Ticks;
+}
+
+/** The leader's knowledge of another node. */
+export interface Peer {
+  /** The latest heartbeat round that it has acknowledged, when that was sent, and when the acknowledgement arrived. */
+  round: number;
+  sentAt: Ticks;
+  ackedAt: Ticks;
+}
+
+/** A proposer that has completed phase 1 for all slots. */
+export interface Leading {
+  readonly kind: 'leading';
+  readonly ballot: Ballot;
+  readonly proposals: Map<Slot, Proposal>;
+  proposedBytes: number;
+  nextSlot: Slot;
+  /** The last slot in which an earlier leader may have chosen a decree. */
+  readonly recovered: Slot;
+  /** Log time minus local time. */
+  readonly clockOffset: number;
+  round: number;
+  readonly peers: Map<NodeId, Peer>;
+  /** Linearizable reads, each waiting for a quorum to acknowledge its heartbeat round. */
+  readonly reads: { readonly id: RequestId; readonly queries: readonly unknown[]; readonly round: number }[];
+}
+
+/** The state of one Multi-Paxos node. */
+export interface PaxosState {
+  readonly settings: PaxosSettings;
+  /** The durable state, including writes that are still in flight. */
+  readonly log: PaxosDurable;
+  role: { readonly kind: 'following' } | Polling | Preparing | Leading;
+  now: Ticks;
+  leader: NodeId | null;
+  leaderSeenAt: Ticks;
+  highestSeen: Ballot;
+  watermark: Watermark;
+  /** The log time of the last applied slot. */
+  time: Ticks;
+  /** The size of each write in flight, oldest first, and their total. */
+  readonly writes: number[];
+  writingBytes: number;
+  nextToken: number;
+  diskFailure: string | null;
+  /** The bytes applied since the last log snapshot was begun. */
+  appliedBytes: number;
+  /** The log snapshot that the machine is taking. */
+  taking: { readonly slot: Slot; readonly time: Ticks } | null;
+  /** When the unanswered `fetch` was sent. */
+  fetchedAt: Ticks | null;
+  /** The log snapshot that is being received. */
+  receiving: { readonly from: NodeId; readonly slot: Slot; readonly data: Uint8Array; offset: number } | null;
+}
+
+/** The shape of the `multiPaxos` core. */
+export type MultiPaxos = Shape<{
+  Options: PaxosOptions;
+  Durable: PaxosDurable;
+  State: PaxosState;
+  Message: PaxosMessage;
+  Timer: 'election' | 'heartbeat';
+  /** A number for a write, the request's id for a command or query, and the slot for a log snapshot. */
+  Token: RequestId;
+  Record: PaxosRecord;
+  Request: PaxosRequest;
+  Reply: PaxosReply;
+  Indication: PaxosIndication;
+  Command: PaxosCommand;
+  Result: PaxosResult;
+}>;
+
+/** The arguments that every handler needs. */
+export interface Step {
+  readonly state: PaxosState;
+  readonly out: Effects<MultiPaxos>;
+  readonly rules: Rules;
+}
