@@ -22,8 +22,8 @@ export interface CoordinatorOptions {
   readonly retryTicks: Ticks;
   /** The interval at which the coordinator looks for abandoned transactions. */
   readonly scanTicks: Ticks;
-  /** Whether to recover the transactions in the first scan without waiting for their timeouts. */
-  readonly recoversAtStart: boolean;
+  /** Transactions below this id are known to be abandoned, so they are recovered without waiting for their timeouts. */
+  readonly abandonedBelow: TransactionId;
 }
 
 /** Asks a coordinator to run one transaction. */
@@ -75,8 +75,8 @@ interface CoordinatorState extends CoordinatorOptions {
   now: Ticks;
   readonly beginning: Map<RequestId, Running>;
   readonly running: Map<TransactionId, Running>;
-  /** When each open transaction was first seen in a scan. Null before the first scan. */
-  seen: Map<TransactionId, Ticks> | null;
+  /** When each open transaction was first seen in a scan. */
+  seen: Map<TransactionId, Ticks>;
   /** The version of the horizon that each known participant has acknowledged. */
   readonly horizons: Map<NodeId, string>;
   isTicking: boolean;
@@ -113,9 +113,14 @@ const causeOf = (kind: AbortCause['kind']): AbortCause => ({ kind, participant: 
  */
 export const transactionCoordinator: Core<TransactionCoordinator> = {
   name: 'transaction-coordinator',
-  init: ({ log, retryTicks, scanTicks, recoversAtStart }) => ({
-    ...{ log, retryTicks, scanTicks, recoversAtStart, now: ticks(0), seen: null, isTicking: false },
-    ...{ beginning: new Map(), running: new Map(), horizons: new Map() },
+  init: (options) => ({
+    ...options,
+    now: ticks(0),
+    beginning: new Map(),
+    running: new Map(),
+    seen: new Map(),
+    horizons: new Map(),
+    isTicking: false,
   }),
   step(state, event, out) {
     state.now = event.now;
@@ -241,8 +246,9 @@ function onReport(state: State, from: NodeId, { id, state: reported, reason }: P
   if (phase === 'deciding') return;
   if (isFinal(reported)) {
     if (reason !== null) transaction.cause = { kind: 'vote', participant: from, reason };
-    // A forgotten transaction has been decided, so the log ignores this proposal.
-    return propose(state, transaction, reported === 'committed' ? 'commit' : 'abort', out);
+    // Only in three-phase commit can a participant commit before the log has a decision.
+    const isCommit = reported === 'committed' && protocol === 'three-phase';
+    return propose(state, transaction, isCommit ? 'commit' : 'abort', out);
   }
   if (phase === 'inquiring' || unanswered(transaction).length > 0) return;
   transaction.mayCommit = true;
@@ -315,13 +321,11 @@ function reply(transaction: Running, out: Out): void {
 /** Taking over a transaction whose coordinator is only slow is safe, but may abort it needlessly. */
 function onScanned(state: State, { next, open }: Extract<DecisionAnswer, { kind: 'scanned' }>, out: Out): void {
   const { now, seen } = state;
-  // A transaction that is waiting for its id may be in the scan already.
-  const isAllAbandoned = seen === null && state.recoversAtStart && state.beginning.size === 0;
-  state.seen = new Map(open.map(({ id }) => [id, seen?.get(id) ?? now]));
+  state.seen = new Map(open.map(({ id }) => [id, seen.get(id) ?? now]));
   for (const found of open) {
     const { id, decision, protocol, timeoutTicks } = found;
-    const age = now - (seen?.get(id) ?? now);
-    if (state.running.has(id) || !(isAllAbandoned || age > (decision === null ? timeoutTicks : 0))) continue;
+    const age = now - (seen.get(id) ?? now);
+    if (state.running.has(id) || !(id < state.abandonedBelow || age > (decision === null ? timeoutTicks : 0))) continue;
     const transaction = { ...track(state, found, null, null), id, decision: decision ?? 'abort' };
     state.running.set(id, transaction);
     out.indicate({ kind: 'recovering', id });

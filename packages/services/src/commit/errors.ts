@@ -1,0 +1,31 @@
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+
+/** The error codes of the transaction services, with their causes and remedies. */
+export const COMMIT_ERRORS = {
+  TROUPE_COMMIT_ABORTED:
+    'The transaction was aborted, and no participant commits it. `data.cause`, `data.participant` and `data.reason` say why. It is safe to retry.',
+  TROUPE_COMMIT_CONFLICT:
+    'The transaction conflicted with others on every attempt until its timeout, and had no effect. Retry it, or reduce contention on its keys.',
+  TROUPE_COMMIT_OUTCOME_UNKNOWN:
+    'The transaction may have committed. Recovery completes it either way. Pass `data.id` to `outcome` to learn the result.',
+  TROUPE_COMMIT_SPLIT:
+    'Participants reached different outcomes, because three-phase commit met a partition or a participant lost its log. Repair those in `data.participants` by hand.',
+  TROUPE_COMMIT_PARTICIPANT_UNKNOWN:
+    'A transaction names a participant that was not started. Nothing was sent. Check the name against `participants`.',
+  TROUPE_COMMIT_VALUE_INVALID:
+    'A payload, key or value is too large or is not plain data. Nothing was sent. Use smaller, plain data.',
+  TROUPE_COMMIT_CLOSED:
+    'The handle is closed, or a transaction was used after its function had returned. The call had no effect.',
+  TROUPE_COMMIT_STORE_MISSING:
+    "A participant's log does not exist. For a new participant, set `storage.create`. Otherwise check the path and the mount.",
+  TROUPE_COMMIT_FOREIGN_STORE:
+    'The directory was created with another name, number of groups or format. Use the original settings or another directory.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;
+
+export function commitError(
+  code: keyof typeof COMMIT_ERRORS,
+  message: string,
+  data: Record<string, unknown> = {},
+): TroupeError {
+  return new TroupeError(code, message, { data });
+}

@@ -1,0 +1,50 @@
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { ClientErrors } from '@troupe/replication';
+
+/** The error codes of the Paxos service, with their causes and remedies. */
+export const PAXOS_ERRORS = {
+  TROUPE_PAXOS_UNAVAILABLE:
+    'No leader accepted the request in time, and it had no effect. Check `handle.status()`: a phase 1 and a phase 2 quorum must be running.',
+  TROUPE_PAXOS_OUTCOME_UNKNOWN:
+    'A command was sent but not answered. It is applied once or not at all. Read the state before you repeat it.',
+  TROUPE_PAXOS_CANCELLED: "The request's signal was aborted, and the request had no effect.",
+  TROUPE_PAXOS_OVERLOADED:
+    "The handle's request queue is full, or the leader stayed at its limit. Wait for pending requests before sending more.",
+  TROUPE_PAXOS_COMMAND_INVALID:
+    'A command is larger than `commandBytesMax` or is not plain data. It was not applied. Split it, or use plain data.',
+  TROUPE_PAXOS_MACHINE_FAILED:
+    "The machine's `apply` or `query` threw, or `apply` returned a value that is not plain data. Fix the machine.",
+  TROUPE_PAXOS_CLOSED: 'The handle is closed. Start the group again, or attach a new handle.',
+  TROUPE_PAXOS_REFUSED: 'The key-value machine rejected a command or query, and nothing changed. See `data.reason`.',
+  TROUPE_PAXOS_COMPACTED:
+    'A watch fell behind the history that the key-value machine keeps. Read the range again, and watch from its revision.',
+  TROUPE_PAXOS_NOT_RUNNING: 'No member of that group is running. Start it first, or check the `cluster` option.',
+  TROUPE_PAXOS_STORE_MISSING:
+    "A member's store does not exist. For a new group, set `storage.create`. Otherwise check the path and the mount.",
+  TROUPE_PAXOS_FOREIGN_STORE:
+    'The path holds other files, or a store with another group, machine version, format, set of acceptors or quorum sizes. Use the original settings or another directory.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;
+
+export function paxosError(
+  code: keyof typeof PAXOS_ERRORS,
+  message: string,
+  data: Record<string, unknown> = {},
+  cause?: unknown,
+): TroupeError {
+  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
+}
+
+export const clientErrors: ClientErrors = new ClientErrors({
+  noLeader: 'TROUPE_PAXOS_UNAVAILABLE',
+  diskFailed: 'TROUPE_PAXOS_UNAVAILABLE',
+  outcomeUnknown: 'TROUPE_PAXOS_OUTCOME_UNKNOWN',
+  cancelled: 'TROUPE_PAXOS_CANCELLED',
+  overloaded: 'TROUPE_PAXOS_OVERLOADED',
+  commandTooLarge: 'TROUPE_PAXOS_COMMAND_INVALID',
+  commandMalformed: 'TROUPE_PAXOS_COMMAND_INVALID',
+  resultMalformed: 'TROUPE_PAXOS_MACHINE_FAILED',
+  queryFailed: 'TROUPE_PAXOS_MACHINE_FAILED',
+  closed: 'TROUPE_PAXOS_CLOSED',
+  refused: 'TROUPE_PAXOS_REFUSED',
+  compacted: 'TROUPE_PAXOS_COMPACTED',
+});
