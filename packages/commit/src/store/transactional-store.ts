@@ -26,7 +26,12 @@ import {
   type TransactionId,
   versionOf,
 } from '../transactions/horizon.ts';
-import { type ParticipantReply, type ParticipantReport, type ParticipantRequest, report } from '../transactions/messages.ts';
+import {
+  type ParticipantReply,
+  type ParticipantReport,
+  type ParticipantRequest,
+  report,
+} from '../transactions/messages.ts';
 import { hashOf, type StorePart, type Versioned } from './transaction-buffer.ts';
 
 /** A query of `transactionalStore`. */
@@ -63,7 +68,13 @@ const { keyLengthMax, valueBytesMax, storeBytesMax } = KEY_VALUE_DEFAULTS;
 const inner = keyValue({ storeBytesMax: Number.MAX_SAFE_INTEGER });
 
 /** One group of a transactional key-value store. Its commands are the requests of `transactionCoordinator`. */
-export const transactionalStore: StateMachine<StoreState, ParticipantRequest, StoreQuery, ParticipantReply, StoreAnswer> = {
+export const transactionalStore: StateMachine<
+  StoreState,
+  ParticipantRequest,
+  StoreQuery,
+  ParticipantReply,
+  StoreAnswer
+> = {
   version: `${FORMAT} ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax })}`,
   create: () => stateOf([new Array<number>(DELETION_BUCKETS).fill(0), [], [], FIRST_HORIZON], inner.create()),
   apply,
@@ -156,7 +167,11 @@ function read({ inner: store, deletions }: StoreState, key: string): Versioned {
 }
 
 function write(state: StoreState, key: string, value: unknown, at: Applying): void {
-  const result = inner.apply(state.inner, value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value }, at);
+  const result = inner.apply(
+    state.inner,
+    value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value },
+    at,
+  );
   assert(result.kind !== 'refused', 'a prepared write to succeed', { result });
   if (result.kind === 'deleted' && result.revision !== null)
     state.deletions[hashOf(key) % DELETION_BUCKETS] = result.revision;

@@ -233,7 +233,8 @@ function onDurable(state: State, out: Out): void {
   const isFirst = state.durable === 'working';
   state.durable = phase;
   state.voter = null;
-  if (voter?.vote === 'yes' && phase === 'abort') out.reply(voter.id, { kind: 'refused', reason: 'it is decided already' });
+  if (voter?.vote === 'yes' && phase === 'abort')
+    out.reply(voter.id, { kind: 'refused', reason: 'it is decided already' });
   else if (voter !== null) out.reply(voter.id, { kind: 'voted', vote: voter.vote });
   if (!isCoordinator && isFirst && state.isAsked) sendVote(state, out);
   if (isDecision(phase)) {

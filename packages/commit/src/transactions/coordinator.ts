@@ -188,7 +188,8 @@ function send(state: State, transaction: Running, out: Out): void {
   const threePhase = protocol === 'three-phase' ? { participants, timeoutTicks } : null;
   const kind = phase === 'finishing' ? decision : phase === 'inquiring' ? 'inquire' : 'precommit';
   for (const name of unanswered(transaction)) {
-    if (phase === 'preparing') out.send(name, { kind: 'prepare', id, payload: transaction.parts?.get(name), threePhase });
+    if (phase === 'preparing')
+      out.send(name, { kind: 'prepare', id, payload: transaction.parts?.get(name), threePhase });
     else out.send(name, { kind, id });
   }
 }
@@ -329,7 +330,12 @@ function onScanned(state: State, { next, open }: Extract<DecisionAnswer, { kind:
     const transaction = { ...track(state, found, null, null), id, decision: decision ?? 'abort' };
     state.running.set(id, transaction);
     out.indicate({ kind: 'recovering', id });
-    enter(state, transaction, decision !== null ? 'finishing' : protocol === 'two-phase' ? 'deciding' : 'inquiring', out);
+    enter(
+      state,
+      transaction,
+      decision !== null ? 'finishing' : protocol === 'two-phase' ? 'deciding' : 'inquiring',
+      out,
+    );
   }
   const horizon = { next, open: new Set(open.map(({ id }) => id)) };
   for (const [name, version] of state.horizons)

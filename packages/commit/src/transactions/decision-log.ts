@@ -91,7 +91,10 @@ export const decisionLog: StateMachine<
   query({ next, open, recent }, query) {
     if (query.kind === 'scan') return { kind: 'scanned', next, open: [...open.values()] };
     const decision = open.get(query.id)?.decision;
-    return { kind: 'outcome', outcome: decision === null ? 'undecided' : (decision ?? recent.get(query.id) ?? 'unknown') };
+    return {
+      kind: 'outcome',
+      outcome: decision === null ? 'undecided' : (decision ?? recent.get(query.id) ?? 'unknown'),
+    };
   },
   snapshot: ({ next, open, recent }) => plainToBytes([FORMAT, next, [...open], [...recent]]),
   restore(data) {

@@ -13,7 +13,15 @@ import {
   type TerminationMessage,
   terminationOf,
 } from '../three-phase/termination.ts';
-import { dropFinished, FIRST_HORIZON, type Horizon, isFinished, merged, type TransactionId, versionOf } from './horizon.ts';
+import {
+  dropFinished,
+  FIRST_HORIZON,
+  type Horizon,
+  isFinished,
+  merged,
+  type TransactionId,
+  versionOf,
+} from './horizon.ts';
 import { type ParticipantReply, type ParticipantRequest, report } from './messages.ts';
 
 type Phase = 'preparing' | 'prepared' | 'precommitted' | 'committing' | 'aborting' | 'committed' | 'aborted';

@@ -21,7 +21,8 @@ export function becomeLeader(step: Step, { ballot, votes }: Preparing): void {
     time = Math.max(time, decree.time);
   }
   const peers = new Map<NodeId, Peer>();
-  for (const node of settings.nodes) if (node !== settings.self) peers.set(node, { round: 0, sentAt: now, ackedAt: now });
+  for (const node of settings.nodes)
+    if (node !== settings.self) peers.set(node, { round: 0, sentAt: now, ackedAt: now });
   const role: Leading = {
     kind: 'leading',
     ballot,
@@ -81,7 +82,8 @@ function sendAccepts(step: Step, role: Leading, { entry, voters }: Proposal): vo
   const { self, configuration, electionTimeoutTicks } = state.settings;
   const message = { kind: 'accept', configuration, entry, chosen: state.log.chosen } as const;
   for (const [node, { sentAt }] of role.peers)
-    if (!voters.includes(node) && state.now - sentAt <= LAG_TIMEOUTS_MAX * electionTimeoutTicks) out.send(node, message);
+    if (!voters.includes(node) && state.now - sentAt <= LAG_TIMEOUTS_MAX * electionTimeoutTicks)
+      out.send(node, message);
   if (!voters.includes(self)) vote(step, self, entry);
 }
 
@@ -126,7 +128,14 @@ function sendHeartbeats({ state, out }: Step, role: Leading): void {
   const { ballot } = role;
   const round = ++role.round;
   for (const node of role.peers.keys())
-    out.send(node, { kind: 'heartbeat', configuration: settings.configuration, ballot, chosen: log.chosen, round, sentAt });
+    out.send(node, {
+      kind: 'heartbeat',
+      configuration: settings.configuration,
+      ballot,
+      chosen: log.chosen,
+      round,
+      sentAt,
+    });
 }
 
 export function onHeartbeatAck(step: Step, role: Leading, from: NodeId, message: MessageOf<'heartbeat-ack'>): void {

@@ -11,7 +11,11 @@ import type { Step } from './state.ts';
 export const SLOT_BYTES = 64;
 
 /** Writes the promised ballot and the given changes. Returns the token that dependent messages must wait for. */
-export function write({ state, out }: Step, entries: readonly Entry[], snapshot: PaxosSnapshot | null = null): RequestId {
+export function write(
+  { state, out }: Step,
+  entries: readonly Entry[],
+  snapshot: PaxosSnapshot | null = null,
+): RequestId {
   const token = state.nextToken++;
   let bytes = 0;
   for (const { decree } of entries) bytes += decree.bytes;
@@ -43,7 +47,8 @@ export function applyNext(step: Step, request: RequestId | null): void {
   const { decree } = assertDefined(log.entries.get(index), 'the entry of a chosen slot');
   const time = Math.max(state.time, decree.time) as Ticks;
   state.time = time;
-  out.apply({ kind: 'apply', commands: decree.commands.map((data) => ({ index, time, data })) }, request ?? undefined);
+  const commands = decree.commands.map((data) => ({ index, time, data }));
+  out.apply({ kind: 'apply', slot: index, commands }, request ?? undefined);
   state.appliedBytes += SLOT_BYTES + decree.bytes;
   const isDue =
     index - (log.snapshot?.slot ?? 0) >= settings.snapshotSlots || state.appliedBytes >= settings.snapshotBytes;

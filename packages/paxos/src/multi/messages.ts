@@ -91,6 +91,7 @@ export interface PaxosIndication {
 export type PaxosCommand =
   | {
       readonly kind: 'apply';
+      readonly slot: Slot;
       readonly commands: readonly { readonly index: Slot; readonly time: Ticks; readonly data: unknown }[];
     }
   | { readonly kind: 'query'; readonly queries: readonly unknown[] }

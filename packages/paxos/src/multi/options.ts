@@ -60,10 +60,14 @@ export function paxosSettings(options: PaxosOptions): PaxosSettings {
   for (const name of ['commandBytesMax', 'windowBytes', 'chunkBytes'] as const)
     assertOption(limits[name] <= BYTES_MAX, `${name} to be at most ${BYTES_MAX}`, limits[name]);
   const { heartbeatTicks, electionTimeoutTicks } = limits;
-  assertOption(2 * heartbeatTicks <= electionTimeoutTicks, 'heartbeatTicks to be at most half of electionTimeoutTicks', {
-    heartbeatTicks,
-    electionTimeoutTicks,
-  });
+  assertOption(
+    2 * heartbeatTicks <= electionTimeoutTicks,
+    'heartbeatTicks to be at most half of electionTimeoutTicks',
+    {
+      heartbeatTicks,
+      electionTimeoutTicks,
+    },
+  );
   const { nodes, acceptors, phase1Quorum, phase2Quorum } = roles;
   const configuration = `nodes ${nodes}; acceptors ${acceptors}; quorums ${phase1Quorum}/${phase2Quorum}`;
   return { ...roles, ...(limits as PaxosLimits), configuration };

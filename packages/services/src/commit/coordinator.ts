@@ -80,7 +80,9 @@ export class Coordinator<Payloads> extends CoordinatorClient {
     mustBeObject('the options of coordinator.run', options);
     mustHaveOnly('coordinator.run', options, Object.keys(RUN_DEFAULTS));
     const { protocol, timeout } = runOptionsOf(options, this.#defaults);
-    const parts = new Map(Object.entries(payloads).map(([name, payload]) => [this.#known(name), encode(name, payload)]));
+    const parts = new Map(
+      Object.entries(payloads).map(([name, payload]) => [this.#known(name), encode(name, payload)]),
+    );
     if (parts.size === 0) throw optionInvalid('the payloads of a transaction', 'at least one participant', payloads);
     const reply = await this.submit({ protocol, parts, timeoutTicks: timeout as Ticks });
     const failure = failureOf(reply);

@@ -64,7 +64,9 @@ export async function deploy(
   };
   await startParts(storageOf);
   const cluster = logName(layout.name);
-  const log = owned.use(await start(system, { machine: DecisionLog, cluster, ...pickPlacement(options), storage: storageOf('log', false) }));
+  const log = owned.use(
+    await start(system, { machine: DecisionLog, cluster, ...pickPlacement(options), storage: storageOf('log', false) }),
+  );
   if (isNew) await writeManifest(root, manifest);
   // On threads, the coordinators of all earlier transactions have ended with the log that they used.
   const scanned = isClustered || root === undefined || isNew ? undefined : await log.read({ kind: 'scan' });

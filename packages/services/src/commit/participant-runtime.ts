@@ -52,7 +52,11 @@ export type ParticipantRef = Ref<ParticipantProtocol>;
 export const participantsKey = (group: string): string => `troupe/commit/${group}`;
 
 /** Adds the participants among `refs` to `known`. A participant that is down stays known. */
-export function addParticipants(group: string, known: Map<NodeId, ParticipantRef>, refs: readonly Ref<unknown>[]): void {
+export function addParticipants(
+  group: string,
+  known: Map<NodeId, ParticipantRef>,
+  refs: readonly Ref<unknown>[],
+): void {
   for (const ref of refs)
     known.set(ref.name?.slice(participantsKey(group).length + 1) as NodeId, ref as ParticipantRef);
 }
@@ -76,7 +80,11 @@ export class ParticipantRuntime {
   readonly #calls = new Map<TransactionId, AbortController>();
   #nextRequest = 1;
 
-  static async open(ctx: Context, start: ParticipantStart, hooks: ParticipantHooks<never>): Promise<ParticipantRuntime> {
+  static async open(
+    ctx: Context,
+    start: ParticipantStart,
+    hooks: ParticipantHooks<never>,
+  ): Promise<ParticipantRuntime> {
     const storage = start.location === null ? undefined : logStorage(start.location);
     clientHost(ctx).onEnd(() => void Promise.resolve(storage?.close?.()).catch(() => {}));
     return new ParticipantRuntime(ctx, start, hooks, storage, await storage?.load());
@@ -108,7 +116,11 @@ export class ParticipantRuntime {
       { self: from, retryTicks: RETRY_TICKS },
       {
         // Termination repeats its messages, so a failed send counts as a lost message.
-        send: (to, message) => void peers.get(to)?.ask.message({ from, message }).catch(() => {}),
+        send: (to, message) =>
+          void peers
+            .get(to)
+            ?.ask.message({ from, message })
+            .catch(() => {}),
         persist: (_sequence, record) => writes.add(record),
         reply: (id, reply) => {
           this.#replies.get(id)?.reply(reply);
@@ -156,7 +168,8 @@ export class ParticipantRuntime {
         const result = await this.#hooks[hook](plainFromBytes(payload as Uint8Array) as never, context);
         return hook === 'prepare' && result === false ? 'prepare returned false' : null;
       } catch (error) {
-        if (hook !== 'prepare') this.#host.log.error({ err: error, id, hook }, 'a transaction hook failed and will be retried');
+        if (hook !== 'prepare')
+          this.#host.log.error({ err: error, id, hook }, 'a transaction hook failed and will be retried');
         return (error instanceof Error ? error.message : String(error)).slice(0, REASON_LENGTH_MAX);
       }
     };

@@ -43,7 +43,9 @@ export async function prepareLog(
   });
   const location = prepared.locate(self);
   if (location !== null)
-    await volumes.use(location, undefined, (volume) => new RecordLog(transactionParticipant, volume.open(LOG), { foreign }).load());
+    await volumes.use(location, undefined, (volume) =>
+      new RecordLog(transactionParticipant, volume.open(LOG), { foreign }).load(),
+    );
   return location;
 }
 

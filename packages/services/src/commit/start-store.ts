@@ -39,7 +39,10 @@ export async function startStore(system: System, options: StartStoreOptions): Pr
   const log = await deploy(system, options, layout, owned, async (storageOf) => {
     for (const group of namesOf(layout.groups)) {
       const own = { cluster: `${layout.name}.${group}`, storage: storageOf(group, false) };
-      groups.set(group, owned.use(await start(system, { machine: TransactionalGroup, ...pickPlacement(options), ...own })));
+      groups.set(
+        group,
+        owned.use(await start(system, { machine: TransactionalGroup, ...pickPlacement(options), ...own })),
+      );
     }
   });
   return new TransactionalStore(clientHost(system), log, groups, owned.move());
@@ -61,17 +64,26 @@ export async function attachStore(owner: ClientOwner, options: AttachStoreOption
     const log = await attachLog(owner, layout.name, owned);
     const groups = new Map<NodeId, GroupHandle>();
     for (const group of namesOf(layout.groups))
-      groups.set(group, owned.use(await attach(owner, { machine: TransactionalGroup, cluster: `${layout.name}.${group}` })));
+      groups.set(
+        group,
+        owned.use(await attach(owner, { machine: TransactionalGroup, cluster: `${layout.name}.${group}` })),
+      );
     return new TransactionalStore(host, log, groups, owned.move());
   };
-  return await (owner instanceof System ? open(() => {}) : cachedClient(host, `commit store ${JSON.stringify(layout)}`, open));
+  return await (owner instanceof System
+    ? open(() => {})
+    : cachedClient(host, `commit store ${JSON.stringify(layout)}`, open));
 }
 
 /** The names include the count, so that a handle with another count cannot route keys to the wrong groups. */
 const namesOf = (count: number): NodeId[] =>
   Array.from({ length: count }, (_, index) => `group-${index + 1}-of-${count}` as NodeId);
 
-function layoutOf(caller: string, options: AttachStoreOptions, others: readonly string[]): Required<AttachStoreOptions> {
+function layoutOf(
+  caller: string,
+  options: AttachStoreOptions,
+  others: readonly string[],
+): Required<AttachStoreOptions> {
   mustBeObject(`the options of ${caller}`, options);
   mustHaveOnly(caller, options, ['name', 'groups', ...others]);
   const { name = 'store', groups = 3 } = options;

@@ -112,8 +112,11 @@ function placed(
   { processes }: DeploymentOptions,
 ): PlacedParticipant<never> & { readonly self: NodeId } {
   const option = `participants.${name}`;
-  if (!/^[\w-]{1,64}$/.test(name)) throw optionInvalid("a participant's name", 'up to 64 letters, digits, _ and -', name);
-  const place = (participantDefinitions.has(given as object) ? { definition: given } : given) as PlacedParticipant<never>;
+  if (!/^[\w-]{1,64}$/.test(name))
+    throw optionInvalid("a participant's name", 'up to 64 letters, digits, _ and -', name);
+  const place = (
+    participantDefinitions.has(given as object) ? { definition: given } : given
+  ) as PlacedParticipant<never>;
   if (!participantDefinitions.has(place?.definition))
     throw optionInvalid(option, 'the result of defineParticipant, or { definition, node, process }', given);
   mustHaveOnly(option, place, ['definition', 'node', 'process']);

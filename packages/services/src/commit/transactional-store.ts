@@ -116,7 +116,8 @@ export class TransactionalStore extends CoordinatorClient {
   ): Promise<{ readonly result: T } | { readonly error: unknown }> {
     let isOver = false;
     const check = (key: string): void => {
-      if (isOver) throw commitError('TROUPE_COMMIT_CLOSED', 'The transaction has ended. Await all its calls before returning.');
+      if (isOver)
+        throw commitError('TROUPE_COMMIT_CLOSED', 'The transaction has ended. Await all its calls before returning.');
       if (typeof key === 'string' && key.length <= keyLengthMax) return;
       throw commitError('TROUPE_COMMIT_VALUE_INVALID', `A key must be a string of at most ${keyLengthMax} characters.`);
     };

@@ -67,12 +67,13 @@ export function definePaxos<State, Command, Query, Result, Answer>(
       create: () => machineOf(replicated),
       snapshot: (run: RunningMachine) => run.copy(),
       restore: (copy: MachineCopy) => machineOf(replicated, copy),
-      apply(run: RunningMachine, command, isAwaited) {
+      apply(run: RunningMachine, command, isAwaited): PaxosResult {
         if (command.kind === 'query') return { kind: 'answered', answers: answer(run, command.queries) };
         const result = command.kind === 'apply' ? apply(run, command as RaftCommand) : run(command);
         return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(encode) } : result;
       },
-      applyInTurns: (run: RunningMachine, command) => (command.kind === 'restore' ? run.restore(command.data) : undefined),
+      applyInTurns: (run: RunningMachine, command) =>
+        command.kind === 'restore' ? run.restore(command.data) : undefined,
     },
   });
   const client = { commandBytesMax: limits.commandBytesMax, sessionLifetime: sessions.lifetimeTicks };

@@ -16,7 +16,13 @@ import {
   KeyValueStore as SharedKeyValueStore,
   watchMembers,
 } from '@troupe/replication';
-import { type KeyValueAnswer, type KeyValueCommand, type KeyValueQuery, type KeyValueResult, plainToBytes } from '@troupe/state-machine';
+import {
+  type KeyValueAnswer,
+  type KeyValueCommand,
+  type KeyValueQuery,
+  type KeyValueResult,
+  plainToBytes,
+} from '@troupe/state-machine';
 import { clientErrors } from './errors.ts';
 import type { MemberRef } from './member-storage.ts';
 import { PaxosGroup } from './paxos-group.ts';
@@ -54,7 +60,12 @@ class Members extends PaxosGroup {
     return ref === undefined ? Promise.resolve(NOT_FOUND) : askMember(this.#host, ref, request, { timeout });
   }
 
-  protected transmit(to: NodeId, request: PaxosRequest, timeout: number, done: (outcome: Outcome<PaxosReply>) => void): void {
+  protected transmit(
+    to: NodeId,
+    request: PaxosRequest,
+    timeout: number,
+    done: (outcome: Outcome<PaxosReply>) => void,
+  ): void {
     void this.ask(to, request, timeout).then(done);
   }
 }

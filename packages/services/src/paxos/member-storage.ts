@@ -45,7 +45,8 @@ export function memberStorage(options: PaxosMember['Options'], version: string):
   if (location === null) return undefined;
   return volumeStorage<PaxosMember>(volumes, location, undefined, (volume) => {
     const { path } = location;
-    if (!volume.stores().includes(LOG)) throw paxosError(foreign, `The store at ${path} is not a Paxos store.`, { path });
+    if (!volume.stores().includes(LOG))
+      throw paxosError(foreign, `The store at ${path} is not a Paxos store.`, { path });
     const store = volume.open(LOG);
     const expected = identityOf(options, version);
     const got = Buffer.from(store.get('identity') ?? []).toString();

@@ -74,7 +74,8 @@ export async function start<Command, Query, Result, Answer>(
   const shared = { ...machine.limits, ...roles, nodes };
   paxosSettings({ ...shared, self: nodes[0] as NodeId });
   await using owned = new AsyncDisposableStack();
-  const own = (part: AsyncDisposable): void => owned.defer(() => (host.isEnded ? undefined : part[Symbol.asyncDispose]()));
+  const own = (part: AsyncDisposable): void =>
+    owned.defer(() => (host.isEnded ? undefined : part[Symbol.asyncDispose]()));
   const prepared = await prepareGroup(host, {
     protocol: 'paxos',
     group,
