@@ -1,8 +1,10 @@
-/** Troupe's Raft as the peer of PBFT: the cost of tolerating crashes only. */
+/** Troupe's Raft as the peer of Paxos, and of PBFT, where it shows the cost of tolerating crashes only. */
 import { createSystem } from 'troupe';
 import { start } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
+import { PAXOS_OUTSTANDING } from '../workloads/paxos.ts';
 import { commandBench, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
+import { tallyBench } from '../workloads/tally-machine.ts';
 import { installedRuntime } from './installed-runtime.ts';
 import type { Subject } from './subject.ts';
 import { BenchTally } from './troupe.raft.store.ts';
@@ -15,12 +17,25 @@ export const subjects: readonly Subject[] = [
     kind: 'peer',
     preload: installedRuntime,
     note: "Troupe's Raft in memory on three threads, which also tolerates one fault, with the same machine and commands",
-    suites: { pbft: Object.fromEntries(loads.map((load) => [load.name, () => commands(load)])) },
+    suites: {
+      pbft: Object.fromEntries(loads.map((load) => [load.name, () => commands(load)])),
+      paxos: { 'commit-256': tally },
+    },
   },
 ];
 
-async function commands(load: PbftLoad): Promise<Bench> {
+async function group() {
   const system = await createSystem({ nodes: 3, logLevel: 'error' });
   const handle = await start(system, { machine: BenchTally, nodes: system.nodes.slice(1), storage: 'memory' });
-  return commandBench(load, [(command) => handle.propose(command)], () => system[Symbol.asyncDispose]());
+  return { propose: (command: string) => handle.propose(command), close: () => system[Symbol.asyncDispose]() };
+}
+
+async function commands(load: PbftLoad): Promise<Bench> {
+  const { propose, close } = await group();
+  return commandBench(load, [propose], close);
+}
+
+async function tally(): Promise<Bench> {
+  const { propose, close } = await group();
+  return { ...tallyBench(propose, PAXOS_OUTSTANDING), close };
 }

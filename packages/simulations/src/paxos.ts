@@ -4,11 +4,11 @@
  */
 import { type MultiPaxos, multiPaxos, type PaxosOptions, type Slot } from '@troupe/paxos';
 import type { NodeId, Ticks } from '@troupe/protocol';
-import { machineOf, type RaftCommand } from '@troupe/raft';
+import { machineOf } from '@troupe/raft';
 import { memberMachine } from '@troupe/replication';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
-import { isStrictlySerializable } from './simulated-client.ts';
 import { appender, type FinalRequest, runClients } from './paxos/clients.ts';
+import { isStrictlySerializable } from './simulated-client.ts';
 
 /** The facts about a run that the properties of Multi-Paxos need. */
 export interface PaxosObserved {
@@ -29,10 +29,7 @@ export default defineSimulation<MultiPaxos, PaxosObserved>({
   core: multiPaxos,
   nodes: [3, 5],
   options,
-  machine: () => {
-    const run = machineOf(memberMachine(appender, {}));
-    return (command) => run(command as RaftCommand);
-  },
+  machine: () => machineOf(memberMachine(appender, {})),
   faults: {
     processes: { crashes: (nodes) => nodes, staysDown: () => 1, crashesInWrites: true },
     disks: { delayMax: 10 as Ticks, failurePerMille: 50, full: true },

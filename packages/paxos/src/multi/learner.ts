@@ -3,6 +3,7 @@
  * drives a catch-up with one request at a time, so the sender keeps no state.
  */
 import { assertDefined, type NodeId, type RequestId, type Ticks } from '@troupe/protocol';
+import type { LogIndex } from '@troupe/state-machine';
 import { CHOSEN, dropUpTo, type Entry, type PaxosSnapshot, type Slot, type Watermark } from './log.ts';
 import type { MessageOf } from './messages.ts';
 import type { Step } from './state.ts';
@@ -43,7 +44,7 @@ export function advance(step: Step, watermark: Watermark): void {
 export function applyNext(step: Step, request: RequestId | null): void {
   const { state, out } = step;
   const { log, settings } = state;
-  const index = ++log.chosen;
+  const index = ++log.chosen as LogIndex;
   const { decree } = assertDefined(log.entries.get(index), 'the entry of a chosen slot');
   const time = Math.max(state.time, decree.time) as Ticks;
   state.time = time;

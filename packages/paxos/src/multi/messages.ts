@@ -1,5 +1,6 @@
 /** The messages, requests, replies and machine commands of Multi-Paxos. */
 import type { NodeId, Ticks } from '@troupe/protocol';
+import type { LogIndex } from '@troupe/state-machine';
 import { type Ballot, isCount } from '../roles.ts';
 import type { Decree, Entry, Slot } from './log.ts';
 
@@ -92,7 +93,7 @@ export type PaxosCommand =
   | {
       readonly kind: 'apply';
       readonly slot: Slot;
-      readonly commands: readonly { readonly index: Slot; readonly time: Ticks; readonly data: unknown }[];
+      readonly commands: readonly { readonly index: LogIndex; readonly time: Ticks; readonly data: unknown }[];
     }
   | { readonly kind: 'query'; readonly queries: readonly unknown[] }
   /** `goesOn` is true when the core asks again for a log snapshot that was not ready. */

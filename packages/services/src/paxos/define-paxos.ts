@@ -69,7 +69,7 @@ export function definePaxos<State, Command, Query, Result, Answer>(
       restore: (copy: MachineCopy) => machineOf(replicated, copy),
       apply(run: RunningMachine, command, isAwaited): PaxosResult {
         if (command.kind === 'query') return { kind: 'answered', answers: answer(run, command.queries) };
-        const result = command.kind === 'apply' ? apply(run, command as RaftCommand) : run(command);
+        const result = command.kind === 'apply' ? apply(run, command) : run(command);
         return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(encode) } : result;
       },
       applyInTurns: (run: RunningMachine, command) =>

@@ -70,13 +70,7 @@ export function runClients(world: World, endsAt: number): void {
 }
 
 /** After `endsAt`, a client needs one successful append and then one successful read. */
-function runClient(
-  world: World,
-  client: number,
-  endsAt: number,
-  history: Transaction[],
-  finish: () => void,
-): void {
+function runClient(world: World, client: number, endsAt: number, history: Transaction[], finish: () => void): void {
   const connection = new Connection(world);
   const proposer = connection.proposer({ commandBytesMax: 1 << 10, sessionLifetime: 60_000 });
   const reader = connection.reader('linearizable');
@@ -90,17 +84,26 @@ function runClient(
     // Events of one tick count as concurrent.
     const invokedAt = 2 * world.now;
     const isRead = isFinal ? finalSteps === 1 : world.choose('read', 3) === 1;
-    const operation: MicroOperation = isRead ? { f: 'read', key: 0, value: null } : { f: 'append', key: 0, value: `${process}` };
+    const operation: MicroOperation = isRead
+      ? { f: 'read', key: 0, value: null }
+      : { f: 'append', key: 0, value: `${process}` };
     history.push({ process, outcome: 'info', operations: [operation], invokedAt });
     const end = (outcome: Transaction['outcome'], completed = operation): void => {
       history[process] = { process, outcome, operations: [completed], invokedAt, returnedAt: 2 * world.now + 1 };
       if (isFinal && outcome === 'ok') finalSteps++;
       world.after(1 + world.choose('pause', 80), next);
     };
-    const failed = (error: unknown): void => end(isTroupeError(error, 'TROUPE_PAXOS_OUTCOME_UNKNOWN') ? 'info' : 'fail');
+    const failed = (error: unknown): void =>
+      end(isTroupeError(error, 'TROUPE_PAXOS_OUTCOME_UNKNOWN') ? 'info' : 'fail');
     const read = (list: unknown): void => end('ok', { f: 'read', key: 0, value: list as string[] });
     if (!isFinal && world.choose('stale hint', 3) === 1) connection.prefer(home);
-    if (isRead) reader.submit({ kind: 'ask', query: null }, { timeout }, (answer) => read(answerOf(answer, connection.errors)), failed);
+    if (isRead)
+      reader.submit(
+        { kind: 'ask', query: null },
+        { timeout },
+        (answer) => read(answerOf(answer, connection.errors)),
+        failed,
+      );
     else proposer.submit(`${process}`, { timeout }, () => end('ok'), failed);
   };
   world.after(100 + world.choose('client begins', 50), next);

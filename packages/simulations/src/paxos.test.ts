@@ -1,0 +1,28 @@
+import { describe, expect, it } from 'vitest';
+import { firstViolation } from './first-violation.fixture.ts';
+import { injectBug, loadSimulation } from './load.ts';
+
+const loaded = await loadSimulation('paxos');
+
+/** The first seed that finds each bug, and the property that it violates. */
+const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>> = {
+  'paxos-1': [571, 'agreement'],
+  'paxos-2': [295, 'agreement'],
+  'paxos-3': [475, 'agreement'],
+  'paxos-4': [0, 'agreement'],
+  'paxos-5': [490, 'all clients finish and all nodes catch up'],
+  'paxos-6': [16, 'agreement'],
+  'paxos-7': [65, 'agreement'],
+  'paxos-8': [1, 'the history of clients is linearizable'],
+};
+
+describe('Paxos, simulated', () => {
+  it.each(['paxos', 'paxos-single'])('%s violates no property', async (name) => {
+    expect(await firstViolation((await loadSimulation(name)).simulation, 30)).toBeUndefined();
+  });
+
+  it.each(loaded.bugs)('finds $id within 2,000 seeds: $what', async ({ id }) => {
+    const [seed, property] = FOUND[id] ?? [];
+    expect(await firstViolation(injectBug(loaded, id), 2_000, seed)).toMatchObject({ property });
+  });
+});
