@@ -48,4 +48,17 @@ describe.skipIf(!hasNatsServer())('transactions in a cluster (needs nats-server)
     expect(await p3.store.get('a', patiently)).toBe(2);
     for (const { system } of [p2, p3]) await system[Symbol.asyncDispose]();
   });
+
+  it('keep to their own process if the service runs on its threads', async () => {
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'commit-'));
+    const joinCluster = newCluster(servers);
+    const options = { nodes: ['main'], storage: 'memory', participants: { a: Resource }, ...patiently } as const;
+    const coordinators = [];
+    for (const name of ['p1', 'p2']) coordinators.push(await commit.start(await joinCluster(name), options));
+    for (const [at, coordinator] of coordinators.entries()) {
+      const file = join(folder.path, `hooks-${at}`);
+      await coordinator.run({ a: { file } });
+      expect(hooksIn(file)).toEqual({ 1: { a: 'prepare commit' } });
+    }
+  });
 });

@@ -109,9 +109,10 @@ describe('a coordinator', () => {
     await using coordinator = await commit.start(system, { ...test.options, storage: 'memory' });
     const running = coordinator.run({ a: { file, waitIn: 'commit' }, b: { file } }).catch((error: unknown) => error);
     await until(() => hooksIn(file)[1]?.['a'] === 'prepare commit');
-    const [offer, name] = ['troupe/commit/transactions', 'troupe/commit/transactions/a'];
-    await system.stop((await system.whereis(name)) as never);
-    await system.spawn(Resource, { group: 'transactions', self: 'a' as never, location: null }, { name, offer });
+    const group = 'transactions.participants';
+    const where = { name: `${group}/a`, offer: `troupe/commit/${group}` };
+    await system.stop((await system.whereis(where.name)) as never);
+    await system.spawn(Resource, { group, options: { self: 'a' as never, location: null } }, where);
     expect(await running).toMatchObject({ code: 'TROUPE_COMMIT_SPLIT', data: { participants: ['a'] } });
   });
 

@@ -19,14 +19,18 @@ it(`a process killed ${KILLS} times resolves every transaction atomically`, {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-commit-sigkill-'));
   const outcomes = () => readFile(join(folder.path, 'outcomes'), 'utf8').catch(() => '');
   for (let run = 0; run < KILLS; run++) {
+    const before = (await outcomes()).length;
     const child = spawn(process.execPath, [CHILD, folder.path, 'work'], { stdio: ['ignore', 'pipe', 'inherit'] });
     const closed = once(child, 'close');
     const killWithin = (milliseconds: number) => setTimeout(() => child.kill('SIGKILL'), Math.random() * milliseconds);
     if (run % 3 === 0) killWithin(2_000);
     else {
       await Promise.race([once(child.stdout, 'data'), closed]);
-      await until(async () => child.exitCode !== null || /commit.*count|count.*commit/s.test(await outcomes()));
-      killWithin(400);
+      // Wait for progress of both kinds, because a busy machine could otherwise kill every run before its first commit.
+      const hasWorked = (added: string): boolean =>
+        added.split('count').length > 4 && added.split('commit').length > 10;
+      await until(async () => child.exitCode !== null || hasWorked((await outcomes()).slice(before)));
+      killWithin(200);
     }
     expect(await closed, `run ${run}`).toEqual([null, 'SIGKILL']);
   }

@@ -19,10 +19,15 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   dht: () => import('./dht.ts'),
   lock: () => import('./lock.ts'),
   membership: () => import('./membership.ts'),
+  paxos: () => import('./paxos.ts'),
+  'paxos-single': () => import('./paxos-single.ts'),
   pbft: () => import('./pbft.ts'),
   raft: () => import('./raft.ts'),
   saga: () => import('./saga.ts'),
   snapshot: () => import('./snapshot.ts'),
+  'three-phase-commit': () => import('./three-phase-commit.ts'),
+  transaction: () => import('./transaction.ts'),
+  'transaction-three-phase': () => import('./transaction-three-phase.ts'),
 };
 
 /** The names of the built-in simulations. */

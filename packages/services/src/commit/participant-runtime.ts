@@ -9,7 +9,7 @@ import {
   transactionParticipant,
 } from '@troupe/commit';
 import { type NodeId, type RequestId, ticks } from '@troupe/protocol';
-import { type Cancel, type ClientHost, clientHost, type StoreLocation } from '@troupe/replication';
+import { type Cancel, type ClientHost, clientHost, type StoreLocation, watchMembers } from '@troupe/replication';
 import { plainFromBytes } from '@troupe/state-machine';
 import { HostDriver } from './host-driver.ts';
 import { logStorage } from './participant-storage.ts';
@@ -37,8 +37,7 @@ export interface ParticipantHooks<Payload> {
 /** The spawn argument of a participant. */
 export interface ParticipantStart {
   readonly group: string;
-  readonly self: NodeId;
-  readonly location: StoreLocation | null;
+  readonly options: { readonly self: NodeId; readonly location: StoreLocation | null };
 }
 
 export interface ParticipantProtocol {
@@ -48,21 +47,14 @@ export interface ParticipantProtocol {
 
 export type ParticipantRef = Ref<ParticipantProtocol>;
 
-/** The receptionist key of a service's participants. The actor's name is this key, a slash and the participant's name. */
-export const participantsKey = (group: string): string => `troupe/commit/${group}`;
+/** The participants of a service are found like the members of a group. */
+export const groupOf = (service: string): string => `${service}.participants`;
 
-/** Adds the participants among `refs` to `known`. A participant that is down stays known. */
-export function addParticipants(
-  group: string,
-  known: Map<NodeId, ParticipantRef>,
-  refs: readonly Ref<unknown>[],
-): void {
-  for (const ref of refs)
-    known.set(ref.name?.slice(participantsKey(group).length + 1) as NodeId, ref as ParticipantRef);
-}
-
+/** Keeps `known` up to date. A participant that is down stays known. */
 export function watchParticipants(host: ClientHost, group: string, known: Map<NodeId, ParticipantRef>): Cancel {
-  return host.watch(participantsKey(group), (refs) => addParticipants(group, known, refs));
+  return watchMembers<ParticipantRef>(host, { protocol: 'commit', group }, (found) => {
+    for (const [name, ref] of found) known.set(name, ref);
+  });
 }
 
 const RETRY_TICKS = ticks(50);
@@ -85,7 +77,8 @@ export class ParticipantRuntime {
     start: ParticipantStart,
     hooks: ParticipantHooks<never>,
   ): Promise<ParticipantRuntime> {
-    const storage = start.location === null ? undefined : logStorage(start.location);
+    const { location } = start.options;
+    const storage = location === null ? undefined : logStorage(location);
     clientHost(ctx).onEnd(() => void Promise.resolve(storage?.close?.()).catch(() => {}));
     return new ParticipantRuntime(ctx, start, hooks, storage, await storage?.load());
   }
@@ -109,7 +102,7 @@ export class ParticipantRuntime {
       (records) => storage?.append(records),
       (from, to, failure) => this.#written(from, to, failure),
     );
-    const { self: from } = start;
+    const { self: from } = start.options;
     this.#driver = new HostDriver(
       host,
       transactionParticipant,
@@ -158,7 +151,7 @@ export class ParticipantRuntime {
   }
 
   async #call({ hook, id, payload }: TransactionParticipant['LowerRequest']): Promise<void> {
-    const key = `${this.#start.group}/${this.#start.self}/${id}`;
+    const key = `${this.#start.group}/${this.#start.options.self}/${id}`;
     const controller = new AbortController();
     const context = { id, signal: controller.signal, ctx: this.#ctx };
     const attempt = async (previous: Promise<unknown> | undefined): Promise<string | null> => {

@@ -1,11 +1,18 @@
 /** Starts a decision log and participants, or attaches another coordinator to them. */
 import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { type ClientOwner, cachedClient, clientHost, PLACEMENT_OPTIONS, spawnReachable } from '@troupe/replication';
+import {
+  type ClientOwner,
+  cachedClient,
+  clientHost,
+  findMembers,
+  PLACEMENT_OPTIONS,
+  spawnMember,
+} from '@troupe/replication';
 import { Coordinator, RUN_DEFAULTS, type RunOptions, runOptionsOf } from './coordinator.ts';
 import { type ParticipantDefinition, participantDefinitions } from './define-participant.ts';
 import { attachLog, type DeploymentOptions, deploy } from './deployment.ts';
-import { addParticipants, type ParticipantRef, participantsKey } from './participant-runtime.ts';
+import { groupOf, type ParticipantRef, type ParticipantStart } from './participant-runtime.ts';
 import { prepareLog } from './participant-storage.ts';
 
 /** A participant and the place where it runs. */
@@ -33,8 +40,6 @@ export interface StartOptions<Payloads> extends AttachOptions, DeploymentOptions
 
 const NAME_DEFAULT = 'transactions';
 const ATTACH_OPTIONS = ['name', ...Object.keys(RUN_DEFAULTS)];
-/** A participant that keeps failing must not exhaust the system's restart limit. */
-const BACKOFF = { min: 200, max: 30_000, factor: 2, jitter: 0.2 } as const;
 
 /**
  * Starts a decision log and participants, and returns a coordinator for them. Transactions that an earlier run left
@@ -59,20 +64,22 @@ export async function start<Payloads>(system: System, options: StartOptions<Payl
   mustBeObject('the options of commit.start', options);
   mustHaveOnly('commit.start', options, [...ATTACH_OPTIONS, ...PLACEMENT_OPTIONS, 'storage', 'participants']);
   mustBeObject('participants', options.participants);
-  const { name: group = NAME_DEFAULT } = options;
+  const { name = NAME_DEFAULT } = options;
+  const group = groupOf(name);
   const defaults = runOptionsOf(options, RUN_DEFAULTS);
-  const all = Object.entries(options.participants).map(([name, given]) => placed(name, given, options));
+  const all = Object.entries(options.participants).map(([self, given]) => placed(self, given, options));
   const refs = new Map<NodeId, ParticipantRef>();
   await using owned = new AsyncDisposableStack();
-  const log = await deploy(system, options, { name: group }, owned, async (storageOf) => {
+  const log = await deploy(system, options, { name }, owned, async (storageOf) => {
     for (const { self, definition, node = host.node, process } of all) {
       if (process !== undefined && process !== host.process) continue;
       const location = await prepareLog(host, group, self, storageOf(`participant-${self}`, true));
-      const offer = participantsKey(group);
-      const where = { node, name: `${offer}/${self}`, offer, backoff: BACKOFF };
-      const ref = await spawnReachable(host, definition, { group, self, location }, where);
+      const argument: ParticipantStart = { group, options: { self, location } };
+      const where = { protocol: 'commit', node, isClustered: process !== undefined };
+      // `spawnMember` is typed for cores, but reads only the group and the name.
+      const ref = await spawnMember(host, definition as never, argument as never, where);
       owned.defer(() => (host.isEnded ? undefined : ref[Symbol.asyncDispose]()));
-      refs.set(self, ref);
+      refs.set(self, ref as unknown as ParticipantRef);
     }
   });
   return new Coordinator(host, log, { group, listed: all.map(({ self }) => self), refs }, defaults, owned.move());
@@ -92,14 +99,14 @@ export async function attach<Payloads = Record<string, unknown>>(
   const host = clientHost(owner);
   mustBeObject('the options of commit.attach', options);
   mustHaveOnly('commit.attach', options, ATTACH_OPTIONS);
-  const { name: group = NAME_DEFAULT } = options;
+  const { name = NAME_DEFAULT } = options;
+  const group = groupOf(name);
   const defaults = runOptionsOf(options, RUN_DEFAULTS);
   const open = async (onClose: () => void): Promise<Coordinator<Payloads>> => {
     await using owned = new AsyncDisposableStack();
     owned.defer(onClose);
-    const log = await attachLog(owner, group, owned);
-    const refs = new Map<NodeId, ParticipantRef>();
-    addParticipants(group, refs, await host.find(participantsKey(group)));
+    const log = await attachLog(owner, name, owned);
+    const refs = await findMembers<ParticipantRef>(host, { protocol: 'commit', group });
     return new Coordinator(host, log, { group, listed: [], refs }, defaults, owned.move());
   };
   const key = `commit ${JSON.stringify([group, defaults])}`;
