@@ -180,12 +180,12 @@ export class Cell implements Child {
   }
 
   /**
-   * Queues a message. If the actor is stopped, marked for a snapshot or has a full mailbox, `Admission` handles the
+   * Queues a message. If the actor is not running, is marked for a snapshot or has a full mailbox, `Admission` handles the
    * message.
    */
   deliver(kind: number, payload: unknown, origin: Origin): void {
     const { kernel } = this;
-    if ((this.flags & (Flag.Stopped | MARKS)) !== kernel.marks || this.depth >= this.mailbox.capacity) {
+    if ((this.flags & (Flag.Failed | Flag.Stopped | MARKS)) !== kernel.marks || this.depth >= this.mailbox.capacity) {
       kernel.admission.admit(this, kind, payload, origin);
       return;
     }

@@ -1,12 +1,14 @@
 /** The kernel's part of the `ctx` argument of handlers, hooks and signal handlers. */
 
 import { cancelTimer, setTimer, type TimerOptions } from './actor-timers.ts';
-import type { Cell } from './cell.ts';
+import { type Cell, Flag } from './cell.ts';
 import type { AnyDefinition, Definition } from './definition-type.ts';
 import type { Milliseconds } from './host.ts';
 import { become, unbecome } from './lifecycle/behaviour.ts';
 import { Incarnation } from './lifecycle/incarnation.ts';
 import { NORMAL } from './lifecycle/reason.ts';
+import { checkResource, type Resource, ResourceSet } from './lifecycle/resource.ts';
+import { Shutdown } from './lifecycle/shutdown.ts';
 import type { SpawnArguments } from './lifecycle/spawn-options.ts';
 import { stash, unstashAll } from './mailbox/stash.ts';
 import type { ActorLogger } from './observers/actor-logger.ts';
@@ -21,6 +23,8 @@ const CHOICES_MAX = 2 ** 32;
 
 /** The methods of `ctx` that the kernel implements. `api/context.ts` adds those of the extensions. */
 export class Context extends Incarnation {
+  /** @internal The resources with the scope `actor` that this incarnation has opened. */
+  resources: ResourceSet | undefined = undefined;
   private timerSerial = 0;
 
   /** This actor's own ref. Its message kinds and payloads are not type-checked. */
@@ -65,6 +69,30 @@ export class Context extends Incarnation {
    */
   get log(): ActorLogger {
     return this.cell.kernel.observers.logOf(this.cell);
+  }
+
+  /**
+   * Returns a resource, such as a database client, and opens it on first use. If its `open` function is async, this
+   * returns the promise. Call it in each handler instead of keeping the result in the state. See `defineResource`.
+   *
+   * @param key Passed to `open`. Each key has its own instance.
+   * @throws Any error of `open`. The next call tries again.
+   */
+  resource<R>(resource: Resource<R>, key = ''): R {
+    const cell = this.live;
+    const { kernel } = cell;
+    checkResource(resource, key);
+    const open = (): R => resource.open(key);
+    // A shared client's callbacks must not run on behalf of the actor that happened to open it.
+    if (resource.scope === 'node')
+      return kernel.use(Shutdown).resources.get(resource, key, () => kernel.current.as(undefined, open));
+    // Without extras, the actor would stop by the fast path, which closes nothing.
+    void cell.extra;
+    this.resources ??= new ResourceSet((name, err) => {
+      kernel.host.log.error({ actor: cell.toString(), resource: name, err }, 'a resource failed to close');
+      if (!this.revoked) kernel.use(Shutdown).note(cell.toString(), 'error');
+    });
+    return this.resources.get(resource, key, open);
   }
 
   /** Returns the current time in milliseconds, from a monotonic clock. The time is virtual in tests and simulations. */
@@ -155,7 +183,8 @@ export class Context extends Incarnation {
   stop(): Promise<void>;
   /**
    * Stops another actor permanently and resolves when it has stopped. It resolves early if this actor is told to stop
-   * in the meantime, so a child can stop its parent without a deadlock.
+   * in the meantime, so a child can stop its parent without a deadlock. For the same reason, an actor that is already
+   * stopping does not wait for an actor that is also stopping or is on another node.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID if the argument is not a ref. `stop(undefined)` does not stop this actor.
    */
@@ -166,6 +195,9 @@ export class Context extends Incarnation {
       const { kernel } = cell;
       const ref = refs.length === 0 ? cell.ref : mustBeRef(refs[0], kernel);
       if (ref === cell.ref) kernel.lifecycle.stopItself(cell, NORMAL);
+      else if (isStopping(cell) && (ref.cell === undefined || isStopping(ref.cell)))
+        // If the request fails, the node has exited and the actor is gone anyway.
+        kernel.stop(ref, this).catch(() => {});
       // No `waitFor` for a local actor: its own flags show a snapshot that it is stopping.
       else if (ref.cell !== undefined) await kernel.stop(ref, this);
       else await this.waitFor(kernel.stop(ref, this));
@@ -307,3 +339,5 @@ export class Context extends Incarnation {
     }
   }
 }
+
+const isStopping = (cell: Cell): boolean => (cell.flags & Flag.Stopping) !== 0;

@@ -24,7 +24,7 @@ export const ACTOR_ERRORS = {
   TROUPE_ASK_CANCELLED:
     'The signal of the ask was aborted, or the ask was made on behalf of another ask that was cancelled.',
   TROUPE_ASK_CYCLE:
-    'The target of the ask is itself waiting for a reply from the caller. data.path lists the actors. Use tell, or pass the data in the first ask.',
+    'The target of the ask is itself waiting for the caller to reply or to stop. data.path lists the actors. Use tell, or pass the data in the first ask.',
   TROUPE_ASK_DEADLOCK:
     'Actors are deadlocked, each waiting for a reply from the next. data.path lists them. Replace one of the asks with tell.',
   TROUPE_ASK_LOST: 'The actor stopped or failed before it replied.',
@@ -43,6 +43,8 @@ export const ACTOR_ERRORS = {
   TROUPE_INIT_FAILED: 'An actor could not start because its init threw. See the cause.',
   TROUPE_RESTART_INTENSITY:
     'A supervisor exceeded its restart limit (intensity) within its period. The cause is the last failure.',
+  TROUPE_SYSTEM_FAILED:
+    'The top-level actors exceeded the restart limit, so the system stopped and the process exits. See the cause. Throw a Refusal for bad requests, raise supervision.intensity, or handle system.whenEnded.',
   TROUPE_LINKED_EXIT: 'A linked actor failed or was killed. The cause is its error.',
   TROUPE_STOPPED: 'The actor or the system is stopping or has stopped.',
   TROUPE_REVOKED:

@@ -1,6 +1,6 @@
 /** Validation of options and arguments. */
 
-import type { TroupeError } from '@troupe/protocol';
+import { preview, type TroupeError, truncate } from '@troupe/protocol';
 import { actorError } from './errors.ts';
 
 /** Checks that a value is an object and not an array. @throws TROUPE_OPTION_INVALID */
@@ -36,5 +36,5 @@ export function optionInvalid(option: string, expected: string, got: unknown): T
 /** Describes a value briefly for an error message. */
 export function described(value: unknown): string {
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
-  return typeof value === 'string' ? `'${value}'` : typeof value === 'function' ? 'a function' : String(value);
+  return typeof value === 'string' ? `'${truncate(value, 200)}'` : preview(value);
 }

@@ -12,7 +12,7 @@ export function fromRoot(error: unknown, inside: string, root: string): unknown 
   const seen = root + path.slice(inside.length);
   return new TroupeError(
     error.code,
-    error.message.replace(` at ${path}, got`, () => ` at ${seen}, got`),
+    error.message.replace(` at ${inside}`, () => ` at ${root}`),
     { data: { ...error.data, path: seen }, ...(error.cause === undefined ? {} : { cause: error.cause }) },
   );
 }

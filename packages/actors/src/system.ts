@@ -13,6 +13,7 @@ import { DeadLetterView } from './dead-letters/dead-letter-view.ts';
 import { defineActor } from './definition.ts';
 import type { AnyDefinition, Definition } from './definition-type.ts';
 import { actorError } from './errors.ts';
+import { type DrainReport, finishNodes, type StopOutcome } from './lifecycle/drain-report.ts';
 import { isAbnormal, type StopReason } from './lifecycle/reason.ts';
 import { offerKey } from './lifecycle/registry-keys.ts';
 import type { SpawnArguments } from './lifecycle/spawn-options.ts';
@@ -55,14 +56,15 @@ export interface SystemHost {
 /** Options that every kind of system accepts. */
 export interface SystemOptions {
   /**
-   * How the system supervises top-level actors. If they exceed the restart limit, the system stops.
+   * How the system supervises top-level actors. If they exceed the restart limit, the system stops, and the process
+   * fails unless the program uses `system.whenEnded`.
    *
    * @default 10 restarts in 5,000 ms
    */
   readonly supervision?: SupervisionOptions;
   /**
    * The default timeout of `drain`, in milliseconds. It applies once to waiting for queued messages, and again to
-   * stopping the actors.
+   * stopping the actors. Setting it also replaces the shorter default limits that apply on SIGTERM.
    *
    * @default 10000
    */
@@ -72,8 +74,11 @@ export interface SystemOptions {
 /** The default values of `SystemOptions`. */
 export const SYSTEM_DEFAULTS = { supervision: { intensity: 10 }, drainTimeout: 10_000 } as const;
 
-/** After a drain times out, how many more milliseconds to wait for a node to kill its actors. */
-const KILLING_MAX = 1_000;
+/** The default limits of a drain on SIGTERM, in milliseconds. They fit in a container's grace period of 10 s. */
+const EXIT_DRAIN = { waiting: 3_000, total: 6_000 } as const;
+
+/** The intersection keeps `drain()` assignable to `Promise<void>`, its type in earlier releases. */
+type DrainResult = DrainReport & void;
 
 const Root = defineActor({ url: 'troupe:system' }, 'root', { init: () => ({}), on: {} });
 
@@ -95,19 +100,24 @@ export class System implements AsyncDisposable {
   /** @internal */ readonly kernel: Kernel;
   /** Messages that were not delivered to a handler, on any node, with the reason for each. */
   readonly deadLetters: DeadLetterView;
-  /**
-   * Resolves with the reason when the system's actors have stopped. That happens when the system is disposed or
-   * drained, when top-level actors exceed the restart limit, or on an `autoShutdown`.
-   */
-  readonly whenEnded: Promise<StopReason>;
+  /** @internal Like `whenEnded`, for Troupe's own use. Reading it does not make the program responsible for failures. */
+  readonly ended: Promise<StopReason>;
+  /** @internal Whether the program has read `whenEnded`. */
+  isWatched = false;
+  /** @internal Whether the program has disposed or drained the system. */
+  isReleased = false;
   /** The cluster that this process has joined, or undefined without the `cluster` option of `createSystem`. */
   readonly cluster: Cluster | undefined;
   private readonly host: SystemHost;
   private readonly root: Cell;
   private readonly drainTimeout: number;
+  private readonly exitDrain: { readonly waiting: number; readonly total: number };
   private isDraining = false;
+  /** The wait of a drain ended before all nodes had confirmed that they were idle. */
+  private wasCutShort = false;
+  private timedOut = false;
   private isClosing = false;
-  private closing: Promise<void> | undefined = undefined;
+  private closing: Promise<StopOutcome> | undefined = undefined;
   private endedWith: StopReason | undefined = undefined;
 
   /** @internal */
@@ -119,9 +129,11 @@ export class System implements AsyncDisposable {
     this.drainTimeout = drainTimeout;
     if (typeof drainTimeout !== 'number' || !(drainTimeout >= 0))
       throw optionInvalid('drainTimeout', '0 ms or more, or Infinity', drainTimeout);
+    this.exitDrain =
+      options.drainTimeout === undefined ? EXIT_DRAIN : { waiting: drainTimeout, total: 2 * drainTimeout };
     this.deadLetters = new DeadLetterView(kernel.deadLetters.list, () => this.counters());
     const ended = Promise.withResolvers<StopReason>();
-    this.whenEnded = ended.promise;
+    this.ended = ended.promise;
     this.root = kernel.root.start(Root as unknown as ActorType, (reason) => {
       this.endedWith = reason;
       ended.resolve(reason);
@@ -135,6 +147,18 @@ export class System implements AsyncDisposable {
       this.root,
       supervisionPolicy({ ...supervision, intensity: supervision.intensity ?? SYSTEM_DEFAULTS.supervision.intensity }),
     );
+  }
+
+  /**
+   * Resolves with the reason when the system's actors have stopped. That happens when the system is disposed or
+   * drained, when top-level actors exceed the restart limit, or on an `autoShutdown`.
+   *
+   * A program that reads this property must handle an exceeded restart limit, whose reason has the kind `error`. In any
+   * other program, Troupe throws `TROUPE_SYSTEM_FAILED` as an uncaught exception, so that the process exits with code 1.
+   */
+  get whenEnded(): Promise<StopReason> {
+    this.isWatched = true;
+    return this.ended;
   }
 
   /** The names of the nodes that are up. The first is the main node, on the thread that created the system. */
@@ -397,58 +421,94 @@ export class System implements AsyncDisposable {
 
   /**
    * Shuts the system down gracefully. It rejects new top-level actors, waits until all mailboxes are empty and all
-   * handlers have finished, and then stops everything in order. A stream that is waiting for its reader does not delay
-   * this, and ends with `TROUPE_STREAM_CLOSED`.
+   * handlers have finished, and then stops everything. A stream that is waiting for its reader does not delay this, and
+   * ends with `TROUPE_STREAM_CLOSED`.
    *
    * @param timeout The limit in milliseconds for waiting, and again for stopping. Actors that have not stopped by then
    * are killed, regardless of their `shutdown` option. Each node gets one more second to confirm that. Defaults to
    * `drainTimeout`.
+   * @returns A report of what did not finish.
+   * @example
+   * ```ts
+   * const report = await system.drain(3_000);
+   * if (!report.isComplete) console.error(report.unfinished);
+   * ```
    */
-  async drain(timeout: number = this.drainTimeout): Promise<void> {
+  async drain(timeout: number = this.drainTimeout): Promise<DrainResult> {
     if (typeof timeout !== 'number' || !(timeout >= 0))
       throw optionInvalid('the timeout', '0 ms or more, or Infinity', timeout);
+    return (await this.drainWithin(timeout, () => timeout)) as DrainResult;
+  }
+
+  /** @internal Drains the system because the process must exit. `limit` is the total time in milliseconds. */
+  drainToExit(): { readonly drained: Promise<DrainReport>; readonly limit: number } {
+    const { waiting, total } = this.exitDrain;
+    const { timers } = this.kernel;
+    const until = timers.now() + total;
+    return { drained: this.drainWithin(waiting, () => Math.max(0, until - timers.now())), limit: total };
+  }
+
+  private async drainWithin(waiting: number, stopping: () => number): Promise<DrainReport> {
+    this.isReleased = true;
     if (!this.isClosing) {
       this.isDraining = true;
       // Keep the process alive until the drain completes, even after `unref()`.
       this.host.setRef(true);
-      const isQuiet = await this.host.quiet(timeout);
-      if (!isQuiet)
-        this.kernel.host.log.warn(
-          { timeout },
-          'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
-        );
+      if (!(await this.host.quiet(waiting)) && !this.isClosing) this.onTimeout(waiting);
     }
     // A shorter timeout also applies if the system is already stopping.
-    this.kernel.lifecycle.endWithin(timeout);
+    this.kernel.lifecycle.endWithin(stopping());
+    const before = this.undelivered();
+    // A test system overrides this method to advance its clock.
     await this[Symbol.asyncDispose]();
+    const outcome = await this.shutDown();
+    // Messages that were still between two nodes were in no mailbox when the wait ended.
+    const timedOut = this.timedOut || (this.wasCutShort && this.undelivered() > before);
+    const isComplete = !timedOut && outcome.unfinishedCount === 0 && outcome.lostNodes.length === 0;
+    return { isComplete, timedOut, ...outcome };
   }
 
-  /** Stops all actors in reverse start order, and then all nodes. Queued messages are not processed. */
+  /** A short wait can end before idle nodes have replied, so their counters decide whether work is left. */
+  private onTimeout(timeout: number): void {
+    this.wasCutShort = true;
+    if (![...this.counters().values()].some(({ enqueued, ended, waiting }) => enqueued > ended || waiting > 0)) return;
+    this.timedOut = true;
+    this.kernel.host.log.warn(
+      { timeout },
+      'stopping the system after the drain timed out: messages are still queued, or a handler or stream is still running',
+    );
+  }
+
+  private undelivered(): number {
+    return [...this.counters().values()].reduce((sum, { deadLetters }) => sum + deadLetters, 0);
+  }
+
+  /** Stops all actors, closes their resources, and then stops all nodes. Queued messages are not processed. */
   async [Symbol.asyncDispose](): Promise<void> {
-    if (!this.isClosing) this.closing = this.shut();
-    await this.closing;
+    this.isReleased = true;
+    await this.shutDown();
   }
 
-  private async shut(): Promise<void> {
+  /** @internal Starts the shutdown unless it has started, and resolves when it is complete. */
+  async shutDown(): Promise<StopOutcome> {
+    if (!this.isClosing) this.closing = this.shut();
+    // A `stopped` hook can get here while `shut` is still on the stack.
+    else if (this.closing === undefined) await undefined;
+    return await (this.closing as Promise<StopOutcome>);
+  }
+
+  private async shut(): Promise<StopOutcome> {
+    const { kernel } = this;
     this.isClosing = true;
     // Keep the process alive until the shutdown completes, even after `unref()`.
     this.host.setRef(true);
-    if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined)
-      await this.kernel.lifecycle.stop(this.root);
-    await this.kernel.lifecycle.stopGuests();
-    if (this.kernel.lifecycle.isTimeOver)
-      await Promise.all(this.kernel.nodes.othersUp().map((node) => this.endNow(node)));
+    const nodes = kernel.nodes.othersUp();
+    if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);
+    await kernel.lifecycle.stopGuests();
+    const outcome = await finishNodes(kernel, nodes);
     await this.host.close();
-    this.kernel.close();
-  }
-
-  /**
-   * Tells a node to kill its remaining actors, so that their queued messages become dead letters rather than being lost
-   * with the thread.
-   */
-  private async endNow(node: number): Promise<void> {
-    if (!(await this.kernel.control.isAnswered(node, { op: 'end-now' }, KILLING_MAX)))
-      this.kernel.host.log.warn({ of: this.kernel.nodeName(node) }, 'a node did not stop its actors in time');
+    kernel.close();
+    return outcome;
   }
 }
 

@@ -88,7 +88,7 @@ export class ClientHost implements Scheduler {
     this.process = kernel.nodes.remote?.process;
     this.log = owner instanceof System ? kernel.host.log : owner.log;
     this.runDetached = kernel.current.outside((body) => body());
-    if (owner instanceof System) void owner.whenEnded.then(() => this.end());
+    if (owner instanceof System) void owner.ended.then(() => this.end());
     else owner.whenOver(() => this.end());
   }
 

@@ -1,6 +1,6 @@
 /** Validation shared by all stores. It runs before any part of a batch takes effect. */
 
-import type { TroupeError } from '@troupe/protocol';
+import { preview, type TroupeError, truncate } from '@troupe/protocol';
 import { storageError } from './errors.ts';
 import { type BlobStatus, type LogStore, type StoreBatch, VOLUME_BOUNDS } from './store.ts';
 
@@ -100,7 +100,7 @@ export function checkName(name: string, what: string, store: string): void {
   if (typeof name === 'string' && name.length <= VOLUME_BOUNDS.nameBytesMax && NAME.test(name)) return;
   throw refusal(
     store,
-    `the name of ${what} to be 1 to ${VOLUME_BOUNDS.nameBytesMax} of the characters A–Z a–z 0–9 _ . : / @ -, got ${JSON.stringify(name)}`,
+    `the name of ${what} to be 1 to ${VOLUME_BOUNDS.nameBytesMax} of the characters A–Z a–z 0–9 _ . : / @ -, got ${preview(name)}`,
     'name',
   );
 }
@@ -121,8 +121,12 @@ function isIndex(value: number): boolean {
 }
 
 function refusal(store: string, expected: string, part: string): TroupeError {
-  return storageError('TROUPE_STORAGE_BATCH', `Invalid argument for store ${store}: expected ${expected}.`, {
-    store,
-    part,
-  });
+  return storageError(
+    'TROUPE_STORAGE_BATCH',
+    `Invalid argument for store ${typeof store === 'string' ? truncate(store, 200) : preview(store)}: expected ${expected}.`,
+    {
+      store,
+      part,
+    },
+  );
 }

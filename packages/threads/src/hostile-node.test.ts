@@ -29,7 +29,7 @@ const Patient = defineActor(import.meta, 'Patient', {
 });
 
 const OPS =
-  'spawn child-ended child-gone child-halt child-revive child-discard child-forgo stop link unlink exit monitor demonitor down ask-cancel describe-wait name-claim name-release name-forgo name-find name-awaited name-bind offer withdraw watch-offers offers publish compute compute-cancel recovered end-now event room probe stream-item stream-end stream-credit stream-cancel answer __proto__ constructor no-such'.split(
+  'spawn child-ended child-gone child-halt child-revive child-discard child-forgo stop link unlink exit monitor demonitor down ask-cancel describe-wait name-claim name-release name-forgo name-find name-awaited name-bind offer withdraw watch-offers offers publish compute compute-cancel recovered shutdown-actors shutdown-resources event room probe stream-item stream-end stream-credit stream-cancel answer __proto__ constructor no-such'.split(
     ' ',
   );
 const FIELDS =

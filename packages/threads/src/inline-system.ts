@@ -18,6 +18,7 @@ import {
 } from '@troupe/actors';
 import { type ComputePoolOptions, PiscinaPool } from './compute-pool.ts';
 import { nodeHost } from './node-host.ts';
+import { failWithSystem } from './process-exit.ts';
 
 /** Options for `inlineSystem`. */
 export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
@@ -55,6 +56,7 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
   const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => {}, 2 ** 30);
+  failWithSystem(system);
   return system;
 }
 

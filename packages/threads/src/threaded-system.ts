@@ -23,6 +23,7 @@ import { quiet } from './inline-system.ts';
 import { nodeHost } from './node-host.ts';
 import { type NodesOption, nodeOptions, ringBytesOption } from './node-options.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
+import { failWithSystem } from './process-exit.ts';
 import { createDoorbellMemory } from './ring/index.ts';
 import { RingTransport } from './ring-transport.ts';
 
@@ -122,5 +123,6 @@ export async function threadedSystem(options: ThreadedOptions, log: Logger): Pro
     await system[Symbol.asyncDispose]();
     throw error;
   }
+  failWithSystem(system);
   return system;
 }

@@ -17,6 +17,7 @@ import {
 } from '@troupe/actors';
 import {
   type ComputePoolOptions,
+  drainOnSigterm,
   inlineSystem,
   jsonLogger,
   LOG_LEVELS,
@@ -56,7 +57,7 @@ export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<
   readonly compute?: ComputePoolOptions;
   /**
    * Whether to drain the system on SIGTERM. The process then exits, unless the application has its own SIGTERM
-   * listener.
+   * listener. Unless `drainTimeout` is set, the drain waits 3 s for queued messages and takes 6 s in total.
    *
    * @default true
    */
@@ -178,37 +179,3 @@ function stderrWriter(): (line: string) => void {
 }
 
 function ignoreWriteError(): void {}
-
-/** How many milliseconds the application has to exit by itself after its systems have drained. */
-const ENDS_WITHIN = 1_000;
-
-/** The systems to drain on SIGTERM. They share one listener, because Node warns about too many. */
-const drained = new Set<System>();
-
-function drainOnSigterm(system: System): void {
-  // Run before the application's listeners, so that `once` listeners are still registered when `drainAll` counts them.
-  if (drained.size === 0) process.prependListener('SIGTERM', drainAll);
-  drained.add(system);
-  void system.whenEnded.then(() => {
-    if (drained.delete(system) && drained.size === 0) process.off('SIGTERM', drainAll);
-  });
-}
-
-function drainAll(): void {
-  const hasOtherListeners = process.listenerCount('SIGTERM') > 1;
-  // Remove this listener only after the others have run. Some, such as signal-exit, exit immediately if they are the
-  // only one.
-  queueMicrotask(() => process.off('SIGTERM', drainAll));
-  const ends = [...drained].map((system) => system.drain());
-  // A system created after this point registers the listener again.
-  drained.clear();
-  // Listening to SIGTERM disables its default action, so raise it again. Otherwise an open server would outlive its
-  // actors.
-  if (!hasOtherListeners) void Promise.all(ends).then(() => setTimeout(endProcess, ENDS_WITHIN).unref());
-}
-
-function endProcess(): void {
-  process.kill(process.pid, 'SIGTERM');
-  // Linux does not apply the default action to a container's PID 1. Shells report SIGTERM as exit code 128 + 15.
-  if (process.listenerCount('SIGTERM') === 0) process.exit(128 + 15);
-}

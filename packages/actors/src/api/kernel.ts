@@ -6,6 +6,7 @@ import { StampedCell } from '../causal/stamped-cell.ts';
 import { Cell } from '../cell.ts';
 import { Compute, type ComputeHost } from '../compute/compute.ts';
 import { Kernel as BareKernel, type KernelSetup as BareSetup } from '../kernel.ts';
+import { Shutdown } from '../lifecycle/shutdown.ts';
 import { Followed } from '../naming/followed.ts';
 import { Names } from '../naming/names.ts';
 import { Receptionist } from '../naming/receptionist.ts';
@@ -55,6 +56,7 @@ function install(kernel: BareKernel): Ports {
     offers: kernel.use(Receptionist),
     streams: kernel.use(Streams),
   };
+  kernel.use(Shutdown);
   kernel.use(Topics);
   kernel.use(Followed);
   kernel.use(Compute);

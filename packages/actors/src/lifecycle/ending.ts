@@ -3,9 +3,10 @@
  *
  * 1. Cancel its timers and abort its signal.
  * 2. Wait for the running handler, and revoke the incarnation if that exceeds the `shutdown` time.
- * 3. Stop its children in reverse start order.
+ * 3. Stop its children.
  * 4. Run the `stopped` hook.
  * 5. Close its streams.
+ * 6. Close its resources.
  */
 
 import { cancelTimers } from '../actor-timers.ts';
@@ -22,6 +23,8 @@ import { discardAll } from '../supervision/supervisor.ts';
 import type { Timer } from '../timers.ts';
 import type { Suspension } from './incarnation.ts';
 import { KILLED, type StopReason } from './reason.ts';
+import { Shutdown } from './shutdown.ts';
+import { rejectQueued } from './stopping-mailbox.ts';
 
 export class Ending {
   private readonly kernel: Kernel;
@@ -48,11 +51,23 @@ export class Ending {
     cell.ctx?.abortToStop();
     this.whenIdle(cell, () =>
       this.steps.run(() =>
-        discardAll(more.children?.toArray() ?? [], this.steps, () => {
-          this.stoppedHook(cell, reason, () => this.endStreams(cell, reason, () => this.over(cell, reason)));
-        }),
+        discardAll(cell, more.children?.toArray() ?? [], this.steps, () => this.cleanUp(cell, reason)),
       ),
     );
+    if (cell.more?.ending !== undefined) rejectQueued(cell);
+  }
+
+  private cleanUp(cell: Cell, reason: StopReason): void {
+    const closeResources = (): void => this.closeResources(cell, reason, () => this.over(cell, reason));
+    this.stoppedHook(cell, reason, () => this.endStreams(cell, reason, closeResources));
+  }
+
+  /** The resources of a killed actor are closed too, but the actor does not wait for that. */
+  private closeResources(cell: Cell, reason: StopReason, done: () => void): void {
+    const resources = cell.ctx?.resources;
+    const closed = resources && this.kernel.current.as(undefined, () => resources.close());
+    if (closed === undefined || cell.ctx?.killed) done();
+    else this.inTime(cell, reason, closed, done);
   }
 
   /** The last step, when no code of the incarnation is running any more. */
@@ -87,8 +102,8 @@ export class Ending {
   }
 
   /**
-   * Limits one phase of the shutdown. The handler, the `stopped` hook and the streams share the actor's `shutdown`
-   * time. Children have their own.
+   * Limits one phase of the shutdown. The handler, the `stopped` hook, the streams and the resources share the actor's
+   * `shutdown` time. Children have their own.
    *
    * @returns a function to call when the phase is complete
    */
@@ -120,6 +135,7 @@ export class Ending {
 
   private tellLate(cell: Cell): void {
     this.kernel.host.log.warn({ actor: cell.toString() }, 'an actor did not stop in time; its incarnation is revoked');
+    this.kernel.use(Shutdown).note(cell.toString(), 'timeout');
     this.kernel.observers.tell({ type: 'revoked', actor: cell.ref });
   }
 
@@ -155,8 +171,11 @@ export class Ending {
     const { kernel } = this;
     const ctx = kernel.lifecycle.contextOf(cell);
     ctx.cleanUp();
-    const failed = (error: unknown): void =>
+    const failed = (error: unknown): void => {
       kernel.host.log.error({ actor: cell.toString(), err: error }, 'the stopped hook failed');
+      // A hook that ran out of time has already been reported.
+      if (!ctx.revoked) kernel.use(Shutdown).note(cell.toString(), 'error');
+    };
     let result: unknown;
     try {
       result = kernel.current.as(cell, () => ctx.carry(() => hook(cell.state, reason, ctx)));
@@ -231,7 +250,7 @@ export class Ending {
     if (parent === undefined) kernel.root.ended(reason);
     if (ends !== undefined) for (const run of ends) run();
     // Children remain only if the actor was forcibly ended.
-    if (children?.first !== undefined) discardAll(children.toArray(), this.steps, () => {});
+    if (children?.first !== undefined) discardAll(cell, children.toArray(), this.steps, () => {});
   }
 
   private endStreams(cell: Cell, reason: StopReason, done: () => void): void {

@@ -4,7 +4,7 @@
  */
 
 import { type ActorType, Signal } from '../actor-type.ts';
-import { Cell, Flag } from '../cell.ts';
+import { Cell, Flag, type Origin } from '../cell.ts';
 import { Chain } from '../chain.ts';
 import type { Context } from '../context.ts';
 import { actorError } from '../errors.ts';
@@ -21,6 +21,7 @@ import { RemoteParent } from '../supervision/remote-child.ts';
 import { mustRestart } from '../supervision/supervisor-core.ts';
 import { Ending, endOf, isPlain } from './ending.ts';
 import { KILLED, NORMAL, SHUTDOWN, type StopReason } from './reason.ts';
+import { rejectIfStuck, rejectQueued } from './stopping-mailbox.ts';
 
 export interface StartSpec {
   readonly type: ActorType;
@@ -178,6 +179,11 @@ export class Lifecycle {
     else this.endItself(cell, NORMAL);
   }
 
+  /** Rejects a message to an actor that is not running, if queueing it could delay a stop. @returns whether it did */
+  rejects(cell: Cell, kind: number, payload: unknown, origin: Origin): boolean {
+    return rejectIfStuck(cell, kind, payload, origin);
+  }
+
   /** @see Child.halt */
   halt(cell: Cell, reason: StopReason, done: () => void): void {
     if ((cell.flags & Flag.Stopped) !== 0) return done();
@@ -203,8 +209,10 @@ export class Lifecycle {
     (more.ends ??= new Set()).add(done);
     const finish = (): void => this.ending.finish(cell, endOf(cell, reason));
     // Run before the other callbacks, which might start the next incarnation.
-    if (more.ending !== undefined) more.ending.unshift(finish);
-    else this.halt(cell, reason, finish);
+    if (more.ending === undefined) return this.halt(cell, reason, finish);
+    more.ending.unshift(finish);
+    cell.record();
+    rejectQueued(cell);
   }
 
   /** @see Child.revive */

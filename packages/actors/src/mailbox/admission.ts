@@ -39,6 +39,7 @@ export class Admission {
   /** Applies the kind's overflow rule. @throws TROUPE_MAILBOX_FULL to a local sender, depending on the rule */
   admit(cell: Cell, kind: number, payload: unknown, origin: Origin): void {
     if ((cell.flags & Flag.Stopped) !== 0) return this.refuse(cell, kind, payload, origin, 'stopped');
+    if ((cell.flags & Flag.Failed) !== 0 && this.kernel.lifecycle.rejects(cell, kind, payload, origin)) return;
     if (cell.marks !== 0 && (cell.isFull || !this.kernel.ports.snapshots.comesLater(cell))) cell.record();
     if (!cell.isFull) return cell.add(kind, payload, origin);
     const rule = cell.mailbox.rules[kind & KIND_MASK] ?? 'block';

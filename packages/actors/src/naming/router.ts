@@ -1,5 +1,6 @@
 /** Routers, which distribute messages over several actors. */
 
+import { preview } from '@troupe/protocol';
 import { checkAskOptions } from '../ask/options.ts';
 import { Flag } from '../cell.ts';
 import type { AnyDefinition } from '../definition-type.ts';
@@ -364,7 +365,7 @@ function pickerOf({ host }: Kernel, routing: Routing): Picker | undefined {
       throw optionInvalid(
         'routing',
         "'round-robin', 'random', 'smallest-mailbox', 'broadcast' or { by: 'consistent-hash', key }",
-        typeof routing === 'string' ? routing : JSON.stringify(routing),
+        typeof routing === 'string' ? routing : preview(routing),
       );
   }
 }

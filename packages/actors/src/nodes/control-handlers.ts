@@ -23,7 +23,7 @@ import {
 } from './control-check.ts';
 import type { ControlMessage, MessageOf } from './control-messages.ts';
 import { systemStopped } from './nodes.ts';
-import { HOME, ITEM, isAddress, isCount, isId, NO_ACTOR, TIE } from './wire.ts';
+import { ITEM, isAddress, isCount, isId, NO_ACTOR, TIE } from './wire.ts';
 
 type Specs<Op extends ControlMessage['op']> = Pick<MessageSpecs<ControlMessage>, Op>;
 type SupervisionOp = 'spawn' | 'stop' | Extract<ControlMessage['op'], `child-${string}`>;
@@ -41,14 +41,6 @@ export function kernelMessages(kernel: Kernel): MessageSpecs<ControlMessage> {
     ...monitorMessages(kernel),
     ...waitMessages(kernel),
     'answer-me': { fields: [], handle: () => {} },
-    'end-now': {
-      fields: asked,
-      handle: async (from) => {
-        if (from !== HOME) return;
-        kernel.lifecycle.endWithin(0);
-        await kernel.lifecycle.stopGuests();
-      },
-    },
     recovered: { fields: [], handle: (from) => kernel.recovery.done(from) },
     'dead-letters': {
       // `DeadLetterList` validates each letter, so that an invalid one does not discard the others.

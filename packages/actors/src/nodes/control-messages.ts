@@ -39,8 +39,6 @@ export type ControlMessage =
   | { readonly op: 'ask-cancel'; readonly correlation: number }
   | { readonly op: 'describe-wait'; readonly id: number }
   | { readonly op: 'recovered' | 'answer-me' }
-  /** The drain has timed out. The reply is sent when all actors have stopped. */
-  | { readonly op: 'end-now' }
   | { readonly op: 'dead-letters'; readonly letters: readonly SentLetter[] }
   | { readonly op: 'event'; readonly event: KernelEvent }
   | { readonly op: 'room'; readonly id: number; readonly wait: number }

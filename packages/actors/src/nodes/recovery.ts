@@ -152,11 +152,21 @@ export class Recovery {
   }
 
   started(id: number, cell: Cell): void {
-    for (const message of this.take(id)) this.kernel.arrivals.deliverHeldBack(cell, message);
+    for (const message of this.take(id)) this.kernel.arrivals.deliverHeldBack(cell, this.withClasses(message));
     if (this.waiting.length === 0) return;
     const known = this.waiting.filter((waiter) => waiter.id === id);
     this.waiting = this.waiting.filter((waiter) => waiter.id !== id);
     for (const { resume } of known) resume();
+  }
+
+  /** A remote message was decoded before the actor's module had registered its classes. A copy restores the instances. */
+  private withClasses(message: Message): Message {
+    try {
+      return message.bytes === 0 ? message : { ...message, payload: this.kernel.copy(message.payload, 'payload') };
+    } catch {
+      // A `decode` function threw. The handler gets a placeholder, which throws when it is used.
+      return message;
+    }
   }
 
   /** Called when a node has restarted all its children here, or has exited. */

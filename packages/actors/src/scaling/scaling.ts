@@ -10,6 +10,7 @@
 import type { KernelListener } from '../extension.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
+import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, measure, text } from '../nodes/control-check.ts';
 import { NODES_MAX, systemStopped } from '../nodes/nodes.ts';
@@ -173,6 +174,7 @@ export class Scaling implements KernelListener {
     this.kernel.nodes.isDrained = true;
     lifecycle.endWithin(timeout);
     await lifecycle.stopGuests();
+    await this.kernel.use(Shutdown).closeResources();
   }
 
   /** Polls until a condition holds or the time is up. */

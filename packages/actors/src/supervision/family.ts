@@ -17,6 +17,8 @@ export interface Failure {
 /** A local or remote child, as its supervisor sees it. */
 export interface Child extends SupervisedChild, Link<Child> {
   readonly ref: ActorRef;
+  /** The argument of `init`. */
+  readonly argument: unknown;
   /**
    * Ends the current incarnation, so that the child can be revived or discarded. Calls `done` immediately if it has
    * already ended.

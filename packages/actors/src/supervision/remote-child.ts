@@ -71,9 +71,18 @@ export class RemoteChild implements Child {
     this.request({ op: 'child-halt', id: this.ref.id, reason }, done);
   }
 
-  discard(reason: StopReason, done: () => void): void {
+  get argument(): unknown {
+    return this.order.argument;
+  }
+
+  /** Removes the child from its supervisor. The caller must tell the child's node to stop it. */
+  release(reason: StopReason): void {
     this.discarded ??= reason;
     this.kernel.remoteChildren.forget(this);
+  }
+
+  discard(reason: StopReason, done: () => void): void {
+    this.release(reason);
     if (this.isLost) {
       this.kernel.monitors.refIsDead(this.ref, reason);
       if (!this.isOrdered) return done();
@@ -82,57 +91,12 @@ export class RemoteChild implements Child {
     if (this.kernel.lifecycle.isTimeOver) return done();
     const { leaving } = this.kernel.remoteChildren;
     leaving.add(this.parent, this.ref);
-    const once = this.whileItsNodeAnswers(() => {
+    const once = whileNodeAnswers(this.kernel, this.ref, () => {
       leaving.delete(this.parent, this.ref);
       done();
     });
     if (this.isLost) this.whenGone.push(once);
     else this.request({ op: 'child-discard', id: this.ref.id, reason }, once);
-  }
-
-  /**
-   * Waits for a stop only while the child's node responds. That node enforces the shutdown times of the child and its
-   * descendants, but a hung node would never reply.
-   *
-   * @returns a function to call when the child has stopped. `done` runs then, or when the node becomes unresponsive.
-   */
-  private whileItsNodeAnswers(done: () => void): () => void {
-    const { kernel, ref } = this;
-    const { timers } = kernel;
-    const { lifecycle } = kernel;
-    const { limits } = lifecycle;
-    const { silent } = kernel.remoteChildren;
-    const node = ref.nodeIndex;
-    let isOver = false;
-    let isHeard = !silent.has(node);
-    // If the node is already known to be unresponsive, do not wait again for each child.
-    let until = timers.now() + (isHeard ? SILENCE_MAX : 0);
-    let timer: Timer | undefined;
-    const once = (): void => {
-      if (isOver) return;
-      isOver = true;
-      timers.cancel(timer);
-      limits.delete(measure);
-      done();
-    };
-    const look = (): void => {
-      if (lifecycle.isTimeOver) return once();
-      if (!isHeard) {
-        kernel.host.log.warn({ actor: ref.toString() }, 'an actor on another node did not stop in time');
-        return once();
-      }
-      isHeard = false;
-      void kernel.remoteChildren.answers(node, SILENCE_MAX).then((answers) => (isHeard = answers));
-      until = timers.now() + SILENCE_MAX;
-      measure();
-    };
-    const measure = (): void => {
-      timers.cancel(timer);
-      timer = timers.set(Math.max(timers.now(), Math.min(until, kernel.endsBy)), look);
-    };
-    limits.add(measure);
-    measure();
-    return once;
   }
 
   awaitsNode(then: () => void): boolean {
@@ -218,11 +182,56 @@ export class RemoteChild implements Child {
   }
 }
 
+/**
+ * Waits for a stop only while the child's node responds. That node enforces the shutdown times of the child and its
+ * descendants, but a hung node would never reply.
+ *
+ * @returns a function to call when the child has stopped. `done` runs then, or when the node becomes unresponsive.
+ */
+export function whileNodeAnswers(kernel: Kernel, ref: ActorRef, done: () => void): () => void {
+  const { timers, lifecycle } = kernel;
+  const { limits } = lifecycle;
+  const { silent } = kernel.remoteChildren;
+  const node = ref.nodeIndex;
+  let isOver = false;
+  let isHeard = !silent.has(node);
+  // If the node is already known to be unresponsive, do not wait again for each child.
+  let until = timers.now() + (isHeard ? SILENCE_MAX : 0);
+  let timer: Timer | undefined;
+  const once = (): void => {
+    if (isOver) return;
+    isOver = true;
+    timers.cancel(timer);
+    limits.delete(measure);
+    done();
+  };
+  const look = (): void => {
+    if (lifecycle.isTimeOver) return once();
+    if (!isHeard) {
+      kernel.host.log.warn({ actor: ref.toString() }, 'an actor on another node did not stop in time');
+      return once();
+    }
+    isHeard = false;
+    void kernel.remoteChildren.answers(node, SILENCE_MAX).then((answers) => (isHeard = answers));
+    until = timers.now() + SILENCE_MAX;
+    measure();
+  };
+  const measure = (): void => {
+    timers.cancel(timer);
+    timer = timers.set(Math.max(timers.now(), Math.min(until, kernel.endsBy)), look);
+  };
+  limits.add(measure);
+  measure();
+  return once;
+}
+
 /** A supervisor on another node, as seen from the child's node. */
 export class RemoteParent {
   private readonly kernel: Kernel;
   readonly node: number;
   readonly id: number;
+  /** The supervisor has already removed the child, and needs no notification when it stops. */
+  hasForgotten = false;
 
   constructor(kernel: Kernel, node: number, id: number) {
     this.kernel = kernel;
@@ -235,7 +244,7 @@ export class RemoteParent {
   }
 
   childGone(child: Cell, reason: StopReason): void {
-    if (this.kernel.isUp(this.node))
+    if (!this.hasForgotten && this.kernel.isUp(this.node))
       this.kernel.departures.control(this.node, { op: 'child-gone', id: child.ref.id, reason });
   }
 }

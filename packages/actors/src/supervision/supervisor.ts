@@ -9,9 +9,11 @@ import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host.ts';
 import type { Kernel } from '../kernel.ts';
 import { isAbnormal, KILLED, SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
+import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { Child } from './family.ts';
 import type { SupervisionPolicy } from './policy.ts';
 import type { Steps } from './steps.ts';
+import { stopWaves } from './stop-order.ts';
 import {
   mustRestart,
   onChildEnd,
@@ -252,19 +254,28 @@ export class Supervisor {
   }
 }
 
-/** Stops all children permanently, in reverse start order. */
-export function discardAll(children: readonly Child[], steps: Steps, done: () => void): void {
-  const discard = (child: Child, next: () => void): void => child.discard(SHUTDOWN, next);
-  inOrder(children.toReversed(), discard, done, (goOn) => steps.run(goOn));
+/**
+ * Stops an actor's children permanently, in reverse start order. When the system shuts down, independent children stop
+ * concurrently.
+ */
+export function discardAll(parent: Cell, children: readonly Child[], steps: Steps, done: () => void): void {
+  if (children.length === 0) return done();
+  const resume = (next: () => void): void => steps.run(next);
+  const shutdown = parent.kernel.use(Shutdown);
+  if (!shutdown.hasBegun)
+    return inOrder(children.toReversed(), (child, next) => child.discard(SHUTDOWN, next), done, resume);
+  const { strategy } = parent.more?.supervisor?.state.policy ?? parent.type.supervision;
+  const waves = strategy === 'one-for-one' ? stopWaves(children) : children.map((child) => [child]).reverse();
+  inOrder(waves, (wave, next) => shutdown.stopTogether(wave, next), done, resume);
 }
 
 /**
  * Applies `act` to each child in sequence. Synchronous completions are handled in a loop, and `resume` continues after
  * an asynchronous one.
  */
-function inOrder(
-  children: readonly Child[],
-  act: (child: Child, next: () => void) => void,
+function inOrder<C>(
+  children: readonly C[],
+  act: (child: C, next: () => void) => void,
   done: () => void,
   resume: (goOn: () => void) => void = (goOn) => goOn(),
   from = 0,
@@ -272,7 +283,7 @@ function inOrder(
   for (let at = from; at < children.length; at++) {
     let isDone = false;
     let isSynchronous = true;
-    act(children[at] as Child, () => {
+    act(children[at] as C, () => {
       isDone = true;
       if (!isSynchronous) resume(() => inOrder(children, act, done, resume, at + 1));
     });

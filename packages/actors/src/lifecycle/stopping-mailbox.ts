@@ -1,0 +1,78 @@
+/**
+ * Rejects messages to an actor whose incarnation is ending, if leaving them queued would make stopping actors wait for
+ * each other until their shutdown time runs out. A child's `stopped` hook that asks its parent is the usual case,
+ * because the parent handles nothing until its children have stopped.
+ */
+
+import type { Question } from '../ask/question.ts';
+import { ASK, Cell, Flag, KIND_MASK, type Origin } from '../cell.ts';
+import { actorError } from '../errors.ts';
+import { Taken } from '../mailbox/message-queue.ts';
+import type { ActorRef } from '../ref.ts';
+import type { Parent } from '../supervision/family.ts';
+import { Shutdown } from './shutdown.ts';
+
+/** Handles a new message for an actor in the `Failed` state. @returns whether the message was rejected */
+export function rejectIfStuck(cell: Cell, kind: number, payload: unknown, origin: Origin): boolean {
+  if (!isStuck(cell, kind, origin)) return false;
+  reject(cell, { kind, payload, origin });
+  return true;
+}
+
+/** Applies the same rule to the messages that are already queued. */
+export function rejectQueued(cell: Cell): void {
+  const more = cell.extra;
+  if (more.isDiscarded && more.stash !== undefined) cell.putBack(more.stash);
+  if (cell.depth === 0) return;
+  const queue = cell.whole();
+  const rejected: Taken[] = [];
+  for (let left = queue.size; left > 0; left--) {
+    const message = new Taken();
+    queue.shift(message);
+    if (isStuck(cell, message.kind, message.origin)) rejected.push(message);
+    else queue.push(message.kind, message.payload, message.origin);
+  }
+  more.lastByKey = undefined;
+  cell.depth -= rejected.length;
+  for (const message of rejected) {
+    cell.passOver(message.kind);
+    reject(cell, message);
+  }
+  if (rejected.length > 0) cell.kernel.admission.release(cell);
+}
+
+function reject(cell: Cell, { kind, payload, origin }: Taken): void {
+  if (cell.isDiscarded) return cell.kernel.admission.refuse(cell, kind, payload, origin, 'stopped');
+  const path = [`${cell}`, `${callerOf(cell, origin as Question)}`, `${cell}`];
+  const message = `Asking ${cell} would deadlock, because it restarts only after the caller, ${path[1]}, has stopped. Use tell instead.`;
+  (origin as Question).fail(actorError('TROUPE_ASK_CYCLE', message, { path }));
+}
+
+function isStuck(cell: Cell, kind: number, origin: Origin): boolean {
+  if ((kind & KIND_MASK) >= cell.type.signals) return false;
+  if (cell.isDiscarded && cell.kernel.use(Shutdown).hasBegun) return true;
+  const caller = (kind & ASK) === 0 ? undefined : callerOf(cell, origin as Question);
+  if (caller === undefined) return false;
+  if (caller.cell !== undefined && (caller.cell.flags & Flag.Stopping) === 0) return false;
+  // Other callers are rejected once the actor has stopped and released its name. A remote caller may be stopping.
+  return cell.isDiscarded || waitsFor(cell, caller);
+}
+
+function callerOf({ kernel }: Cell, question: Question): ActorRef | undefined {
+  return kernel.current.senderOf(undefined, question);
+}
+
+/** Whether the restart of `cell` waits for `caller`. */
+function waitsFor(cell: Cell, caller: ActorRef): boolean {
+  const { remoteChildren, probes } = cell.kernel;
+  if (remoteChildren.leaving.of(cell).has(caller)) return true;
+  const isStopping = (cell.flags & Flag.Stopping) !== 0;
+  if (isStopping && probes.openAsks(cell).some(({ target }) => target === caller)) return true;
+  // A group restarts only after all its members have stopped.
+  const supervisor = cell.parent instanceof Cell ? cell.parent.more?.supervisor : undefined;
+  const group = supervisor?.isBusy === true && supervisor.state.policy.strategy !== 'one-for-one' ? cell.parent : cell;
+  const remote = remoteChildren.find(caller.nodeIndex, caller.id);
+  let above: Parent | undefined = caller.cell?.parent ?? (remote?.hasEnded === true ? remote.parent : undefined);
+  for (; above instanceof Cell; above = above.parent) if (above === cell || above === group) return true;
+  return false;
+}
