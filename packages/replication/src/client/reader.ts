@@ -1,5 +1,6 @@
 /** Sends queries. Queries made in the same turn share a request, which is retried until it is answered. */
-import { plainCopy } from '@troupe/state-machine';
+import { TroupeError } from '@troupe/protocol';
+import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
 import type { ClientErrors } from './client-errors.ts';
 import { Dispatcher } from './dispatcher.ts';
@@ -55,6 +56,8 @@ export class Reader<Request, Reply> {
     reject: (error: unknown) => void,
   ): void {
     // The query is sent later, so copy it now. A query that is not plain data is rejected when it is sent.
+    // Measure it first: a sparse array or repeated objects can take almost forever to copy.
+    if ((plainSize(query, QUERY_BYTES_MAX) ?? 0) > QUERY_BYTES_MAX) return reject(tooLarge());
     const copy = plainCopy(query)?.copy ?? query;
     this.reads.submit(copy, QUERY_BYTES, options, resolve as (answer: unknown) => void, reject);
   }
@@ -72,4 +75,12 @@ export function answerOf(answer: MemberAnswer<unknown>, errors: ClientErrors): u
     'queryFailed',
     `The machine's query threw: ${answer.kind === 'failed' ? answer.message : answer.kind}`,
   );
+}
+
+const QUERY_BYTES_MAX = 64 << 20;
+
+function tooLarge(): Error {
+  const got = `more than ${QUERY_BYTES_MAX} bytes`;
+  const message = `Cannot send the value at query, got ${got}. Send a smaller query.`;
+  return new TroupeError('TROUPE_VALUE_REFUSED', message, { data: { path: 'query', got } });
 }

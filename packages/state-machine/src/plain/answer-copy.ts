@@ -3,6 +3,7 @@
  * command could change it in between. An answer may be anything that a host can send, including dates, errors and
  * cycles.
  */
+import { instanceFrom, instanceParts, isInstance } from '@troupe/protocol';
 import { isRecord } from './plain-data.ts';
 
 /** The copy of each object seen, so that shared objects stay shared. */
@@ -28,7 +29,7 @@ function copyOf(value: unknown, copies: Copies): unknown {
   if (known !== undefined) return known;
   if (!isRecord(value)) return copyOfOther(value, copies);
   const copy: Record<string, unknown> = { ...value };
-  if (Object.getPrototypeOf(value) === null) Object.setPrototypeOf(copy, null);
+  if (Object.getPrototypeOf(value) !== Object.prototype) Object.setPrototypeOf(copy, null);
   copies.set(value, copy);
   for (const key in copy) {
     const item = copy[key];
@@ -38,6 +39,12 @@ function copyOf(value: unknown, copies: Copies): unknown {
 }
 
 function copyOfOther(value: object, copies: Copies): object {
+  if (isInstance(value)) {
+    const { name, data } = instanceParts(value);
+    const instance = instanceFrom({ name, data: copyOf(data, copies) });
+    copies.set(value, instance);
+    return instance;
+  }
   const copy = withoutParts(value);
   if (copy === undefined) return value;
   copies.set(value, copy);

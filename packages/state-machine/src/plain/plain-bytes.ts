@@ -6,7 +6,7 @@
  * Each value is a tag and a payload. Integers are varints. A string is its length and its UTF-16 code units as varints,
  * so every string round-trips. Typed arrays use the platform's byte order.
  */
-import { PLAIN_DEPTH_MAX, TroupeError } from '@troupe/protocol';
+import { instanceFrom, instanceParts, isInstance, PLAIN_DEPTH_MAX, TroupeError } from '@troupe/protocol';
 import { isRecord, VIEWS, viewIndex } from './plain-data.ts';
 
 const Tag = {
@@ -27,6 +27,8 @@ const Tag = {
   Buffer: 14,
   /** An object without a prototype. Restoring it as a normal object would add keys such as `constructor`. */
   Dictionary: 15,
+  /** An instance of a registered class: its registered name, then its data. */
+  Instance: 16,
 } as const;
 
 /** Leaves room for the levels that a snapshot adds around the deepest value that `plainSize` accepts. */
@@ -157,7 +159,16 @@ export class PlainWriter {
       this.byte(Tag.Buffer);
       this.binary(new Uint8Array(value));
     } else if (ArrayBuffer.isView(value)) this.arrayView(value);
-    else this.record(value, depth);
+    else if (isRecord(value)) this.record(value, depth);
+    else this.instance(value, depth);
+  }
+
+  private instance(value: object, depth: number): void {
+    if (!isInstance(value)) throw notPlain(`an instance of ${value.constructor?.name}`);
+    const { name, data } = instanceParts(value);
+    this.byte(Tag.Instance);
+    this.string(name);
+    this.write(data, depth + 1);
   }
 
   private arrayView(value: ArrayBufferView): void {
@@ -175,10 +186,9 @@ export class PlainWriter {
     this.position += bytes.length;
   }
 
-  private record(value: object, depth: number): void {
-    if (!isRecord(value)) throw notPlain(`an instance of ${value.constructor.name}`);
+  private record(value: Record<string, unknown>, depth: number): void {
     const keys = Object.keys(value);
-    this.byte(Object.getPrototypeOf(value) === null ? Tag.Dictionary : Tag.Record);
+    this.byte(Object.getPrototypeOf(value) === Object.prototype ? Tag.Record : Tag.Dictionary);
     this.natural(keys.length);
     for (const key of keys) {
       this.string(key);
@@ -301,6 +311,8 @@ export class PlainReader {
         return this.arrayView();
       case Tag.Buffer:
         return this.buffer();
+      case Tag.Instance:
+        return instanceFrom({ name: this.string(), data: this.read(depth + 1) });
       default:
         throw malformed('a tag', tag);
     }

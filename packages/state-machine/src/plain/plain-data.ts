@@ -1,5 +1,16 @@
-/** Measures, compares and copies plain data in memory. `plain-bytes.ts` serializes it. */
-import { fingerprint, PLAIN_DEPTH_MAX } from '@troupe/protocol';
+/**
+ * Measures, compares and copies plain data in memory. `plain-bytes.ts` serializes it. An instance of a class that was
+ * registered with a codec counts as plain data.
+ */
+import {
+  fingerprint,
+  type InstanceParts,
+  inheritsNothing,
+  instanceFrom,
+  instanceParts,
+  isInstance,
+  PLAIN_DEPTH_MAX,
+} from '@troupe/protocol';
 import { decimalLength } from './decimal-length.ts';
 
 type ViewConstructor = new (buffer: ArrayBuffer) => ArrayBufferView;
@@ -69,9 +80,20 @@ function sizeWithParts(value: object, depth: number, before: number, most: numbe
     for (const [key, item] of value) size = sizeWith(item, depth + 1, sizeWith(key, depth + 1, size, most), most);
   else if (value instanceof ArrayBuffer) size += value.byteLength;
   else if (ArrayBuffer.isView(value) && viewIndex(value) >= 0) size += value.byteLength;
-  else if (!isRecord(value)) throw NOT_PLAIN;
-  else for (const key of Object.keys(value)) size = sizeWith(value[key], depth + 1, size + WORD + key.length, most);
+  else if (!isRecord(value)) {
+    const { name, data } = partsOf(value);
+    size = sizeWith(data, depth + 1, size + name.length, most);
+  } else for (const key of Object.keys(value)) size = sizeWith(value[key], depth + 1, size + WORD + key.length, most);
   return size;
+}
+
+function partsOf(value: object): InstanceParts {
+  try {
+    if (isInstance(value)) return instanceParts(value);
+  } catch {
+    // The class's `encode` function threw.
+  }
+  throw NOT_PLAIN;
 }
 
 /** Whether two plain values have the same fingerprint, without the cost of computing it. */
@@ -129,8 +151,9 @@ function copyOfObject(value: object, depth: number): object {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
   // Check the common case first: most results are small records.
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype === Object.prototype || prototype === null) {
-    const copy: Record<string, unknown> = prototype === null ? Object.assign(Object.create(null), value) : { ...value };
+  if (prototype === Object.prototype || isRecord(value)) {
+    const copy: Record<string, unknown> =
+      prototype === Object.prototype ? { ...value } : Object.assign(Object.create(null), value);
     for (const key in copy) {
       const item = copy[key];
       if (typeof item !== 'string' && typeof item !== 'number') copy[key] = copyOf(item, depth + 1);
@@ -144,7 +167,13 @@ function copyOfObject(value: object, depth: number): object {
   if (value instanceof Set) return new Set(Array.from(value, part));
   if (value instanceof ArrayBuffer) return value.slice(0);
   if (ArrayBuffer.isView(value)) return copyOfView(value);
-  throw NOT_PLAIN;
+  const { name, data } = partsOf(value);
+  const copy = part(data);
+  try {
+    return instanceFrom({ name, data: copy });
+  } catch {
+    throw NOT_PLAIN;
+  }
 }
 
 /** Use the constructor, because a Buffer's `slice` shares memory. */
@@ -156,7 +185,7 @@ function copyOfView(value: ArrayBufferView): ArrayBufferView {
 
 export function isRecord(value: object): value is Record<string, unknown> {
   const prototype = Object.getPrototypeOf(value) as object | null;
-  return prototype === null || prototype === Object.prototype;
+  return prototype === Object.prototype || prototype === null || inheritsNothing(prototype);
 }
 
 export function viewIndex(value: ArrayBufferView): number {
