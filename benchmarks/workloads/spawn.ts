@@ -20,6 +20,13 @@ export const SPAWN: readonly Workload[] = [
     limit: 'limit:array-queue',
   },
   {
+    name: 'stop-on-threads',
+    about: 'Spawns actors on two worker threads and then shuts the system down. Both times are measured in one run.',
+    results: [cost('stop-per-spawn', 'ratio'), cost('stop-on-threads', 'ms'), cost('spawn-on-threads', 'ms')],
+    count: 100_000,
+    fixed: true,
+  },
+  {
     name: 'node-start',
     about: `The time to start ${NODES_STARTED} nodes (threads) until all are ready.`,
     results: [cost('node-start', 'ms')],
