@@ -68,7 +68,9 @@ export class Copier {
    */
   copy<T>(value: T, root = 'value'): T {
     const isScalar = typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean';
-    return isScalar || value === undefined || value === null ? value : this.walk(value, root);
+    if (isScalar || value === undefined || value === null) return value;
+    const flat = typeof value === 'object' && !this.busy ? this.site.last?.code?.flat(value) : undefined;
+    return (flat as T | undefined) ?? this.walk(value, root);
   }
 
   /**

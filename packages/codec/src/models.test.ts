@@ -121,6 +121,20 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     fc.assert(fc.property(changes, agree), { numRuns: 2_000 });
   });
 
+  test('accepts and rejects the same mutated flat messages as the listing path', () => {
+    const flat = (): Record<string, unknown> => ({ type: 'inc', n: 1, note: null });
+    const listing = walker(valueInspector(util));
+    const holding = (note: unknown) => (value: object) => Object.assign(value, { note });
+    for (const change of [...CHANGES, ...[() => {}, Symbol(), 5n, undefined, { nested: [1] }].map(holding)]) {
+      const value = flat();
+      change(value);
+      expect(util.inspect(outcome(practised(flat).send, value))).toBe(util.inspect(outcome(listing, value)));
+    }
+    const nested = { ...flat(), note: {} };
+    expect((practised(flat).send(nested) as typeof nested).note).not.toBe(nested.note);
+    expect(() => practised(flat).send(new Proxy(flat(), {}))).toThrow('proxy');
+  });
+
   test('rejects a property added to the object that its model was built from', () => {
     const value = message();
     const { send } = practised(() => value);

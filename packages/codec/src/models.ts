@@ -43,8 +43,13 @@ export class ObjectModel {
    * count.
    */
   isMatch(value: object): boolean {
+    return this.hasClassOf(value) || this.isListedMatch(value);
+  }
+
+  /** Returns whether the model exists and has the same hidden class as a plain object. */
+  hasClassOf(value: object): boolean {
     const { known } = this;
-    return known?.classes.areSame(value, known.model) === true || this.isListedMatch(value);
+    return known?.classes.areSame(value, known.model) === true;
   }
 
   private isListedMatch(value: object): boolean {

@@ -39,6 +39,11 @@ export interface ShapeCopier extends Matcher {
   readonly shallow: (value: object) => object;
   /** Validates the fields of a shallow copy, and deep-copies those that are objects. */
   readonly deepen: (copier: Copier, copy: object, level: number) => void;
+  /**
+   * The fast path for a message that has this shape's hidden class and only primitive fields. Such an object has no
+   * accessors and cannot be rejected. Returns undefined for any other object, without running any of its code.
+   */
+  readonly flat: (value: object) => object | undefined;
 }
 
 export function generateWriter(keys: readonly string[], inspector: ValueInspector): ShapeWriter | undefined {
@@ -98,9 +103,29 @@ if (typeof field !== 'number' && typeof field !== 'string' && typeof field !== '
   return compile<ShapeCopier>(
     keys,
     inspector,
-    `shallow: (value) => ({ ...value }),
+    `flat: ${flatCopier(keys)},
+shallow: (value) => ({ ...value }),
 deepen: (copier, copy, level) => { let field;\n${fields.join('\n')}\n},`,
   );
+}
+
+/** Returns the source code of `ShapeCopier.flat`. It stops trying once a field of the shape has held an object. */
+function flatCopier(keys: readonly string[]): string {
+  const fields = keys.map(
+    (key, index) => `const field${index} = value[${quoted(key)}];
+if (typeof field${index} === 'object' ? field${index} !== null : typeof field${index} === 'function' || typeof field${index} === 'symbol') {
+  isFlat = false;
+  return undefined;
+}`,
+  );
+  const literal = keys.map((key, index) => `${key === '__proto__' ? '["__proto__"]' : quoted(key)}: field${index}`);
+  // A hidden class does not cover index keys. They would come first in `for...in`.
+  return `((isFlat) => (value) => {
+if (!isFlat || inspector.isProxy(value) || ${isNotPlain('value', keys)} || !model.hasClassOf(value)) return undefined;
+for (const key in value) if (key === ${quoted(keys[0] as string)}) break; else return undefined;
+${fields.join('\n')}
+return { ${literal.join(', ')} };
+})(true)`;
 }
 
 /** Quotes a key for generated code. `JSON.stringify` prevents code injection. */
