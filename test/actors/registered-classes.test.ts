@@ -40,6 +40,22 @@ it('instances can be stored, compared and snapshotted by a Raft group', async ()
   expect(plainFromBytes(plainToBytes(entry))).toHaveProperty('value.cents', 7n);
 });
 
+it('options of the wrong type are rejected without being expanded', async () => {
+  await using system = await createSystem({ logger: SILENT, handleSigterm: false });
+  let doubling: unknown = [];
+  for (let level = 0; level < 60; level++) doubling = [doubling, doubling];
+  const bad = doubling as never;
+  const spawn = (options: object) => system.spawn(Till, new Price(0n), options);
+  const calls = [
+    spawn({ node: bad }),
+    spawn({ backoff: { min: bad } }),
+    spawn({ restart: 'x'.repeat(1e6) }),
+    system.kill(bad),
+  ];
+  const reason = { code: 'TROUPE_OPTION_INVALID', message: expect.stringMatching(/^.{30,400}$/) };
+  expect(await Promise.allSettled(calls)).toMatchObject(calls.map(() => ({ reason })));
+});
+
 it('a Raft group rejects a deep command or a huge query with a short message', async () => {
   await using system = await createSystem({ logger: SILENT, handleSigterm: false });
   await using handle = await start(system, { machine: Prices, nodes: ['main'], storage: 'memory' });

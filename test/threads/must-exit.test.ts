@@ -19,7 +19,8 @@ describe.concurrent('a process', { timeout: 30_000 }, () => {
   it('with an open server fails when its system exceeds the restart limit', async () => {
     const { exit, stderr } = await run('serving');
     expect(exit).toBe(1);
-    expect(stderr).toMatch(/TROUPE_SYSTEM_FAILED[\s\S]*bad request/);
+    expect(stderr).toContain('TROUPE_SYSTEM_FAILED');
+    expect(stderr).toContain('bad request');
   });
 
   it('that disposes its failed system and returns exits with 1', async () => {

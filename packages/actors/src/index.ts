@@ -64,7 +64,10 @@ export type {
 } from './host.ts';
 export type { Handling, InterceptedMessage, Interceptor } from './interceptor.ts';
 export { KERNEL_DEFAULTS, type KernelOptions, kernelOptions } from './kernel-options.ts';
+export type { DrainReport } from './lifecycle/drain-report.ts';
 export type { Down, Exit, StopReason } from './lifecycle/reason.ts';
+export { defineResource, type Resource, type ResourceSpec } from './lifecycle/resource.ts';
+export type { Unfinished } from './lifecycle/shutdown.ts';
 export type { SpawnArguments, SpawnOptions } from './lifecycle/spawn-options.ts';
 export { Held } from './mailbox/held.ts';
 export type { KindOptions, MailboxOptions, OverflowRule } from './mailbox/mailbox-policy.ts';

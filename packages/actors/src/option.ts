@@ -5,7 +5,7 @@ import { actorError } from './errors.ts';
 
 /** Checks that a value is an object and not an array. @throws TROUPE_OPTION_INVALID */
 export function mustBeObject(option: string, value: unknown): void {
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value))
     throw optionInvalid(option, 'an object of options', value);
 }
 

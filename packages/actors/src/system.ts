@@ -322,6 +322,7 @@ export class System implements AsyncDisposable {
    * restarted as usual. The log records whether an actor or the application requested it.
    */
   kill(node: string): Promise<void> {
+    if (typeof node !== 'string') return Promise.reject(optionInvalid('the node', 'a node name', node));
     return this.host.kill(node, this.kernel.current.cell()?.toString() ?? 'the program');
   }
 

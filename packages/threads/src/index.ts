@@ -6,5 +6,6 @@ export { type NodeHost, nodeHost } from './node-host.ts';
 export { type NodeOptions, type NodesOption, ringBytesOption } from './node-options.ts';
 export { mustNotBeNode } from './node-thread.ts';
 export { mustBeSupported } from './node-version.ts';
+export { drainOnSigterm } from './process-exit.ts';
 export { ThreadGate } from './thread-gate.ts';
 export { type ThreadedOptions, threadedSystem } from './threaded-system.ts';

@@ -42,6 +42,8 @@ export function checkSpawnOptions(options: unknown): void {
   if (typeof options !== 'object' || options === null)
     throw optionInvalid('the options argument of spawn', 'an object of options, such as { name }', options);
   mustHaveOnly('spawn', options, KNOWN);
+  const { node } = options as SpawnOptions;
+  if (typeof node === 'object' || typeof node === 'bigint') throw optionInvalid('node', 'a node name', node);
 }
 
 /**

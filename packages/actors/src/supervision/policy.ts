@@ -185,7 +185,7 @@ export function backoffPolicy(
   if (options === undefined) return defaults;
   mustBeObject(name, options);
   mustHaveOnly(name, options, Object.keys(BACKOFF_DEFAULTS));
-  const { min = defaults.min, max = Math.max(min, defaults.max) } = options;
+  const { min = defaults.min, max = typeof min === 'number' ? Math.max(min, defaults.max) : min } = options;
   const { factor = defaults.factor, jitter = defaults.jitter } = options;
   const backoff = { min, max, factor, jitter };
   const areNumbers = Object.values(backoff).every((value) => typeof value === 'number');
