@@ -12,6 +12,9 @@ import { type Incarnation, Run } from './lifecycle/incarnation.ts';
 import type { ActorRef } from './ref.ts';
 import { Stat } from './stats.ts';
 
+/** How many calls may be rejected immediately before one rejection waits for the event loop. */
+const IMMEDIATE_REJECTIONS_MAX = 64;
+
 export class CurrentActor {
   /** Attaches a context to messages and wraps handlers, if the node is instrumented. */
   interceptor: Interceptor | undefined = undefined;
@@ -20,6 +23,9 @@ export class CurrentActor {
   private readonly culprits = new WeakMap<object, Incarnation>();
   /** Maps an error that failed operations of several incarnations, such as a module-level constant, to all of them. */
   private readonly accomplices = new WeakMap<object, WeakSet<Incarnation>>();
+  /** The number of immediate rejections, and the dispatcher's turn count at the last one. */
+  private rejections = 0;
+  private rejectionsTurn = 0;
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
@@ -88,7 +94,21 @@ export class CurrentActor {
    * would do this.
    */
   refuse(error: unknown, by: Incarnation | undefined = this.context()): Promise<never> {
-    return new Promise((_, reject) => (by === undefined ? reject(error) : this.reject(by, error, reject)));
+    return this.pace(new Promise((_, reject) => (by === undefined ? reject(error) : this.reject(by, error, reject))));
+  }
+
+  /**
+   * Returns the promise of a call that failed immediately, but occasionally delays it until the event loop has run.
+   * Otherwise a loop that catches the error and retries would starve timers, I/O and signals.
+   */
+  pace<T>(rejected: Promise<T>): Promise<T> {
+    const { stats, host } = this.kernel;
+    const turn = stats[Stat.Turns] as number;
+    // A loop that causes turns is paced by the dispatcher. Turns stop while the dispatcher waits for the event loop.
+    this.rejections = turn === this.rejectionsTurn ? this.rejections + 1 : 1;
+    this.rejectionsTurn = turn;
+    if (this.rejections % IMMEDIATE_REJECTIONS_MAX !== 0) return rejected;
+    return rejected.finally(() => new Promise<void>((resolve) => host.turns.later(resolve)));
   }
 
   /**

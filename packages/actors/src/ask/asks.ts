@@ -27,16 +27,21 @@ export class Asks {
     let resolve!: (value: unknown) => void;
     let reject!: (error: unknown) => void;
     // Unlike with `Promise.withResolvers`, V8 inlines this and allocates neither the closure nor a result object.
-    const promise = new Promise<unknown>((onValue, onError) => {
+    const answer = new Promise<unknown>((onValue, onError) => {
       resolve = onValue;
       reject = onError;
     });
-    this.askFor(ref, kind, payload, options, resolve, reject);
+    const isSent = this.askFor(ref, kind, payload, options, resolve, reject);
     const { running, hasCarried, current } = this.kernel;
+    const promise = isSent ? answer : current.pace(answer);
     return running === undefined && hasCarried ? (current.leftRunning()?.waitFor(promise) ?? promise) : promise;
   };
 
-  /** Like `ask`, but with callbacks, for callers that must see the reply before any message that follows it. */
+  /**
+   * Like `ask`, but with callbacks, for callers that must see the reply before any message that follows it.
+   *
+   * @returns false if the ask has already been rejected
+   */
   readonly askFor = (
     ref: ActorRef,
     kind: number,
@@ -44,7 +49,7 @@ export class Asks {
     options: AskOptions | undefined,
     resolve: (value: unknown) => void,
     reject: (error: unknown) => void,
-  ): void => {
+  ): boolean => {
     const { kernel } = this;
     const { cell } = ref;
     let asker = kernel.running;
@@ -54,7 +59,8 @@ export class Asks {
       const ctx = kernel.current.acrossAwait();
       if (ctx?.revoked) {
         (kernel.stats[Stat.Revoked] as number)++;
-        return reject(revoked());
+        reject(revoked());
+        return false;
       }
       asker = ctx?.cell;
       parent = ctx?.question;
@@ -73,7 +79,7 @@ export class Asks {
         parent === undefined || parent.settled ? 0 : parent.deadline,
       );
       if (options?.signal !== undefined) pending.listen(options.signal);
-      if (pending.settled) return;
+      if (pending.settled) return false;
       if (cell === undefined) this.askRemote(pending, payload, opens);
       else {
         const value = isPrimitive(payload) ? payload : kernel.copy(payload, 'payload');
@@ -86,6 +92,7 @@ export class Asks {
       // If the ask scheduled no local actor, its clock reading must not become the start time of the next turn.
       kernel.dispatcher.unstamp();
     }
+    return !pending.settled;
   };
 
   private readonly askRemote = (pending: PendingAsk, payload: unknown, opens: boolean): void => {
