@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { openVolume } from '@troupe/storage';
 import { createSystem } from 'troupe';
 import { type Sagas, StepRejection, start } from 'troupe/saga';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -9,6 +10,8 @@ import { Ledger, Transfer } from './fixtures/transfer.ts';
 
 const SLOW = { timeout: 30_000 };
 let storage: { directory: string };
+
+const openLog = () => openVolume({ path: join(storage.directory, 'saga-log'), owner: 'saga/Order' });
 
 beforeEach(async () => {
   Object.assign(script, { calls: [], behaviours: {} });
@@ -60,10 +63,33 @@ it('keeps a parked saga on disk while the log is compacted', SLOW, async () => {
     script.behaviours = {};
     for (let round = 0; round < 20; round++) await Promise.all(Array.from({ length: 50 }, () => sagas.run(round)));
   }
+  const volume = await openLog();
+  const { firstIndex, lastIndex } = volume.open('sagas');
+  await volume.close();
+  expect([lastIndex > 5_000, lastIndex - firstIndex < 2_000]).toEqual([true, true]);
   await using sagas = await start(system, options);
   expect((await sagas.metrics()).stored).toMatchObject({ failed: 1, completed: 5 });
   await sagas.retry('parked');
   expect((await sagas.wait('parked')).status).toBe('compensated');
+});
+
+it('reopens the log after a failed write, and repeats only the step whose result was lost', SLOW, async () => {
+  await using system = await createSystem({ logLevel: 'fatal' });
+  await using sagas = await start(system, { saga: Order, storage });
+  // Opening the volume again revokes the orchestrator's handle.
+  script.behaviours['ship'] = async ({ epoch }) => epoch === 1 && (await (await openLog()).close());
+  expect((await sagas.run(1)).status).toBe('completed');
+  expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'ship', 'ship']);
+});
+
+it('rejects a log with a record of a later format', async () => {
+  await using system = await createSystem({ logLevel: 'fatal' });
+  await (await start(system, { saga: Order, storage })).close();
+  const volume = await openLog();
+  volume.open('sagas').write({ append: { from: 1, entries: [Uint8Array.of(0x92, 2, 0xa1, 0x61)] } });
+  await volume.sync();
+  await volume.close();
+  await expect(start(system, { saga: Order, storage })).rejects.toMatchObject({ code: 'TROUPE_SAGA_RECORD_MALFORMED' });
 });
 
 it("rejects another saga's directory", async () => {

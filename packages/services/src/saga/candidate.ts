@@ -5,6 +5,7 @@
 import type { Context } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, clientHost } from '@troupe/replication';
+import { SAGA_ERRORS } from '@troupe/saga';
 import { DiskLog } from './disk-log.ts';
 import { NO_LOG, type SagaLog } from './log.ts';
 import { ReplicatedLog, type ReplicatedLogOptions } from './replicated-log.ts';
@@ -84,8 +85,9 @@ export class Candidate {
         onClaim(undefined);
       } catch (error) {
         this.#error = error;
-        // A Raft group may have no leader until more processes have started.
-        onClaim(isTroupeError(error) && error.code.startsWith('TROUPE_RAFT_') ? undefined : error);
+        // A Raft group may have no leader until more processes have started, so only its contents can fail `start`.
+        const isAboutContents = isTroupeError(error) && error.code in SAGA_ERRORS;
+        onClaim(this.#log instanceof ReplicatedLog && !isAboutContents ? undefined : error);
         if (!this.#isStopping)
           this.#host.log.error({ err: error }, 'The orchestrator cannot use its log, and will try again.');
         delay = Math.min(2 * delay, RETRY_MILLISECONDS.max);
