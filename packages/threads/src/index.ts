@@ -4,7 +4,7 @@ export { type InlineOptions, inlineSystem } from './inline-system.ts';
 export { jsonLogger, LOG_LEVELS } from './log.ts';
 export { type NodeHost, nodeHost } from './node-host.ts';
 export { type NodeOptions, type NodesOption, ringBytesOption } from './node-options.ts';
-export { mustNotBeNode } from './node-thread.ts';
+export { loadModule, mustNotBeNode } from './node-thread.ts';
 export { mustBeSupported } from './node-version.ts';
 export { drainOnSigterm } from './process-exit.ts';
 export { ThreadGate } from './thread-gate.ts';

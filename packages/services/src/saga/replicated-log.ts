@@ -71,7 +71,8 @@ export class ReplicatedLog implements SagaLog {
     const sagas: Claim['sagas'] = new Map();
     for (let count = 0; ; ) {
       const page = await group.read(count);
-      // This renews the lease. It also proves that no other orchestrator has changed the pages in the meantime.
+      // This renews the lease, and proves that the page has no writes of a later epoch. Resuming from those would run a
+      // step twice while the newer orchestrator takes a rejection as proof that it had no effect.
       if (!(await this.write([]))) return undefined;
       if (page.length === 0) return { epoch, sagas };
       count += page.length;

@@ -89,7 +89,8 @@ export function deployment(core: Core<Orchestrator>, code: ServiceCode): Core<De
       const written = store(node, { kind: 'log', from, now, call, command }, out);
       const session = node.stored.sessions.get(from);
       if (session?.call !== call) return;
-      const { epoch } = session;
+      // As in the service, the sagas that a claim has read count only if its epoch is still the latest.
+      const epoch = command.kind === 'claim' && session.epoch !== node.stored.log.epoch ? null : session.epoch;
       const sagas = command.kind === 'claim' && epoch !== null ? { sagas: [...node.stored.log.sagas.values()] } : {};
       out.send(from, { kind: 'log-reply', call, epoch, ...sagas }, written);
     } else if (message.kind === 'invoke') {
