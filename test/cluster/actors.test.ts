@@ -142,6 +142,32 @@ describe.skipIf(!hasNatsServer())('actors across processes (needs nats-server)',
     expect(await sink.ask.report()).toEqual({ last: sent, received: sent, gaps: 0, repeats: 0 });
   });
 
+  it('breaks a backpressure deadlock between two processes', async () => {
+    const BURST = 400;
+    const padding = new Uint8Array(32 * 1024);
+    const Flooder = defineActor(import.meta, 'Flooder', {
+      init: () => ({ received: 0 }),
+      mailbox: { capacity: 2 },
+      on: {
+        flood(_state, other: Ref<{ take(padding: Uint8Array): void }>) {
+          for (let count = 0; count < BURST; count++) other.tell.take(padding);
+        },
+        take(state, _padding: Uint8Array) {
+          if (++state.received === BURST && ++finished === 2) done.resolve();
+        },
+      },
+    });
+    let finished = 0;
+    const done = Promise.withResolvers<void>();
+    const join = newCluster(servers);
+    const systems = await Promise.all(['a', 'b'].map((name) => join(name, { definitions: [Flooder] })));
+    const own = await Promise.all(systems.map((system, at) => system.spawn(Flooder, undefined, { offer: `${at}` })));
+    const others = await Promise.all(systems.map((system, at) => first<RefOf<typeof Flooder>>(system, `${1 - at}`)));
+    for (const [at, other] of others.entries()) own[at]?.tell.flood(other);
+    await done.promise;
+    expect(systems.some((system) => system.counters().get('main')?.blockCyclesBroken)).toBe(true);
+  });
+
   it('keeps watches and routers up to date, and hashes keys alike in every process', async () => {
     const { join, a, b } = await pair();
     const routing = { by: 'consistent-hash', key: (key: string) => key } as const;

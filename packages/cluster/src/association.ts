@@ -200,7 +200,8 @@ export function isFlushed({ session }: Association): boolean {
   return session.controlBytes + session.dataBytes + session.unackedBytes === 0;
 }
 
-function end(state: Association, reason: string, out: AssociationEffects): void {
+/** Ends the session without notifying the peer. Use it if the peer's process has ended. */
+export function end(state: Association, reason: string, out: AssociationEffects): void {
   const { status, session } = state;
   state.status = 'down';
   state.epoch++;

@@ -3,6 +3,7 @@ export {
   type AssociationEffects,
   type AssociationOptions,
   createAssociation,
+  end,
   grant,
   isFlushed,
   type Packet,

@@ -168,7 +168,11 @@ export function onHeartbeat(state: Membership, heartbeat: Heartbeat, out: Member
 export function onLogResult(state: Membership, id: number, last: LogEntry | undefined, out: MembershipEffects): void {
   if (id !== state.request || !state.isWaiting || state.phase === 'ended') return;
   state.isWaiting = false;
-  if (last === undefined) return forgetMissed(state);
+  if (last === undefined) {
+    // Read again on the next tick. An append may have succeeded, and no other process would know of that view.
+    state.requestTicks = REFRESH_TICKS;
+    return forgetMissed(state);
+  }
   if (last.view.number > state.view.number) {
     state.view = last.view;
     out.view(last.view);

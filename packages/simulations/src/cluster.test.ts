@@ -27,6 +27,10 @@ it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => 
   expect(reached).toEqual(new Set(Object.keys(simulation.sometimes ?? {})));
 });
 
+it('reads the log again after an append whose result was lost (seed 437)', async () => {
+  expect((await coreRunnable(simulation).run(new RandomChooser(437))).violation).toBeUndefined();
+});
+
 it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
   const [seed, property] = FOUND[id] as readonly [number, string];
   const { violation } = await coreRunnable(inject(simulation)).run(new RandomChooser(seed));

@@ -126,8 +126,10 @@ export class Directory implements RemoteOffers {
   private serve(main: number, key: string): void {
     const keys = this.served.get(main) ?? new Map();
     if (!keys.has(key) && keys.size >= WATCHES_MAX) throw new Error(`more than ${WATCHES_MAX} watched keys`);
-    this.served.set(main, keys.set(key, []));
-    this.update(main, key, this.listed(key));
+    const refs = this.listed(key);
+    this.served.set(main, keys.set(key, refs));
+    // Send even an empty list, because a list for an earlier watch of this key may still be in flight.
+    this.trySend(main, { op: 'cluster-offers', key, refs });
   }
 
   private update(main: number, key: string, refs: readonly ActorRef[]): void {
@@ -141,7 +143,7 @@ export class Directory implements RemoteOffers {
   private learn(main: number, { key, refs }: { readonly key: string; readonly refs: readonly ActorRef[] }): void {
     const localKey = this.localKey(key);
     const lists = localKey === undefined ? undefined : this.watched.get(localKey);
-    if (lists === undefined || !this.mains.has(main)) return;
+    if (lists === undefined || !this.mains.has(main) || (refs.length === 0 && !lists.has(main))) return;
     lists.set(main, refs);
     this.receptionist.changed(localKey as string);
   }

@@ -161,7 +161,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       const link = this.links.get(index);
       if (isUp) {
         if (!kernel.isUp(index)) this.linkTo(index).reset('');
-      } else if (link !== undefined && ended !== undefined && kernel.isUp(index)) link.reset(ended);
+      } else if (link !== undefined && ended !== undefined && kernel.isUp(index)) link.end(ended);
       else if (ended !== undefined || kernel.nodes.mayComeUp(index))
         kernel.nodeDown(index, ended ?? 'its process sends no heartbeats', true);
     }

@@ -98,6 +98,11 @@ export class Link implements core.AssociationEffects {
     core.reset(this.association, reason, this);
   }
 
+  /** Ends the session with a node whose process has ended. */
+  end(reason: string): void {
+    core.end(this.association, reason, this);
+  }
+
   send(packet: core.Packet): void {
     this.setup.publish(this, packet, this.association.status !== 'up');
   }

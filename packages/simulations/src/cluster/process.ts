@@ -204,7 +204,7 @@ function memberEffects(state: ProcessState, out: Out): cluster.MembershipEffects
     peerDown(peer, reason) {
       state.peers.delete(peer);
       const association = state.links.get(peer)?.association;
-      if (association && reason !== 'unresponsive') cluster.reset(association, reason, linkEffects(state, peer, out));
+      if (association && reason !== 'unresponsive') cluster.end(association, reason, linkEffects(state, peer, out));
     },
     ended: (reason) =>
       out.indicate(reason === 'left' ? { kind: 'left' } : { kind: 'violation', what: 'a process lost its own name' }),
