@@ -1,5 +1,5 @@
-import { hasNatsServer } from '@troupe/nats/testing';
 import { defineActor, move, type Ref, type RefOf } from 'troupe';
+import { hasNatsServer } from 'troupe/nats/testing';
 import { describe, expect, it } from 'vitest';
 import { Agent, Counter, type CounterRef, gossip, news, Sink, type SinkRef } from './fixtures/actors.ts';
 import { eventually, first, newCluster, sharedBroker } from './fixtures/systems.ts';
@@ -224,7 +224,7 @@ describe.skipIf(!hasNatsServer())('actors across processes (needs nats-server)',
   it('connects worker threads directly, and keeps refs valid when a thread restarts', async () => {
     const join = newCluster(servers);
     const definitions = new URL('./fixtures/actors.ts', import.meta.url);
-    const [a, b] = await Promise.all([join('a', { nodes: 1, definitions }), join('b', { nodes: 1, clock: 'vector' })]);
+    const [a, b] = await Promise.all([join('a', { nodes: 1, definitions, clock: 'vector' }), join('b', { nodes: 1 })]);
     const own = await b.spawn(Counter, undefined, { offer: 'counter', node: 'n1' });
     const agent = await a.spawn(Agent, undefined, { node: 'n1' });
     const counter = await first<CounterRef>(a, 'counter');
@@ -234,6 +234,9 @@ describe.skipIf(!hasNatsServer())('actors across processes (needs nats-server)',
     const published = new Promise((resolve) => b.subscribe(news, resolve));
     agent.tell.publish({ from: 'a/n1', number: 1 });
     expect(await published).toEqual({ from: 'a/n1', number: 1 });
+    await b.addNode('n2');
+    await b.spawn(Counter, undefined, { offer: 'added', node: 'n2' });
+    expect(await agent.ask.relay([await first<CounterRef>(a, 'added')])).toBe('a/n1');
     await agent.ask.monitor(counter);
     await b.kill('n1');
     await eventually(async () => expect(await agent.ask.downs()).toMatchObject([{ kind: 'killed' }]));

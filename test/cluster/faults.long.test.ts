@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasNatsServer, type NatsServer, startNats, startProxy } from '@troupe/nats/testing';
+import { hasNatsServer, type NatsServer, startNats, startProxy } from 'troupe/nats/testing';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Report } from './fixtures/streaming-process.ts';
 

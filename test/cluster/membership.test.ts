@@ -1,5 +1,5 @@
-import { hasNatsServer, startNats, startProxy } from '@troupe/nats/testing';
 import { type ClusterView, defineActor, type RefOf } from 'troupe';
+import { hasNatsServer, startNats, startProxy } from 'troupe/nats/testing';
 import { instrument, requestContext, withRequestContext } from 'troupe/telemetry';
 import { describe, expect, it } from 'vitest';
 import { Agent, Counter, type CounterRef, Sink, type SinkRef } from './fixtures/actors.ts';

@@ -20,7 +20,7 @@ export interface Member {
   readonly incarnation: string;
   /** The application's version. */
   readonly version: string;
-  /** The names of its nodes. */
+  /** The names of its nodes when it started. */
   readonly nodes: readonly string[];
 }
 
@@ -64,7 +64,7 @@ export interface MembershipEffects {
   /** The process has a newer view. */
   view(view: View): void;
   /** A process has been heard from for the first time, or again. */
-  peerUp(incarnation: string, process: string): void;
+  peerUp(incarnation: string, name: string): void;
   /** A peer has been unresponsive for `evictTicks`, has left, or has been replaced by a new incarnation. */
   peerDown(incarnation: string, reason: 'unresponsive' | 'left' | 'replaced'): void;
   /** This process is out of the cluster, because it has left or because another incarnation has taken its name. */
@@ -73,7 +73,7 @@ export interface MembershipEffects {
 
 /** What a process knows about another that is a peer, a member or both. */
 interface Contact {
-  readonly process: string;
+  readonly name: string;
   isPeer: boolean;
   /** The ticks since its last heartbeat. */
   silentTicks: number;
@@ -149,19 +149,19 @@ export function onTick(state: Membership, out: MembershipEffects): void {
 
 /** Handles a heartbeat from another process. */
 export function onHeartbeat(state: Membership, heartbeat: Heartbeat, out: MembershipEffects): void {
-  const { process, incarnation } = heartbeat;
+  const { process: name, incarnation } = heartbeat;
   if (state.phase === 'ended') return;
   if (heartbeat.view > state.view.number && !state.isWaiting) request(state, out);
-  const contact = process === state.self.process ? undefined : contactOf(state, incarnation, process);
+  const contact = name === state.self.process ? undefined : contactOf(state, incarnation, name);
   if (contact === undefined) return;
   if (heartbeat.isLast) return dropPeer(incarnation, contact, 'left', out);
   contact.silentTicks = 0;
   contact.missedTicks = 0;
   if (contact.isPeer) return;
-  for (const [id, other] of state.contacts) if (other.process === process) dropPeer(id, other, 'replaced', out);
+  for (const [id, other] of state.contacts) if (other.name === name) dropPeer(id, other, 'replaced', out);
   contact.isPeer = true;
   sendHeartbeat(state, out, incarnation);
-  out.peerUp(incarnation, process);
+  out.peerUp(incarnation, name);
 }
 
 /** Handles the outcome of a request: the last entry of the log, or undefined if the request failed. */
@@ -178,7 +178,7 @@ export function onLogResult(state: Membership, id: number, last: LogEntry | unde
     out.view(last.view);
   }
   const { self, view } = state;
-  const holder = view.members.find(({ process }) => process === self.process);
+  const holder = view.members.find((member) => member.process === self.process);
   const isMember = holder?.incarnation === self.incarnation;
   if (state.phase === 'leaving' && !isMember) return end(state, 'left', out);
   if (state.phase === 'joined' && holder !== undefined && !isMember) return end(state, 'replaced', out);
@@ -189,8 +189,8 @@ export function onLogResult(state: Membership, id: number, last: LogEntry | unde
   if (isMember) countMissed(state);
   else forgetMissed(state);
   const members = view.members.filter(
-    ({ process, incarnation }) =>
-      process !== self.process && (state.contacts.get(incarnation)?.missedTicks ?? 0) < state.evictTicks,
+    ({ process: name, incarnation }) =>
+      name !== self.process && (state.contacts.get(incarnation)?.missedTicks ?? 0) < state.evictTicks,
   );
   if (state.phase !== 'leaving') members.push(self);
   members.sort((a, b) => compareIds(a.process, b.process));
@@ -218,8 +218,8 @@ function end(state: Membership, reason: 'left' | 'replaced', out: MembershipEffe
 }
 
 function countMissed(state: Membership): void {
-  for (const { process, incarnation } of state.view.members) {
-    const contact = process === state.self.process ? undefined : contactOf(state, incarnation, process);
+  for (const { process: name, incarnation } of state.view.members) {
+    const contact = name === state.self.process ? undefined : contactOf(state, incarnation, name);
     if (contact !== undefined && !state.isTickCounted && contact.silentTicks >= SUSPECT_TICKS) contact.missedTicks++;
   }
   state.isTickCounted = true;
@@ -230,9 +230,9 @@ function forgetMissed(state: Membership): void {
   for (const contact of state.contacts.values()) contact.missedTicks = 0;
 }
 
-function contactOf({ contacts }: Membership, incarnation: string, process: string): Contact | undefined {
+function contactOf({ contacts }: Membership, incarnation: string, name: string): Contact | undefined {
   if (!contacts.has(incarnation) && contacts.size < PROCESSES_MAX)
-    contacts.set(incarnation, { process, isPeer: false, silentTicks: 0, missedTicks: 0 });
+    contacts.set(incarnation, { name, isPeer: false, silentTicks: 0, missedTicks: 0 });
   return contacts.get(incarnation);
 }
 
@@ -254,8 +254,10 @@ function request(state: Membership, out: MembershipEffects, proposal?: LogEntry)
 }
 
 function sendHeartbeat({ self, view, phase }: Membership, out: MembershipEffects, to?: string): void {
-  const { process, incarnation } = self;
-  out.heartbeat({ process, incarnation, view: view.number, isLast: phase === 'ended' }, to);
+  out.heartbeat(
+    { process: self.process, incarnation: self.incarnation, view: view.number, isLast: phase === 'ended' },
+    to,
+  );
 }
 
 const hasMember = (view: View, id: string): boolean => view.members.some(({ incarnation }) => incarnation === id);

@@ -49,7 +49,7 @@ describe('createSystem', () => {
   });
 
   it('rejects definitions that cannot be imported', async () => {
-    const options = { cluster: nats(VALID), definitions: new URL('./missing.js', import.meta.url) };
+    const options = { cluster: nats(VALID), definitions: new URL('file:///missing/actors.js') };
     await expect(createSystem(options)).rejects.toMatchObject({ code: 'TROUPE_MODULE_LOAD' });
   });
 });

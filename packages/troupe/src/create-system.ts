@@ -21,6 +21,7 @@ import {
   inlineSystem,
   jsonLogger,
   LOG_LEVELS,
+  loadModule,
   mustBeSupported,
   mustNotBeNode,
   type NodesOption,
@@ -150,7 +151,7 @@ export async function createSystem(options: CreateOptions = {}): Promise<System>
   checkOptions(options);
   const log = options.logger ?? jsonLogger(options.logLevel ?? 'warn', stderrWriter());
   const { nodes = 'inline' } = options;
-  const network = options.cluster && (await options.cluster.connect(options.definitions));
+  const network = options.cluster && (await options.cluster.connect(options.definitions, loadModule));
   let system: System | undefined;
   try {
     const setup = { ...options, network };

@@ -12,7 +12,7 @@ export interface ClusterMember {
   readonly incarnation: string;
   /** The application version that the process announced. */
   readonly version: string;
-  /** The names of its nodes, starting with `main`. */
+  /** The names of the nodes that it started with, beginning with `main`. */
   readonly nodes: readonly string[];
 }
 

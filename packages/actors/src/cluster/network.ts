@@ -1,6 +1,6 @@
 /** The interface between the threads of a system and the network that connects it to other processes. */
 
-import type { Kernel } from '../api/kernel.ts';
+import type { Host, Kernel } from '../api/kernel.ts';
 import type { Transport } from '../host.ts';
 import type { SystemHost } from '../system.ts';
 
@@ -37,7 +37,7 @@ export interface NetworkModule {
 /** The value of the `cluster` option of `createSystem`. Create one with `nats` from `troupe/nats`. */
 export interface ClusterOption {
   /** Connects to the broker, before the system starts. For use by `createSystem`. */
-  connect(definitions: ClusterDefinitions | undefined): Promise<ClusterConnection>;
+  connect(definitions: ClusterDefinitions | undefined, load: Host['load']): Promise<ClusterConnection>;
 }
 
 /**

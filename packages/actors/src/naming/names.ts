@@ -40,6 +40,7 @@ type NamesKernel = Pick<
   'control' | 'departures' | 'index' | 'isUp' | 'name' | 'nodeName' | 'nodes' | 'refs' | 'remoteChildren'
 >;
 
+/** The registry of actor names. For use by hosts and extensions. */
 export class Names implements NamePort, KernelListener {
   private readonly kernel: NamesKernel;
   private readonly channel: Channel<NameMessage>;

@@ -39,6 +39,7 @@ export interface RemoteOffers {
 
 type ReceptionistKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp' | 'name' | 'nodeName' | 'refs' | 'timers'>;
 
+/** The registry of actors by definition or key. For use by hosts and extensions. */
 export class Receptionist implements OfferPort, KernelListener {
   /** Set on the main node of a process in a cluster. */
   remote: RemoteOffers | undefined = undefined;

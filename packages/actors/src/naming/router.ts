@@ -155,10 +155,10 @@ class Routee implements Candidate {
 
 /** Returns a name for consistent hashing that is the same on every node, and in a cluster in every process. */
 function identityOf({ kernel: { nodes }, nodeIndex, id, name, node }: ActorRef): string {
-  const process = nodes.remote?.processOf(nodeIndex);
-  if (process === undefined) return name ?? `${nodeIndex}/${id}`;
-  if (name !== undefined) return `${process}/${name}`;
-  return nodes.isRemote(nodeIndex) ? `${node}/${id}` : `${process}/${node}/${id}`;
+  const owner = nodes.remote?.processOf(nodeIndex);
+  if (owner === undefined) return name ?? `${nodeIndex}/${id}`;
+  if (name !== undefined) return `${owner}/${name}`;
+  return nodes.isRemote(nodeIndex) ? `${node}/${id}` : `${owner}/${node}/${id}`;
 }
 
 class RouterTable {

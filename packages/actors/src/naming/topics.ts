@@ -67,6 +67,7 @@ interface Publish {
 
 type TopicsKernel = Pick<Kernel, 'control' | 'copy' | 'host' | 'nodes' | 'tellUnattended'>;
 
+/** A node's topic subscriptions. For use by hosts and extensions. */
 export class Topics {
   /** Set on the main node of a process in a cluster. Receives everything that is published in this process. */
   forward: ((topic: string, payload: unknown) => void) | undefined = undefined;

@@ -19,6 +19,7 @@ import { type StreamMessage, streamMessages } from './stream-messages.ts';
 
 type StreamsKernel = Pick<Kernel, 'control' | 'copy' | 'host' | 'index'>;
 
+/** A node's open streams. For use by hosts and extensions. */
 export class Streams implements StreamPort, KernelListener {
   readonly kernel: StreamsKernel;
   readonly channel: Channel<StreamMessage>;

@@ -37,8 +37,9 @@ const ENDED = { unresponsive: undefined, left: LEFT, replaced: 'its process was 
 export async function connectMain(
   settings: Settings,
   definitions: actors.ClusterDefinitions | undefined,
+  load: actors.Host['load'],
 ): Promise<actors.ClusterConnection> {
-  const { allowed, topics } = await readDefinitions(definitions);
+  const { allowed, topics } = await readDefinitions(definitions, load);
   const connection = await openConnection(settings, `${settings.name}/${settings.process}/main`);
   const segmentBytes = Math.min(SEGMENT_BYTES_MAX, (connection.info?.max_payload ?? 0) - HEADER_BYTES_MAX);
   try {
@@ -163,8 +164,9 @@ class MainNetwork implements actors.ClusterConnection {
       },
     );
     this.membership = membership;
+    const nodesUp = (): string[] => [kernel.index, ...kernel.nodes.othersUp()].map((index) => kernel.nodeName(index));
     const report = async (): Promise<Uint8Array> =>
-      encodeRecord(settings.name, { ...member, nodes: kernel.nodes.all, groups: await groupsOf(kernel, this.groups) });
+      encodeRecord(settings.name, { ...member, nodes: nodesUp(), groups: await groupsOf(kernel, this.groups) });
     connection.subscribe(subjectsOf(settings.name).status, {
       // A report that fails is missing from the status, which shows the process as unresponsive.
       callback: (error, message) =>

@@ -1,6 +1,6 @@
 /** The definitions and topics that other processes may reach, with the names by which the cluster knows them. */
 
-import { actorError, type ClusterDefinitions, clause, optionInvalid, plainError } from '@troupe/actors';
+import { actorError, type ClusterDefinitions, clause, type Host, optionInvalid, plainError } from '@troupe/actors';
 
 /** A listed definition. It is plain data, so threads enforce the list without loading any definition. */
 export interface Allowed {
@@ -70,7 +70,8 @@ export function allowedOf(definition: unknown, name?: string): Allowed {
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_MODULE_LOAD
  */
 export async function readDefinitions(
-  definitions: ClusterDefinitions = [],
+  definitions: ClusterDefinitions | undefined = [],
+  importModule: Host['load'],
 ): Promise<{ readonly allowed: AllowList; readonly topics: ReadonlySet<string> }> {
   if (typeof definitions !== 'object' || definitions === null || isDefinition(definitions))
     throw optionInvalid(
@@ -78,7 +79,7 @@ export async function readDefinitions(
       'a list of definitions and topics, a module, or the URL of a module',
       definitions,
     );
-  const source = definitions instanceof URL ? await load(definitions.href) : definitions;
+  const source = definitions instanceof URL ? await load(definitions.href, importModule) : definitions;
   const [allowed, topics] = [new AllowList(), new Set<string>()];
   for (const value of Object.values(source) as unknown[]) {
     // A replicated state machine holds the definition of its members in `core`.
@@ -91,9 +92,9 @@ export async function readDefinitions(
   return { allowed, topics };
 }
 
-async function load(url: string): Promise<object> {
+async function load(url: string, importModule: Host['load']): Promise<object> {
   try {
-    return await import(url);
+    return (await importModule(url)) as object;
   } catch (error) {
     const message = `Cannot import the definitions from ${url}: ${clause(plainError(error).message)}.`;
     throw actorError('TROUPE_MODULE_LOAD', message, { url }, error);

@@ -1,12 +1,12 @@
 import { FrameType } from '@troupe/actors';
-import { defineTopic } from 'troupe';
+import { createSystem, defineTopic } from 'troupe';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { batchOf, startVictim, WireRef } from './raw-peer.fixture.ts';
 
 const FORBIDDEN = { code: 'TROUPE_CLUSTER_FORBIDDEN' };
 
 async function victim() {
-  const started = await startVictim();
+  const started = await startVictim(createSystem);
   onTestFinished(() => started.system[Symbol.asyncDispose]());
   return started;
 }

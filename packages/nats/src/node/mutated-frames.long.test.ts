@@ -1,5 +1,6 @@
 import { FrameType } from '@troupe/actors';
 import { Random } from '@troupe/protocol/testing';
+import { createSystem } from 'troupe';
 import { expect, it } from 'vitest';
 import type { Frame } from '../wire/frames.ts';
 import { batchOf, PEER_NODE, startVictim, WireRef } from './raw-peer.fixture.ts';
@@ -67,7 +68,7 @@ function mutate(valid: Uint8Array, random: Random): Uint8Array {
 }
 
 it(`survives ${FRAMES} mutated frames, and keeps its unlisted actor out of reach`, { timeout: 1_800_000 }, async () => {
-  const { system, node, peer, hidden, openId } = await startVictim();
+  const { system, node, peer, hidden, openId } = await startVictim(createSystem);
   await using _ = system;
   const found = await peer.find();
   const frames = validFrames(openId, found[0]);

@@ -1,10 +1,9 @@
 /** A system on an in-memory bus, and a peer that sends it arbitrary frames. No server is needed. */
 
 import util from 'node:util';
-import { FrameType, type Kernel, loggerOf } from '@troupe/actors';
+import { defineActor, FrameType, type Kernel, loggerOf, type Ref, type System } from '@troupe/actors';
 import type { Packet } from '@troupe/cluster';
 import { type ReferenceHook, valueInspector } from '@troupe/codec';
-import { createSystem, defineActor, type Ref } from 'troupe';
 import { encodeRecord } from '../broker/records.ts';
 import { Directory } from '../main/directory.ts';
 import { settingsOf } from '../options.ts';
@@ -61,7 +60,8 @@ export function batchOf(...frames: readonly Partial<Frame>[]): Uint8Array {
   return writer.take();
 }
 
-export async function startVictim() {
+/** @param createSystem Passed in, because only tests may import the facade. */
+export async function startVictim(createSystem: (options: object) => Promise<System>) {
   const errors: unknown[] = [];
   const logger = loggerOf(() => (fields) => void (errors.length < 100 && errors.push(fields['err'])));
   const peer = new RawPeer((packet) => node.receive(packet));
