@@ -22,13 +22,16 @@ function processWith(self: core.Member, members: readonly core.Member[]) {
   return {
     hear: (from: core.Member) => core.onHeartbeat(state, { ...from, view: 0, isLast: false }, out),
     members: () => last.view.members.map(({ incarnation }) => incarnation),
-    tick(count: number, isLogUp = true) {
+    viewNumbers: () => [state.view.number, last.view.number],
+    tick(count: number, log: 'up' | 'down' | 'loses results of appends' = 'up') {
       for (let tick = 0; tick < count; tick++) {
         core.onTick(state, out);
         for (let next = requests.shift(); next !== undefined; next = requests.shift()) {
           const [id, proposal] = next;
-          if (isLogUp && proposal?.position === last.position) last = { ...proposal, position: last.position + 1 };
-          core.onLogResult(state, id, isLogUp ? last : undefined, out);
+          if (log !== 'down' && proposal?.position === last.position)
+            last = { ...proposal, position: last.position + 1 };
+          const isAnswered = log === 'up' || (log !== 'down' && proposal === undefined);
+          core.onLogResult(state, id, isAnswered ? last : undefined, out);
         }
       }
     },
@@ -57,7 +60,17 @@ it('keeps a member whose event loop is repeatedly blocked for less than the limi
 it('gives every member the full time again after the log was unreachable (cluster-3)', () => {
   const a = processWith(member('a'), [member('b')]);
   a.tick(EVICT_TICKS);
-  a.tick(100, false);
+  a.tick(100, 'down');
   a.tick(EVICT_TICKS - 1);
   expect(a.members()).toEqual(['a1', 'b1']);
+});
+
+it('reads the log again after an append whose result was lost', () => {
+  const a = processWith(member('a'), [member('b')]);
+  a.tick(EVICT_TICKS);
+  a.tick(1, 'loses results of appends');
+  expect(a.viewNumbers()).toEqual([2, 3]);
+  a.hear(member('b'));
+  a.tick(1);
+  expect(a.viewNumbers()).toEqual([3, 3]);
 });
