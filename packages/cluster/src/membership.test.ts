@@ -67,7 +67,7 @@ it('gives every member the full time again after the log was unreachable (cluste
 
 it('reads the log again after an append whose result was lost', () => {
   const a = processWith(member('a'), [member('b')]);
-  a.tick(EVICT_TICKS);
+  a.tick(EVICT_TICKS + 1);
   a.tick(1, 'loses results of appends');
   expect(a.viewNumbers()).toEqual([2, 3]);
   a.hear(member('b'));
