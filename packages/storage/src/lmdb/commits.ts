@@ -259,7 +259,7 @@ function misplaced(path: string): Error {
 }
 
 /** Unwraps LMDB's error, which lmdb-js puts in the `commitError` promise of its own error. */
-async function reasonOf(error: unknown): Promise<unknown> {
+export async function reasonOf(error: unknown): Promise<unknown> {
   const { commitError } = error as { commitError?: Promise<unknown> };
   if (commitError === undefined) return error;
   return commitError.then(

@@ -96,6 +96,22 @@ export class Environment {
     return guarded(this.guard, () => this.database.getBinary(key as never));
   }
 
+  /** Returns up to `limit` records with keys from `start` (inclusive) to `end` (exclusive). */
+  range(start: Buffer, end: Buffer, limit: number): (readonly [key: Buffer, record: Buffer])[] {
+    const { database } = this;
+    return guarded(this.guard, () =>
+      Array.from(database.getRange({ start, end, limit } as never), ({ key, value }) => [Buffer.from(key), value]),
+    );
+  }
+
+  /** Like `range`, but without reading the records. */
+  keys(start: Buffer, end: Buffer, limit: number): Buffer[] {
+    const { database } = this;
+    return guarded(this.guard, () =>
+      Array.from(database.getKeys({ start, end, limit } as never), (key) => Buffer.from(key)),
+    );
+  }
+
   /**
    * Commits the operations of `write` if the record at `key` has this version. Resolves to true once the commit is
    * durable, or to false if the version differs. Calls must not overlap.

@@ -123,12 +123,12 @@ async function claim(
   }
 }
 
-function assertNoOtherProcess(environment: Environment, path: string): void {
+export function assertNoOtherProcess(environment: Environment, path: string): void {
   const other = environment.readingProcesses().find((id) => id !== process.pid);
   if (other !== undefined) throw locked(path, other);
 }
 
-function locked(path: string, other: number, where?: string): TroupeError {
+export function locked(path: string, other: number, where?: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_LOCKED',
     `The volume at ${path} is open in process ${other}${where === undefined ? '' : ` of ${where}`}. Stop that process, or use another path.`,

@@ -77,7 +77,7 @@ export function rewriteMetaPages(path: string): void {
   }
 }
 
-function openPages(path: string): { readonly pages: PageFile; close(): void } {
+export function openPages(path: string): { readonly pages: PageFile; close(): void } {
   let file: number;
   try {
     file = openSync(dataFile(path), 'r');

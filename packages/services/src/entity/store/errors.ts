@@ -1,0 +1,25 @@
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+
+/** The error codes of entity stores, with their meanings and remedies. */
+export const ENTITY_STORE_ERRORS = {
+  TROUPE_ENTITY_STORE_UNAVAILABLE:
+    'The entity store could not be reached, or it failed. `cause` has the reason. A change that was being saved may or may not be stored. Try again when the store is back.',
+  TROUPE_ENTITY_STORE_CLIENT_MISSING: 'The PostgreSQL store needs the `pg` package. Run `npm install pg`.',
+  TROUPE_ENTITY_STORE_VERSION:
+    'The entity tables in PostgreSQL have a format that this version cannot read. Use the version that created them.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;
+
+export function storeError(code: keyof typeof ENTITY_STORE_ERRORS, message: string, cause?: unknown): TroupeError {
+  return new TroupeError(code, message, cause === undefined ? {} : { cause });
+}
+
+/** Runs an operation of a store, and reports any failure as TROUPE_ENTITY_STORE_UNAVAILABLE. */
+export async function available<T>(store: string, operation: () => T | Promise<T>): Promise<T> {
+  try {
+    return await operation();
+  } catch (cause) {
+    const { message, code } = cause as { readonly message?: string; readonly code?: string };
+    const reason = message || code || String(cause);
+    throw storeError('TROUPE_ENTITY_STORE_UNAVAILABLE', `The ${store} entity store is unavailable: ${reason}`, cause);
+  }
+}
