@@ -101,8 +101,8 @@ export class ResourceSet {
     const opened = { resource, result: open() };
     this.byResource.set(resource, (this.byResource.get(resource) ?? byKey).set(key, opened));
     this.opened.add(opened);
-    if (opened.result instanceof Promise)
-      opened.result.catch(() => {
+    if (isThenable(opened.result))
+      opened.result.then(undefined, () => {
         this.byResource.get(resource)?.delete(key);
         this.opened.delete(opened);
       });
@@ -120,7 +120,7 @@ export class ResourceSet {
     for (const opened of [...this.opened].reverse()) {
       const { resource, result } = opened;
       try {
-        const instance = result instanceof Promise ? await result : result;
+        const instance = isThenable(result) ? await result : result;
         await (resource.close === undefined ? dispose(instance) : resource.close(instance));
       } catch (error) {
         // An open that failed has already been reported to its caller.
@@ -130,6 +130,9 @@ export class ResourceSet {
     }
   }
 }
+
+const isThenable = (value: unknown): value is PromiseLike<unknown> =>
+  typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
 
 function dispose(instance: unknown): unknown {
   const disposable = instance as Partial<AsyncDisposable & Disposable> | null | undefined;
