@@ -1,9 +1,9 @@
 /**
- * `npm run pack` writes tarballs to `dist/tarballs` and checks each with publint and are-the-types-wrong:
- * - `troupe-VERSION.tgz` is self-contained.
- * - `troupe-NAME-VERSION.tgz` is the package `@troupe/NAME`.
- * - `troupe-facade-VERSION.tgz` is `troupe` as a facade that depends on those packages. `npm install *.tgz` installs it
- *   instead of the self-contained one because it sorts later, so the project gets one copy of each package.
+ * `npm run pack` writes these tarballs, and checks each with publint and are-the-types-wrong:
+ * - `dist/troupe-VERSION.tgz` is self-contained. `npm run test:toolchains` installs and runs it.
+ * - `dist/tarballs` holds the separate packages, which are installed together in a test project. There, `troupe` is
+ *   only a facade. The self-contained tarball must stay out of that directory, or `npm install *.tgz` could install two
+ *   copies of every package.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -16,7 +16,8 @@ import type { PublishedManifest } from './publish-manifest.ts';
 import { smoke } from './smoke.ts';
 import { FACADE } from './standalone.ts';
 
-const TARBALLS = join(ROOT, 'dist', 'tarballs');
+const DIST = join(ROOT, 'dist');
+const TARBALLS = join(DIST, 'tarballs');
 
 const problems: string[] = [];
 const tarballs: string[] = [];
@@ -25,25 +26,25 @@ rmSync(TARBALLS, { recursive: true, force: true });
 mkdirSync(TARBALLS, { recursive: true });
 
 for (const [{ id, manifest }, staged] of separate)
-  await pack(staged, id === FACADE ? `troupe-facade-${manifest.version}.tgz` : undefined);
-await pack(standalone);
-if (problems.length === 0) problems.push(...(await smoke([...separate.keys()], tarballs.toSorted())));
+  tarballs.push(await pack(staged, TARBALLS, id === FACADE ? `troupe-facade-${manifest.version}.tgz` : undefined));
+const single = await pack(standalone, DIST);
+if (problems.length === 0) problems.push(...(await smoke([...separate.keys()], tarballs)));
 
 for (const problem of problems) console.error(problem);
 console.log(
-  problems.length === 0 ? `ok: ${tarballs.length} tarballs in dist/tarballs` : `FAILED: ${problems.length} problems`,
+  problems.length === 0 ? `ok: dist/${basename(single)}, and ${tarballs.length} separate packages in dist/tarballs` : `FAILED: ${problems.length} problems`,
 );
 process.exitCode = problems.length === 0 ? 0 : 1;
 
-async function pack(staged: Staged, name?: string): Promise<void> {
-  const packed = packFolder(staged, TARBALLS);
-  const tarball = join(TARBALLS, name ?? basename(packed));
+async function pack(staged: Staged, folder: string, name?: string): Promise<string> {
+  const packed = packFolder(staged, folder);
+  const tarball = join(folder, name ?? basename(packed));
   renameSync(packed, tarball);
-  tarballs.push(tarball);
   console.log(`packed ${basename(tarball)}: ${staged.files.length} files`);
   problems.push(...(await lint(staged.folder, tarball)));
   const typesAreRight = await runTool(['attw', tarball, '--profile', 'esm-only', '--quiet']);
   if (!typesAreRight) problems.push(`are-the-types-wrong found problems: attw ${tarball}`);
+  return tarball;
 }
 
 async function lint(folder: string, tarball: string): Promise<string[]> {

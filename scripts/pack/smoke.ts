@@ -4,7 +4,7 @@
  * `simTest` run.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -30,8 +30,6 @@ export async function smoke(packages: readonly Package[], tarballs: readonly str
       ...tarballs,
     ] as const;
     if (!(await runTool(['npm', ...install], project))) return ['smoke: npm could not install the tarballs together'];
-    if (existsSync(join(project, 'node_modules', 'troupe', 'lib')))
-      return ['smoke: npm installed the self-contained troupe next to the separate packages'];
     return [
       ...(await compareExports(packages, project)),
       ...(await compileDeclarations(packages, project)),
