@@ -32,7 +32,9 @@ if (problems.length === 0) problems.push(...(await smoke([...separate.keys()], t
 
 for (const problem of problems) console.error(problem);
 console.log(
-  problems.length === 0 ? `ok: dist/${basename(single)}, and ${tarballs.length} separate packages in dist/tarballs` : `FAILED: ${problems.length} problems`,
+  problems.length === 0
+    ? `ok: dist/${basename(single)}, and ${tarballs.length} separate packages in dist/tarballs`
+    : `FAILED: ${problems.length} problems`,
 );
 process.exitCode = problems.length === 0 ? 0 : 1;
 

@@ -1,5 +1,6 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { hasNatsServer, startNats } from '@troupe/nats/testing';
 import { expect, inject, test } from 'vitest';
 import { OUTPUT, Project, WITH_RAFT } from './project.fixture.ts';
 
@@ -23,8 +24,8 @@ const webpack = (options: object) => `
     if (stats.hasErrors() || stats.hasWarnings()) throw new Error(stats.toString('errors-warnings'));
   }`;
 
-async function bundle(name: string, script: string): Promise<Project> {
-  const files = { ...WITH_RAFT, 'build.js': `import { troupePlugin } from 'troupe/bundler';${script}` };
+async function bundle(name: string, script: string, sources = WITH_RAFT): Promise<Project> {
+  const files = { ...sources, 'build.js': `import { troupePlugin } from 'troupe/bundler';${script}` };
   const project = new Project(join(inject('installed'), name.replace(/\W+/g, '-')), files);
   await project.run('node', 'build.js');
   return project;
@@ -54,4 +55,39 @@ test.each([
   const project = await bundle(name, script);
   for (const path of Object.keys(WITH_RAFT)) writeFileSync(join(project.folder, path), 'throw new Error();');
   expect(await project.run('node', 'dist/main.js')).toBe(OUTPUT);
+});
+
+/** Two processes of a cluster. The second asks an actor on a thread of the first, and both have a tracing module. */
+const CLUSTER = {
+  ...WITH_RAFT,
+  'src/tracing.ts': "import { isMainThread } from 'node:worker_threads'; if (isMainThread) console.log('traced');",
+  'src/main.ts': `
+    import { setTimeout } from 'node:timers/promises';
+    import { createSystem } from 'troupe';
+    import { nats } from 'troupe/nats';
+    import { instrument } from 'troupe/telemetry';
+    import { Counter } from './actors.ts';
+    const servers = process.argv.slice(2);
+    const definitions = new URL('./actors.ts', import.meta.url);
+    const join = (process) => createSystem({ nodes: 1, definitions, cluster: nats({ servers, name: 'test', process }) });
+    async function main() {
+      await using a = await join('a');
+      await using b = await join('b');
+      await using telemetry = await instrument(a, { tracing: new URL('./tracing.ts', import.meta.url) });
+      await a.spawn(Counter, 2, { node: 'n1', offer: true });
+      while ((await b.find(Counter)).length === 0) await setTimeout(20);
+      console.log((await (await b.find(Counter))[0].ask.add(20)).total);
+    }
+    void main();`,
+};
+
+test.runIf(hasNatsServer()).each([
+  ['cluster, esbuild', esbuild({ format: 'esm' })],
+  ['cluster, Vite SSR', vite({ noExternal: true })],
+])('%s: the definitions and tracing modules survive bundling (needs nats-server)', async (name, script) => {
+  await using broker = await startNats();
+  const { folder } = await bundle(name, script, CLUSTER);
+  const deployed = new Project(join(inject('outside'), name), {});
+  cpSync(join(folder, 'dist'), deployed.folder, { recursive: true });
+  expect(await deployed.run('node', 'main.js', ...broker.urls)).toBe('traced\n42\n');
 });
