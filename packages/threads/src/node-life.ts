@@ -278,7 +278,7 @@ function thrownReason(error: unknown): string {
   if (code === 'ERR_WORKER_OUT_OF_MEMORY')
     return 'it ran out of memory: raise its resourceLimits, or reduce its memory use';
   if (code === 'ERR_MODULE_NOT_FOUND' && url === ENTRY)
-    return `${ENTRY} is missing because Troupe was bundled: use the plugin in 'troupe/bundler'`;
+    return `${ENTRY} is missing because Troupe was bundled: use the plugin in 'troupe/bundler', and deploy the whole output directory`;
   // Any value can be thrown, including ones that cannot be converted to a string.
   const { name, message } = plainError(error);
   const text = error instanceof Error ? `${name}: ${message}` : message;
