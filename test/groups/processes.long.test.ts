@@ -1,4 +1,4 @@
-/** PBFT and the DHT with one member in each child process, and a client in the test's process. */
+/** Groups whose members run on worker threads or in child processes, with a client in the test's process. */
 import { mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,16 +7,33 @@ import { createSystem } from 'troupe';
 import * as dht from 'troupe/dht';
 import { nats } from 'troupe/nats';
 import * as pbft from 'troupe/pbft';
+import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
-import { eventually, sharedBroker } from '../cluster/fixtures/systems.ts';
-import { Ledger } from './fixtures/machines.ts';
+import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
+import { Ledger, Store, Writer } from './fixtures/machines.ts';
 import { Processes } from './fixtures/processes.ts';
 
 const PATIENT = { timeout: 60_000 };
 
-describe.skipIf(!hasNatsServer())('groups in child processes (needs nats-server)', { timeout: 300_000 }, () => {
+describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)', { timeout: 300_000 }, () => {
   const servers = sharedBroker();
   const settings = (name: string, process: string) => ({ servers, name, process, peerTimeout: 2_000 });
+
+  it('a Raft member on a worker thread survives its restart, and an actor on a worker thread attaches', async () => {
+    await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-raft-'));
+    const joinCluster = newCluster(servers);
+    const [a, b] = await Promise.all([joinCluster('a', { nodes: 1 }), joinCluster('b', { nodes: 1 })]);
+    // Both members are needed for every write.
+    const options = { machine: Store, processes: ['a', 'b'], storage: { directory: folder.path, create: true } };
+    const [inA, inB] = await Promise.all([raft.start(a, { ...options, node: 'n1' }), raft.start(b, options)]);
+    await using _a = inA;
+    await using _b = inB;
+    const writer = await b.spawn(Writer, undefined, { node: 'n1' });
+    expect(await writer.ask.put(1, PATIENT)).toMatchObject({ revision: 1 });
+    await a.kill('n1');
+    expect(await writer.ask.put(2, PATIENT)).toMatchObject({ revision: 2 });
+    expect(await inA.read({ kind: 'get', key: 'k' }, PATIENT)).toMatchObject({ entry: { value: 2 } });
+  });
 
   it('PBFT replaces a killed primary, which rejoins from its disk', async () => {
     const processes = ['a', 'b', 'c', 'd'];

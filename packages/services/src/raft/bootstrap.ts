@@ -1,6 +1,6 @@
 /**
- * Creates the stores of a cluster on disk and records its initial voters. This is a separate, one-time step: `start`
- * never creates a store.
+ * Creates the stores of a cluster on disk and records its initial voters. This is a separate, one-time step, unless
+ * `start` is given `storage.create`.
  */
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';

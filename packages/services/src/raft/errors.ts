@@ -42,7 +42,7 @@ export const RAFT_HOST_ERRORS = {
   TROUPE_RAFT_MEMBER_UNKNOWN:
     'The handle knows no member of that name, or the cluster to attach to is not running. Use raft.start to start a cluster, and handle.join to add a member.',
   TROUPE_RAFT_STORE_MISSING:
-    'A member’s store does not exist. It is never created implicitly, so that a lost disk does not look like a fresh start. Call bootstrap once for a new cluster, or handle.join for a new member. Otherwise check the path and the mount.',
+    'A member’s store does not exist. It is never created implicitly, so that a lost disk does not look like a fresh start. Use bootstrap or storage.create for a new cluster, or handle.join for a new member. Otherwise check the path and the mount.',
   TROUPE_RAFT_STORE_EXISTS:
     'A store already exists where a new one was to be created. Start the existing cluster, or choose another directory.',
   TROUPE_RAFT_OTHER_MACHINE:
