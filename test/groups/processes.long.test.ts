@@ -1,11 +1,14 @@
 /** Groups whose members run on worker threads or in child processes, with a client in the test's process. */
+import { execFile } from 'node:child_process';
 import { mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasNatsServer } from '@troupe/nats/testing';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { createSystem } from 'troupe';
 import * as dht from 'troupe/dht';
 import { nats } from 'troupe/nats';
+import { hasNatsServer } from 'troupe/nats/testing';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
@@ -13,6 +16,7 @@ import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/system
 import { Ledger, Store, Writer } from './fixtures/machines.ts';
 import { Processes } from './fixtures/processes.ts';
 
+const TROUPE = fileURLToPath(new URL('../../packages/troupe/src/bin.ts', import.meta.url));
 const PATIENT = { timeout: 60_000 };
 
 describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)', { timeout: 300_000 }, () => {
@@ -87,10 +91,16 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
       });
 
     await putAll(1);
+    const args = [TROUPE, 'cluster', 'status', '--name', 'dht', '--servers', servers.join()];
+    const { stdout } = await promisify(execFile)(process.execPath, args);
+    expect(stdout).toMatch(/^dht\.raft +raft .*role=leader/m);
+    expect(stdout).toMatch(/^dht +dht +b +b +role=active/m);
     await members.kill('a');
     await putAll(2);
     await members.start('a');
     await settled(['a', 'b', 'c']);
+
+    if (process.env['TROUPE_LONG'] === 'short') return;
 
     await members.kill('b');
     await rm(join(folder.path, 'b'), { recursive: true });

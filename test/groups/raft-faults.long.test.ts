@@ -6,14 +6,14 @@ import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasNatsServer, type NatsServer, startNats, startProxy } from '@troupe/nats/testing';
 import { createSystem } from 'troupe';
 import { checkLinearizability, keyValue } from 'troupe/check';
 import { nats } from 'troupe/nats';
+import { hasNatsServer, type NatsServer, startNats, startProxy } from 'troupe/nats/testing';
 import { attach, KeyValueStore } from 'troupe/raft';
 import { expect, it } from 'vitest';
-import { Clients } from '../../examples/replicated-store/clients.ts';
 import { until } from '../until.ts';
+import { startLoad } from './fixtures/load.ts';
 import { Store } from './fixtures/machines.ts';
 import { Processes } from './fixtures/processes.ts';
 
@@ -47,18 +47,8 @@ it.skipIf(!hasNatsServer())(
     await using handle = await attach(system, { machine: Store });
     using store = new KeyValueStore(handle);
 
-    const clients = new Clients(store, 6, 10);
-    const acknowledged: string[] = [];
-    let isOver = false;
-    const writing = (async () => {
-      for (let next = 0; !isOver; await sleep(5)) {
-        const key = `once/${next++}`;
-        await store.put(key, true).then(
-          () => acknowledged.push(key),
-          () => {},
-        );
-      }
-    })();
+    await using load = startLoad(store);
+    const { acknowledged } = load;
     const progress = async (): Promise<void> => {
       const goal = acknowledged.length + 20;
       await until(() => acknowledged.length >= goal, 'more acknowledged writes');
@@ -99,27 +89,23 @@ it.skipIf(!hasNatsServer())(
         return () => server.heal();
       },
     };
-    try {
-      for (let round = 0; round < ROUNDS; round++)
-        for (const [name, fault] of Object.entries(faults).slice(0, IS_SHORT ? 3 : undefined)) {
-          await progress();
-          await until(() => handle.leader, 'a leader');
-          const end = await fault(handle.leader as string, broker.servers[round % 3] as NatsServer);
-          // Faults alternate between ending before and after the peers declare each other down.
-          await sleep(IS_SHORT || round % 2 === 1 ? PEER_TIMEOUT / 2 : 2 * PEER_TIMEOUT);
-          // Clients of a server that is cut off cannot tell, so they may be unavailable until it is back.
-          if (name !== 'cut off a server') await progress();
-          await end();
-          await allCaughtUp();
-        }
-      await members.kill(...MEMBERS);
-      await members.start(...MEMBERS);
-      await progress();
-    } finally {
-      isOver = true;
-    }
-    await writing;
-    const history = await clients.stop();
+    for (let round = 0; round < ROUNDS; round++)
+      for (const [name, fault] of Object.entries(faults).slice(0, IS_SHORT ? 3 : undefined)) {
+        await progress();
+        await until(() => handle.leader, 'a leader');
+        const end = await fault(handle.leader as string, broker.servers[round % 3] as NatsServer);
+        // Faults alternate between ending before and after the peers declare each other down.
+        await sleep(IS_SHORT || round % 2 === 1 ? PEER_TIMEOUT / 2 : 2 * PEER_TIMEOUT);
+        // Clients of a server that is cut off cannot tell, so they may be unavailable until it is back.
+        if (name !== 'cut off a server') await progress();
+        await end();
+        await allCaughtUp();
+      }
+    await members.kill(...MEMBERS);
+    await members.start(...MEMBERS);
+    await progress();
+    await load.stop();
+    const history = load.recorder.history();
 
     const stored = new Set<string>();
     for (let from: string | null = 'once/'; from !== null; ) {
@@ -128,10 +114,7 @@ it.skipIf(!hasNatsServer())(
       from = page.next;
     }
     expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
-    expect(clients.acknowledged).toBeGreaterThan(50);
+    expect(history.operations.filter(({ outcome }) => outcome === 'ok').length).toBeGreaterThan(100);
     expect(checkLinearizability(history, keyValue()).verdict).toBe('ok');
-    console.log(
-      `${acknowledged.length + clients.acknowledged} writes acknowledged, ${clients.unknown} calls unanswered`,
-    );
   },
 );

@@ -2,9 +2,9 @@
 import { cp, mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join as joinPath } from 'node:path';
-import { hasNatsServer } from '@troupe/nats/testing';
 import type { System } from 'troupe';
 import * as dht from 'troupe/dht';
+import { hasNatsServer } from 'troupe/nats/testing';
 import { attach, bootstrap, KeyValueStore, type StorageOption, start } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
@@ -73,6 +73,29 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
       await using handle = await attach(system, { machine: Other });
       expect(await handle.propose(put(1), PATIENT)).toMatchObject({ revision: 1 });
     }
+  });
+
+  it('the DHT refills a process that restarts in memory, and readmits one that was removed while it ran', async () => {
+    const { a, b, c } = await threeSystems();
+    const options = { processes, partitions: 8, w: 3 };
+    const [inA, inB, inC] = await Promise.all([dht.start(a, options), dht.start(b, options), dht.start(c, options)]);
+    await using _a = inA;
+    await using _b = inB;
+    const allHaveTheKey = (transitions: number) =>
+      eventually(async () => {
+        const { ring, members } = await inA.status();
+        expect(ring.transitions).toBeGreaterThanOrEqual(transitions);
+        expect([ring.next, [...members]]).toMatchObject([
+          null,
+          processes.map((id) => [id, { role: 'active', keys: 1 }]),
+        ]);
+      });
+    await inA.put('k', 1);
+    await inC.close();
+    await using _c = await dht.start(c, options);
+    await allHaveTheKey(1);
+    await inA.remove('b', PATIENT);
+    await allHaveTheKey(2);
   });
 
   it('the DHT follows the members of the cluster', async () => {

@@ -1,7 +1,7 @@
 /** A NATS server on loopback, and the server processes of a subject in the suite `cluster`. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { hasNatsServer, startNats } from '@troupe/nats/testing';
+import { hasNatsServer, startNats } from 'troupe/nats/testing';
 
 export interface Servers {
   readonly url: string;

@@ -116,6 +116,7 @@ export function activeMembers({ members, next, lost }: Ring): readonly RingMembe
   return [...next, ...leaving].sort(byId);
 }
 
+/** Returns the member with this id, if the list has one. */
 export function findMember(members: readonly RingMember[], id: string): RingMember | undefined {
   return members.find((member) => member.id === id);
 }

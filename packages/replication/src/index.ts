@@ -33,6 +33,7 @@ export {
   type StorageOption,
 } from './groups/placement.ts';
 export { type GroupPlan, type PreparedGroup, prepareGroup } from './groups/prepare-group.ts';
+export { listMember } from './groups/presence.ts';
 export {
   type FollowOptions,
   type KeyRange,

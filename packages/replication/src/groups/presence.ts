@@ -25,7 +25,7 @@ export interface Presence extends GroupName {
 
 const KEY = 'troupe/groups';
 /** The fields of a member's status that operators see, if its protocol has them. */
-const SHOWN = ['role', 'leader', 'term', 'view', 'epoch', 'commitIndex', 'lastExecuted'];
+const SHOWN = ['role', 'leader', 'term', 'view', 'keys', 'hints', 'commitIndex', 'lastExecuted'];
 /** Shorter than `ASK`, because `describe` waits behind `status`. */
 const STATUS_ASK = { timeout: 500 } as const;
 const ASK = { timeout: 1_000 } as const;
@@ -51,6 +51,11 @@ export async function announce(host: ClientHost, describe: () => Presence): Prom
   const ref = await spawnReachable(host, GroupPresence, describe().group, { offer: KEY });
   sources.set(ref, describe);
   return ref;
+}
+
+/** Shows a running member in `troupe cluster status`, for a group that does not use `prepareGroup`. */
+export function listMember(host: ClientHost, name: GroupName, self: NodeId): Promise<AsyncDisposable> {
+  return announce(host, () => ({ ...name, self, members: [self], phase: 'running', origin: undefined }));
 }
 
 /** Asks every process for its groups. Processes that do not answer in time are left out. */

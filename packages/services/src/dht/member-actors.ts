@@ -2,7 +2,7 @@
 import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
 import { activeMembers, type Dht, type DhtRequest, type Ring } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
-import { clientHost, spawnMember } from '@troupe/replication';
+import { clientHost, listMember, spawnMember } from '@troupe/replication';
 import { DhtMember, groupName } from './actors.ts';
 import { FailureDetector } from './failure-detector.ts';
 import { MemberRefs } from './member-refs.ts';
@@ -21,6 +21,8 @@ export class MemberActors {
   readonly #directory: StoreDirectory | undefined;
   readonly #subscriber: Ref<CoreSubscriber<Dht>>;
   readonly #running = new Map<string, Promise<OwnedRef<unknown>>>();
+  /** Shows the member of a store across processes in `troupe cluster status`. */
+  #listing: AsyncDisposable | undefined;
 
   /**
    * @param subscriber receives the members' indications
@@ -97,12 +99,13 @@ export class MemberActors {
     const spawning = spawnMember(clientHost(this.#system), DhtMember, start, where);
     this.#running.set(id, spawning);
     await spawning;
+    if (process !== undefined) this.#listing = await listMember(clientHost(this.#system), groupName(name), self);
     await this.refs.ask(self, { kind: 'status' }, { timeout: START_TIMEOUT });
   }
 
   async #stop(id: string): Promise<void> {
     const ref = await this.#running.get(id)?.catch(() => undefined);
-    await ref?.[Symbol.asyncDispose]();
+    await Promise.all([ref, this.#listing].map((actor) => actor?.[Symbol.asyncDispose]()));
     this.#running.delete(id);
   }
 }
