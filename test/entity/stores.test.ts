@@ -96,6 +96,7 @@ for (const [name, option, isAvailable] of STORES)
       const current = await writer(store, 'fence', 2);
       expect(await store.save([old('a', undefined), other('b', 'kept'), old('c', 'late')])).toEqual([0, 2]);
       expect(await load('fence', 'a', 'b', 'c')).toEqual(['first', 'kept', undefined]);
+      expect(await store.epochs([3, 2])).toEqual([other('', '').epoch, current('', '').epoch]);
       expect(await store.save([current('a', 'second')])).toEqual([]);
     });
 

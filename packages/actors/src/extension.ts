@@ -26,6 +26,13 @@ export interface KernelListener {
   onRemoteStopped?(ref: ActorRef): void;
   /** Another node cancelled an ask after this node had replied to it. */
   onReplyCancelled?(node: number, correlation: number): void;
+  /**
+   * On the main node: a node is about to be removed, or the whole system to stop if `node` is 0. That waits for the
+   * promise, which should settle within `timeout` milliseconds.
+   */
+  beforeStop?(node: number, timeout: number): Promise<void>;
+  /** Returns whether the listener has work outside any mailbox, for which a drain must wait. */
+  isBusy?(): boolean;
   /** The system is about to stop its actors, or this node is about to close. It may be called twice. */
   onStopping?(): void;
   /** The node is shutting down. Nothing may run on it afterwards. */
@@ -43,6 +50,8 @@ export class KernelEvents {
     onActorStopped: [],
     onRemoteStopped: [],
     onReplyCancelled: [],
+    beforeStop: [],
+    isBusy: [],
     onStopping: [],
     close: [],
   };

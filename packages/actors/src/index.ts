@@ -1,5 +1,6 @@
 export type { TimerOptions } from './actor-timers.ts';
 export type { Context } from './api/context.ts';
+export type { EntitySource } from './api/entity-source.ts';
 export { type Host, Kernel, type KernelSetup } from './api/kernel.ts';
 export { asyncScope } from './async-scope.ts';
 export { Causality, type CausalitySetup } from './causal/causality.ts';

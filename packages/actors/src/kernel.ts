@@ -144,6 +144,8 @@ export class Kernel {
   isStandingIn = false;
   /** An async handler has run on this node, so any later call may come from an actor's async scope. */
   hasCarried = false;
+  /** Consulted when code outside any actor sends a tell. If it returns a function, that function defers the send. */
+  outputGate: (() => ((send: () => void) => void) | undefined) | undefined = undefined;
   declare private readonly copier: Copier;
   private readonly extensions = new Map<Extension<object>, object>();
 
@@ -365,6 +367,7 @@ export class Kernel {
 
   /** Whether all mailboxes are empty, no handler is in progress and no remote ask is pending. */
   get isQuiet(): boolean {
+    if (this.events.of('isBusy').some((listener) => listener.isBusy())) return false;
     const isServed = this.stats[Stat.Enqueued] === this.stats[Stat.Ended] && this.dispatcher.isIdle;
     return isServed && this.departures.pending.size === 0 && this.recovery.isQuiet && this.deadLetters.isQuiet;
   }

@@ -18,6 +18,7 @@ export function tell(ref: ActorRef, kind: number, payload: unknown): void {
   }
   const value = isPrimitive(payload) ? payload : ref.kernel.copy(payload, 'payload');
   let sender = cell.kernel.running;
+  if (sender === undefined && cell.kernel.outputGate !== undefined && isDeferred(ref, kind, value)) return;
   if (sender === undefined && ref.kernel.hasCarried) {
     const ctx = ref.kernel.current.acrossAwait();
     if (ctx !== undefined) {
@@ -28,6 +29,16 @@ export function tell(ref: ActorRef, kind: number, payload: unknown): void {
   const context = cell.kernel.current.interceptor?.capture();
   if (context === undefined) cell.deliver(kind, value, sender);
   else tellWithContext(cell, kind, value, sender, context);
+}
+
+/** Offers a tell to the output gate. */
+function isDeferred(ref: ActorRef, kind: number, payload: unknown): boolean {
+  const { kernel } = ref;
+  const defer = kernel.outputGate?.();
+  if (defer === undefined) return false;
+  const value = kernel.copy(payload, 'payload');
+  defer(() => kernel.tellAgain(ref, kind, value));
+  return true;
 }
 
 function tellWithContext(
@@ -56,6 +67,7 @@ export function isPrimitive(value: unknown): boolean {
 
 function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   const { kernel, nodeIndex } = ref;
+  if (kernel.outputGate !== undefined && kernel.running === undefined && isDeferred(ref, kind, payload)) return;
   const ctx = kernel.running === undefined ? kernel.current.acrossAwait() : undefined;
   if (ctx?.revoked) return kernel.current.dropRevoked(ctx, ref, kind, kernel.copy(payload, 'payload'));
   const sender = kernel.running ?? ctx?.cell;

@@ -1,6 +1,7 @@
 /** The application's handle to a running actor system. */
 
 import type { ActorType } from './actor-type.ts';
+import { type EntitySource, entityRef } from './api/entity-source.ts';
 import type { Kernel } from './api/kernel.ts';
 import { traceOff } from './causal/system-causality.ts';
 import type { SystemTrace } from './causal/system-trace.ts';
@@ -192,6 +193,15 @@ export class System implements AsyncDisposable {
    */
   async stop(ref: AnyRef): Promise<void> {
     await this.kernel.stop(mustBeRef(ref, this.kernel));
+  }
+
+  /**
+   * Returns the ref of the entity with this key. The entity is activated by its first message. See `troupe/entity`.
+   *
+   * @throws TROUPE_OPTION_INVALID if the key is not a string of at most 512 characters.
+   */
+  entity<R>(definition: EntitySource<R>, key: string): R {
+    return entityRef(this.kernel, definition, key);
   }
 
   /**
@@ -455,7 +465,14 @@ export class System implements AsyncDisposable {
       this.isDraining = true;
       // Keep the process alive until the drain completes, even after `unref()`.
       this.host.setRef(true);
-      if (!(await this.host.quiet(waiting)) && !this.isClosing) this.onTimeout(waiting);
+      const { events, timers } = this.kernel;
+      const until = timers.now() + waiting;
+      let left = waiting;
+      for (const listener of events.of('beforeStop')) {
+        await listener.beforeStop(this.kernel.index, left);
+        left = Math.max(0, until - timers.now());
+      }
+      if (!(await this.host.quiet(left)) && !this.isClosing) this.onTimeout(waiting);
     }
     // A shorter timeout also applies if the system is already stopping.
     this.kernel.lifecycle.endWithin(stopping());
@@ -503,6 +520,7 @@ export class System implements AsyncDisposable {
     this.isClosing = true;
     // Keep the process alive until the shutdown completes, even after `unref()`.
     this.host.setRef(true);
+    for (const listener of kernel.events.of('beforeStop')) await listener.beforeStop(kernel.index, this.drainTimeout);
     const nodes = kernel.nodes.othersUp();
     if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);
     await kernel.lifecycle.stopGuests();

@@ -15,6 +15,7 @@ import type { Ref } from '../ref.ts';
 import { kindIndex, revoked } from '../send.ts';
 import type { SystemSnapshot } from '../snapshot/system-snapshot.ts';
 import { type SnapshotOptions, takeSnapshot } from '../snapshot/take-snapshot.ts';
+import { type EntitySource, entityRef } from './entity-source.ts';
 
 /**
  * Gives a handler access to the runtime: timers, children, links, monitors, discovery, time and randomness. It is the
@@ -37,6 +38,15 @@ export class Context extends KernelContext {
   compute<I, O>(task: Task<I, O>, ...[input]: TaskInput<I>): Promise<O> {
     if (this.revoked) return this.refuse(revoked());
     return this.waitFor(this.cell.kernel.use(Compute).run(task, input, this.signal) as Promise<O>);
+  }
+
+  /**
+   * Returns the ref of the entity with this key. The entity is activated by its first message. See `troupe/entity`.
+   *
+   * @throws TROUPE_OPTION_INVALID if the key is not a string of at most 512 characters.
+   */
+  entity<R>(definition: EntitySource<R>, key: string): R {
+    return entityRef(this.cell.kernel, definition, key);
   }
 
   /**

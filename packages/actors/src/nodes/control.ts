@@ -76,11 +76,16 @@ export class Control {
 
   /** Adds control messages to those that this node accepts, and returns the means to send them. */
   register<M extends Message>(specs: MessageSpecs<M>): Channel<M> {
-    const { kernel } = this;
     for (const [op, spec] of Object.entries(specs)) {
       assert(!this.specs.has(op), 'a control message is registered once', { op });
       this.specs.set(op, spec as MessageSpec<Message>);
     }
+    return this.channel();
+  }
+
+  /** Returns the means to send messages that the receiving node has registered. */
+  channel<M extends Message>(): Channel<M> {
+    const { kernel } = this;
     return {
       send: (node, message) => kernel.departures.control(node, message as never),
       sendInOrder: (node, message) =>

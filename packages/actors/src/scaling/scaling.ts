@@ -127,6 +127,7 @@ export class Scaling implements KernelListener {
       if (node === HOME) throw optionInvalid('the node to remove', 'a worker node', name);
       // Let a restart finish, so that messages that are waiting for it are delivered.
       await this.within(timeout, nodes.whenUp(node));
+      for (const listener of this.kernel.events.of('beforeStop')) await listener.beforeStop(node, timeout);
       if (nodes.isGone(node)) return;
       this.leaving = node;
       try {

@@ -1,3 +1,14 @@
+export type { EntityContext, ReminderOptions } from './context.ts';
+export {
+  type AnyEntityDefinition,
+  defineEntity,
+  type EntityDefinition,
+  type EntityHandler,
+  type EntitySpec,
+} from './define-entity.ts';
+export { ENTITY_ERRORS } from './errors.ts';
+export type { EntityAsk, EntityAskOptions, EntityRef } from './ref.ts';
+export { type Entities, type EntitiesOptions, startEntities } from './start.ts';
 export type { DueEntity, EntityChange, EntityId, EntityStore } from './store/entity-store.ts';
 export { ENTITY_STORE_ERRORS } from './store/errors.ts';
 export { type EntityStoreOption, openStore as openEntityStore } from './store/open-store.ts';

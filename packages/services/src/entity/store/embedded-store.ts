@@ -50,7 +50,8 @@ class EmbeddedStore implements EntityStore {
   private readonly options: TableOptions;
   /** Undefined after a disk failure, until the next operation reopens the table. */
   private table: Promise<Table> | undefined;
-  private epochs: readonly number[] | undefined = undefined;
+  /** The epochs as of the last commit. */
+  private committed: readonly number[] | undefined = undefined;
   private queue: Queued[] = [];
   private committing: Promise<void> | undefined = undefined;
   private isClosed = false;
@@ -68,6 +69,10 @@ class EmbeddedStore implements EntityStore {
         return epoch;
       }),
     );
+  }
+
+  epochs(shards: readonly number[]): Promise<readonly number[]> {
+    return this.enqueue(({ epochs }) => shards.map((shard) => epochs[shard] as number));
   }
 
   save(changes: readonly EntityChange[]): Promise<readonly number[]> {
@@ -149,7 +154,7 @@ class EmbeddedStore implements EntityStore {
         for (const { reject } of queued) reject(error);
         if (table !== undefined && isTroupeError(error, 'TROUPE_STORAGE_FAILED')) {
           this.table = undefined;
-          this.epochs = undefined;
+          this.committed = undefined;
           await table.close().catch(() => {});
         }
       }
@@ -158,14 +163,14 @@ class EmbeddedStore implements EntityStore {
   }
 
   private async commit(table: Table, queued: readonly Queued[]): Promise<void> {
-    this.epochs ??= Array.from(
+    this.committed ??= Array.from(
       { length: SHARDS },
       (_, shard) => table.get(Buffer.from([Tag.Epoch, shard]))?.readDoubleBE() ?? 0,
     );
-    const batch: Batch = { table, rows: [], epochs: [...this.epochs], written: new Map() };
+    const batch: Batch = { table, rows: [], epochs: [...this.committed], written: new Map() };
     const results = queued.map(({ write }) => write(batch));
     if (batch.rows.length > 0) await table.commit(batch.rows);
-    this.epochs = batch.epochs;
+    this.committed = batch.epochs;
     for (const [index, { resolve }] of queued.entries()) resolve(results[index] as readonly number[]);
   }
 }

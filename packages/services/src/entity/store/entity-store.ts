@@ -44,6 +44,8 @@ export interface EntityStore {
    * earlier epoch commits, and `load` sees all that did.
    */
   claim(shards: readonly number[]): Promise<readonly number[]>;
+  /** Resolves with the latest epoch of each shard, in the same order. It reflects every claim that has resolved. */
+  epochs(shards: readonly number[]): Promise<readonly number[]>;
   /** Resolves with the entities' records in the same order, with undefined for an entity that has none. */
   load(ids: readonly EntityId[]): Promise<readonly (Uint8Array | undefined)[]>;
   /**

@@ -33,6 +33,10 @@ export class EntityTables {
     return shards.map((shard) => (epochs[shard] = (epochs[shard] ?? 0) + 1));
   }
 
+  epochs(shards: readonly number[]): number[] {
+    return shards.map((shard) => this.data.epochs[shard] ?? 0);
+  }
+
   load(ids: readonly EntityId[]): (Uint8Array | undefined)[] {
     return ids.map(({ type, key }) => this.data.types.get(type)?.get(key)?.record);
   }

@@ -7,6 +7,7 @@ import { EntityTables } from './entity-tables.ts';
 export function memoryStore(tables: EntityTables = new EntityTables()): EntityStore {
   return {
     claim: async (shards) => tables.claim(shards),
+    epochs: async (shards) => tables.epochs(shards),
     load: async (ids) => tables.load(ids),
     save: async (changes) => tables.save(changes),
     due: async (shards, until, limit) => tables.due(shards, until, limit),

@@ -12,9 +12,10 @@ export type EntityStoreOption =
   | 'memory'
   | { readonly directory: string }
   | { readonly raft: RaftStoreOptions }
-  | { readonly postgres: PostgresStoreOptions };
+  | { readonly postgres: PostgresStoreOptions }
+  | EntityStore;
 
-const EXPECTED = "'memory', { directory }, { raft } or { postgres }";
+const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntityStore";
 
 /**
  * Call it on the main node. It loads only the backend that the option names.
@@ -23,6 +24,7 @@ const EXPECTED = "'memory', { directory }, { raft } or { postgres }";
  */
 export async function openStore(system: System, option: EntityStoreOption): Promise<EntityStore> {
   if (option === 'memory') return memoryStore();
+  if (typeof option === 'object' && option !== null && 'claim' in option) return option;
   if (typeof option !== 'object' || option === null || Object.keys(option).length !== 1)
     throw optionInvalid('the entity store', EXPECTED, option);
   if ('directory' in option) {

@@ -45,12 +45,14 @@ export async function postgresStore({
   const query = <Row>(name: Exclude<keyof typeof sql, 'create'>, ...values: unknown[]): Promise<Row[]> =>
     available('PostgreSQL', async () => (await pool.query({ text: sql[name], values })).rows as Row[]);
   await prepare(pool, sql.create, table);
+  const epochs = async (name: 'claim' | 'epochs', shards: readonly number[]): Promise<number[]> => {
+    const rows = await query<{ shard: number; epoch: string }>(name, shards);
+    const byShard = new Map(rows.map(({ shard, epoch }) => [shard, Number(epoch)]));
+    return shards.map((shard) => byShard.get(shard) as number);
+  };
   return {
-    async claim(shards) {
-      const rows = await query<{ shard: number; epoch: string }>('claim', shards);
-      const epochs = new Map(rows.map(({ shard, epoch }) => [shard, Number(epoch)]));
-      return shards.map((shard) => epochs.get(shard) as number);
-    },
+    claim: (shards) => epochs('claim', shards),
+    epochs: (shards) => epochs('epochs', shards),
     async load(ids) {
       const [types, keys] = [ids.map(({ type }) => textBytes(type)), ids.map(({ key }) => textBytes(key))];
       return (await query<{ record: Buffer | null }>('load', types, keys)).map(({ record }) => record ?? undefined);
@@ -98,7 +100,9 @@ async function prepare(pool: Pool, create: string, table: string): Promise<void>
   }
 }
 
-function statements(table: string): Readonly<Record<'create' | 'claim' | 'load' | 'save' | 'due' | 'keys', string>> {
+function statements(
+  table: string,
+): Readonly<Record<'create' | 'claim' | 'epochs' | 'load' | 'save' | 'due' | 'keys', string>> {
   const shards = `${table}_shards`;
   return {
     // The advisory lock keeps processes that start together from creating the tables twice.
@@ -116,6 +120,7 @@ function statements(table: string): Readonly<Record<'create' | 'claim' | 'load' 
     claim: `UPDATE ${shards} SET epoch = epoch + 1
       WHERE shard IN (SELECT shard FROM ${shards} WHERE shard = ANY($1) ORDER BY shard FOR UPDATE)
       RETURNING shard, epoch`,
+    epochs: `SELECT shard, epoch FROM ${shards} WHERE shard = ANY($1)`,
     load: `SELECT record FROM unnest($1::bytea[], $2::bytea[]) WITH ORDINALITY AS id (type, key, position)
       LEFT JOIN "${table}" USING (type, key) ORDER BY position`,
     save: `WITH latest AS MATERIALIZED (SELECT shard, epoch FROM ${shards} WHERE shard = ANY($3) ORDER BY shard FOR SHARE),

@@ -21,10 +21,11 @@ type Command =
   | { readonly kind: 'claim'; readonly shards: readonly number[] }
   | { readonly kind: 'save'; readonly changes: readonly EntityChange[] };
 type Query =
+  | { readonly kind: 'epochs'; readonly shards: readonly number[] }
   | { readonly kind: 'load'; readonly ids: readonly EntityId[] }
   | { readonly kind: 'due'; readonly shards: readonly number[]; readonly until: number; readonly limit: number }
   | { readonly kind: 'keys'; readonly type: string; readonly after: string | undefined; readonly limit: number };
-type Answer = readonly (Uint8Array | undefined)[] | readonly DueEntity[] | readonly string[];
+type Answer = readonly (Uint8Array | undefined)[] | readonly DueEntity[] | readonly string[] | readonly number[];
 
 /** A save is split into commands of about this many bytes, and an answer ends after as many. */
 const PART_BYTES = 2 ** 21;
@@ -46,6 +47,7 @@ const machine: StateMachine<EntityData, Command, Query, readonly number[], Answe
   apply: (data, command) =>
     command.kind === 'claim' ? tablesOf(data).claim(command.shards) : tablesOf(data).save(command.changes),
   query(data, query) {
+    if (query.kind === 'epochs') return tablesOf(data).epochs(query.shards);
     if (query.kind === 'due') return tablesOf(data).due(query.shards, query.until, query.limit);
     if (query.kind === 'keys') return tablesOf(data).keys(query.type, query.after, query.limit);
     const [first = []] = inParts(tablesOf(data).load(query.ids), (record) => record?.length ?? 0);
@@ -75,6 +77,7 @@ export async function raftStore(system: System, options: RaftStoreOptions): Prom
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));
   return {
     claim: (shards) => propose({ kind: 'claim', shards }),
+    epochs: (shards) => read<readonly number[]>({ kind: 'epochs', shards }),
     async load(ids) {
       let records: readonly (Uint8Array | undefined)[] = [];
       while (records.length < ids.length)

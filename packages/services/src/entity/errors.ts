@@ -1,0 +1,29 @@
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+
+/** The error codes of entities, with their meanings and remedies. */
+export const ENTITY_ERRORS = {
+  TROUPE_ENTITY_NOT_STARTED:
+    'Entities have not been started in this system, or this definition was not listed. Pass it to `startEntities` in every process.',
+  TROUPE_ENTITY_OUTCOME_UNKNOWN:
+    "The entity's node or process went down during the call, or the entity lost its shard. The change may or may not be saved. Read the state, or repeat the call with the same `requestId`.",
+  TROUPE_ENTITY_TOO_LARGE:
+    "An entity's state, reminders and remembered replies exceed 1 MiB when encoded. The call changed nothing. Split the data over several entities.",
+  TROUPE_ENTITY_UNREADABLE:
+    'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
+  TROUPE_ENTITY_READ_ONLY:
+    'A read-only handler, a stream, or work that outlived its handler tried to change reminders or erase the entity. Do that in an ordinary handler, before it returns.',
+  TROUPE_ENTITY_MOVED:
+    'A stream ended because its entity moved to another node, or its node stopped. Open the stream again.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;
+
+export function entityError(
+  code: keyof typeof ENTITY_ERRORS,
+  message: string,
+  data: Readonly<Record<string, unknown>> = {},
+  cause?: unknown,
+): TroupeError {
+  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
+}
+
+/** Names an entity in a message, such as `Cart "user:1"`. */
+export const nameOf = (type: string, key: string): string => `${type} ${JSON.stringify(key.slice(0, 64))}`;

@@ -1,0 +1,56 @@
+/** The messages between callers, the nodes that host entities, and each process's coordinator. */
+
+import type { Ref } from '@troupe/actors';
+
+/** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
+export type Call = readonly [
+  epoch: number,
+  type: string,
+  key: string,
+  /** The handler, or null to run the reminders that are due. */
+  kind: string | null,
+  payload: unknown,
+  requestId: string | undefined,
+];
+
+/** `Moved` means that the handler has not run and never will here, so the call can be sent again. */
+export const Outcome = { Value: 0, Error: 1, Moved: 2 } as const;
+export type Answer = readonly [outcome: (typeof Outcome)[keyof typeof Outcome], value?: unknown];
+
+/** The actor through which a node receives calls, from any thread or process. */
+export type HostRef = Ref<{
+  call(call: Call): Answer;
+  /** Reads from a stream. The answer's value is an `IteratorResult`. */
+  next(stream: number): Answer;
+  close(stream: number): void;
+}>;
+
+export type Lease = readonly [shard: number, epoch: number];
+
+/** The shards that one node serves. */
+export interface HostShards {
+  readonly host: HostRef;
+  readonly leases: readonly Lease[];
+}
+
+/** All owners that a coordinator knows. `failure` is set while shards cannot get an owner. */
+export interface RouteTable {
+  readonly hosts: readonly HostShards[];
+  readonly failure?: unknown;
+}
+
+/** From any node of a process to its main node. */
+export type CoordinatorMessage =
+  | { readonly op: 'entity-routes' }
+  | { readonly op: 'entity-store'; readonly method: 'load' | 'save' | 'epochs'; readonly argument: readonly unknown[] }
+  /** The node has stopped serving these shards, because a save failed or was fenced off. */
+  | { readonly op: 'entity-lost'; readonly leases: readonly Lease[] };
+
+/** From the main node to a node that hosts entities. */
+export type HostMessage =
+  | { readonly op: 'entity-assign'; readonly leases: readonly Lease[] }
+  /** Answered when the shards' changes are saved and their calls are answered. */
+  | { readonly op: 'entity-release'; readonly shards: readonly number[]; readonly timeout: number }
+  /** Answered when the node has fetched the routes, and has no call in flight to a former owner. */
+  | { readonly op: 'entity-reroute' }
+  | { readonly op: 'entity-end-streams' };

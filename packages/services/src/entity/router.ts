@@ -1,0 +1,260 @@
+/**
+ * Sends one node's calls to the owners of their shards, in order.
+ *
+ * An owner that stops serving an epoch bounces every later call for it. The router sends to a new owner only when no
+ * call to the former one is in flight, and sends bounced calls first. A call whose handler may have run is never resent.
+ */
+
+import { actorError } from '@troupe/actors';
+import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/actors/host';
+import { isTroupeError } from '@troupe/protocol';
+import { entityError, nameOf } from './errors.ts';
+import { shardOf } from './placement.ts';
+import { type Answer, type CoordinatorMessage, type HostRef, Outcome, type RouteTable } from './protocol.ts';
+import { sleep, until } from './waiting.ts';
+
+/** The most calls that one node may have pending. `room` waits for a quarter of it. */
+const PENDING_MAX = 65_536;
+/** The delay between attempts to send waiting calls, in milliseconds. It doubles while none can be sent. */
+const RETRY = { min: 2, max: 100 } as const;
+const REROUTE_TIMEOUT = 2_000;
+
+export interface Request {
+  readonly type: string;
+  readonly key: string;
+  readonly kind: string | null;
+  /** Already validated and copied. */
+  readonly payload: unknown;
+  readonly requestId: string | undefined;
+  readonly timeout: number;
+}
+
+interface Pending {
+  readonly request: Request;
+  readonly serial: number;
+  readonly deadline: number;
+  readonly resolve: (reply: { readonly host: HostRef; readonly value: unknown }) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+interface Route {
+  readonly host: HostRef;
+  readonly epoch: number;
+}
+
+/** The calls for one shard. */
+interface Lane {
+  readonly shard: number;
+  queue: Pending[];
+  inFlight: number;
+  /** The route of the calls in flight. */
+  used: Route | undefined;
+}
+
+export class Router implements KernelListener {
+  private readonly kernel: BareKernel;
+  readonly coordinator: Channel<CoordinatorMessage>;
+  private routes = new Map<number, Route>();
+  private readonly lanes = new Map<number, Lane>();
+  /** The lanes that have calls which could not be sent yet. */
+  private readonly waiting = new Set<Lane>();
+  private fetching: Promise<unknown> | undefined = undefined;
+  private isRetrying = false;
+  private pending = 0;
+  private serial = 0;
+  private hasRoom: PromiseWithResolvers<void> | undefined = undefined;
+
+  constructor(kernel: BareKernel) {
+    this.kernel = kernel;
+    // Only the main node registers these messages, and only once entities have been started.
+    this.coordinator = kernel.control.channel();
+  }
+
+  /** @throws TROUPE_MAILBOX_FULL */
+  mustHaveRoom({ type, key }: Request): void {
+    if (this.pending < PENDING_MAX) return;
+    throw actorError(
+      'TROUPE_MAILBOX_FULL',
+      `Cannot send to ${nameOf(type, key)}: ${PENDING_MAX} calls to entities are pending on ${this.kernel.name}. Await ref.room() before sending again.`,
+    );
+  }
+
+  async room(): Promise<void> {
+    if (this.pending >= PENDING_MAX / 4) await (this.hasRoom ??= Promise.withResolvers()).promise;
+  }
+
+  /** Resolves with the reply, and with the host that gave it. */
+  call(request: Request): Promise<{ readonly host: HostRef; readonly value: unknown }> {
+    if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
+    const shard = shardOf(request.type, request.key);
+    const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined };
+    this.lanes.set(shard, lane);
+    this.pending++;
+    return new Promise((resolve, reject) => {
+      const deadline = this.kernel.timers.now() + request.timeout;
+      lane.queue.push({ request, serial: this.serial++, deadline, resolve, reject });
+      // The sends must not belong to the calling actor, because they include other callers' messages.
+      this.kernel.current.as(undefined, () => this.pump(lane));
+    });
+  }
+
+  /** Fetches the routes, and resolves when no call to a former owner is in flight. */
+  async reroute(): Promise<void> {
+    await this.fetching;
+    await this.fetch();
+    const isCurrent = ({ shard, inFlight, used }: Lane): boolean => inFlight === 0 || used === this.routes.get(shard);
+    await until(this.kernel, REROUTE_TIMEOUT, () => this.lanes.values().every(isCurrent));
+  }
+
+  isBusy(): boolean {
+    return this.pending > 0;
+  }
+
+  close(): void {
+    for (const lane of this.lanes.values()) this.failQueued(lane, stopped);
+  }
+
+  private pump(lane: Lane): void {
+    const route = this.routes.get(lane.shard);
+    if (lane.used !== route && lane.inFlight === 0) {
+      lane.used = route;
+      lane.queue.sort((a, b) => a.serial - b.serial);
+    }
+    let sent = 0;
+    if (route !== undefined && lane.used === route)
+      while (sent < lane.queue.length && this.canSend(lane, route))
+        this.send(lane, route, lane.queue[sent++] as Pending);
+    lane.queue.splice(0, sent);
+    if (lane.queue.length === 0) this.waiting.delete(lane);
+    else {
+      this.waiting.add(lane);
+      if (!this.isRetrying) void this.retry();
+    }
+  }
+
+  private canSend(lane: Lane, route: Route): boolean {
+    const { nodeIndex } = route.host as unknown as ActorRef;
+    const { kernel } = this;
+    if (nodeIndex === kernel.index) return true;
+    if (kernel.nodes.accepts(nodeIndex)) return kernel.host.transport.hasRoom(nodeIndex);
+    this.invalidate(lane, route);
+    return false;
+  }
+
+  private send(lane: Lane, route: Route, pending: Pending): void {
+    const { type, key, kind, payload, requestId } = pending.request;
+    // Round the time left, because the kernel keeps one list of deadlines for each timeout value.
+    const left = Math.ceil(Math.max(0, pending.deadline - this.kernel.timers.now()) / 100) * 100;
+    const timeout = Math.min(pending.request.timeout, left);
+    lane.inFlight++;
+    route.host.ask.call([route.epoch, type, key, kind, payload, requestId], { timeout }).then(
+      (answer) => this.onAnswer(lane, route, pending, answer),
+      (error: unknown) => this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
+    );
+  }
+
+  /** Interprets a failure to reach the host. */
+  private answerOf(lane: Lane, route: Route, request: Request, error: unknown): Answer {
+    if (isTroupeError(error, 'TROUPE_DEAD_REF')) return [Outcome.Moved];
+    if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) {
+      // The owner may be hung, and may have been replaced.
+      void this.fetch();
+      return [Outcome.Error, timedOut(request, error)];
+    }
+    if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
+    this.invalidate(lane, route);
+    const { type, key, kind } = request;
+    const message = `The outcome of '${kind}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
+    return [Outcome.Error, entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, error)];
+  }
+
+  private onAnswer(lane: Lane, route: Route, pending: Pending, [outcome, value]: Answer): void {
+    lane.inFlight--;
+    if (outcome === Outcome.Moved) {
+      this.invalidate(lane, route);
+      lane.queue.push(pending);
+    } else {
+      this.settled();
+      if (outcome === Outcome.Value) pending.resolve({ host: route.host, value });
+      else pending.reject(value);
+    }
+    if (this.kernel.nodes.isClosed) this.failQueued(lane, stopped);
+    else if (lane.queue.length > 0) this.pump(lane);
+  }
+
+  private invalidate({ shard }: Lane, route: Route): void {
+    if (this.routes.get(shard) === route) this.routes.delete(shard);
+  }
+
+  private settled(): void {
+    if (--this.pending >= PENDING_MAX / 4) return;
+    this.hasRoom?.resolve();
+    this.hasRoom = undefined;
+  }
+
+  private async retry(): Promise<void> {
+    this.isRetrying = true;
+    for (let delay = 0; this.waiting.size > 0; delay = Math.min(2 * delay || RETRY.min, RETRY.max)) {
+      if (delay > 0) await sleep(this.kernel, delay);
+      const hasNoRoute = ({ shard }: Lane): boolean => !this.routes.has(shard);
+      const needsRoutes = this.waiting.values().some(hasNoRoute);
+      const failure = await (needsRoutes ? this.fetch() : undefined);
+      const now = this.kernel.timers.now();
+      for (const lane of [...this.waiting]) {
+        if (failure !== undefined && hasNoRoute(lane)) this.failQueued(lane, () => failure);
+        this.failQueued(lane, timedOut, ({ deadline }) => deadline <= now);
+        this.pump(lane);
+      }
+      if (!needsRoutes) delay = 0;
+    }
+    // Pause once more, so that a stale route which bounces every call is not fetched in a tight loop.
+    await sleep(this.kernel, RETRY.min);
+    this.isRetrying = false;
+    if (this.waiting.size > 0) void this.retry();
+  }
+
+  private failQueued(lane: Lane, error: (request: Request) => unknown, isFailed = (_: Pending): boolean => true): void {
+    const failed = lane.queue.filter(isFailed);
+    if (failed.length > 0) lane.queue = lane.queue.filter((pending) => !isFailed(pending));
+    for (const { request, reject } of failed) {
+      this.settled();
+      reject(error(request));
+    }
+  }
+
+  /** Replaces the routes with the coordinator's. Resolves with the reason why shards have no owner, if there is one. */
+  private fetch(): Promise<unknown> {
+    return (this.fetching ??= this.coordinator
+      .call(0, { op: 'entity-routes' })
+      .then(
+        (table) => this.learn(table as RouteTable),
+        (error: unknown) => (isTroupeError(error, 'TROUPE_STOPPED') ? error : notStarted()),
+      )
+      .finally(() => (this.fetching = undefined)));
+  }
+
+  private learn({ hosts, failure }: RouteTable): unknown {
+    const routes = new Map<number, Route>();
+    for (const { host, leases } of hosts)
+      for (const [shard, epoch] of leases) {
+        if (epoch <= (routes.get(shard)?.epoch ?? 0)) continue;
+        const known = this.routes.get(shard);
+        routes.set(shard, known?.epoch === epoch && known.host === host ? known : { host, epoch });
+      }
+    this.routes = routes;
+    return failure;
+  }
+}
+
+export const stopped = (): Error => actorError('TROUPE_STOPPED', 'The entities have stopped.');
+
+const notStarted = (): Error =>
+  entityError(
+    'TROUPE_ENTITY_NOT_STARTED',
+    'Entities have not been started. Call startEntities(system, options) first.',
+  );
+
+function timedOut({ type, key, kind, timeout }: Request, cause?: unknown): Error {
+  const message = `${nameOf(type, key)} did not answer '${kind}' within ${timeout} ms. The call may still take effect.`;
+  return actorError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause);
+}

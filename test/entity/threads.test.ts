@@ -1,0 +1,52 @@
+/** Tests entities on worker threads, with the embedded store. */
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createSystem } from 'troupe';
+import { startEntities } from 'troupe/entity';
+import { expect, it, onTestFinished } from 'vitest';
+import { Counter } from './fixtures/counter.ts';
+
+const KEYS = Array.from({ length: 40 }, (_, index) => `user:${index}`);
+
+it('keeps the order of calls while nodes come and go, and their state through a kill and a restart', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-entities-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const start = async () => {
+    const system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'error', handleSigterm: false });
+    return { system, entities: await startEntities(system, { entities: [Counter], store: { directory } }) };
+  };
+  const first = await start();
+  await using system = first.system;
+  let isChanging = true;
+  const load = KEYS.map(async (key) => {
+    const counter = system.entity(Counter, key);
+    let count = 0;
+    while (isChanging) {
+      const replies = await Promise.all([1, 1, 1].map((amount) => counter.ask.add(amount)));
+      expect(replies).toEqual([++count, ++count, ++count]);
+    }
+    return count;
+  });
+  await system.addNode('extra');
+  await expect
+    .poll(async () => (await first.entities.load()).get('extra')?.shards, { timeout: 60_000 })
+    .toBeGreaterThan(100);
+  await system.removeNode('n1');
+  isChanging = false;
+  const counts = await Promise.all(load);
+  expect(await system.entity(Counter, 'user:0').ask.where()).toBe('extra');
+  await system.kill('extra');
+  expect(await Promise.all(KEYS.map((key) => system.entity(Counter, key).ask.get()))).toEqual(counts);
+  system.entity(Counter, 'last').tell.add(7);
+  expect((await system.drain()).isComplete).toBe(true);
+
+  const second = await start();
+  await using restarted = second.system;
+  const listed: string[] = [];
+  for await (const key of second.entities.keys(Counter)) listed.push(key);
+  expect(listed).toEqual(['last', ...KEYS].sort());
+  expect(await restarted.entity(Counter, 'last').ask.get()).toBe(7);
+  expect(await restarted.entity(Counter, 'user:0').ask.get()).toBe(counts[0]);
+});
