@@ -15,6 +15,8 @@ it.each([
   ['docs/guides/raft.md', 'main.ts', ['hello, world']],
   ['docs/guides/raft.md', 'actors.ts', ['1']],
   ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
+  ['docs/guides/paxos.md', 'main.ts', ['blue']],
+  ['docs/guides/transactions.md', 'main.ts', ['70']],
   ['docs/guides/writing-a-protocol.md', 'mutex-check.ts', []],
   ['docs/guides/writing-a-protocol.md', 'main.ts', ['a has entered', 'b has entered']],
 ])('%s: %s prints what the page says', (page, program, lines) => {

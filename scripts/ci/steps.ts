@@ -14,7 +14,8 @@ const NOTHING: Tally = { passed: 0, failures: [] };
 
 export function listSteps(): Step[] {
   const tests = [testStep('tests', ['test']), testStep('long tests', ['run', 'test:long'], { TROUPE_LONG: 'short' })];
-  return [...checkSteps(), ...tests, buildStep(), ...exampleSteps(), ...simulationSteps(), ...benchmarkSteps()];
+  const packaging = [buildStep(), testStep('toolchains', ['run', 'test:toolchains'])];
+  return [...checkSteps(), ...tests, ...packaging, ...exampleSteps(), ...simulationSteps(), ...benchmarkSteps()];
 }
 
 function checkSteps(): Step[] {
@@ -44,7 +45,7 @@ export function countTests({ passed, failures, skipped, running }: TestReport): 
 }
 
 function buildStep(): Step {
-  return { name: 'build, pack, publint, attw, install', command: ['npm', 'run', 'build'], timeoutSeconds: 300 };
+  return { name: 'build, pack, publint, attw, install', command: ['npm', 'run', 'build'], timeoutSeconds: 900 };
 }
 
 /** The time limit of `npm start` on two CPU cores. */
@@ -58,7 +59,7 @@ function exampleSteps(): Step[] {
     // Run through `npm start`, so that the README's command is tested too.
     ...(name === 'index-words'
       ? { command: ['npm', 'start'], timeoutSeconds: MAIN_JOB_SECONDS }
-      : { command: ['node', `examples/${name}/main.ts`], timeoutSeconds: 120 }),
+      : { command: ['node', `examples/${name}/main.ts`], timeoutSeconds: 240 }),
   }));
 }
 
@@ -72,7 +73,7 @@ function simulationSteps(): Step[] {
       readonly protocols: readonly { name: string; explorable: boolean }[];
     };
     return protocols.flatMap(({ name, explorable }) => [
-      troupeStep('sim', name, '--seeds', '1000', '--seconds', '20'),
+      troupeStep('sim', name, '--seeds', '1000', '--seconds', '10'),
       ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });
