@@ -10,6 +10,7 @@ import { optionInvalid } from './option.ts';
 /** How long to fire due timers before yielding to the event loop. 100,000 may be due together. */
 const SLICE: Milliseconds = 10;
 
+/** A pending or finished timer of a kernel. */
 export interface Timer extends Scheduled {
   fire: () => void;
 }

@@ -32,6 +32,7 @@ interface Due {
   readonly closed: Set<number>;
 }
 
+/** The extension that takes global snapshots. */
 export class Snapshots implements SnapshotPort, KernelListener {
   readonly channel: Channel<SnapshotMessage>;
   readonly takings = new Map<string, Taking>();
