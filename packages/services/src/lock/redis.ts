@@ -118,7 +118,9 @@ class RedisServer implements LockServer {
     switch (command.kind) {
       case 'acquire': {
         const { id, ttl, details, waits } = command;
-        return client.lockAcquire(holder, queue, expiries, counter, id, ttl, details, waits ? 1 : 0);
+        // Only `info` reads this time.
+        const description = `${Date.now()} ${details}`;
+        return client.lockAcquire(holder, queue, expiries, counter, id, ttl, description, waits ? 1 : 0);
       }
       case 'renew':
         return client.lockRenew(holder, counter, command.id, command.ttl, command.token);
@@ -141,8 +143,10 @@ function resultOf(command: LockCommand, reply: unknown): LockResult {
     case 'release':
       return { kind: 'released' };
     case 'info': {
-      const [token, details, age, remaining] = reply as [unknown, string, unknown, unknown];
-      return { kind: 'holder', token: Number(token), details, age: Number(age), remaining: Number(remaining) };
+      const [token, description, remaining] = reply as [string, string, unknown];
+      const details = description.slice(description.indexOf(' ') + 1);
+      const age = Date.now() - Number.parseInt(description, 10);
+      return { kind: 'holder', token: Number(token), details, age, remaining: Number(remaining) };
     }
   }
 }
