@@ -4,9 +4,10 @@ import { hostname } from 'node:os';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { openEtcd } from './etcd.ts';
-import { type ExternalBackend, type ExternalSettings, REAL_TIME } from './external.ts';
+import type { ExternalBackend, ExternalSettings } from './external.ts';
 import { Locks } from './locks.ts';
 import { checkText, HANDLE_OPTIONS, type LocksOptions, settingsOf } from './options.ts';
+import { RealTime } from './real-time.ts';
 import { openRedis } from './redis.ts';
 import { openZooKeeper, SESSION_SHARE } from './zookeeper.ts';
 
@@ -67,17 +68,22 @@ export async function connect(options: ConnectOptions): Promise<Locks> {
   const settings = settingsOf(options, `${hostname()}:${process.pid}`);
   const { requestTimeout, ttl } = settings;
   const handleId = randomBytes(12).toString('hex');
-  const external = { handleId, addresses: addressesOf(options), prefix, requestTimeout, clientOptions };
+  const scheduler = new RealTime();
+  const external = { handleId, addresses: addressesOf(options), prefix, scheduler, requestTimeout, clientOptions };
   let backend: ExternalBackend;
   try {
     backend = await type.open(external, ttl);
   } catch (error) {
+    scheduler.close();
     if (isTroupeError(error)) throw error;
     const message = `The ${options.backend} client rejected its settings: ${String(error)}. Check 'servers' and 'clientOptions'.`;
     throw new TroupeError('TROUPE_OPTION_INVALID', message, { cause: error });
   }
-  const connection = { backend, scheduler: REAL_TIME, wallClock: () => Date.now(), close: () => backend.close() };
-  const locks = new Locks(connection, settings, handleId);
+  const close = (): Promise<void> | void => {
+    scheduler.close();
+    return backend.close();
+  };
+  const locks = new Locks({ backend, scheduler, wallClock: () => Date.now(), close }, settings, handleId);
   try {
     await locks.isLocked('connect');
     return locks;

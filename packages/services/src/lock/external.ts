@@ -1,5 +1,4 @@
 /** The parts that the Redis, ZooKeeper and etcd backends share. */
-import { randomInt } from 'node:crypto';
 import { type Done, type LockBackend, type LockScheduler, lockError, type Ticket } from '@troupe/lock';
 import type { TroupeError } from '@troupe/protocol';
 
@@ -14,19 +13,10 @@ export interface ExternalSettings {
   readonly handleId: string;
   readonly addresses: readonly string[];
   readonly prefix: string;
+  readonly scheduler: LockScheduler;
   readonly requestTimeout: number;
   readonly clientOptions: Readonly<Record<string, unknown>>;
 }
-
-/** Node.js timers and the monotonic clock. */
-export const REAL_TIME: LockScheduler = {
-  now: () => performance.now(),
-  after(delay, fire) {
-    const timer = setTimeout(fire, Math.max(0, Math.ceil(delay)));
-    return () => clearTimeout(timer);
-  },
-  choose: (_label, n) => randomInt(n),
-};
 
 /**
  * Returns a name for a key that is safe in a Redis key, a ZooKeeper path and an etcd prefix. It escapes UTF-16 code

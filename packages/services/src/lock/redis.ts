@@ -10,7 +10,7 @@ import {
   serverBackend,
 } from '@troupe/lock';
 import type { Redis } from 'ioredis';
-import { clientMissing, type ExternalBackend, type ExternalSettings, escapeKey, REAL_TIME } from './external.ts';
+import { clientMissing, type ExternalBackend, type ExternalSettings, escapeKey } from './external.ts';
 import { ACQUIRE, INFO, RELEASE, RENEW } from './redis-scripts.ts';
 
 const RECONNECT_MILLISECONDS = 100;
@@ -34,10 +34,9 @@ export async function openRedis(settings: ExternalSettings): Promise<ExternalBac
   } catch (error) {
     throw clientMissing('ioredis', error);
   }
-  const { addresses, clientOptions, requestTimeout } = settings;
+  const { addresses, clientOptions, requestTimeout, scheduler } = settings;
   const options = {
     retryStrategy: () => RECONNECT_MILLISECONDS,
-    socketTimeout: requestTimeout,
     disconnectTimeout: 0,
     ...clientOptions,
     // The lock client does all retries. A command that ioredis kept for later could recreate an abandoned claim.
@@ -54,7 +53,7 @@ export async function openRedis(settings: ExternalSettings): Promise<ExternalBac
   const [first] = servers as [RedisServer];
   if (servers.length === 1) return { ...serverBackend(first.subscribe()), close };
   const serverTimeout = Math.min(SERVER_TIMEOUT_MAX, requestTimeout / 2);
-  return { ...quorumBackend({ servers, scheduler: REAL_TIME, serverTimeout }), close };
+  return { ...quorumBackend({ servers, scheduler, serverTimeout }), close };
 }
 
 class RedisServer implements LockServer {
@@ -64,6 +63,8 @@ class RedisServer implements LockServer {
   #subscriber: Redis | undefined;
   /** Explains a failed command better than the "stream is not writable" error that the command gets. */
   #connectionError: unknown;
+  /** Whether the server has owed an answer since the watchdog's last check. */
+  #isOverdue = false;
 
   constructor(client: Client, settings: ExternalSettings) {
     this.#client = client;
@@ -73,7 +74,9 @@ class RedisServer implements LockServer {
     });
     client.on('ready', () => {
       this.#connectionError = undefined;
+      this.#isOverdue = false;
     });
+    this.#watchConnection();
   }
 
   /** Opens a second connection, on which the release script notifies this handle's waiting claims. */
@@ -94,7 +97,10 @@ class RedisServer implements LockServer {
 
   execute(command: LockCommand, done: Done<LockResult>): void {
     this.#send(command).then(
-      (reply) => done(resultOf(command, reply)),
+      (reply) => {
+        this.#isOverdue = false;
+        done(resultOf(command, reply));
+      },
       (error: unknown) => done({ kind: 'failed', error: this.#connectionError ?? error }),
     );
   }
@@ -107,6 +113,15 @@ class RedisServer implements LockServer {
   close(): void {
     this.#client.disconnect();
     this.#subscriber?.disconnect();
+  }
+
+  /** Reconnects if the server stops answering. The `socketTimeout` of ioredis would cost a timer per command. */
+  #watchConnection(): void {
+    const { status, commandQueue, stream } = this.#client;
+    const isWaiting = status === 'connect' || commandQueue.length > 0;
+    if (isWaiting && this.#isOverdue) stream.destroy(new Error('Redis has stopped answering'));
+    this.#isOverdue = isWaiting && !this.#isOverdue;
+    this.#settings.scheduler.after(this.#settings.requestTimeout / 3, () => this.#watchConnection());
   }
 
   #send(command: LockCommand): Promise<unknown> {
