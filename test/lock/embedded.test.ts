@@ -2,7 +2,7 @@ import { createSystem, type System } from 'troupe';
 import * as lock from 'troupe/lock';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Ledger, Worker } from './actors.fixture.ts';
-import { code, conformance, LONG_TTL } from './conformance.fixture.ts';
+import { conformance, LONG_TTL, lossOf } from './conformance.fixture.ts';
 
 const INVALID = { code: 'TROUPE_OPTION_INVALID' };
 
@@ -58,11 +58,27 @@ describe('embedded locks on one thread', () => {
     const system = await createSystem();
     const locks = await lock.start(system);
     const held = await locks.lock('k');
-    const waiting = expect(locks.lock('k')).rejects.toMatchObject(code('CLOSED'));
+    const waiting = expect(locks.lock('k')).rejects.toMatchObject({ code: 'TROUPE_LOCK_CLOSED' });
     await system[Symbol.asyncDispose]();
     await waiting;
-    expect(held.signal.reason).toMatchObject(code('CLOSED'));
+    expect(held.signal.reason).toMatchObject({ code: 'TROUPE_LOCK_CLOSED' });
     await locks.close();
+  });
+
+  it('names the key in the error of each failed call', async () => {
+    await using system = await createSystem();
+    const locks = await lock.start(system);
+    const held = await locks.lock('k');
+    const failure = (name: string, key = 'k') => ({ code: name, data: { key } });
+    await expect(locks.lock('k', { timeout: 1 })).rejects.toMatchObject(failure('TROUPE_LOCK_TIMEOUT'));
+    await expect(locks.lock('k', { signal: AbortSignal.abort() })).rejects.toMatchObject(
+      failure('TROUPE_LOCK_CANCELLED'),
+    );
+    await expect(locks.unlock({ key: 'k', token: held.token + 1 })).rejects.toMatchObject(
+      failure('TROUPE_LOCK_NOT_OWNER'),
+    );
+    const brief = await locks.lock('brief', { ttl: 300, autoRenew: false });
+    expect(await lossOf(brief)).toMatchObject(failure('TROUPE_LOCK_LOST', 'brief'));
   });
 
   it('rejects bad settings, and attaching before the start', async () => {

@@ -10,7 +10,11 @@ type Callback<T> = (error: unknown, value: T) => void;
 
 /** The part of `node-zookeeper-client` that locks use. The package has no types of its own. */
 export interface ZooKeeperClient {
-  readonly connectionManager: { readonly socket?: { destroy(): void }; pendingBuffer: Buffer | null };
+  readonly connectionManager: {
+    readonly socket?: { destroy(): void };
+    readonly connectTimeoutHandler?: NodeJS.Timeout;
+    pendingBuffer: Buffer | null;
+  };
   on(event: string, listener: () => void): void;
   connect(): void;
   close(): void;
@@ -89,7 +93,10 @@ export class Session {
   }
 
   #disconnect(): void {
-    this.#client.connectionManager.socket?.destroy();
+    const { socket, connectTimeoutHandler } = this.#client.connectionManager;
+    // The client does not clear this timer when a connecting socket is destroyed, and it keeps the process alive.
+    clearTimeout(connectTimeoutHandler);
+    socket?.destroy();
   }
 
   #end(reason: string): void {
