@@ -102,6 +102,16 @@ describe('Multi-Paxos', () => {
     expect([...counts.values()]).toEqual([95, 95, 95]);
   });
 
+  it('writes a vote once, however often a slow disk makes the leader retransmit it', () => {
+    const { network, propose, counts } = group(3, () => ({ phase2Quorum: 3 }));
+    network.faults = { ...network.faults, persistDelayMax: 5_000 };
+    propose();
+    network.run(10_000);
+    expect([...counts.values()]).toEqual([1, 1, 1]);
+    expect(network.ids.some((id) => network.ignored(id).has('a vote that is being written'))).toBe(true);
+    expect(network.ids.flatMap((id) => network.state(id).writes)).toEqual([]);
+  });
+
   it('ignores a proposer that has other quorum sizes', () => {
     const { network, leader } = group(3, (self) =>
       self === n1 ? { phase2Quorum: 1, proposers: [n1] } : { proposers: [n1] },

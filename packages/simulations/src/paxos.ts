@@ -82,6 +82,7 @@ function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Paxo
     electionTimeoutTicks: 60 as Ticks,
     heartbeatTicks: 20 as Ticks,
     windowSlots: pick('window', [1_024, 2]),
+    windowBytes: pick('window bytes', [1 << 24, 256]),
     snapshotSlots: pick('slots between log snapshots', [8_192, 2, 6]),
     chunkBytes: pick('chunk', [1 << 16, 100]),
   };

@@ -1,7 +1,7 @@
 /** A proposer's campaign: a poll of the acceptors, and then phase 1 for all slots that it does not know to be chosen. */
 import type { NodeId } from '@troupe/protocol';
 import { acceptorsIn, ballotAbove } from '../roles.ts';
-import { becomeFollower } from './follower.ts';
+import { becomeFollower, startElectionTimer } from './follower.ts';
 import { becomeLeader } from './leader.ts';
 import { catchUp, write } from './learner.ts';
 import type { MessageOf } from './messages.ts';
@@ -32,14 +32,23 @@ export function onSupport(step: Step, from: NodeId, { promised, chosen }: Messag
   const written = write(step, []);
   const { configuration } = settings;
   for (const node of settings.acceptors)
-    out.send(node, { kind: 'prepare', configuration, ballot, chosen: log.chosen }, written);
+    out.send(node, { kind: 'prepare', configuration, ballot, after: log.chosen }, written);
 }
 
-export function onPromise(step: Step, from: NodeId, { ballot, chosen, entries }: MessageOf<'promise'>): void {
+export function onPromise(step: Step, from: NodeId, message: MessageOf<'promise'>): void {
   const { state, out, rules } = step;
-  const { role } = state;
+  const { role, settings } = state;
+  const { ballot, chosen, entries, hasMore } = message;
   if (role.kind !== 'preparing' || role.ballot !== ballot) return out.ignore('a stale promise');
-  role.promisers.add(from);
+  if (hasMore) {
+    out.send(from, {
+      kind: 'prepare',
+      configuration: settings.configuration,
+      ballot,
+      after: entries.at(-1)?.slot ?? 0,
+    });
+    startElectionTimer(step);
+  } else role.promisers.add(from);
   role.mustLearn = Math.max(role.mustLearn, chosen);
   for (const vote of entries) if (rules.supersedes(vote, role.votes.get(vote.slot))) role.votes.set(vote.slot, vote);
   catchUp(step, from, chosen);

@@ -1,7 +1,7 @@
 /** The acceptor, and the follower's view of its leader. Nodes that are not acceptors answer too, but are not counted. */
 import { type NodeId, ticks } from '@troupe/protocol';
 import type { Ballot } from '../roles.ts';
-import { advance, catchUp, isDiskBehind, write } from './learner.ts';
+import { advance, catchUp, isDiskBehind, SLOT_BYTES, write } from './learner.ts';
 import { type Entry, entriesAfter } from './log.ts';
 import type { MessageOf } from './messages.ts';
 import type { Step } from './state.ts';
@@ -41,14 +41,19 @@ export function onPoll({ state, out }: Step, from: NodeId): void {
   out.send(from, { kind: 'support', promised: log.promised, chosen: log.chosen });
 }
 
-export function onPrepare(step: Step, from: NodeId, { ballot, chosen }: MessageOf<'prepare'>): void {
+export function onPrepare(step: Step, from: NodeId, { ballot, after }: MessageOf<'prepare'>): void {
   const { state, out } = step;
   const { log } = state;
   const isNew = ballot > log.promised;
   if (!admit(step, from, ballot)) return;
   if (isNew) becomeFollower(step, null);
-  const entries = entriesAfter(log, Math.max(chosen, log.chosen));
-  out.send(from, { kind: 'promise', ballot, chosen: log.chosen, entries }, write(step, []));
+  const votes = entriesAfter(log, Math.max(after, log.chosen));
+  // A whole window may not fit in one message.
+  let count = 0;
+  for (let bytes = 0; count < votes.length && 4 * bytes < state.settings.windowBytes; count++)
+    bytes += SLOT_BYTES + (votes[count] as Entry).decree.bytes;
+  const page = { entries: votes.slice(0, count), hasMore: count < votes.length };
+  out.send(from, { kind: 'promise', ballot, chosen: log.chosen, ...page }, write(step, []));
 }
 
 export function onAccept(step: Step, from: NodeId, { entry, chosen }: MessageOf<'accept'>): void {
@@ -65,6 +70,8 @@ export function onAccept(step: Step, from: NodeId, { entry, chosen }: MessageOf<
 export function vote(step: Step, leader: NodeId, entry: Entry): void {
   const { state, out } = step;
   const { ballot, slot } = entry;
+  // Writing every retransmission would make a slow disk slower, which causes more retransmissions.
+  if (state.writing.get(slot) === ballot) return out.ignore('a vote that is being written');
   if (isDiskBehind(step)) return out.ignore('a vote while the disk is behind');
   if (slot > state.log.chosen) state.log.entries.set(slot, entry);
   out.send(leader, { kind: 'accepted', ballot, slot }, write(step, [entry]));

@@ -18,12 +18,21 @@ export function write(
   snapshot: PaxosSnapshot | null = null,
 ): RequestId {
   const token = state.nextToken++;
-  let bytes = 0;
-  for (const { decree } of entries) bytes += decree.bytes;
-  state.writes.push(bytes);
-  state.writingBytes += bytes;
+  state.writes.push(entries);
+  for (const { slot, ballot, decree } of entries) {
+    state.writing.set(slot, ballot);
+    state.writingBytes += decree.bytes;
+  }
   out.persist(token, { promised: state.log.promised, watermark: state.watermark, entries, snapshot });
   return token;
+}
+
+/** Records that the oldest write has succeeded or failed. */
+export function onWritten({ state }: Step): void {
+  for (const { slot, ballot, decree } of state.writes.shift() ?? []) {
+    if (state.writing.get(slot) === ballot) state.writing.delete(slot);
+    state.writingBytes -= decree.bytes;
+  }
 }
 
 /** Whether the disk is too far behind to take more. Votes and catch-up then wait for a retransmission. */

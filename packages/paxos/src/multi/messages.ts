@@ -9,10 +9,16 @@ export type PaxosMessage =
   /** Asks whether the acceptor has lost its leader too. It changes no state. */
   | { readonly kind: 'poll'; readonly configuration: string }
   | { readonly kind: 'support'; readonly promised: Ballot; readonly chosen: Slot }
-  /** Phase 1a, for all slots after `chosen`. */
-  | { readonly kind: 'prepare'; readonly configuration: string; readonly ballot: Ballot; readonly chosen: Slot }
-  /** Phase 1b, with the votes in all slots that neither node knows to be chosen. */
-  | { readonly kind: 'promise'; readonly ballot: Ballot; readonly chosen: Slot; readonly entries: readonly Entry[] }
+  /** Phase 1a. It asks for the votes in the slots that follow `after`. */
+  | { readonly kind: 'prepare'; readonly configuration: string; readonly ballot: Ballot; readonly after: Slot }
+  /** Phase 1b, without the slots that the acceptor knows to be chosen. With `hasMore`, the proposer asks for the rest. */
+  | {
+      readonly kind: 'promise';
+      readonly ballot: Ballot;
+      readonly chosen: Slot;
+      readonly entries: readonly Entry[];
+      readonly hasMore: boolean;
+    }
   /** Phase 2a. */
   | { readonly kind: 'accept'; readonly configuration: string; readonly entry: Entry; readonly chosen: Slot }
   /** Phase 2b. */
@@ -124,7 +130,7 @@ export function isMessage(message: PaxosMessage): boolean {
     case 'support':
       return isCount(message.promised) && isCount(message.chosen);
     case 'prepare':
-      return isCount(message.ballot) && isCount(message.chosen);
+      return isCount(message.ballot) && isCount(message.after);
     case 'promise':
       return isCount(message.ballot) && isCount(message.chosen) && areEntries(message.entries);
     case 'nack':

@@ -3,7 +3,7 @@ import { type Core, type Event, type NodeId, type RequestId, type Ticks, unreach
 import { leadIfReady, onElectionTimeout, onNack, onPromise, onSupport } from './candidate.ts';
 import { onAccept, onHeartbeat, onPoll, onPrepare, startElectionTimer } from './follower.ts';
 import { onAccepted, onHeartbeatAck, onHeartbeatTimeout, onPropose, onRead } from './leader.ts';
-import { applyNext, onFetch, onLearn, onSnapshotChunk, onSnapshotTaken, restore } from './learner.ts';
+import { applyNext, onFetch, onLearn, onSnapshotChunk, onSnapshotTaken, onWritten, restore } from './learner.ts';
 import { emptyLog, fold } from './log.ts';
 import { isMessage, isRequest, type PaxosMessage, type PaxosRequest, type PaxosStatus } from './messages.ts';
 import { paxosSettings } from './options.ts';
@@ -25,6 +25,7 @@ export function multiPaxosWith(rules: Rules): Core<MultiPaxos> {
       watermark: { ballot: 0, slot: 0 },
       time: 0 as Ticks,
       writes: [],
+      writing: new Map(),
       writingBytes: 0,
       nextToken: 0,
       diskFailure: null,
@@ -66,7 +67,7 @@ function onEvent(step: Step, event: Event<MultiPaxos>): void {
       return state.role.kind === 'leading' ? onHeartbeatTimeout(step, state.role) : onElectionTimeout(step);
     case 'persisted':
     case 'persist-failed':
-      state.writingBytes -= state.writes.shift() ?? 0;
+      onWritten(step);
       state.diskFailure = event.kind === 'persisted' ? null : event.reason;
       if (event.kind === 'persist-failed') out.forget(event.token);
       return;

@@ -36,7 +36,8 @@ export const PAXOS_DEFAULTS: PaxosLimits = {
   chunkBytes: 1 << 18,
 };
 
-const BYTES_MAX = 1 << 24;
+/** With these limits, every message stays below the 16 MiB that a cluster can carry. */
+const BYTES_MAX = { commandBytesMax: 1 << 23, windowBytes: 1 << 24, chunkBytes: 1 << 22 } as const;
 
 /** Validated options with all defaults. */
 export interface PaxosSettings extends Roles, PaxosLimits {
@@ -56,9 +57,8 @@ export function paxosSettings(options: PaxosOptions): PaxosSettings {
     limits[name] = options[name] ?? limits[name];
     assertOption(isCount(limits[name]) && limits[name] > 0, `${name} to be a positive integer`, limits[name]);
   }
-  // A promise carries a whole window, and must fit in one message.
   for (const name of ['commandBytesMax', 'windowBytes', 'chunkBytes'] as const)
-    assertOption(limits[name] <= BYTES_MAX, `${name} to be at most ${BYTES_MAX}`, limits[name]);
+    assertOption(limits[name] <= BYTES_MAX[name], `${name} to be at most ${BYTES_MAX[name]}`, limits[name]);
   const { heartbeatTicks, electionTimeoutTicks } = limits;
   assertOption(
     2 * heartbeatTicks <= electionTimeoutTicks,

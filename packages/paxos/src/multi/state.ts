@@ -68,8 +68,10 @@ export interface PaxosState {
   watermark: Watermark;
   /** The log time of the last applied slot. */
   time: Ticks;
-  /** The size of each write in flight, oldest first, and their total. */
-  readonly writes: number[];
+  /** The entries of each write in flight, oldest first. */
+  readonly writes: (readonly Entry[])[];
+  /** The ballot of the latest write in flight for each slot. */
+  readonly writing: Map<Slot, Ballot>;
   writingBytes: number;
   nextToken: number;
   diskFailure: string | null;

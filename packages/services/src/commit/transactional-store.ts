@@ -62,7 +62,7 @@ export class TransactionalStore extends CoordinatorClient {
    * @example
    * ```ts
    * await store.transaction(async (tx) => {
-   *   const balance = (await tx.get<number>('alice')) ?? 0;
+   *   const balance = Number((await tx.get('alice')) ?? 0);
    *   tx.put('alice', balance + 10);
    * });
    * ```
