@@ -6,14 +6,14 @@ const loaded = await loadSimulation('paxos');
 
 /** The first seed that finds each bug, and the property that it violates. */
 const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>> = {
-  'paxos-1': [571, 'agreement'],
-  'paxos-2': [295, 'agreement'],
-  'paxos-3': [475, 'agreement'],
-  'paxos-4': [0, 'agreement'],
-  'paxos-5': [490, 'all clients finish and all nodes catch up'],
-  'paxos-6': [16, 'agreement'],
+  'paxos-1': [1034, 'agreement'],
+  'paxos-2': [185, 'agreement'],
+  'paxos-3': [382, 'agreement'],
+  'paxos-4': [11, 'agreement'],
+  'paxos-5': [321, 'all clients finish and all nodes catch up'],
+  'paxos-6': [27, 'agreement'],
   'paxos-7': [65, 'agreement'],
-  'paxos-8': [1, 'the history of clients is linearizable'],
+  'paxos-8': [38, 'the history of clients is linearizable'],
 };
 
 describe('Paxos, simulated', () => {
