@@ -59,6 +59,9 @@ class Rewriter {
 
   troupe(): void {
     this.#editor.replace(new RegExp(MODULE_URL), (literal) => this.#url(literal, false));
+    // A bundle is one copy of Troupe in any format, so it needs no CommonJS detection. webpack would fold this check to
+    // true in an ES module, without defining the variable.
+    this.#editor.replace(/\btypeof __filename\b/, () => "'undefined'");
     this.#editor.replace(/\bimport\.meta(?=\.url\b|\s*,)/, () => this.#meta());
     this.#editor.replace(/(?<![.\w])import(?=\(\s*[^\s'])/, () => this.#runtimeImport());
     this.#editor.replace(/(?<![.\w])import(?=\(\s*(' *')\s*\))/, (literal) =>
