@@ -14,7 +14,7 @@ import { acceptorsIn, type Ballot, ballotAbove, isCount, type RoleOptions, type 
 
 /** The options of `singleDecreePaxos`. */
 export interface SingleDecreeOptions extends RoleOptions {
-  /** The interval of retransmissions, and the maximum random pause after a rejected ballot. @units ticks @default 50 */
+  /** The interval of retransmissions, and the unit of the random pause after a rejected ballot. @units ticks @default 50 */
   readonly retryTicks?: Ticks;
 }
 
@@ -52,6 +52,10 @@ interface State<V> extends Durable<V> {
   /** The ballot that this node is conducting. `proposal` is null in phase 1. */
   round: { readonly ballot: Ballot; readonly promises: Map<NodeId, Vote<V> | null>; proposal: Vote<V> | null } | null;
   highestSeen: Ballot;
+  /** The number of this node's ballots that were rejected. */
+  rejections: number;
+  /** Identifies the latest record, unless a write has failed since. */
+  saved: string | null;
   /** The highest ballot in which each acceptor is known to have voted. */
   readonly votes: Map<NodeId, Ballot>;
   /** The leader according to the layer below. Null lets every proposer start ballots. */
@@ -99,7 +103,16 @@ export function singleDecreePaxos<V>(): Core<SingleDecreePaxos<V>> {
     init(options, durable = { promised: 0, accepted: null, chosen: null }) {
       const { retryTicks = ticks(50) } = options;
       assertOption(isCount(retryTicks) && retryTicks > 0, 'retryTicks to be a positive integer', retryTicks);
-      const volatile = { wanted: null, round: null, highestSeen: 0, votes: new Map(), leader: null, waiting: [] };
+      const volatile = {
+        wanted: null,
+        round: null,
+        highestSeen: 0,
+        rejections: 0,
+        saved: null,
+        votes: new Map(),
+        leader: null,
+        waiting: [],
+      };
       return { roles: rolesOf(options), retryTicks, ...durable, ...volatile };
     },
     step,
@@ -122,6 +135,8 @@ function step<V>(state: State<V>, event: Event<SingleDecreePaxos<V>>, out: Out<V
       return drive(state, out);
     case 'timeout':
       return drive(state, out);
+    case 'persist-failed':
+      state.saved = null;
   }
 }
 
@@ -137,7 +152,9 @@ function onRequest<V>(
     return out.reply(id, { kind: 'rejected', reason: 'not-a-proposer' });
   if (waiting.length === WAITING_MAX) return out.reply(id, { kind: 'rejected', reason: 'too-many-outstanding' });
   if (id !== null) waiting.push(id);
-  if (request.kind === 'propose') state.wanted ??= { value: request.value };
+  // A repeated request must not cut the pause after a rejected ballot short.
+  if (state.wanted !== null) return;
+  if (request.kind === 'propose') state.wanted = { value: request.value };
   drive(state, out);
 }
 
@@ -193,7 +210,11 @@ function onMessage<V>(state: State<V>, from: NodeId, message: SingleDecreeMessag
       state.highestSeen = Math.max(state.highestSeen, message.ballot);
       if (state.round === null || message.ballot <= state.round.ballot) return out.ignore('a stale nack');
       state.round = null;
-      return out.setTimer('retry', ticks(1 + out.choose('backoff', state.retryTicks)));
+      state.rejections++;
+      return out.setTimer(
+        'retry',
+        ticks(1 + out.choose('backoff', state.retryTicks * 2 ** Math.min(state.rejections, 4))),
+      );
     case 'forward':
       if (state.wanted !== null || !roles.proposers.includes(roles.self)) return;
       state.wanted = { value: message.value };
@@ -225,9 +246,15 @@ function learn<V>(state: State<V>, value: V, out: Out<V>): void {
   out.indicate({ kind: 'chosen', value });
 }
 
-/** Every record holds the whole durable state, so a failed write is repaired by the next one. */
-function save<V>({ promised, accepted, chosen }: State<V>, out: Out<V>): void {
-  out.persist('state', { promised, accepted, chosen });
+/**
+ * Every record holds the whole durable state, so a failed write is repaired by the next one. An unchanged state is not
+ * written again, because retransmissions would otherwise keep a slow disk busy, and the replies waiting, forever.
+ */
+function save<V>(state: State<V>, out: Out<V>): void {
+  const { promised, accepted, chosen } = state;
+  const version = `${promised} ${accepted?.ballot} ${chosen !== null}`;
+  if (state.saved !== version) out.persist('state', { promised, accepted, chosen });
+  state.saved = version;
 }
 
 function isMessage<V>(message: SingleDecreeMessage<V>): boolean {
