@@ -41,7 +41,10 @@ export class ViewLog {
   async read(): Promise<LogEntry> {
     const { stream, views } = this.subjects;
     try {
-      const message = await (await this.manager).streams.getMessage(stream, { last_by_subj: views });
+      const { streams } = await this.manager;
+      // nats-server 2.9.10 crashes if a message is requested from a stream that another process is just creating.
+      if ((await streams.info(stream)).state.last_seq === 0) return EMPTY;
+      const message = await streams.getMessage(stream, { last_by_subj: views });
       if (message === null) return EMPTY;
       return { position: message.seq, view: viewOf(decodeRecord(this.settings.name, message.data)) };
     } catch (error) {

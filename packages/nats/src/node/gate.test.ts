@@ -50,7 +50,16 @@ describe('a peer that sends arbitrary frames', () => {
   it('cannot spawn, stop, link, compute, take snapshots or change the allow-list', async () => {
     const { system, peer, openId } = await victim();
     const receive = vi.spyOn(system.kernel.control, 'receive');
-    const operations = ['spawn', 'stop', 'link', 'exit', 'compute', 'end-now', 'snapshot-marker', 'restore-part'];
+    const operations = [
+      'spawn',
+      'stop',
+      'link',
+      'exit',
+      'compute',
+      'shutdown-actors',
+      'snapshot-marker',
+      'restore-part',
+    ];
     for (const op of [
       ...operations,
       'name-find',

@@ -1,7 +1,7 @@
 import { FrameType } from '@troupe/actors';
 import { Random } from '@troupe/protocol/testing';
 import { createSystem } from 'troupe';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import type { Frame } from '../wire/frames.ts';
 import { batchOf, PEER_NODE, startVictim, WireRef } from './raw-peer.fixture.ts';
 
@@ -75,6 +75,12 @@ it(`survives ${FRAMES} mutated frames, and keeps its unlisted actor out of reach
   for (const frame of frames) await peer.send(frame);
   expect(peer.sessions, 'the frames are valid before they are mutated').toBe(1);
   const batches = frames.map((frame) => [(frame.type ?? FrameType.Control) > FrameType.Ask, batchOf(frame)] as const);
+  // Most frames cause several errors, and capturing their stacks would take most of the time.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  onTestFinished(() => {
+    Error.stackTraceLimit = stackTraceLimit;
+  });
   const random = new Random(1);
   peer.isReading = false;
   for (let count = 1; count <= FRAMES; count++) {

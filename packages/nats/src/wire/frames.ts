@@ -145,7 +145,9 @@ export class FrameReader {
   };
   /** The size of that frame. */
   frameBytes = 0;
-  private readonly decoder: Decoder;
+  private readonly references: ReferenceHook;
+  /** Created on first use, because it is large and many links use only one lane. */
+  private decoder: Decoder | undefined = undefined;
   private fragments: Uint8Array[] = [];
   private fragmentBytes = 0;
   private bytes: Uint8Array = NOTHING;
@@ -153,7 +155,7 @@ export class FrameReader {
   private at = 0;
 
   constructor(references: ReferenceHook) {
-    this.decoder = new Decoder({ references, untrusted: true });
+    this.references = references;
   }
 
   /** Adds a fragment. The previous batch must have been read completely. @throws TROUPE_FRAME_MALFORMED */
@@ -177,7 +179,7 @@ export class FrameReader {
 
   /** Reads the next frame into `frame`. @returns false at the end of the batch @throws TROUPE_FRAME_MALFORMED */
   next(): boolean {
-    const { bytes, view, at, frame, decoder } = this;
+    const { bytes, view, at, frame } = this;
     if (at === bytes.length) return this.finish();
     const start = at + HEADER_BYTES;
     if (start > bytes.length) throw malformed('frame');
@@ -190,6 +192,7 @@ export class FrameReader {
     frame.target = view.getUint32(at + 3, true);
     frame.sender = view.getUint32(at + 7, true);
     frame.correlation = view.getUint32(at + 11, true);
+    const decoder = (this.decoder ??= new Decoder({ references: this.references, untrusted: true }));
     frame.payload = decoder.decode(bytes, start, middle);
     frame.extra = middle === end ? undefined : decoder.decode(bytes, middle, end);
     this.frameBytes = end - at;
