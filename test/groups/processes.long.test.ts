@@ -16,7 +16,7 @@ import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/system
 import { Ledger, Store, Writer } from './fixtures/machines.ts';
 import { Processes } from './fixtures/processes.ts';
 
-const TROUPE = fileURLToPath(new URL('../../packages/troupe/src/bin.ts', import.meta.url));
+const TROUPE = fileURLToPath(new URL('bin.ts', import.meta.resolve('troupe')));
 const PATIENT = { timeout: 60_000 };
 
 describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)', { timeout: 300_000 }, () => {
