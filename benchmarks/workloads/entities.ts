@@ -1,3 +1,110 @@
-import type { Workload } from './workload.ts';
+import type { Bench } from '../harness/outcome.ts';
+import { type ServerCommand, startCounterServer } from '../peers/http/counter-server.ts';
+import { cost, rate, type Workload } from './workload.ts';
 
-export const ENTITIES: readonly Workload[] = [];
+export const KEYS = 1_000;
+/** The limit on active entities while the number of stored keys grows. */
+export const ACTIVE_MAX = 10_000;
+const IN_FLIGHT = 64;
+
+const overHttp = (inFlight: number): string =>
+  `Increments of 1,000 counters over HTTP on loopback, with ${inFlight} in flight. Each is synced to disk before its response.`;
+
+function memoryWith(name: string, keys: string): Workload {
+  return {
+    name: `memory-${name}`,
+    about: `The memory of a process that has written ${keys} keys and keeps at most 10,000 active: its JavaScript heap after garbage collection, its resident anonymous memory, and its resident mapped files. Mapped files include the store and the Node.js binary. They are page cache, which the kernel can reclaim.`,
+    results: ['heap', 'anonymous', 'mapped'].map((kind) => cost(`${kind}-${name}`, 'MiB')),
+    count: ACTIVE_MAX,
+    fixed: true,
+  };
+}
+
+/** Durable entities, each holding one counter. */
+export const ENTITIES: readonly Workload[] = [
+  {
+    name: 'http-increment-64',
+    about: `${overHttp(64)} \`server-memory\` is the resident anonymous memory of the whole server process.`,
+    results: [rate('http-increment-64', 'requests/s'), cost('server-memory', 'MiB')],
+    count: 100_000,
+    warmsAfter: 3_000,
+  },
+  {
+    name: 'http-increment-1',
+    about: overHttp(1),
+    results: [rate('http-increment-1', 'requests/s')],
+    count: 10_000,
+    warmsAfter: 3_000,
+  },
+  {
+    name: 'active-bytes',
+    about:
+      "The growth of a warmed-up server's resident anonymous memory, divided by the keys that it has activated. It starts with 1,000 keys and gets new ones for the length of each sample, so a faster server ends with more. No garbage collection is forced.",
+    results: [cost('active-bytes', 'bytes')],
+    count: 5_000,
+  },
+  {
+    name: 'increment-256',
+    about: 'Increments of 1,000 counters from the same process, with 256 in flight. Each is synced before its reply.',
+    results: [rate('increment-256', 'asks/s')],
+    count: 500_000,
+    warmsAfter: 50_000,
+  },
+  {
+    name: 'activation',
+    about: 'The mean time to read a passivated entity, one at a time. Its record is in the page cache.',
+    results: [cost('activation', 'µs')],
+    count: 50_000,
+  },
+  memoryWith('100k-keys', '100,000'),
+  memoryWith('1m-keys', '1,000,000'),
+];
+
+/** Returns a function that counts from `first`, and starts again after `length` numbers. */
+export function cycle(length: number, first = 0): () => number {
+  let next = 0;
+  return () => first + (next++ % length);
+}
+
+/** Builds the HTTP workloads from the command that starts a subject's server. */
+export function httpWorkloads(command: ServerCommand): Record<string, () => Promise<Bench>> {
+  return {
+    'http-increment-64': () => increments(command, 64),
+    'http-increment-1': () => increments(command, 1),
+    'active-bytes': () => activeBytes(command),
+  };
+}
+
+async function increments(command: ServerCommand, inFlight: number): Promise<Bench> {
+  const server = await startCounterServer(command);
+  const nextKey = cycle(KEYS);
+  await server.increment(KEYS, IN_FLIGHT, nextKey);
+  return {
+    async run(count) {
+      const outcome = await server.increment(count, inFlight, nextKey);
+      return { ...outcome, figures: { 'server-memory': server.memory() / 2 ** 20 } };
+    },
+    close: server.close,
+  };
+}
+
+async function activeBytes(command: ServerCommand): Promise<Bench> {
+  const server = await startCounterServer(command);
+  let keys = 0;
+  let before = 0;
+  const newKey = (): number => IN_FLIGHT + keys++;
+  return {
+    async settle(milliseconds) {
+      // Compiled code and connection buffers must exist before the baseline is taken.
+      for (const end = performance.now() + milliseconds; performance.now() < end; )
+        await server.increment(KEYS, IN_FLIGHT, cycle(IN_FLIGHT));
+      before = server.memory();
+      await server.increment(KEYS, IN_FLIGHT, newKey);
+    },
+    async run(count) {
+      const outcome = await server.increment(count, IN_FLIGHT, newKey);
+      return { ...outcome, figures: { 'active-bytes': (server.memory() - before) / keys } };
+    },
+    close: server.close,
+  };
+}
