@@ -42,7 +42,9 @@ export function plan(options: Options, subjects: readonly Subject[]): readonly J
   const chosen = jobs.filter(
     (job) =>
       (options.subjects.length === 0 || options.subjects.some((name) => fitsSubject(job, name))) &&
-      (options.workloads.length === 0 || options.workloads.some((name) => fitsWorkload(job, name))),
+      (options.workloads.length === 0
+        ? !(options.quick && job.workload.isSlow === true)
+        : options.workloads.some((name) => fitsWorkload(job, name))),
   );
   if (chosen.length === 0)
     throw new Error(

@@ -57,7 +57,7 @@ export const ENTITIES: readonly Workload[] = [
     count: 50_000,
   },
   memoryWith('100k-keys', '100,000'),
-  memoryWith('1m-keys', '1,000,000'),
+  { ...memoryWith('1m-keys', '1,000,000'), isSlow: true },
 ];
 
 /** Returns a function that counts from `first`, and starts again after `length` numbers. */

@@ -20,6 +20,8 @@ export interface Workload {
    * subjects are idle between samples, or their background work would disturb the others.
    */
   readonly alternates?: boolean;
+  /** Whether preparing it takes so long that a quick run skips it, unless `--workload` names it. */
+  readonly isSlow?: boolean;
   /** The subject that gives the upper bound for this workload. */
   readonly limit?: string;
 }
