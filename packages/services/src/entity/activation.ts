@@ -12,8 +12,8 @@ import { gates, OutputGate } from './output-gate.ts';
 import { type Answer, Outcome } from './protocol.ts';
 import { decodeRecord, decodeValue, encodeValue, type Image, mustFit, type Reminder } from './record.ts';
 import { afterFailure, afterFiring, firstDue } from './reminders.ts';
+import { answerAgain, remember } from './requests.ts';
 
-const REQUESTS_KEPT = 64;
 const NONE: readonly never[] = [];
 
 /** A call that has arrived. */
@@ -54,8 +54,8 @@ export class Activation {
   /** Whether `image` is a fresh state after an erase, so that the record must be deleted. */
   isErased = false;
   outbox: Output[] = [];
-  /** The calls that have not started. */
-  queue: Work[] = [];
+  /** The calls that `run` has not seen yet. */
+  arrived: Work[] = [];
   /** The calls whose handlers are awaiting. */
   awaiting: Work[] = [];
   isSaving = false;
@@ -67,6 +67,8 @@ export class Activation {
   private readonly surroundings: Surroundings;
   private state: unknown = undefined;
   private isWriting = false;
+  /** The writes that wait for the running one. `next` is in reverse order, and `later` follows it. */
+  private blocked: { next: Work[]; later: Work[] } | undefined = undefined;
 
   constructor(surroundings: Surroundings, type: EntityType, key: string, shard: number, epoch: number) {
     this.surroundings = surroundings;
@@ -85,6 +87,18 @@ export class Activation {
     return this.awaiting.length === 0 && this.outbox.length === 0 && !this.isSaving;
   }
 
+  /** Whether the entity can be passivated. */
+  get isIdle(): boolean {
+    return this.arrived.length === 0 && this.isSettled && this.streams === undefined;
+  }
+
+  /** Removes and returns the calls that have not started, in order. */
+  takeUnstarted(): Work[] {
+    const { next = [], later = [] } = this.blocked ?? {};
+    this.blocked = undefined;
+    return [...next.reverse(), ...later, ...this.arrived.splice(0)];
+  }
+
   /** @throws TROUPE_ENTITY_UNREADABLE, or the error of `init` */
   load(record: Uint8Array | undefined): void {
     this.saved = this.image = record === undefined ? this.fresh() : this.restored(record);
@@ -92,18 +106,24 @@ export class Activation {
 
   /** Starts the calls that can run now. */
   run(): void {
-    const { queue } = this;
     if (this.image === undefined || this.isClosed) return;
-    const waiting: Work[] = [];
-    for (const work of queue) {
-      const handler = work.kind === null ? undefined : this.type.handlers.get(work.kind);
-      if (work.isCancelled()) continue;
-      if (handler !== undefined && handler.mode !== 'write') this.read(work, handler);
-      else if (this.isWriting) waiting.push(work);
-      else if (work.kind === null) this.fireReminder(work);
-      else this.write(work, work.kind, work.payload, undefined);
+    while (this.blocked !== undefined && !this.isWriting) {
+      const { blocked } = this;
+      if (blocked.next.length === 0) blocked.next = blocked.later.splice(0).reverse();
+      const work = blocked.next.pop();
+      if (work === undefined) this.blocked = undefined;
+      else this.start(work);
     }
-    this.queue = waiting;
+    for (const work of this.arrived.splice(0)) this.start(work);
+  }
+
+  private start(work: Work): void {
+    if (work.isCancelled()) return;
+    const handler = work.kind === null ? undefined : this.type.handlers.get(work.kind);
+    if (handler !== undefined && handler.mode !== 'write') this.read(work, handler);
+    else if (this.isWriting) (this.blocked ??= { next: [], later: [] }).later.push(work);
+    else if (work.kind === null) this.fireReminder(work);
+    else this.write(work, work.kind, work.payload, undefined);
   }
 
   private fresh(): Image {
@@ -126,7 +146,7 @@ export class Activation {
       // Encode it again, so that an unchanged state compares equal.
       return { ...image, state: encodeValue('state', this.state) };
     } catch (cause) {
-      const message = `Cannot load ${nameOf(name, this.key)}. ${(cause as Error)?.message ?? cause} The record was not changed.`;
+      const message = `Cannot load ${nameOf(name, this.key)}, and its record was not changed: ${(cause as Error)?.message ?? cause}`;
       throw entityError('TROUPE_ENTITY_UNREADABLE', message, { type: name, key: this.key }, cause);
     }
   }
@@ -157,15 +177,8 @@ export class Activation {
     const before = this.image as Image;
     const { requestId } = work;
     const known = requestId === undefined ? undefined : before.requests.find(([id]) => id === requestId);
+    if (known !== undefined) return this.output(work, answerAgain(known, this), NONE);
     const gate = new OutputGate();
-    if (known !== undefined)
-      return this.invoke(
-        work,
-        gate,
-        () => decodeValue(known[1]),
-        (reply) => reply,
-        () => {},
-      );
     const reminders = reminder === undefined ? before.reminders : afterFiring(before.reminders, reminder, this.now());
     const ctx = new CallContext(this, { gate, reminders });
     const run = (): unknown => this.handlerOf(kind).run(this.state, reminder ? decodeValue(reminder[5]) : payload, ctx);
@@ -194,10 +207,7 @@ export class Activation {
     const reminders = ctx.reminders as readonly Reminder[];
     if (requestId === undefined && reminders === before.reminders && Buffer.compare(state, before.state) === 0)
       return before;
-    const requests =
-      requestId === undefined
-        ? before.requests
-        : [...before.requests.slice(1 - REQUESTS_KEPT), [requestId, encodeValue('reply', reply)] as const];
+    const requests = requestId === undefined ? before.requests : remember(before.requests, requestId, reply);
     const after = { state, reminders, requests };
     mustFit(after);
     return after;

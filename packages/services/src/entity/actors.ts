@@ -2,6 +2,7 @@
 
 import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
 import { type DeferredReply, deferReply } from '@troupe/actors/host';
+import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
 import { findEntityType } from './define-entity.ts';
 import type { Member } from './placement.ts';
 import type { Answer, Call, HostShards } from './protocol.ts';
@@ -48,7 +49,7 @@ export const EntityHost: Definition<[HostSettings], { settings: HostSettings; fa
           (error: unknown) => (state.failure = error),
         );
       },
-      stopped: ({ settings }, _reason, ctx) => hostOf(ctx).release(undefined, settings.handoffTimeout),
+      stopped: ({ settings }, _reason, ctx) => hostOf(ctx).releaseAll(settings.handoffTimeout),
     },
     on: {
       /** Resolves with the number of active entities, or rejects if the definitions could not be loaded. */
@@ -83,17 +84,10 @@ export interface PeerProtocol {
 
 export type PeerRef = Ref<PeerProtocol>;
 
-/** Connects the coordinator's actor to the coordinator itself, which is not part of any actor's state. */
-export class CoordinatorLink {
-  /** Whether `startEntities` has been called. */
-  isUsed = false;
-  coordinator: (PeerProtocol & { adopt(ctx: Context): void; stop(): Promise<void> }) | undefined = undefined;
-}
-
-const linkOf = (ctx: Context): CoordinatorLink['coordinator'] => ctx.cell.kernel.use(CoordinatorLink).coordinator;
+const linkOf = (ctx: Context): Coordinating => ctx.cell.kernel.use(CoordinatorLink).started;
 const forward = (ctx: Context, request: (coordinator: PeerProtocol) => unknown): undefined =>
   deferred(ctx, (reply) => {
-    const asking = ctx.cell.kernel.current.as(undefined, async () => request(linkOf(ctx) as PeerProtocol));
+    const asking = ctx.cell.kernel.current.as(undefined, async () => request(linkOf(ctx)));
     asking.then((value) => reply.reply(value)).catch((error: unknown) => reply.fail(error));
   });
 
@@ -101,8 +95,8 @@ const forward = (ctx: Context, request: (coordinator: PeerProtocol) => unknown):
 export const EntityCoordinator: Definition<[], object, PeerProtocol> = defineActor(import.meta, 'EntityCoordinator', {
   init: () => ({}),
   hooks: {
-    started: (_state, ctx) => linkOf(ctx)?.adopt(ctx),
-    stopped: (_state, _reason, ctx) => linkOf(ctx)?.stop(),
+    started: (_state, ctx) => linkOf(ctx).adopt(ctx),
+    stopped: (_state, _reason, ctx) => linkOf(ctx).stop(),
   },
   on: {
     status: (_state, _none: undefined, ctx) => forward(ctx, (coordinator) => coordinator.status()),

@@ -1,20 +1,21 @@
 /**
- * Decides, on the main node, which shards this process owns and which node serves each. It also gives the nodes access
- * to the store.
+ * Decides, on the main node, which shards this process owns, and moves them between nodes and processes.
  *
  * A shard gets a new epoch from the store whenever it changes owner, and the store rejects saves with older epochs.
  * Safety rests on that alone. The decisions here affect only availability and balance.
  */
 
 import type { Context } from '@troupe/actors';
-import type { BareKernel, Channel, KernelListener, Timer } from '@troupe/actors/host';
-import { EntityHost, type HostSettings, type PeerProtocol, type PeerStatus } from './actors.ts';
+import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
+import type { HostSettings, PeerProtocol, PeerStatus } from './actors.ts';
+import type { Coordinating } from './coordinator-link.ts';
+import { stopped } from './errors.ts';
+import { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
-import { type Member, processOf, winnerOf } from './placement.ts';
-import type { CoordinatorMessage, HostMessage, HostRef, HostShards, Lease, RouteTable } from './protocol.ts';
+import { ALL_SHARDS, type Member, processOf } from './placement.ts';
+import type { Lease, RouteTable } from './protocol.ts';
 import { ReminderClock } from './reminder-clock.ts';
-import { stopped } from './router.ts';
-import { type EntityChange, type EntityStore, SHARDS } from './store/entity-store.ts';
+import type { EntityChange, EntityStore } from './store/entity-store.ts';
 import { within } from './waiting.ts';
 
 /** The most shards that move concurrently to balance the load. */
@@ -24,23 +25,22 @@ const RETRY = 200;
 const ROUND_PERIOD = 1_000;
 /** The time that a node or peer gets to answer, beyond its handoff. */
 const GRACE = 1_000;
-const ALL_SHARDS = Array.from({ length: SHARDS }, (_, shard) => shard);
 
-type Host = HostRef & { readonly ask: { ready(none: undefined, options: { timeout: number }): Promise<number> } };
+/** A shard that this process should own, with the process that owns it now. */
+interface Wanted {
+  readonly shard: number;
+  readonly owner: string | undefined;
+}
 
-export class Coordinator implements PeerProtocol, KernelListener {
+export class Coordinator implements Coordinating, KernelListener {
+  readonly store: EntityStore;
+  readonly local: LocalShards;
   private readonly kernel: BareKernel;
-  private readonly store: EntityStore;
-  private readonly settings: HostSettings;
+  private readonly handoffTimeout: number;
   private readonly peers: Peers | undefined;
-  private readonly nodes: Channel<HostMessage>;
   private readonly reminders: ReminderClock;
   private readonly parent = Promise.withResolvers<Context>();
-  private readonly hosts = new Map<number, Host>();
-  /** The nodes that are being removed. */
-  private readonly draining = new Set<number>();
-  private readonly owned = new Map<number, { readonly node: number; readonly epoch: number }>();
-  /** The rounds and releases run one at a time. */
+  /** Rounds run one at a time. */
   private last: Promise<unknown> = Promise.resolve();
   private isRoundQueued = false;
   private timer: Timer | undefined = undefined;
@@ -51,24 +51,10 @@ export class Coordinator implements PeerProtocol, KernelListener {
   constructor(kernel: BareKernel, store: EntityStore, settings: HostSettings, peers: Peers | undefined) {
     this.kernel = kernel;
     this.store = store;
-    this.settings = settings;
+    this.handoffTimeout = settings.handoffTimeout;
     this.peers = peers;
-    this.nodes = kernel.control.channel();
-    this.reminders = new ReminderClock(kernel, store, () => [...this.owned.keys()]);
-    const isMethod = (method: unknown): boolean => method === 'load' || method === 'save' || method === 'epochs';
-    kernel.control.register<CoordinatorMessage>({
-      'entity-routes': { fields: [], handle: () => this.routes() },
-      'entity-store': {
-        fields: [
-          ['method', isMethod],
-          ['argument', Array.isArray],
-        ],
-        handle: (_from, { method, argument }) =>
-          method === 'save' ? this.save(argument as never) : store[method](argument as never),
-      },
-      'entity-lost': { fields: [['leases', Array.isArray]], handle: (_from, { leases }) => this.onLost(leases) },
-    });
-    kernel.events.listen(this);
+    this.local = new LocalShards(kernel, settings);
+    this.reminders = new ReminderClock(kernel, store, () => [...this.local.owned.keys()]);
   }
 
   adopt(ctx: Context): void {
@@ -77,7 +63,9 @@ export class Coordinator implements PeerProtocol, KernelListener {
 
   /** Starts a host on every node and takes this process's first shards. @throws the errors of loading and of the store */
   async start(): Promise<void> {
-    await Promise.all([0, ...this.kernel.nodes.othersUp()].map((node) => this.addHost(node)));
+    const parent = await this.parent.promise;
+    this.kernel.events.listen(this);
+    await Promise.all([0, ...this.kernel.nodes.othersUp()].map((node) => this.local.addHost(parent, node)));
     await this.peers?.start(() => this.queueRound());
     this.phase = 'running';
     await this.inTurn(() => this.round());
@@ -97,52 +85,59 @@ export class Coordinator implements PeerProtocol, KernelListener {
     this.peers?.close();
   }
 
-  /** Returns the number of active entities and of shards on each node. */
-  async load(): Promise<ReadonlyMap<string, { readonly active: number; readonly shards: number }>> {
-    const loads = [...this.hosts].map(async ([node, host]) => {
-      const active = await host.ask.ready(undefined, { timeout: this.kernel.options.askTimeout });
-      return [this.kernel.nodeName(node), { active, shards: this.shardsOn(node).length }] as const;
-    });
-    return new Map(await Promise.all(loads));
-  }
-
   onNodeUp(node: number): void {
     if (this.kernel.nodes.isRemote(node) || this.phase === 'stopped') return;
-    this.addHost(node).then(
-      () => this.queueRound(),
-      (err: unknown) =>
-        this.kernel.host.log.error({ node: this.kernel.nodeName(node), err }, 'a node cannot host entities'),
-    );
+    this.parent.promise
+      .then((parent) => this.local.addHost(parent, node))
+      .then(
+        () => this.queueRound(),
+        (err: unknown) =>
+          this.kernel.host.log.error({ node: this.kernel.nodeName(node), err }, 'a node cannot host entities'),
+      );
   }
 
   onNodeDown(node: number, isFinal: boolean): void {
-    if (isFinal) this.draining.delete(node);
-    if (!this.hosts.delete(node)) return;
-    for (const shard of this.shardsOn(node)) this.owned.delete(shard);
-    this.queueRound();
+    if (this.local.removeHost(node, isFinal)) this.queueRound();
   }
 
   beforeStop(node: number, timeout: number): Promise<void> {
-    if (this.phase === 'stopped') return Promise.resolve();
+    if (this.phase === 'stopped' || this.kernel.nodes.isGone(node)) return Promise.resolve();
     return within(this.kernel, timeout, node === 0 ? (this.leaving ??= this.leave()) : this.vacate(node));
   }
 
+  routes(): RouteTable {
+    // Answer from what is known, so that an unresponsive peer delays no caller. The caller asks again if necessary.
+    void this.peers?.refresh();
+    const hosts = [...this.local.served(), ...(this.peers?.all.flatMap(({ status }) => status.hosts) ?? [])];
+    const isOver = this.phase === 'stopped' || this.members.every(({ isLeaving }) => isLeaving);
+    return { hosts, failure: isOver ? stopped() : this.failure };
+  }
+
+  async save(changes: readonly EntityChange[]): Promise<readonly number[]> {
+    const fenced = await this.store.save(changes);
+    for (const { dueAt } of changes) if (dueAt !== undefined) this.reminders.expect(dueAt);
+    return fenced;
+  }
+
+  onLost(leases: readonly Lease[]): void {
+    this.local.forget(leases);
+    this.queueRound();
+  }
+
   status(): PeerStatus {
-    return { ...this.member, hosts: this.served() };
+    return { ...this.member, hosts: this.local.served() };
   }
 
   async release({ to, shards }: Parameters<PeerProtocol['release']>[0]): Promise<readonly number[]> {
     await this.peers?.refresh();
-    const { process } = this.member;
-    const theirs = shards.filter((shard) => this.owned.has(shard) && processOf(shard, process, this.members) === to);
-    await this.releaseHere(theirs);
-    return theirs;
+    const { member, members } = this;
+    return this.local.releaseSome(shards.filter((shard) => processOf(shard, member.process, members) === to));
   }
 
   async changed(): Promise<void> {
     await this.peers?.refreshAgain();
     this.queueRound();
-    await this.toAllNodes({ op: 'entity-reroute' });
+    await this.local.broadcast({ op: 'entity-reroute' });
   }
 
   private get member(): Member {
@@ -154,48 +149,7 @@ export class Coordinator implements PeerProtocol, KernelListener {
     return [this.member, ...(this.peers?.all.map(({ status }) => status) ?? [])];
   }
 
-  private async addHost(node: number): Promise<void> {
-    const { nodes } = this.kernel;
-    const life = nodes.life(node);
-    const options = { node: nodes.nameOf(node), restart: 'temporary' } as const;
-    try {
-      const host = (await (await this.parent.promise).spawn(EntityHost, this.settings, options)) as unknown as Host;
-      await host.ask.ready(undefined, { timeout: Number.POSITIVE_INFINITY });
-      if (life === nodes.life(node)) this.hosts.set(node, host);
-    } catch (error) {
-      // If the node exited, it gets another host when it is up again.
-      if (life === nodes.life(node)) throw error;
-    }
-  }
-
-  private routes(): RouteTable {
-    // Answer from what is known, so that an unresponsive peer delays no caller. The caller asks again if necessary.
-    void this.peers?.refresh();
-    const hosts = [...this.served(), ...(this.peers?.all.flatMap(({ status }) => status.hosts) ?? [])];
-    return { hosts, failure: this.phase === 'stopped' ? stopped() : this.failure };
-  }
-
-  private served(): HostShards[] {
-    const leaseOf = (shard: number): Lease => [shard, this.owned.get(shard)?.epoch as number];
-    return [...this.hosts].map(([node, host]) => ({ host, leases: this.shardsOn(node).map(leaseOf) }));
-  }
-
-  private shardsOn(node: number): number[] {
-    return [...this.owned].flatMap(([shard, owner]) => (owner.node === node ? [shard] : []));
-  }
-
-  private async save(changes: readonly EntityChange[]): Promise<readonly number[]> {
-    const fenced = await this.store.save(changes);
-    for (const { dueAt } of changes) if (dueAt !== undefined) this.reminders.expect(dueAt);
-    return fenced;
-  }
-
-  private onLost(leases: readonly Lease[]): void {
-    for (const [shard, epoch] of leases) if (this.owned.get(shard)?.epoch === epoch) this.owned.delete(shard);
-    this.queueRound();
-  }
-
-  private inTurn(step: () => Promise<void>): Promise<void> {
+  private inTurn(step: () => unknown): Promise<unknown> {
     const done = this.last.then(() => this.kernel.current.as(undefined, step));
     this.last = done.catch(() => {});
     return done;
@@ -221,10 +175,8 @@ export class Coordinator implements PeerProtocol, KernelListener {
       const wanted = await this.wanted();
       await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
       this.failure = undefined;
-      const misplaced = [...this.owned].filter(([shard, { node }]) => node !== this.nodeOf(shard));
-      const moved = misplaced.slice(0, MOVES_MAX).map(([shard]) => shard);
-      await this.releaseHere(moved);
-      if (moved.length === 0) moved.push(...(await this.requestFromPeer(wanted)));
+      let moved = await this.local.releaseSome(this.local.misplaced().slice(0, MOVES_MAX));
+      if (moved.length === 0) moved = await this.requestFromPeer(wanted);
       await this.take(moved);
       if (moved.length > 0) this.queueRound();
     } catch (err) {
@@ -235,25 +187,27 @@ export class Coordinator implements PeerProtocol, KernelListener {
     if (delay !== undefined && this.phase === 'running') this.timer = timers.after(delay, () => this.queueRound());
   }
 
-  /** Returns the shards that this process should own but does not, each with its current owner. */
-  private async wanted(): Promise<{ readonly shard: number; readonly owner: string | undefined }[]> {
-    const owners = new Map<number, { readonly process: string; readonly epoch: number }>();
-    for (const { status } of this.peers?.all ?? [])
-      for (const [shard, epoch] of status.hosts.flatMap(({ leases }) => leases))
-        if (epoch > (owners.get(shard)?.epoch ?? 0)) owners.set(shard, { process: status.process, epoch });
+  /** Returns the shards that this process should own but does not. */
+  private async wanted(): Promise<Wanted[]> {
+    const { local, peers } = this;
+    const missing = (): number[] => ALL_SHARDS.filter((shard) => !local.owned.has(shard));
+    if (peers === undefined) return missing().map((shard) => ({ shard, owner: undefined }));
+    const owners = peers.owners();
     // A peer with a higher epoch has replaced this process.
-    await this.releaseHere(
-      [...this.owned].flatMap(([shard, { epoch }]) => ((owners.get(shard)?.epoch ?? 0) > epoch ? [shard] : [])),
-    );
+    const isReplaced = (shard: number): boolean =>
+      (owners.get(shard)?.epoch ?? 0) > (local.owned.get(shard)?.epoch ?? Number.POSITIVE_INFINITY);
+    while ((await local.releaseSome(ALL_SHARDS.filter(isReplaced))).length > 0);
+    // A peer that has not answered yet may own any shard, and a claim would make its calls fail.
+    if (!peers.haveAnswered) return [];
     const { members, member } = this;
-    return ALL_SHARDS.filter((shard) => !this.owned.has(shard))
+    return missing()
       .map((shard) => ({ shard, owner: owners.get(shard)?.process }))
       .filter(({ shard, owner }) => processOf(shard, owner, members) === member.process);
   }
 
   /** Asks one peer after another for a few shards, and returns the first that are released. */
-  private async requestFromPeer(wanted: Awaited<ReturnType<Coordinator['wanted']>>): Promise<readonly number[]> {
-    const timeout = 2 * this.settings.handoffTimeout + 2 * GRACE;
+  private async requestFromPeer(wanted: readonly Wanted[]): Promise<readonly number[]> {
+    const timeout = 2 * this.handoffTimeout + 2 * GRACE;
     for (const { ref, status } of this.peers?.all ?? []) {
       const shards = wanted
         .flatMap(({ shard, owner }) => (owner === status.process ? [shard] : []))
@@ -267,49 +221,11 @@ export class Coordinator implements PeerProtocol, KernelListener {
     return [];
   }
 
-  /** Entities run on the worker nodes, or on the main node while there is none. */
-  private nodeOf(shard: number): number {
-    const { nodes } = this.kernel;
-    const workers = [...this.hosts.keys()].filter((node) => node !== 0 && !this.draining.has(node));
-    const winner = winnerOf(
-      shard,
-      workers.map((node) => nodes.nameOf(node)),
-    );
-    return winner === undefined ? 0 : nodes.indexOf(winner);
-  }
-
   private async take(shards: readonly number[]): Promise<void> {
     if (shards.length === 0 || this.phase !== 'running') return;
     const epochs = await this.store.claim(shards);
-    const leases = shards.map((shard, index): Lease => [shard, epochs[index] as number]);
-    const assignments = [...Map.groupBy(leases, ([shard]) => this.nodeOf(shard))].map(async ([node, own]) => {
-      const host = this.hosts.get(node);
-      const isAssigned = await this.nodes.call(node, { op: 'entity-assign', leases: own }).then(
-        () => true,
-        () => false,
-      );
-      if (!isAssigned || this.hosts.get(node) !== host) return this.queueRound();
-      for (const [shard, epoch] of own) this.owned.set(shard, { node, epoch });
-    });
-    await Promise.all(assignments);
+    if (!(await this.local.assign(shards.map((shard, index) => [shard, epochs[index] as number])))) this.queueRound();
     this.reminders.expect(0);
-  }
-
-  /** Resolves when the nodes have stopped serving these shards. A node that is hung is waited for until it is ended. */
-  private async releaseHere(shards: readonly number[]): Promise<void> {
-    const { handoffTimeout: timeout } = this.settings;
-    const owners = shards.flatMap((shard) => (this.owned.has(shard) ? [{ shard, owner: this.owned.get(shard) }] : []));
-    const releases = [...Map.groupBy(owners, ({ owner }) => owner?.node as number)].map(async ([node, own]) => {
-      await this.nodes
-        .call(node, { op: 'entity-release', shards: own.map(({ shard }) => shard), timeout })
-        .catch(() => {});
-      for (const { shard, owner } of own) if (this.owned.get(shard) === owner) this.owned.delete(shard);
-    });
-    await Promise.all(releases);
-  }
-
-  private async toAllNodes(message: HostMessage): Promise<void> {
-    await Promise.allSettled([...this.hosts.keys()].map((node) => this.nodes.call(node, message)));
   }
 
   private async notifyPeers(): Promise<void> {
@@ -320,22 +236,26 @@ export class Coordinator implements PeerProtocol, KernelListener {
 
   /** Moves all shards off a node that is being removed, and waits until no caller sends to it any more. */
   private async vacate(node: number): Promise<void> {
-    this.draining.add(node);
+    this.local.drain(node);
     do await this.inTurn(() => this.round());
-    while (this.phase === 'running' && this.failure === undefined && this.shardsOn(node).length > 0);
-    await Promise.all([this.toAllNodes({ op: 'entity-reroute' }), this.notifyPeers()]);
+    while (this.phase === 'running' && this.failure === undefined && this.local.on(node).length > 0);
+    await Promise.all([this.local.broadcast({ op: 'entity-reroute' }), this.notifyPeers()]);
   }
 
   /** Hands all shards to the other processes. If there are none, the entities keep running until their hosts stop. */
   private async leave(): Promise<void> {
+    const { local } = this;
     this.reminders.stop();
-    await this.toAllNodes({ op: 'entity-end-streams' });
+    await Promise.all([local.broadcast({ op: 'entity-end-streams' }), this.peers?.refresh()]);
     if (this.members.slice(1).every(({ isLeaving }) => isLeaving)) return;
-    this.phase = 'leaving';
-    await this.last;
-    // Release in groups, so that one slow entity does not keep all shards from their new owners.
-    const groups = Map.groupBy(this.owned.keys(), (shard) => shard % MOVES_MAX);
-    await Promise.all([...groups.values()].map((shards) => this.releaseHere(shards).then(() => this.notifyPeers())));
-    await this.notifyPeers();
+    // Finish the current round first. Otherwise a peer would claim the shards that this process is claiming.
+    await this.inTurn(() => this.phase === 'running' && (this.phase = 'leaving'));
+    const notified: Promise<void>[] = [];
+    const nodes = new Set(local.owned.values().map(({ node }) => node));
+    const releases = [...nodes].map(async (node) => {
+      while ((await local.releaseSome(local.on(node))).length > 0) notified.push(this.notifyPeers());
+    });
+    await Promise.all(releases);
+    await Promise.all([...notified, this.notifyPeers()]);
   }
 }

@@ -17,7 +17,7 @@ interface Stream {
   readonly start: () => AsyncGenerator<unknown>;
   readonly wake: () => void;
   /** Resolved by the next save, or when the stream is closed. */
-  changed: PromiseWithResolvers<void>;
+  changed: PromiseWithResolvers<void> | undefined;
   readonly reads: Set<DeferredReply>;
   readAt: number;
 }
@@ -40,8 +40,11 @@ export class EntityStreams {
       activation,
       generator: undefined,
       start: () => handler.run(decodeValue((activation.saved as Image).state), payload, ctx) as AsyncGenerator<unknown>,
-      wake: () => stream.changed.resolve(),
-      changed: Promise.withResolvers(),
+      wake: () => {
+        stream.changed?.resolve();
+        stream.changed = undefined;
+      },
+      changed: undefined,
       reads: new Set(),
       readAt: this.kernel.timers.now(),
     };
@@ -80,7 +83,7 @@ export class EntityStreams {
       .catch((err: unknown) => this.kernel.host.log.error({ err }, 'closing a stream failed'));
   }
 
-  closeAll(matches: (activation: Activation) => boolean = () => true): void {
+  closeAll(matches: (activation: Activation) => boolean): void {
     for (const [id, { activation }] of this.streams) if (matches(activation)) this.close(id);
   }
 
@@ -91,11 +94,11 @@ export class EntityStreams {
   }
 
   private async *changes(id: number, stream: Stream): AsyncGenerator<unknown> {
-    let seen: Image | undefined;
+    let seen: Uint8Array | undefined;
     while (this.streams.has(id)) {
-      const saved = stream.activation.saved as Image;
-      if (saved === seen) await (stream.changed = Promise.withResolvers()).promise;
-      else yield decodeValue((seen = saved).state);
+      const { state } = stream.activation.saved as Image;
+      if (seen === undefined || Buffer.compare(state, seen) !== 0) yield decodeValue((seen = state));
+      else await (stream.changed ??= Promise.withResolvers()).promise;
     }
   }
 }

@@ -1,3 +1,4 @@
+import { actorError } from '@troupe/actors';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 
 /** The error codes of entities, with their meanings and remedies. */
@@ -7,7 +8,9 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_OUTCOME_UNKNOWN:
     "The entity's node or process went down during the call, or the entity lost its shard. The change may or may not be saved. Read the state, or repeat the call with the same `requestId`.",
   TROUPE_ENTITY_TOO_LARGE:
-    "An entity's state, reminders and remembered replies exceed 1 MiB when encoded. The call changed nothing. Split the data over several entities.",
+    "An entity's state and reminders exceed 1 MiB when encoded. The call changed nothing. Split the data over several entities.",
+  TROUPE_ENTITY_REPLY_DISCARDED:
+    'A call with this `requestId` has already been applied, but its reply was discarded because the entity keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
   TROUPE_ENTITY_UNREADABLE:
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:
@@ -24,6 +27,14 @@ export function entityError(
 ): TroupeError {
   return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
 }
+
+export const stopped = (): Error => actorError('TROUPE_STOPPED', 'The entities have stopped.');
+
+export const notStarted = (): Error =>
+  entityError(
+    'TROUPE_ENTITY_NOT_STARTED',
+    'Entities have not been started. Call startEntities(system, options) first.',
+  );
 
 /** Names an entity in a message, such as `Cart "user:1"`. */
 export const nameOf = (type: string, key: string): string => `${type} ${JSON.stringify(key.slice(0, 64))}`;

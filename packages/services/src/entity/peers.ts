@@ -46,6 +46,20 @@ export class Peers {
     return [...this.known.values()].filter(isMember);
   }
 
+  /** Whether every process that the receptionist lists has reported its status. */
+  get haveAnswered(): boolean {
+    return this.listed.every((ref) => this.known.get(this.cluster.processOf(ref))?.ref === ref);
+  }
+
+  /** Returns the peer with the highest epoch for each shard that a peer serves. */
+  owners(): ReadonlyMap<number, { readonly process: string; readonly epoch: number }> {
+    const owners = new Map<number, { readonly process: string; readonly epoch: number }>();
+    for (const { status } of this.all)
+      for (const [shard, epoch] of status.hosts.flatMap(({ leases }) => leases))
+        if (epoch > (owners.get(shard)?.epoch ?? 0)) owners.set(shard, { process: status.process, epoch });
+    return owners;
+  }
+
   /** Finds the running peers, and calls `onChange` whenever they may have changed. */
   async start(onChange: () => void): Promise<void> {
     const list = (refs: readonly PeerRef[]): void => {

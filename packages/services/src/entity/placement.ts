@@ -10,6 +10,8 @@ export interface Member {
   readonly isLeaving: boolean;
 }
 
+export const ALL_SHARDS: readonly number[] = Array.from({ length: SHARDS }, (_, shard) => shard);
+
 /** Returns an entity's shard. Stored records and all processes depend on this function, so it must never change. */
 export const shardOf = (type: string, key: string): number => hashKey(`${type}/${key}`) % SHARDS;
 

@@ -1,6 +1,7 @@
 /** The messages between callers, the nodes that host entities, and each process's coordinator. */
 
 import type { Ref } from '@troupe/actors';
+import type { EntityChange, EntityId } from './store/entity-store.ts';
 
 /** A message for an entity. The host accepts it only while it serves the shard with this epoch. */
 export type Call = readonly [
@@ -42,15 +43,19 @@ export interface RouteTable {
 /** From any node of a process to its main node. */
 export type CoordinatorMessage =
   | { readonly op: 'entity-routes' }
-  | { readonly op: 'entity-store'; readonly method: 'load' | 'save' | 'epochs'; readonly argument: readonly unknown[] }
+  /** Answered with the records of the first ids, at least one. */
+  | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
+  | { readonly op: 'entity-save'; readonly changes: readonly EntityChange[] }
+  | { readonly op: 'entity-epochs'; readonly shards: readonly number[] }
   /** The node has stopped serving these shards, because a save failed or was fenced off. */
   | { readonly op: 'entity-lost'; readonly leases: readonly Lease[] };
 
 /** From the main node to a node that hosts entities. */
 export type HostMessage =
   | { readonly op: 'entity-assign'; readonly leases: readonly Lease[] }
-  /** Answered when the shards' changes are saved and their calls are answered. */
-  | { readonly op: 'entity-release'; readonly shards: readonly number[]; readonly timeout: number }
+  /** Answered with the leases that the node has released, at least one, when their calls are answered. */
+  | { readonly op: 'entity-release'; readonly leases: readonly Lease[]; readonly timeout: number }
   /** Answered when the node has fetched the routes, and has no call in flight to a former owner. */
   | { readonly op: 'entity-reroute' }
+  /** The system is stopping, and must not wait for the streams that this node reads. */
   | { readonly op: 'entity-end-streams' };

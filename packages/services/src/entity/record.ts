@@ -21,7 +21,7 @@ export type Reminder = readonly [
   failures: number,
   payload: Uint8Array,
 ];
-/** The id and the reply of a call that was applied. */
+/** The id and the reply of a call that was applied. The reply is empty if it has been discarded. */
 export type Request = readonly [id: string, reply: Uint8Array];
 
 /** Everything that is stored for an entity. It is immutable. */
@@ -39,15 +39,21 @@ let buffer: Uint8Array | undefined;
 
 /** @param root Names the value in errors. @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
 export function encodeValue(root: 'state' | 'payload' | 'reply', value: unknown): Uint8Array {
-  const encoder = encoders.get(root) ?? new Encoder({ inspector, root });
-  encoders.set(root, encoder);
+  const encoder = encoders.get(root) ?? newEncoder(root);
   buffer ??= new Uint8Array(RECORD_BYTES_MAX);
   encoder.assertIdle();
-  encoder.reset();
   const end = encoder.encodeInto(value, buffer, 0, buffer.length);
   if (end === -1) throw tooLarge();
   if (encoder.transfers.length > 0) throw optionInvalid(`the ${root}`, 'free of buffers marked with move()', value);
   return buffer.slice(0, end);
+}
+
+function newEncoder(root: string): Encoder {
+  const encoder = new Encoder({ inspector, root });
+  // A full log makes the encoder write every object with its keys. Equal states then always have equal bytes.
+  encoder.logTo({ append: () => false, rewind: () => {} });
+  encoders.set(root, encoder);
+  return encoder;
 }
 
 export function decodeValue(bytes: Uint8Array): unknown {
@@ -56,10 +62,9 @@ export function decodeValue(bytes: Uint8Array): unknown {
 }
 
 /** @throws TROUPE_ENTITY_TOO_LARGE */
-export function mustFit({ state, reminders, requests }: Image): void {
+export function mustFit({ state, reminders }: Image): void {
   let bytes = state.length;
   for (const [name, kind, , , , payload] of reminders) bytes += name.length + kind.length + payload.length;
-  for (const [id, reply] of requests) bytes += id.length + reply.length;
   if (bytes > RECORD_BYTES_MAX) throw tooLarge();
 }
 

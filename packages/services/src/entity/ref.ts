@@ -14,7 +14,8 @@ export interface EntityAskOptions {
   readonly timeout?: number;
   /**
    * Makes the call safe to repeat. An entity saves the ids and replies of its last 64 such calls, and answers a repeated
-   * one without running the handler. At most 128 characters.
+   * one without running the handler. At most 128 characters. Beyond 256 KiB of replies, it keeps only the ids of the
+   * older calls, and repeating one rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
   readonly requestId?: string;
 }
@@ -55,7 +56,10 @@ export interface EntityRef<P> {
    * the change may be saved.
    */
   readonly ask: EntityAsk<P>;
-  /** Reads from a streaming handler. The stream ends with TROUPE_ENTITY_MOVED if the entity moves. */
+  /**
+   * Reads from a streaming handler. The stream ends with TROUPE_ENTITY_MOVED if the entity moves, and with
+   * TROUPE_STOPPED when the reader's system begins to stop.
+   */
   readonly stream: Streams<P>;
   /** Resolves when this thread has few calls pending. Await it between tells to apply backpressure. */
   room(): Promise<void>;

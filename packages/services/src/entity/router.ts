@@ -8,7 +8,7 @@
 import { actorError } from '@troupe/actors';
 import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
-import { entityError, nameOf } from './errors.ts';
+import { entityError, nameOf, notStarted, stopped } from './errors.ts';
 import { shardOf } from './placement.ts';
 import { type Answer, type CoordinatorMessage, type HostRef, Outcome, type RouteTable } from './protocol.ts';
 import { sleep, until } from './waiting.ts';
@@ -49,11 +49,15 @@ interface Lane {
   inFlight: number;
   /** The route of the calls in flight. */
   used: Route | undefined;
+  /** The last route that bounced a call. It never serves the shard again, but the coordinator may still list it. */
+  bounced: Route | undefined;
 }
 
 export class Router implements KernelListener {
   private readonly kernel: BareKernel;
   readonly coordinator: Channel<CoordinatorMessage>;
+  /** The functions that close this node's open streams. Undefined once the system is stopping. */
+  readers: Set<() => void> | undefined = new Set();
   private routes = new Map<number, Route>();
   private readonly lanes = new Map<number, Lane>();
   /** The lanes that have calls which could not be sent yet. */
@@ -87,7 +91,7 @@ export class Router implements KernelListener {
   call(request: Request): Promise<{ readonly host: HostRef; readonly value: unknown }> {
     if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
     const shard = shardOf(request.type, request.key);
-    const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined };
+    const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined, bounced: undefined };
     this.lanes.set(shard, lane);
     this.pending++;
     return new Promise((resolve, reject) => {
@@ -104,6 +108,12 @@ export class Router implements KernelListener {
     await this.fetch();
     const isCurrent = ({ shard, inFlight, used }: Lane): boolean => inFlight === 0 || used === this.routes.get(shard);
     await until(this.kernel, REROUTE_TIMEOUT, () => this.lanes.values().every(isCurrent));
+  }
+
+  endStreams(): void {
+    const { readers = [] } = this;
+    this.readers = undefined;
+    for (const close of readers) close();
   }
 
   isBusy(): boolean {
@@ -172,6 +182,7 @@ export class Router implements KernelListener {
     lane.inFlight--;
     if (outcome === Outcome.Moved) {
       this.invalidate(lane, route);
+      lane.bounced = route;
       lane.queue.push(pending);
     } else {
       this.settled();
@@ -207,8 +218,8 @@ export class Router implements KernelListener {
       }
       if (!needsRoutes) delay = 0;
     }
-    // Pause once more, so that a stale route which bounces every call is not fetched in a tight loop.
-    await sleep(this.kernel, RETRY.min);
+    // Yield to the event loop, which a caller that retries every failure would otherwise starve.
+    await new Promise<void>((resolve) => this.kernel.host.turns.later(resolve));
     this.isRetrying = false;
     if (this.waiting.size > 0) void this.retry();
   }
@@ -237,22 +248,15 @@ export class Router implements KernelListener {
     const routes = new Map<number, Route>();
     for (const { host, leases } of hosts)
       for (const [shard, epoch] of leases) {
-        if (epoch <= (routes.get(shard)?.epoch ?? 0)) continue;
+        const isSame = (route: Route | undefined): route is Route => route?.epoch === epoch && route.host === host;
+        if (epoch <= (routes.get(shard)?.epoch ?? 0) || isSame(this.lanes.get(shard)?.bounced)) continue;
         const known = this.routes.get(shard);
-        routes.set(shard, known?.epoch === epoch && known.host === host ? known : { host, epoch });
+        routes.set(shard, isSame(known) ? known : { host, epoch });
       }
     this.routes = routes;
     return failure;
   }
 }
-
-export const stopped = (): Error => actorError('TROUPE_STOPPED', 'The entities have stopped.');
-
-const notStarted = (): Error =>
-  entityError(
-    'TROUPE_ENTITY_NOT_STARTED',
-    'Entities have not been started. Call startEntities(system, options) first.',
-  );
 
 function timedOut({ type, key, kind, timeout }: Request, cause?: unknown): Error {
   const message = `${nameOf(type, key)} did not answer '${kind}' within ${timeout} ms. The call may still take effect.`;

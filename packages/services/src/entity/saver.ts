@@ -96,25 +96,17 @@ export class Saver {
   private async fencedAmong(entries: readonly Entry[]): Promise<Entry[]> {
     const writes = entries.filter(({ change }) => change !== undefined);
     const reads = this.kernel.nodes.remote === undefined ? [] : entries.filter(({ change }) => change === undefined);
-    const [fenced, epochs] = await Promise.all([
-      this.store(
-        'save',
-        writes.map(({ change }) => change),
-      ),
-      this.store(
-        'epochs',
-        reads.map(({ activation }) => activation.shard),
-      ),
-    ]);
+    const { coordinator } = this.kernel.use(Router);
+    const changes = writes.map(({ change }) => change as EntityChange);
+    const shards = reads.map(({ activation }) => activation.shard);
+    const [fenced, epochs] = (await Promise.all([
+      changes.length === 0 ? [] : coordinator.call(0, { op: 'entity-save', changes }),
+      shards.length === 0 ? [] : coordinator.call(0, { op: 'entity-epochs', shards }),
+    ])) as [readonly number[], readonly number[]];
     return [
       ...fenced.map((index) => writes[index] as Entry),
       ...reads.filter(({ activation }, index) => activation.epoch !== epochs[index]),
     ];
-  }
-
-  private async store(method: 'save' | 'epochs', argument: readonly unknown[]): Promise<readonly number[]> {
-    if (argument.length === 0) return [];
-    return (await this.kernel.use(Router).coordinator.call(0, { op: 'entity-store', method, argument })) as number[];
   }
 
   private release(activation: Activation, image: Image, outputs: readonly Output[]): void {

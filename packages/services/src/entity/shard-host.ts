@@ -51,11 +51,11 @@ export class ShardHost implements Surroundings {
     kernel.control.register<HostMessage>({
       'entity-assign': { fields: [['leases', list]], handle: (_from, { leases }) => this.assign(leases) },
       'entity-release': {
-        fields: [['shards', list]],
-        handle: (_from, { shards, timeout }) => this.release(shards, timeout),
+        fields: [['leases', list]],
+        handle: (_from, { leases, timeout }) => this.releaseSome(leases, timeout),
       },
       'entity-reroute': { fields: [], handle: () => router.reroute() },
-      'entity-end-streams': { fields: [], handle: () => this.streams.closeAll() },
+      'entity-end-streams': { fields: [], handle: () => router.endStreams() },
     });
   }
 
@@ -91,7 +91,7 @@ export class ShardHost implements Surroundings {
     }
     this.active.set(id, activation);
     activation.usedAt = this.kernel.timers.now();
-    activation.queue.push({
+    activation.arrived.push({
       kind,
       payload,
       requestId,
@@ -110,21 +110,43 @@ export class ShardHost implements Surroundings {
     return this.streams.open(activation, handler, payload);
   }
 
-  /**
-   * Stops serving shards, by default all. It first waits for a moment when none of a shard's handlers is awaiting,
-   * because one may be waiting for another entity of that shard. Each of the two waits is limited by `timeout`.
-   */
-  async release(numbers: readonly number[] = [...this.shards.keys()], timeout: number): Promise<void> {
-    const releases = numbers.map(async (number) => {
-      const shard = this.shards.get(number);
-      if (shard === undefined) return;
-      const all = (holds: (activation: Activation) => boolean): boolean => shard.activations.values().every(holds);
-      await until(this.kernel, timeout, () => all(({ awaiting }) => awaiting.length === 0));
-      this.closeShard(shard);
-      await until(this.kernel, timeout, () => all(({ isSettled }) => isSettled));
-      this.drop([number, shard.epoch], undefined);
-    });
-    await Promise.all(releases);
+  /** Stops serving all shards. */
+  async releaseAll(timeout: number): Promise<void> {
+    const leases = [...this.shards].map(([number, { epoch }]): Lease => [number, epoch]);
+    await until(this.kernel, timeout, () => leases.every((lease) => this.isQuiet(lease)));
+    await this.release(leases, timeout);
+  }
+
+  /** Stops serving the shards that are quiet first, or all of them after `timeout`. Resolves with their leases. */
+  private async releaseSome(leases: readonly Lease[], timeout: number): Promise<readonly Lease[]> {
+    await until(this.kernel, timeout, () => leases.some((lease) => this.isQuiet(lease)));
+    const quiet = leases.filter((lease) => this.isQuiet(lease));
+    const released = quiet.length > 0 ? quiet : leases;
+    await this.release(released, timeout);
+    return released;
+  }
+
+  /** Whether no handler of a shard is awaiting. One that is may be waiting for another entity of the same shard. */
+  private isQuiet(lease: Lease): boolean {
+    return (
+      this.held(lease)
+        ?.activations.values()
+        .every(({ awaiting }) => awaiting.length === 0) ?? true
+    );
+  }
+
+  /** Closes shards, and waits up to `timeout` until their calls are answered. */
+  private async release(leases: readonly Lease[], timeout: number): Promise<void> {
+    const shards = leases.flatMap((lease) => this.held(lease) ?? []);
+    for (const shard of shards) this.closeShard(shard);
+    const isSettled = ({ activations }: Shard): boolean => activations.values().every((each) => each.isSettled);
+    await until(this.kernel, timeout, () => shards.every(isSettled));
+    for (const lease of leases) this.drop(lease, undefined);
+  }
+
+  private held([number, epoch]: Lease): Shard | undefined {
+    const shard = this.shards.get(number);
+    return shard?.epoch === epoch ? shard : undefined;
   }
 
   private assign(leases: readonly Lease[]): void {
@@ -148,17 +170,16 @@ export class ShardHost implements Surroundings {
   };
 
   private async load(activations: readonly Activation[]): Promise<void> {
-    const argument = activations.map(({ type, key }) => ({ type: type.name, key }));
+    const ids = activations.map(({ type, key }) => ({ type: type.name, key }));
     let records: readonly (Uint8Array | undefined)[];
     try {
-      records = (await this.kernel
-        .use(Router)
-        .coordinator.call(0, { op: 'entity-store', method: 'load', argument })) as never;
+      records = (await this.kernel.use(Router).coordinator.call(0, { op: 'entity-load', ids })) as typeof records;
     } catch (error) {
       for (const activation of activations) this.fail(activation, error);
       return;
     }
-    for (const [index, activation] of activations.entries()) this.activate(activation, records[index]);
+    for (const [index, record] of records.entries()) this.activate(activations[index] as Activation, record);
+    if (records.length < activations.length) await this.load(activations.slice(records.length));
   }
 
   private activate(activation: Activation, record: Uint8Array | undefined): void {
@@ -177,7 +198,7 @@ export class ShardHost implements Surroundings {
 
   /** Rejects the calls of an entity that could not be loaded. The next call tries again. */
   private fail(activation: Activation, error: unknown): void {
-    for (const work of activation.queue.splice(0)) work.answer([Outcome.Error, error]);
+    for (const work of activation.takeUnstarted()) work.answer([Outcome.Error, error]);
     this.remove(activation);
   }
 
@@ -189,8 +210,7 @@ export class ShardHost implements Surroundings {
   }
 
   private passivateIfIdle(activation: Activation): void {
-    if (activation.queue.length === 0 && activation.isSettled && activation.streams === undefined)
-      this.remove(activation);
+    if (activation.isIdle) this.remove(activation);
   }
 
   /** Passivates the least recently used entities beyond the limit, a tenth at a time. Busy entities stay. */
@@ -227,7 +247,7 @@ export class ShardHost implements Surroundings {
     this.streams.closeAll((activation) => shard.activations.has(activation));
     for (const activation of shard.activations) {
       activation.isClosed = true;
-      for (const work of activation.queue.splice(0)) work.answer([Outcome.Moved]);
+      for (const work of activation.takeUnstarted()) work.answer([Outcome.Moved]);
     }
   }
 
@@ -240,16 +260,16 @@ export class ShardHost implements Surroundings {
   }
 
   /** Forgets a shard immediately, and rejects the calls that have started. @returns whether this node had the lease */
-  private drop([number, epoch]: Lease, error: unknown): boolean {
-    const shard = this.shards.get(number);
-    if (shard?.epoch !== epoch) return false;
+  private drop(lease: Lease, error: unknown): boolean {
+    const shard = this.held(lease);
+    if (shard === undefined) return false;
     this.closeShard(shard);
     for (const activation of shard.activations) {
       const started = [...this.saver.abandon(activation).map(({ work }) => work), ...activation.awaiting.splice(0)];
       for (const work of started) work.answer([Outcome.Error, error ?? outcomeUnknown(activation, work)]);
       this.remove(activation);
     }
-    return this.shards.delete(number);
+    return this.shards.delete(lease[0]);
   }
 }
 

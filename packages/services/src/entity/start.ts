@@ -1,8 +1,9 @@
 /** Starts the entities of one process. */
 
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
-import { CoordinatorLink, EntityCoordinator, EntityHost } from './actors.ts';
+import { EntityCoordinator, EntityHost } from './actors.ts';
 import { Coordinator } from './coordinator.ts';
+import { CoordinatorLink } from './coordinator-link.ts';
 import { type AnyEntityDefinition, findEntityType } from './define-entity.ts';
 import { PEER_KEY, Peers } from './peers.ts';
 import { type EntityStoreOption, openStore } from './store/open-store.ts';
@@ -42,43 +43,47 @@ const KEYS_PAGE = 1_000;
  * ```
  */
 export async function startEntities(system: System, options: EntitiesOptions): Promise<Entities> {
-  const { entities, activeMax = 100_000, handoffTimeout = 1_000 } = checked(system, options);
-  const { kernel, cluster } = system;
-  const link = kernel.use(CoordinatorLink);
-  if (link.isUsed) throw optionInvalid('the system', 'one whose entities have not been started', system);
+  validate(system, options);
+  const link = system.kernel.use(CoordinatorLink);
+  if (link.isUsed) throw optionInvalid('the number of calls of startEntities', '1 for each system', 2);
   link.isUsed = true;
-  const store = await openStore(system, options.store).catch((error: unknown) => {
+  const { store, local } = await startCoordinator(system, options, link).catch((error: unknown) => {
     link.isUsed = false;
-    throw error;
-  });
-  const settings = { definitions: entities.map(({ url, name }) => ({ url, name })), activeMax, handoffTimeout };
-  const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster));
-  link.coordinator = coordinator;
-  await cluster?.allow(EntityHost, 'troupe.entity.Host');
-  await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
-  const actor = await system.spawn(EntityCoordinator, undefined, {
-    node: kernel.name,
-    offer: PEER_KEY,
-    restart: 'temporary',
-  });
-  await coordinator.start().catch(async (error: unknown) => {
-    await system.stop(actor);
+    link.coordinator = undefined;
     throw error;
   });
   return {
     async *keys({ name }) {
-      for (
-        let page = await store.keys(name, undefined, KEYS_PAGE);
-        page.length > 0;
-        page = await store.keys(name, page.at(-1), KEYS_PAGE)
-      )
-        yield* page;
+      let page = await store.keys(name, undefined, KEYS_PAGE);
+      for (; page.length > 0; page = await store.keys(name, page.at(-1), KEYS_PAGE)) yield* page;
     },
-    load: () => coordinator.load(),
+    load: () => local.load(),
   };
 }
 
-function checked(system: System, options: EntitiesOptions): EntitiesOptions {
+async function startCoordinator(system: System, options: EntitiesOptions, link: CoordinatorLink): Promise<Coordinator> {
+  const { entities, activeMax = 100_000, handoffTimeout = 1_000 } = options;
+  const { kernel, cluster } = system;
+  await cluster?.allow(EntityHost, 'troupe.entity.Host');
+  await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
+  const store = await openStore(system, options.store);
+  const settings = { definitions: entities.map(({ url, name }) => ({ url, name })), activeMax, handoffTimeout };
+  const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster));
+  link.coordinator = coordinator;
+  const actor = await system
+    .spawn(EntityCoordinator, undefined, { node: kernel.name, offer: PEER_KEY, restart: 'temporary' })
+    .catch(async (error: unknown) => {
+      await store.close();
+      throw error;
+    });
+  await coordinator.start().catch(async (error: unknown) => {
+    await system.stop(actor);
+    throw error;
+  });
+  return coordinator;
+}
+
+function validate(system: System, options: EntitiesOptions): void {
   mustBeObject('the options of startEntities', options);
   mustHaveOnly('startEntities', options, ['entities', 'store', 'activeMax', 'handoffTimeout']);
   const { entities, store, activeMax = 1, handoffTimeout = 0 } = options;
@@ -108,5 +113,4 @@ function checked(system: System, options: EntitiesOptions): EntitiesOptions {
       'one that all processes share: { raft: { processes } } or { postgres }',
       store,
     );
-  return options;
 }

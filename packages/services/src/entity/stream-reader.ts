@@ -3,7 +3,7 @@
 import { mustBeSignal } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
-import { entityError, nameOf } from './errors.ts';
+import { entityError, nameOf, stopped } from './errors.ts';
 import { type Answer, type HostRef, Outcome } from './protocol.ts';
 import { type Request, Router } from './router.ts';
 
@@ -16,6 +16,12 @@ export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDispos
   readonly #abort = (): void => void this.return();
   #opened: Promise<{ readonly host: HostRef; readonly value: unknown }> | undefined = undefined;
   #isClosed = false;
+  /** Whether the reader was closed because its system is stopping. */
+  #isStopped = false;
+  readonly #stop = (): void => {
+    this.#isStopped = true;
+    void this.return();
+  };
 
   constructor(kernel: BareKernel, request: Request, signal: AbortSignal | undefined) {
     mustBeSignal(signal);
@@ -26,11 +32,11 @@ export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDispos
   }
 
   async next(): Promise<IteratorResult<unknown>> {
-    this.#signal?.throwIfAborted();
+    this.#throwIfInterrupted();
     if (this.#isClosed) return DONE;
     try {
       const result = await this.#read();
-      this.#signal?.throwIfAborted();
+      this.#throwIfInterrupted();
       return result.done || this.#isClosed ? await this.return() : result;
     } catch (error) {
       await this.return();
@@ -42,6 +48,7 @@ export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDispos
     if (this.#isClosed) return DONE;
     this.#isClosed = true;
     this.#signal?.removeEventListener('abort', this.#abort);
+    this.#kernel.use(Router).readers?.delete(this.#stop);
     // If this message is lost, the host closes the stream when it has not been read for a while.
     void this.#opened?.then(({ host, value }) => this.#detached(() => host.ask.close(value as number))).catch(() => {});
     return DONE;
@@ -55,8 +62,16 @@ export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDispos
     await this.return();
   }
 
+  #throwIfInterrupted(): void {
+    this.#signal?.throwIfAborted();
+    if (this.#isStopped) throw stopped();
+  }
+
   async #read(): Promise<IteratorResult<unknown>> {
-    const { host, value: id } = await (this.#opened ??= this.#kernel.use(Router).call(this.#request));
+    const router = this.#kernel.use(Router);
+    if (router.readers === undefined) throw stopped();
+    router.readers.add(this.#stop);
+    const { host, value: id } = await (this.#opened ??= router.call(this.#request));
     const reading = this.#detached(() => host.ask.next(id as number, { timeout: Number.POSITIVE_INFINITY }));
     const [outcome, value] = await reading.catch((error: unknown): Answer => {
       if (isTroupeError(error, 'TROUPE_NODE_DOWN') || isTroupeError(error, 'TROUPE_DEAD_REF')) return [Outcome.Moved];

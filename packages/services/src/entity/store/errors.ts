@@ -18,7 +18,8 @@ export async function available<T>(store: string, operation: () => T | Promise<T
   try {
     return await operation();
   } catch (cause) {
-    const { message, code } = cause as { readonly message?: string; readonly code?: string };
+    const { message, code } = (cause ?? {}) as { readonly message?: string; readonly code?: string };
+    if (code === 'TROUPE_ENTITY_STORE_UNAVAILABLE') throw cause;
     const reason = message || code || String(cause);
     throw storeError('TROUPE_ENTITY_STORE_UNAVAILABLE', `The ${store} entity store is unavailable: ${reason}`, cause);
   }

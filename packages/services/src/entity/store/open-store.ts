@@ -3,6 +3,7 @@
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { PLACEMENT_OPTIONS } from '@troupe/replication';
 import type { EntityStore } from './entity-store.ts';
+import { available } from './errors.ts';
 import { memoryStore } from './memory-store.ts';
 import type { PostgresStoreOptions } from './postgres-store.ts';
 import type { RaftStoreOptions } from './raft-store.ts';
@@ -24,7 +25,7 @@ const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntitySt
  */
 export async function openStore(system: System, option: EntityStoreOption): Promise<EntityStore> {
   if (option === 'memory') return memoryStore();
-  if (typeof option === 'object' && option !== null && 'claim' in option) return option;
+  if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
   if (typeof option !== 'object' || option === null || Object.keys(option).length !== 1)
     throw optionInvalid('the entity store', EXPECTED, option);
   if ('directory' in option) {
@@ -40,4 +41,15 @@ export async function openStore(system: System, option: EntityStoreOption): Prom
   if (!('postgres' in option)) throw optionInvalid('the entity store', EXPECTED, option);
   mustBeObject('the options of the PostgreSQL store', option.postgres);
   return (await import('./postgres-store.ts')).postgresStore(option.postgres);
+}
+
+/** Wraps the application's own store, so that all its failures reach callers as TROUPE_ENTITY_STORE_UNAVAILABLE. */
+function customStore(store: EntityStore): EntityStore {
+  const names = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'close'] as const;
+  const methods = names.map((name) => {
+    if (typeof store[name] !== 'function')
+      throw optionInvalid(`${name} of the entity store`, 'a function', store[name]);
+    return [name, (...args: unknown[]) => available('custom', () => Reflect.apply(store[name], store, args))];
+  });
+  return Object.fromEntries(methods);
 }

@@ -1,0 +1,136 @@
+/** The main node's record of the shards that this process owns, and of the node that serves each. */
+
+import type { Context } from '@troupe/actors';
+import type { BareKernel, Channel } from '@troupe/actors/host';
+import { EntityHost, type HostSettings } from './actors.ts';
+import { ALL_SHARDS, winnerOf } from './placement.ts';
+import type { HostMessage, HostRef, HostShards, Lease } from './protocol.ts';
+
+type Host = HostRef & { readonly ask: { ready(none: undefined, options: { timeout: number }): Promise<number> } };
+
+export class LocalShards {
+  readonly owned = new Map<number, { readonly node: number; readonly epoch: number }>();
+  private readonly kernel: BareKernel;
+  private readonly settings: HostSettings;
+  private readonly channel: Channel<HostMessage>;
+  private readonly hosts = new Map<number, Host>();
+  /** The nodes that are being removed. */
+  private readonly draining = new Set<number>();
+  /** Caches `nodeOf` by shard, until the nodes change. */
+  private placement: number[] = [];
+
+  constructor(kernel: BareKernel, settings: HostSettings) {
+    this.kernel = kernel;
+    this.settings = settings;
+    this.channel = kernel.control.channel();
+  }
+
+  /** Spawns a node's host as a child of `parent`. @throws (rejects) if the node cannot load the definitions */
+  async addHost(parent: Context, node: number): Promise<void> {
+    const { nodes } = this.kernel;
+    const life = nodes.life(node);
+    const isAlive = (): boolean => life === nodes.life(node) && this.kernel.isUp(node);
+    const options = { node: nodes.nameOf(node), restart: 'temporary' } as const;
+    try {
+      const host = (await parent.spawn(EntityHost, this.settings, options)) as unknown as Host;
+      await host.ask.ready(undefined, { timeout: Number.POSITIVE_INFINITY });
+      if (isAlive()) this.hosts.set(node, host);
+      this.placement = [];
+    } catch (error) {
+      // If the node exited, it gets another host when it is up again.
+      if (isAlive()) throw error;
+    }
+  }
+
+  /** Forgets a node that is down, and its shards. @returns whether it had a host */
+  removeHost(node: number, isFinal: boolean): boolean {
+    if (isFinal) this.draining.delete(node);
+    for (const shard of this.on(node)) this.owned.delete(shard);
+    this.placement = [];
+    return this.hosts.delete(node);
+  }
+
+  /** Stops placing shards on a node. */
+  drain(node: number): void {
+    this.draining.add(node);
+    this.placement = [];
+  }
+
+  on(node: number): number[] {
+    const shards: number[] = [];
+    for (const [shard, owner] of this.owned) if (owner.node === node) shards.push(shard);
+    return shards;
+  }
+
+  /** Returns the shards that should be on another node of this process. */
+  misplaced(): number[] {
+    const shards: number[] = [];
+    for (const [shard, { node }] of this.owned) if (node !== this.nodeOf(shard)) shards.push(shard);
+    return shards;
+  }
+
+  served(): HostShards[] {
+    return [...this.hosts].map(([node, host]) => ({ host, leases: this.on(node).map(this.leaseOf) }));
+  }
+
+  /** Returns the number of active entities and of shards on each node. */
+  async load(): Promise<ReadonlyMap<string, { readonly active: number; readonly shards: number }>> {
+    const loads = [...this.hosts].map(async ([node, host]) => {
+      const active = await host.ask.ready(undefined, { timeout: this.kernel.options.askTimeout });
+      return [this.kernel.nodeName(node), { active, shards: this.on(node).length }] as const;
+    });
+    return new Map(await Promise.all(loads));
+  }
+
+  /** Gives newly claimed shards to their nodes. Resolves with false if a node exited in the meantime. */
+  async assign(all: readonly Lease[]): Promise<boolean> {
+    const assignments = [...Map.groupBy(all, ([shard]) => this.nodeOf(shard))].map(async ([node, leases]) => {
+      const host = this.hosts.get(node);
+      const isAssigned = await this.channel.call(node, { op: 'entity-assign', leases }).then(
+        () => this.hosts.get(node) === host,
+        () => false,
+      );
+      if (isAssigned) for (const [shard, epoch] of leases) this.owned.set(shard, { node, epoch });
+      return isAssigned;
+    });
+    return (await Promise.all(assignments)).every(Boolean);
+  }
+
+  /**
+   * Releases at least one of the owned shards in the list, and resolves with those that it released. They are on one
+   * node, and were ready together, so a slow entity does not keep other shards from their new owners. A node that is
+   * hung is waited for until it is terminated.
+   */
+  async releaseSome(candidates: readonly number[]): Promise<readonly number[]> {
+    const node = candidates.map((shard) => this.owned.get(shard)?.node).find((each) => each !== undefined);
+    if (node === undefined) return [];
+    const leases = candidates.filter((shard) => this.owned.get(shard)?.node === node).map(this.leaseOf);
+    const released = (await this.channel
+      .call(node, { op: 'entity-release', leases, timeout: this.settings.handoffTimeout })
+      .catch(() => leases)) as readonly Lease[];
+    this.forget(released);
+    // A shard that was lost and claimed again in the meantime is still being served.
+    return released.map(([shard]) => shard).filter((shard) => !this.owned.has(shard));
+  }
+
+  forget(leases: readonly Lease[]): void {
+    for (const [shard, epoch] of leases) if (this.owned.get(shard)?.epoch === epoch) this.owned.delete(shard);
+  }
+
+  async broadcast(message: HostMessage): Promise<void> {
+    await Promise.allSettled([...this.hosts.keys()].map((node) => this.channel.call(node, message)));
+  }
+
+  private readonly leaseOf = (shard: number): Lease => [shard, this.owned.get(shard)?.epoch as number];
+
+  /** Entities run on the worker nodes, or on the main node while there is none. */
+  private nodeOf(shard: number): number {
+    if (this.placement.length === 0) {
+      const { nodes } = this.kernel;
+      const workers = [...this.hosts.keys()].filter((node) => node !== 0 && !this.draining.has(node));
+      const names = workers.map((node) => nodes.nameOf(node));
+      this.placement = ALL_SHARDS.map((each) => workers[names.indexOf(winnerOf(each, names) as string)] ?? 0);
+    }
+    return this.placement[shard] as number;
+  }
+}

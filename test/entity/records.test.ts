@@ -1,0 +1,131 @@
+/** Tests the stored format and placement, which must never change, and the migration of state. */
+
+import { defineEntity } from 'troupe/entity';
+import { describe, expect, it } from 'vitest';
+import { type Member, processOf, shardOf } from '../../packages/services/src/entity/placement.ts';
+import { type Disk, newDisk, start } from './fixtures/kit.ts';
+
+const First = defineEntity({ url: 'file:///first/user.ts' }, 'User', {
+  init: () => ({ name: '' }),
+  on: {
+    rename(state, name: string, ctx) {
+      state.name = name;
+      ctx.remind('greet', 1_000, { payload: 'hello', every: 60_000 });
+      return name.length;
+    },
+    greet: (state, greeting: string) => void (state.name += ` ${greeting}`),
+    get: (state) => state,
+  },
+});
+
+/** A later version: it is in another module, and has other handlers in another order. */
+const second = (migrate?: (state: { name: string }, version: number) => { names: string[] }) =>
+  defineEntity({ url: 'file:///second/user.ts' }, 'User', {
+    init: () => ({ names: [] as string[] }),
+    version: 2,
+    ...(migrate && { migrate }),
+    on: { get: (state) => state, add: (state, name: string) => state.names.push(name) },
+  });
+const split = ({ name }: { name: string }, version: number) => ({ names: [...name.split(' '), `v${version}`] });
+
+const RECORD =
+  '9601a45573657201c41381a46e616d65ac416461204c6f76656c6163659196a56772656574a56772656574cb4278cc251f7e8000cdea6000c406a568656c6c6f9192a27231c4010c';
+const ADA = { type: 'User', key: 'ada' };
+const stored = async (disk: Disk) => Buffer.from((await disk.load([ADA]))[0] ?? []).toString('hex');
+const UNREADABLE = { code: 'TROUPE_ENTITY_UNREADABLE' };
+
+async function diskWith(hex: string): Promise<Disk> {
+  const disk = await newDisk();
+  const shard = shardOf(ADA.type, ADA.key);
+  await disk.inner.save([{ ...ADA, shard, epoch: 0, record: Buffer.from(hex, 'hex'), dueAt: undefined }]);
+  return disk;
+}
+
+describe('the stored format', () => {
+  it('cluster-10: gives keys the same shards in every version', () => {
+    const keys = ['', 'ada', 'user:1', 'é\u{1F600}', '\ud800'];
+    expect(keys.map((key) => shardOf('User', key))).toEqual([75, 245, 230, 33, 106]);
+  });
+
+  it('writes the pinned record', async () => {
+    const { system, disk } = await start([First]);
+    await system.entity(First, 'ada').ask.rename('Ada Lovelace', { requestId: 'r1' });
+    expect(await stored(disk)).toBe(RECORD);
+  });
+
+  it('reads the state, request id and reminder of the pinned record', async () => {
+    const { system } = await start([First], { disk: await diskWith(RECORD) });
+    const ada = system.entity(First, 'ada');
+    expect(await ada.ask.rename('ignored', { requestId: 'r1' })).toBe(12);
+    // This save indexes the reminder.
+    expect(await ada.ask.get(undefined, { requestId: 'r2' })).toEqual({ name: 'Ada Lovelace' });
+    await system.advance(1_000);
+    expect(await ada.ask.get()).toEqual({ name: 'Ada Lovelace hello' });
+  });
+
+  it.each([
+    ['a newer format', `9602${RECORD.slice(4)}`],
+    ['a truncated record', RECORD.slice(0, 40)],
+    ['another value', 'c0'],
+  ])('reports %s, and does not overwrite it', async (_, hex) => {
+    const { system, disk } = await start([First], { disk: await diskWith(hex) });
+    await expect(system.entity(First, 'ada').ask.rename('x')).rejects.toMatchObject(UNREADABLE);
+    expect(await stored(disk)).toBe(hex);
+  });
+});
+
+describe('versions of the state', () => {
+  it('cluster-10: migrates a state, saves it with the next change, and hides it from the older version', async () => {
+    const Second = second(split);
+    const { system, disk, stop } = await start([Second], { disk: await diskWith(RECORD) });
+    expect(await system.entity(Second, 'ada').ask.get()).toEqual({ names: ['Ada', 'Lovelace', 'v1'] });
+    expect(disk.saves).toEqual([]);
+    await system.entity(Second, 'ada').ask.add('King');
+    await system.advance(200_000);
+    expect(await system.entity(Second, 'ada').ask.get()).toEqual({ names: ['Ada', 'Lovelace', 'v1', 'King'] });
+    await stop();
+
+    const record = await stored(disk);
+    const older = await start([First], { disk });
+    await expect(older.system.entity(First, 'ada').ask.rename('x')).rejects.toMatchObject({
+      ...UNREADABLE,
+      message: expect.stringContaining('has version 2, but the definition has version 1'),
+    });
+    await older.system.advance(600_000);
+    expect(await stored(disk)).toBe(record);
+  });
+
+  it.each([
+    ['is missing', undefined],
+    ['throws', () => JSON.parse('{')],
+    ['returns a value that cannot be saved', () => ({ names: [Symbol() as never] })],
+  ])('reports a migrate that %s, and keeps the record', async (_, migrate) => {
+    const Second = second(migrate);
+    const { system, disk } = await start([Second], { disk: await diskWith(RECORD) });
+    await expect(system.entity(Second, 'ada').ask.add('x')).rejects.toMatchObject(UNREADABLE);
+    expect(system.logs.map(({ text }) => text)).toContain('an entity could not be activated');
+    expect([await stored(disk), await system.entity(Second, 'other').ask.add('x')]).toEqual([RECORD, 1]);
+  });
+});
+
+describe('placement on processes', () => {
+  const shards = Array.from({ length: 256 }, (_, shard) => shard);
+  const member = (process: string, version: string, isLeaving = false): Member => ({ process, version, isLeaving });
+  const owners = (owner: string | undefined, members: Member[]) =>
+    [...new Set(shards.map((shard) => processOf(shard, owner, members)))].sort();
+
+  it('cluster-5: moves shards only to the newest version during a rolling upgrade', () => {
+    const members = [member('a', '1.10'), member('b', '1.9', true), member('c', '1.9'), member('d', '1.9')];
+    expect(owners('b', members)).toEqual(['a']);
+    expect(owners(undefined, members)).toEqual(['a']);
+    expect(owners('a', members)).toEqual(['a']);
+    expect(owners('c', members)).toEqual(['a', 'c']);
+  });
+
+  it('moves only the shards of a process that joins', () => {
+    const [a, b, c] = [member('a', '1'), member('b', '1'), member('c', '1')];
+    const moved = shards.filter((shard) => processOf(shard, 'a', [a, b]) !== processOf(shard, 'a', [a, b, c]));
+    expect(moved).toEqual(shards.filter((shard) => processOf(shard, 'a', [a, b, c]) === 'c'));
+    expect(Math.abs(moved.length - 256 / 3)).toBeLessThan(20);
+  });
+});
