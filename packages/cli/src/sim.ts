@@ -25,7 +25,7 @@ import {
   failureText,
   inSandbox,
   inShell,
-  loadSimulation,
+  loadAnySimulation,
   mustBeReplayable,
   progressText,
   reportText,
@@ -198,7 +198,7 @@ function writeFiles(parsed: Arguments, { name, found, shrunk }: SimulateReport):
 async function list(json: boolean): Promise<number> {
   const protocols = await Promise.all(
     SIMULATION_NAMES.map(async (name) => {
-      const { simulation, bugs } = await loadSimulation(name);
+      const { simulation, bugs } = await loadAnySimulation(name);
       return {
         name,
         explorable: simulation.exploration !== undefined,

@@ -1,15 +1,14 @@
-import { coreRunnable, SANDBOX_DEFAULTS, simulate } from '@troupe/sim';
+import { SANDBOX_DEFAULTS, simulate } from '@troupe/sim';
 import { describe, expect, it } from 'vitest';
-import { loadSimulation } from './load.ts';
 import { SIMULATION_NAMES } from './registry.ts';
+import { load } from './runnable.ts';
 
 /** Seeds per protocol. Every fiftieth seed is run twice to check determinism. */
 const SEEDS = Number(process.env['TROUPE_SIM_SEEDS'] ?? 101);
 
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
   it('has a valid definition', async () => {
-    const { simulation } = await loadSimulation(name);
-    expect(coreRunnable(simulation).name).toBe(name);
+    expect((await load({ simulation: name })).name).toBe(name);
   });
 
   it('is deterministic, violates no property and reaches every "sometimes" condition', async () => {
