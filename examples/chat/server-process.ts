@@ -1,0 +1,27 @@
+/** Runs the chat in a child process, so that a check can kill it. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+
+export interface ServerProcess extends AsyncDisposable {
+  readonly url: URL;
+  /** Resolves with the exit code, which is null if the signal killed the process. */
+  kill(signal: NodeJS.Signals): Promise<number | null>;
+}
+
+export async function startServer(directory: string, port = '0'): Promise<ServerProcess> {
+  const args = [join(import.meta.dirname, 'main.ts'), '--serve', '--port', port, '--directory', directory];
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  const exited = once(child, 'exit');
+  const kill = async (signal: NodeJS.Signals): Promise<number | null> => {
+    child.kill(signal);
+    return (await exited)[0];
+  };
+  for await (const line of createInterface(child.stdout)) {
+    const url = /^Listening on (\S+)/.exec(line)?.[1];
+    if (url !== undefined)
+      return { url: new URL(url), kill, [Symbol.asyncDispose]: async () => void (await kill('SIGKILL')) };
+  }
+  throw new Error(`The chat server exited with code ${(await exited)[0]} before it was listening.`);
+}
