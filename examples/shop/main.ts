@@ -12,6 +12,7 @@ import { Progress } from './run/progress.ts';
 import { formatReport, type Report } from './run/report.ts';
 import { generateCarts, generateProducts } from './run/workload.ts';
 import { ALERTS } from './services/monitor.ts';
+import { Payment } from './services/payments.ts';
 import { NODES, openShop } from './shop.ts';
 
 const options = parseOptions();
@@ -40,9 +41,9 @@ const [{ statuses, failures }, killed] = await Promise.all([
   causeIncidents(system, shop, progress),
 ]);
 const seconds = (performance.now() - began) / 1_000;
-if (options.isTampering) await shop.payments.propose({ kind: 'charge', key: 'tampered', order: 'none', cents: 1 });
+if (options.isTampering) await system.entity(Payment, 'none').ask.charge(1);
 
-const books = await readBooks(shop);
+const books = await readBooks(system, shop);
 const findings = audit({ products, carts: options.orders, statuses }, books);
 const report: Report = {
   orders: options.orders,
@@ -51,7 +52,7 @@ const report: Report = {
   seconds,
   killed,
   alerts,
-  refunds: books.ledger.refunds,
+  refunds: books.refunds,
   expiredReservations: books.stock.expired,
   redeliveredEvents: books.queue.redelivered,
   audit: findings,

@@ -1,14 +1,14 @@
 /** The order flow. Each step names its compensation, and Troupe runs them in reverse order if a later step fails. */
 import type { Context, RefOf } from 'troupe';
 import type { Fence } from 'troupe/lock';
-import { attach, type RaftDefinition } from 'troupe/raft';
+import { attach } from 'troupe/raft';
 import { defineSaga, StepRejection, steps } from 'troupe/saga';
 import { findProduct, invalidateProduct } from './services/catalog.ts';
 import type { Card, Gateway } from './services/gateway.ts';
-import { Inventory } from './services/inventory.ts';
+import { Inventory, type InventoryCommand } from './services/inventory.ts';
 import type { Verdict } from './services/machine.ts';
 import { Orders } from './services/orders.ts';
-import { Payments } from './services/payments.ts';
+import { Payment } from './services/payments.ts';
 import { Queue } from './services/queue.ts';
 import type { RegistryRef } from './services/registry.ts';
 
@@ -38,7 +38,7 @@ export const OrderSaga = defineSaga(
         if (product === null) throw new StepRejection('unknown product');
         if (product.available === 0) throw new StepRejection('out of stock');
         const cents = product.cents * quantity;
-        const { spent = 0 } = await submit(ctx, Orders, { kind: 'open', user, fence });
+        const { spent = 0 } = accepted(await ctx.entity(Orders, user).ask.open(fence));
         if (spent + cents > SPENDING_LIMIT_CENTS) throw new StepRejection('over the spending limit');
         return { cents };
       },
@@ -47,7 +47,7 @@ export const OrderSaga = defineSaga(
     .step('reserve', {
       async action({ data: { sku, quantity }, key, ctx }) {
         try {
-          await submit(ctx, Inventory, { kind: 'reserve', key, sku, quantity });
+          await updateInventory(ctx, { kind: 'reserve', key, sku, quantity });
           return { reservation: key };
         } catch (error) {
           // The cached product showed stock that is gone.
@@ -55,34 +55,34 @@ export const OrderSaga = defineSaga(
           throw error;
         }
       },
-      compensate: ({ key, ctx }) => submit(ctx, Inventory, { kind: 'release', key }),
+      compensate: ({ key, ctx }) => updateInventory(ctx, { kind: 'release', key }),
       retry,
     })
     .step('pay', {
-      async action({ id, data: { card, confirmMilliseconds }, results, key, attempt, env, ctx }) {
+      async action({ id, data: { card, confirmMilliseconds }, results, attempt, env, ctx }) {
         const { cents } = results.validate;
         const gateway = (await env.registry.ask.lookup('gateway')) as RefOf<typeof Gateway>;
         const declined = await gateway.ask.authorize({ card, cents, attempt });
         if (declined !== null) throw new StepRejection(declined);
         if (confirmMilliseconds > 0) await ctx.sleep(confirmMilliseconds);
-        await submit(ctx, Payments, { kind: 'charge', key, order: id, cents });
+        accepted(await ctx.entity(Payment, id).ask.charge(cents));
       },
-      compensate: ({ key, ctx }) => submit(ctx, Payments, { kind: 'refund', key }),
+      compensate: ({ id, ctx }) => ctx.entity(Payment, id).ask.refund(),
       retry,
     })
     .step('buy', {
       async action({ results, key, ctx }) {
-        await submit(ctx, Inventory, { kind: 'buy', key, reservation: results.reserve.reservation });
+        await updateInventory(ctx, { kind: 'buy', key, reservation: results.reserve.reservation });
       },
-      compensate: ({ key, ctx }) => submit(ctx, Inventory, { kind: 'return', key }),
+      compensate: ({ key, ctx }) => updateInventory(ctx, { kind: 'return', key }),
       retry,
     })
     .parallel('create', {
-      async action({ id, data: { user, sku, quantity, fence }, results, key, ctx }) {
+      async action({ id, data: { user, sku, quantity, fence }, results, ctx }) {
         const order = { id, user, sku, quantity, cents: results.validate.cents };
-        await submit(ctx, Orders, { kind: 'create', key, order, fence });
+        accepted(await ctx.entity(Orders, user).ask.create({ order, fence }));
       },
-      compensate: ({ key, ctx }) => submit(ctx, Orders, { kind: 'cancel', key }),
+      compensate: ({ id, data: { user }, ctx }) => ctx.entity(Orders, user).ask.cancel(id),
       retry,
     })
     .step('notify', {
@@ -95,13 +95,13 @@ export const OrderSaga = defineSaga(
     }),
 );
 
-/** Applies a command to a replicated service. A rejected command has changed nothing, so the step is not retried. */
-async function submit<Command, Query, Result extends Verdict, Answer>(
-  ctx: Context,
-  machine: RaftDefinition<Command, Query, Result, Answer>,
-  command: NoInfer<Command>,
-): Promise<Result> {
-  const result = await (await attach(ctx, { machine })).propose(command);
+async function updateInventory(ctx: Context, command: InventoryCommand): Promise<void> {
+  const inventory = await attach(ctx, { machine: Inventory });
+  accepted(await inventory.propose(command));
+}
+
+/** Fails the step if a service rejected its request. Such a request has changed nothing, so the step is not retried. */
+function accepted<Result extends Verdict>(result: Result): Result {
   if (result.rejected !== undefined) throw new StepRejection(result.rejected);
   return result;
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { System } from 'troupe';
 import * as cache from 'troupe/cache';
 import { SnowflakeIds } from 'troupe/clocks';
+import { startEntities } from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
@@ -13,7 +14,7 @@ import { Inventory, type Product } from './services/inventory.ts';
 import { Mailer, MailServer } from './services/mailer.ts';
 import { Monitor } from './services/monitor.ts';
 import { Orders } from './services/orders.ts';
-import { Payments } from './services/payments.ts';
+import { Payment } from './services/payments.ts';
 import { Queue } from './services/queue.ts';
 import { Registry } from './services/registry.ts';
 
@@ -22,7 +23,10 @@ export const USUAL_PAYMENT_LIMIT = 100_000;
 
 export type Shop = Awaited<ReturnType<typeof openShop>>;
 
-/** Opens a new shop with its data in `directory`. Disposing of it stops the services in reverse order. */
+/**
+ * Opens a new shop with its data in `directory`.
+ * Disposing of it stops the services, except the entities, which stop with the system.
+ */
 export async function openShop(system: System, directory: string, products: readonly Product[]) {
   await using resources = new AsyncDisposableStack();
   const on = (name: string) => ({ nodes: NODES, storage: { directory: join(directory, name) } });
@@ -31,10 +35,10 @@ export async function openShop(system: System, directory: string, products: read
     return resources.use(await raft.start(system, { machine, nodes, storage: { ...storage, create: true } }));
   };
 
+  const store = { directory: join(directory, 'entities') };
+  const entities = await startEntities(system, { entities: [Orders, Payment], store });
   const config = resources.use(new raft.KeyValueStore(await replicate(Config)));
   const inventory = await replicate(Inventory);
-  const payments = await replicate(Payments);
-  const orders = await replicate(Orders);
   const queue = await replicate(Queue);
   const locks = resources.use(await lock.start(system, { ...on('locks'), requestTimeout: 30_000 }));
   const catalog = resources.use(await cache.start(system, { nodes: NODES, ttl: 2_000, near: { ttl: 200 } }));
@@ -60,6 +64,6 @@ export async function openShop(system: System, directory: string, products: read
   }
 
   const owned = resources.move();
-  const services = { config, inventory, payments, orders, queue, catalog, mailServer, sagas };
+  const services = { config, inventory, entities, queue, catalog, mailServer, sagas };
   return { checkout, ...services, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }

@@ -1,10 +1,12 @@
 /** Compares the records of the services with each other, and with the outcomes that the customers saw. */
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { System } from 'troupe';
 import type { SagaStatus } from 'troupe/saga';
 import { SPENDING_LIMIT_CENTS } from '../order-saga.ts';
 import type { Product, Stock } from '../services/inventory.ts';
-import type { Order } from '../services/orders.ts';
-import type { Ledger } from '../services/payments.ts';
+import { type Order, Orders } from '../services/orders.ts';
+import { Payment } from '../services/payments.ts';
 import type { QueueStats } from '../services/queue.ts';
 import type { Shop } from '../shop.ts';
 
@@ -13,7 +15,9 @@ const READ = { timeout: 60_000 };
 /** The final state of every service. */
 export interface Books {
   readonly stock: Stock;
-  readonly ledger: Ledger;
+  /** The amount that each order has been charged, unless it was refunded. */
+  readonly charged: ReadonlyMap<string, number>;
+  readonly refunds: number;
   readonly orders: readonly Order[];
   readonly queue: QueueStats;
   readonly mailed: ReadonlySet<string>;
@@ -27,21 +31,30 @@ export interface Expectations {
 }
 
 /** Waits until the mailers have emptied the queue, or a minute has passed, and then reads every service. */
-export async function readBooks(shop: Shop): Promise<Books> {
+export async function readBooks(system: System, shop: Shop): Promise<Books> {
   const deadline = Date.now() + READ.timeout;
   while ((await shop.queue.read(null, READ)).backlog > 0 && Date.now() < deadline) await sleep(100);
+  const orders = await readEach(shop.entities.keys(Orders), (user) => system.entity(Orders, user).ask.list());
+  const payments = await readEach(shop.entities.keys(Payment), async (id) => {
+    return { id, ...(await system.entity(Payment, id).ask.read()) };
+  });
   return {
     stock: await shop.inventory.read({}, READ),
-    ledger: await shop.payments.read(null, READ),
-    orders: await shop.orders.read(null, READ),
+    charged: new Map(payments.filter(({ isRefunded }) => !isRefunded).map(({ id, cents }) => [id, cents])),
+    refunds: payments.filter(({ cents, isRefunded }) => isRefunded && cents > 0).length,
+    orders: orders.flat(),
     queue: await shop.queue.read(null, READ),
     mailed: await shop.mailServer.ask.sent(),
   };
 }
 
+async function readEach<T>(keys: AsyncIterable<string>, read: (key: string) => Promise<T>): Promise<T[]> {
+  return await Readable.from(keys).map(read, { concurrency: 256 }).toArray();
+}
+
 /** Returns the discrepancies that each check found. The audit passes if all lists are empty. */
 export function audit({ products, carts, statuses }: Expectations, books: Books): Record<string, string[]> {
-  const { stock, ledger, orders, mailed } = books;
+  const { stock, charged, orders, mailed } = books;
   const completed = [...statuses].filter(([, status]) => status === 'completed');
   const oncePerCompleted = totals(completed, ([id]) => [id, 1]);
   const ordered = totals(orders, ({ sku, quantity }) => [sku, quantity]);
@@ -58,7 +71,7 @@ export function audit({ products, carts, statuses }: Expectations, books: Books)
       oncePerCompleted,
       totals(orders, ({ id }) => [id, 1]),
     ),
-    'payments match the orders': differences(due, ledger.charged),
+    'payments match the orders': differences(due, charged),
     'sold items match the orders': differences(
       ordered,
       totals(stock.products.values(), ({ sku, sold }) => [sku, sold]),

@@ -25,6 +25,9 @@ export async function causeIncidents(system: System, shop: Shop, progress: Progr
   await progress.reached(0.45);
   await limitPayments(USUAL_PAYMENT_LIMIT);
   await progress.reached(0.7);
-  await kill(NODES.find((node) => !killed.includes(node)) as string, 'which has a replica of every service');
+  await kill(
+    NODES.find((node) => !killed.includes(node)) as string,
+    'which has entities and a replica of every Raft group',
+  );
   return killed;
 }

@@ -33,7 +33,7 @@ interface State extends Stock {
   checkedAt: number;
 }
 
-type Command =
+export type InventoryCommand =
   | { readonly kind: 'add'; readonly products: readonly Product[] }
   | ({ readonly kind: 'reserve'; readonly key: string } & Items)
   | { readonly kind: 'buy'; readonly key: string; readonly reservation: string }
@@ -50,7 +50,7 @@ export const Inventory = defineRaft(
       barrier: new Map(),
       checkedAt: 0,
     }),
-    apply(state: State, command: Command, { time }): Verdict {
+    apply(state: State, command: InventoryCommand, { time }): Verdict {
       expire(state, time);
       switch (command.kind) {
         case 'add':

@@ -1,4 +1,4 @@
-/** The parts that the shop's replicated state machines share. */
+/** The parts that the shop's services share. */
 import { ticks } from 'troupe/protocol';
 import { plainFromBytes, plainToBytes, type RaftSettings, type StateMachine } from 'troupe/raft';
 
