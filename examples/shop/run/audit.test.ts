@@ -9,7 +9,7 @@ const stock = (available: number, sold: number) => ({
   reservations: new Map(),
   expired: 0,
 });
-const ledger = (charged: Record<string, number>) => ({ charged: new Map(Object.entries(charged)), refunds: 0 });
+const charged = (cents: Record<string, number>) => new Map(Object.entries(cents));
 const statuses = (second: 'compensated' | 'failed') =>
   new Map([
     ['1', 'completed'],
@@ -22,7 +22,8 @@ const consistent: Expectations & Books = {
   carts: 2,
   statuses: statuses('compensated'),
   stock: stock(4, 1),
-  ledger: ledger({ 1: 40_000 }),
+  charged: charged({ 1: 40_000 }),
+  refunds: 0,
   orders: [order],
   queue: { backlog: 0, redelivered: 0 },
   mailed: new Set(['1']),
@@ -33,7 +34,7 @@ const faults: Record<string, Partial<typeof consistent>> = {
   'every cart has its own order id': { carts: 3 },
   'every failed order was compensated': { statuses: statuses('failed') },
   'the order book has exactly the completed orders': { orders: [] },
-  'payments match the orders': { ledger: ledger({ 1: 40_000, 2: 40_000 }) },
+  'payments match the orders': { charged: charged({ 1: 40_000, 2: 40_000 }) },
   'sold items match the orders': { stock: stock(4, 2) },
   'all other items are in stock': { stock: stock(3, 1) },
   'nothing was oversold': { products: [{ ...tea, available: 0 }] },
