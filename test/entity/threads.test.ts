@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
-import { startEntities } from 'troupe/entity';
+import { defineEntity, startEntities } from 'troupe/entity';
 import { expect, it, onTestFinished } from 'vitest';
-import { Counter } from './fixtures/counter.ts';
+import { Blob, Counter } from './fixtures/counter.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `user:${index}`);
 
@@ -49,4 +49,18 @@ it('keeps the order of calls while nodes come and go, and their state through a 
   expect(listed).toEqual(['last', ...KEYS].sort());
   expect(await restarted.entity(Counter, 'last').ask.get()).toBe(7);
   expect(await restarted.entity(Counter, 'user:0').ask.get()).toBe(counts[0]);
+});
+
+it('starts again after a node could not load a definition, and saves and loads many large states together', async () => {
+  await using system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'error', handleSigterm: false });
+  const url = import.meta.resolve('./fixtures/counter.ts');
+  const Missing = defineEntity({ url }, 'Missing', { init: () => ({}), on: {} });
+  await expect(startEntities(system, { entities: [Missing], store: 'memory' })).rejects.toMatchObject({
+    code: 'TROUPE_DEFINITION_MISSING',
+  });
+  await startEntities(system, { entities: [Blob], store: 'memory' });
+  await Promise.all(KEYS.map((key, index) => system.entity(Blob, key).ask.fill(1_000_000 + index)));
+  await system.kill('n1');
+  const sizes = await Promise.all(KEYS.map((key) => system.entity(Blob, key).ask.size()));
+  expect(sizes).toEqual(KEYS.map((_, index) => 1_000_000 + index));
 });

@@ -17,6 +17,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   cluster: () => import('./cluster.ts'),
   commit: () => import('./commit.ts'),
   dht: () => import('./dht.ts'),
+  entity: () => import('./entity.ts'),
   lock: () => import('./lock.ts'),
   membership: () => import('./membership.ts'),
   paxos: () => import('./paxos.ts'),

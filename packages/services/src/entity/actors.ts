@@ -1,11 +1,11 @@
 /** The actors through which other nodes and processes reach a node's entities and a process's coordinator. */
 
 import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
-import { type DeferredReply, deferReply } from '@troupe/actors/host';
+import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/host';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
-import { findEntityType } from './define-entity.ts';
+import { type EntityType, findEntityType } from './define-entity.ts';
 import type { Member } from './placement.ts';
-import type { Answer, Call, HostShards } from './protocol.ts';
+import type { Answer, Call, HostShards, Lease } from './protocol.ts';
 import { ShardHost } from './shard-host.ts';
 
 export interface HostSettings {
@@ -14,8 +14,11 @@ export interface HostSettings {
   readonly handoffTimeout: number;
 }
 
-interface HostProtocol {
-  ready(): number;
+export interface HostProtocol {
+  /** Loads the definitions. */
+  start(): void;
+  /** Counts the active entities. */
+  active(): number;
   call(call: Call): Answer | undefined;
   next(stream: number): Answer | undefined;
   close(stream: number): void;
@@ -27,36 +30,40 @@ function deferred(ctx: Context, run: (reply: DeferredReply) => void): undefined 
   if (reply !== undefined) run(reply);
 }
 
+/** Replies with the result of `work`, which runs outside the actor so that the actor can take its next message. */
+const replyLater = (ctx: Context, work: () => unknown): undefined =>
+  deferred(ctx, (reply) => {
+    const working = ctx.cell.kernel.current.as(undefined, async () => work());
+    working.then((value) => reply.reply(value)).catch((error: unknown) => reply.fail(error));
+  });
+
+/** @throws (rejects) TROUPE_MODULE_LOAD, TROUPE_DEFINITION_MISSING */
+async function loadType({ host }: BareKernel, url: string, name: string): Promise<EntityType> {
+  if (findEntityType(url, name) === undefined) await host.load(url);
+  const type = findEntityType(url, name);
+  if (type !== undefined) return type;
+  throw actorError(
+    'TROUPE_DEFINITION_MISSING',
+    `${url} defines no entity named '${name}'. Call defineEntity at the top level of the module.`,
+  );
+}
+
 /** One per node. Callers bound their own pending calls, so its mailbox needs no backpressure. */
-export const EntityHost: Definition<[HostSettings], { settings: HostSettings; failure: unknown }, HostProtocol> =
-  defineActor(import.meta, 'EntityHost', {
-    init: (settings: HostSettings) => ({ settings, failure: undefined as unknown }),
+export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> = defineActor(
+  import.meta,
+  'EntityHost',
+  {
+    init: (settings: HostSettings) => settings,
     mailbox: { capacity: 2 ** 24 },
-    hooks: {
-      async started(state, ctx) {
-        const { definitions, activeMax } = state.settings;
-        const loads = definitions.map(async ({ url, name }) => {
-          if (findEntityType(url, name) === undefined) await ctx.cell.kernel.host.load(url);
-          const type = findEntityType(url, name);
-          if (type !== undefined) return type;
-          throw actorError(
-            'TROUPE_DEFINITION_MISSING',
-            `${url} defines no entity named '${name}'. Call defineEntity at the top level of the module.`,
-          );
-        });
-        await Promise.all(loads).then(
-          (types) => hostOf(ctx).configure(types, activeMax),
-          (error: unknown) => (state.failure = error),
+    hooks: { stopped: ({ handoffTimeout }, _reason, ctx) => hostOf(ctx).releaseAll(handoffTimeout) },
+    on: {
+      start: ({ definitions, activeMax }, _none: undefined, ctx) => {
+        const [{ kernel }, host] = [ctx.cell, hostOf(ctx)];
+        return replyLater(ctx, async () =>
+          host.configure(await Promise.all(definitions.map(({ url, name }) => loadType(kernel, url, name))), activeMax),
         );
       },
-      stopped: ({ settings }, _reason, ctx) => hostOf(ctx).releaseAll(settings.handoffTimeout),
-    },
-    on: {
-      /** Resolves with the number of active entities, or rejects if the definitions could not be loaded. */
-      ready({ failure }, _none: undefined, ctx) {
-        if (failure !== undefined) throw failure;
-        return hostOf(ctx).activeCount;
-      },
+      active: (_state, _none: undefined, ctx) => hostOf(ctx).activeCount,
       call: (_state, call: Call, ctx) => deferred(ctx, (reply) => hostOf(ctx).receive(call, reply)),
       next: (_state, stream: number, ctx) =>
         deferred(ctx, (reply) =>
@@ -66,11 +73,14 @@ export const EntityHost: Definition<[HostSettings], { settings: HostSettings; fa
         ctx.cell.kernel.current.as(undefined, () => hostOf(ctx).streams.close(stream)),
     },
     rejects: () => true,
-  }) as never;
+  },
+) as never;
 
 /** What a process reports about itself. */
 export interface PeerStatus extends Member {
   readonly hosts: readonly HostShards[];
+  /** The leases that it has recently released to another process, which may still be claiming them. */
+  readonly handedOver: readonly { readonly to: string; readonly lease: Lease }[];
 }
 
 /** The requests between the coordinators of two processes. */
@@ -85,11 +95,6 @@ export interface PeerProtocol {
 export type PeerRef = Ref<PeerProtocol>;
 
 const linkOf = (ctx: Context): Coordinating => ctx.cell.kernel.use(CoordinatorLink).started;
-const forward = (ctx: Context, request: (coordinator: PeerProtocol) => unknown): undefined =>
-  deferred(ctx, (reply) => {
-    const asking = ctx.cell.kernel.current.as(undefined, async () => request(linkOf(ctx)));
-    asking.then((value) => reply.reply(value)).catch((error: unknown) => reply.fail(error));
-  });
 
 /** One per process, on the main node. It is the parent of the hosts, so it stops after them. */
 export const EntityCoordinator: Definition<[], object, PeerProtocol> = defineActor(import.meta, 'EntityCoordinator', {
@@ -99,10 +104,10 @@ export const EntityCoordinator: Definition<[], object, PeerProtocol> = defineAct
     stopped: (_state, _reason, ctx) => linkOf(ctx).stop(),
   },
   on: {
-    status: (_state, _none: undefined, ctx) => forward(ctx, (coordinator) => coordinator.status()),
+    status: (_state, _none: undefined, ctx) => replyLater(ctx, () => linkOf(ctx).status()),
     release: (_state, request: Parameters<PeerProtocol['release']>[0], ctx) =>
-      forward(ctx, (coordinator) => coordinator.release(request)),
-    changed: (_state, _none: undefined, ctx) => forward(ctx, (coordinator) => coordinator.changed()),
+      replyLater(ctx, () => linkOf(ctx).release(request)),
+    changed: (_state, _none: undefined, ctx) => replyLater(ctx, () => linkOf(ctx).changed()),
   },
   rejects: () => true,
 }) as never;

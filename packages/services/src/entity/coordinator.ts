@@ -42,6 +42,7 @@ export class Coordinator implements Coordinating, KernelListener {
   private readonly parent = Promise.withResolvers<Context>();
   /** Rounds run one at a time. */
   private last: Promise<unknown> = Promise.resolve();
+  private handedOver: (PeerStatus['handedOver'][number] & { readonly until: number })[] = [];
   private isRoundQueued = false;
   private timer: Timer | undefined = undefined;
   private failure: unknown = undefined;
@@ -125,13 +126,20 @@ export class Coordinator implements Coordinating, KernelListener {
   }
 
   status(): PeerStatus {
-    return { ...this.member, hosts: this.local.served() };
+    const now = this.kernel.timers.now();
+    this.handedOver = this.handedOver.filter(({ until }) => until > now);
+    return { ...this.member, hosts: this.local.served(), handedOver: this.handedOver };
   }
 
   async release({ to, shards }: Parameters<PeerProtocol['release']>[0]): Promise<readonly number[]> {
     await this.peers?.refresh();
     const { member, members } = this;
-    return this.local.releaseSome(shards.filter((shard) => processOf(shard, member.process, members) === to));
+    const theirs = shards.filter((shard) => processOf(shard, member.process, members) === to);
+    const owners = new Map(theirs.map((shard) => [shard, this.local.owned.get(shard)]));
+    const released = await this.local.releaseSome(theirs);
+    const until = this.kernel.timers.now() + GRACE;
+    for (const shard of released) this.handedOver.push({ to, lease: [shard, owners.get(shard)?.epoch ?? 0], until });
+    return released;
   }
 
   async changed(): Promise<void> {

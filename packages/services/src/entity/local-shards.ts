@@ -1,12 +1,12 @@
 /** The main node's record of the shards that this process owns, and of the node that serves each. */
 
-import type { Context } from '@troupe/actors';
+import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
-import { EntityHost, type HostSettings } from './actors.ts';
+import { EntityHost, type HostProtocol, type HostSettings } from './actors.ts';
 import { ALL_SHARDS, winnerOf } from './placement.ts';
 import type { HostMessage, HostRef, HostShards, Lease } from './protocol.ts';
 
-type Host = HostRef & { readonly ask: { ready(none: undefined, options: { timeout: number }): Promise<number> } };
+type Host = HostRef & Ref<Pick<HostProtocol, 'start' | 'active'>>;
 
 export class LocalShards {
   readonly owned = new Map<number, { readonly node: number; readonly epoch: number }>();
@@ -33,7 +33,7 @@ export class LocalShards {
     const options = { node: nodes.nameOf(node), restart: 'temporary' } as const;
     try {
       const host = (await parent.spawn(EntityHost, this.settings, options)) as unknown as Host;
-      await host.ask.ready(undefined, { timeout: Number.POSITIVE_INFINITY });
+      await host.ask.start(undefined, { timeout: Number.POSITIVE_INFINITY });
       if (isAlive()) this.hosts.set(node, host);
       this.placement = [];
     } catch (error) {
@@ -76,7 +76,7 @@ export class LocalShards {
   /** Returns the number of active entities and of shards on each node. */
   async load(): Promise<ReadonlyMap<string, { readonly active: number; readonly shards: number }>> {
     const loads = [...this.hosts].map(async ([node, host]) => {
-      const active = await host.ask.ready(undefined, { timeout: this.kernel.options.askTimeout });
+      const active = await host.ask.active();
       return [this.kernel.nodeName(node), { active, shards: this.on(node).length }] as const;
     });
     return new Map(await Promise.all(loads));

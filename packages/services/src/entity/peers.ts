@@ -7,6 +7,7 @@
 
 import type { Cluster, System } from '@troupe/actors';
 import type { PeerProtocol, PeerRef, PeerStatus } from './actors.ts';
+import type { Lease } from './protocol.ts';
 
 export const PEER_KEY = 'troupe/entities';
 const STATUS_TIMEOUT = 1_000;
@@ -51,12 +52,21 @@ export class Peers {
     return this.listed.every((ref) => this.known.get(this.cluster.processOf(ref))?.ref === ref);
   }
 
-  /** Returns the peer with the highest epoch for each shard that a peer serves. */
+  /**
+   * Returns the peer with the highest epoch for each shard that a peer serves. A shard that is moving to a peer counts as
+   * that peer's, because a second claim would make the peer's first calls fail.
+   */
   owners(): ReadonlyMap<number, { readonly process: string; readonly epoch: number }> {
     const owners = new Map<number, { readonly process: string; readonly epoch: number }>();
-    for (const { status } of this.all)
-      for (const [shard, epoch] of status.hosts.flatMap(({ leases }) => leases))
-        if (epoch > (owners.get(shard)?.epoch ?? 0)) owners.set(shard, { process: status.process, epoch });
+    const note = (process: string, [shard, epoch]: Lease): void => {
+      if (epoch > (owners.get(shard)?.epoch ?? 0)) owners.set(shard, { process, epoch });
+    };
+    const statuses = this.all.map(({ status }) => status);
+    for (const { process, hosts } of statuses)
+      for (const lease of hosts.flatMap(({ leases }) => leases)) note(process, lease);
+    const staying = statuses.flatMap(({ process, isLeaving }) => (isLeaving ? [] : [process]));
+    for (const { to, lease } of statuses.flatMap(({ handedOver }) => handedOver))
+      if (staying.includes(to)) note(to, lease);
     return owners;
   }
 

@@ -75,7 +75,8 @@ export function encodeRecord(type: string, version: number, { state, reminders, 
 
 /** @throws Error if the record is malformed, of another type, or has a newer format. */
 export function decodeRecord(type: string, record: Uint8Array): Image & { readonly version: number } {
-  const fields: unknown = packr.unpack(record);
+  // msgpackr adds a property to its input, after which the store's own array could not be sent to a node.
+  const fields: unknown = packr.unpack(record.subarray());
   const [format, stored, version, state, reminders, requests] = Array.isArray(fields) ? fields : [];
   if (format !== FORMAT) throw new Error(`Its record has format ${format}, but this version reads format ${FORMAT}.`);
   const isValid =

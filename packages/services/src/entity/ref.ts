@@ -96,11 +96,11 @@ export function refMaker(
   return (kernel, key) => {
     if (typeof key !== 'string' || key.length > KEY_LENGTH_MAX)
       throw optionInvalid('the key of an entity', `a string of at most ${KEY_LENGTH_MAX} characters`, key);
-    return new Ref({ kernel, type, key }, prototypes) as never;
+    return new EntityReference({ kernel, type, key }, prototypes) as never;
   };
 }
 
-class Ref {
+class EntityReference {
   readonly #target: Target;
   readonly #prototypes: Readonly<Record<'tell' | 'ask' | 'stream', object>>;
   readonly key: string;
