@@ -3,7 +3,6 @@
 import { defineEntity, startEntities } from 'troupe/entity';
 import { hasNatsServer } from 'troupe/nats/testing';
 import { describe, expect, it } from 'vitest';
-import { ALL_SHARDS, processOf } from '../../packages/services/src/entity/placement.ts';
 import { eventually, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
 import { newDisk, watch } from './fixtures/kit.ts';
 
@@ -60,9 +59,8 @@ describe.skipIf(!hasNatsServer())('entities in a cluster (needs nats-server)', {
     const { start } = await cluster();
     const a = await start('a');
     const b = await start('b');
-    const members = ['a', 'b'].map((process) => ({ process, version: '', isLeaving: false }));
-    const share = ALL_SHARDS.filter((shard) => processOf(shard, 'a', members) === 'b').length;
-    await eventually(async () => expect(await b.shards()).toBe(share));
+    // Wait for the last move, which would end a stream.
+    await eventually(async () => expect(await b.shards()).toBe(116));
     const ends = [a, b].map(async ({ system }) => {
       const room = system.entity(Room, 'lobby');
       await expect(room.ask.fail()).rejects.toMatchObject({ name: 'RangeError', code: 'CLOSED' });

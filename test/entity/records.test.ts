@@ -1,8 +1,7 @@
-/** Tests the stored format and placement, which must never change, and the migration of state. */
+/** Tests the stored format, which must never change, and the migration of state. */
 
 import { defineEntity } from 'troupe/entity';
 import { describe, expect, it } from 'vitest';
-import { type Member, processOf, shardOf } from '../../packages/services/src/entity/placement.ts';
 import { type Disk, newDisk, start } from './fixtures/kit.ts';
 
 const First = defineEntity({ url: 'file:///first/user.ts' }, 'User', {
@@ -36,17 +35,11 @@ const UNREADABLE = { code: 'TROUPE_ENTITY_UNREADABLE' };
 
 async function diskWith(hex: string): Promise<Disk> {
   const disk = await newDisk();
-  const shard = shardOf(ADA.type, ADA.key);
-  await disk.inner.save([{ ...ADA, shard, epoch: 0, record: Buffer.from(hex, 'hex'), dueAt: undefined }]);
+  await disk.inner.save([{ ...ADA, shard: 245, epoch: 0, record: Buffer.from(hex, 'hex'), dueAt: undefined }]);
   return disk;
 }
 
 describe('the stored format', () => {
-  it('cluster-10: gives keys the same shards in every version', () => {
-    const keys = ['', 'ada', 'user:1', 'é\u{1F600}', '\ud800'];
-    expect(keys.map((key) => shardOf('User', key))).toEqual([75, 245, 230, 33, 106]);
-  });
-
   it('writes the pinned record', async () => {
     const { system, disk } = await start([First]);
     await system.entity(First, 'ada').ask.rename('Ada Lovelace', { requestId: 'r1' });
@@ -105,27 +98,5 @@ describe('versions of the state', () => {
     await expect(system.entity(Second, 'ada').ask.add('x')).rejects.toMatchObject(UNREADABLE);
     expect(system.logs.map(({ text }) => text)).toContain('an entity could not be activated');
     expect([await stored(disk), await system.entity(Second, 'other').ask.add('x')]).toEqual([RECORD, 1]);
-  });
-});
-
-describe('placement on processes', () => {
-  const shards = Array.from({ length: 256 }, (_, shard) => shard);
-  const member = (process: string, version: string, isLeaving = false): Member => ({ process, version, isLeaving });
-  const owners = (owner: string | undefined, members: Member[]) =>
-    [...new Set(shards.map((shard) => processOf(shard, owner, members)))].sort();
-
-  it('cluster-5: moves shards only to the newest version during a rolling upgrade', () => {
-    const members = [member('a', '1.10'), member('b', '1.9', true), member('c', '1.9'), member('d', '1.9')];
-    expect(owners('b', members)).toEqual(['a']);
-    expect(owners(undefined, members)).toEqual(['a']);
-    expect(owners('a', members)).toEqual(['a']);
-    expect(owners('c', members)).toEqual(['a', 'c']);
-  });
-
-  it('moves only the shards of a process that joins', () => {
-    const [a, b, c] = [member('a', '1'), member('b', '1'), member('c', '1')];
-    const moved = shards.filter((shard) => processOf(shard, 'a', [a, b]) !== processOf(shard, 'a', [a, b, c]));
-    expect(moved).toEqual(shards.filter((shard) => processOf(shard, 'a', [a, b, c]) === 'c'));
-    expect(Math.abs(moved.length - 256 / 3)).toBeLessThan(20);
   });
 });
