@@ -8,13 +8,15 @@ export const HEAD_BYTES = 8_192;
 
 /** Source maps, minified files, build caches and lock files. */
 const GENERATED_NAME = /(\.map|[.-]min\.\w+|\.tsbuildinfo|\.lock|-lock\.(json|yaml)|npm-shrinkwrap\.json)$/;
+/** The caches that build tools and test runners keep in `node_modules`. They contain source maps under any name. */
+const TOOL_CACHE = /node_modules[\\/]\.([\w-]*cache|vite)[\\/]/;
 const MINIFIABLE_NAME = /\.([cm]?js|css|json|svg)$/;
 /** Code with a longer average line is minified. */
 const LINE_LENGTH_MAX = 500;
 
 /** @param isAll whether generated files are counted too */
 export function kindOf(path: string, bytes: Buffer, isAll: boolean): FileKind {
-  if (!isAll && GENERATED_NAME.test(path)) return 'generated';
+  if (!isAll && (GENERATED_NAME.test(path) || TOOL_CACHE.test(path))) return 'generated';
   const head = bytes.subarray(0, HEAD_BYTES);
   const encoding = encodingOf(head);
   if (encoding === undefined) return 'binary';

@@ -23,7 +23,7 @@ on several threads. Kills one thread halfway and recovers. Then checks the resul
   --nodes N    The number of worker threads. Default: 4.
   --kill NODE  The node to kill, or none. Default: n2, or n1 if there is only one node.
   --top N      How many of the most frequent identifiers to show. Default: 10.
-  --all        Also counts generated files: source maps, minified code and lock files.
+  --all        Also counts generated files: source maps, minified code, tool caches and lock files.
   --json       Prints one JSON object. Use \`npm start --silent\` to suppress npm's own output.
 
 Exit code: 0 if the counts are equal, 1 if they differ or an error occurs, 2 for a usage error, 130 after Ctrl+C.

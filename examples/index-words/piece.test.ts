@@ -1,6 +1,6 @@
-import { mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Counted, countPiece, cut, type Piece } from './piece.ts';
 import type { File } from './walk.ts';
@@ -13,6 +13,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 function write(name: string, text: string | Buffer): File {
   const path = join(folder, name);
+  mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, text);
   const { size, mtimeMs } = statSync(path);
   return { path, size, modified: mtimeMs };
@@ -48,12 +49,12 @@ describe('pieces', () => {
   });
 
   it('skip generated files unless all files are wanted', () => {
-    const names = ['a.js.map', 'a.min.js', 'package-lock.json'];
+    const names = ['a.js.map', 'a.min.js', 'package-lock.json', 'node_modules/.vitest-cache/0de248'];
     const files = [...names.map((name) => write(name, 'CAAC')), write('bundle.js', 'e=1;'.repeat(500))];
-    files.push(write('prose.md', 'word '.repeat(500)));
+    files.push(write('.cache/node_modules/.pnpm/prose.md', 'word '.repeat(500)));
     const { counts, skipped } = countAll(pieces(files, 100));
-    expect([[...counts], skipped]).toEqual([[['word', 500]], Array(4).fill('generated')]);
-    expect(Object.fromEntries(countAll(pieces(files, 100, true), true).counts)).toEqual({ CAAC: 3, e: 500, word: 500 });
+    expect([[...counts], skipped]).toEqual([[['word', 500]], Array(5).fill('generated')]);
+    expect(Object.fromEntries(countAll(pieces(files, 100, true), true).counts)).toEqual({ CAAC: 4, e: 500, word: 500 });
   });
 
   it('combine small files and split large ones', () => {
