@@ -10,8 +10,8 @@ const FAILURE_ODDS = 8;
 const FAILURES = ['an operation fails', 'a failed operation has taken effect', 'a failed operation takes effect later'];
 
 export interface Disk {
-  /** The last record that was committed for each key. */
-  readonly records: Map<string, Uint8Array | undefined>;
+  /** The last record that was committed for each key, as Latin-1 text. */
+  readonly records: Map<string, string>;
   readonly reached: Set<string>;
   /** Cleared to end the faults. */
   isFaulty: boolean;
@@ -40,7 +40,7 @@ export function faultyStore(inner: EntityStore, world: ActorWorld<unknown>, disk
     const fenced = await inner.save(changes);
     if (fenced.length > 0) disk.reached.add('a save is fenced off');
     for (const [index, { key, record }] of changes.entries())
-      if (!fenced.includes(index)) disk.records.set(key, record);
+      if (!fenced.includes(index)) disk.records.set(key, Buffer.from(record ?? []).toString('latin1'));
     return fenced;
   }
   return {

@@ -16,8 +16,6 @@ const REMINDER_TICKS = 10_000;
 
 /** What the entity simulation has observed during a run. */
 export interface EntityObserved extends Calls, Disk {
-  /** The number of tells that have been checked against the store. */
-  checked: number;
   /** The states at the end of the run, by key. */
   readonly last: Map<string, JournalState>;
 }
@@ -53,17 +51,14 @@ export function entitySimulation(layers: StoreLayers = {}): ActorSimulation<Enti
       reached: new Set(),
       records: new Map(),
       isFaulty: false,
-      checked: 0,
       last: new Map(),
     }),
     run: (system, world) => run(system, world, layers),
     always: {
       [PROPERTIES.gate]({ actors, observed }) {
         const reports = actors(Witness)[0]?.state.reports ?? [];
-        for (const { key, id } of reports.slice(observed.checked))
-          if (!Buffer.from(observed.records.get(key) ?? []).includes(id)) return `${key} has not saved ${id}`;
-        observed.checked = reports.length;
-        return true;
+        const early = reports.find(({ key, id }) => !observed.records.get(key)?.includes(id));
+        return early === undefined || `${early.key} has not saved ${early.id}`;
       },
     },
     finally: {
