@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { expect, it } from 'vitest';
-import { startServer } from '../../examples/chat/server-process.ts';
+import { startServer } from './server-process.ts';
 
 const executablePath = (process.env['PATH'] ?? '')
   .split(delimiter)
