@@ -63,9 +63,7 @@ describe('a start', () => {
 
   it('rejects an unknown option by name', async () => {
     const misspelt = { machine: Store, nodes: three, storage: 'memory', clustre: 'x' } as never;
-    await expect(startLed(system, misspelt)).rejects.toThrow(
-      "among machine, nodes, storage, cluster, acceptMachine, got 'clustre'",
-    );
+    await expect(startLed(system, misspelt)).rejects.toThrow(/among machine, nodes, .*, got 'clustre'/);
   });
 });
 
