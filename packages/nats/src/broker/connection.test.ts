@@ -143,6 +143,19 @@ describe.skipIf(!hasNatsServer())('connections (needs nats-server)', { timeout: 
       await expect(start(broker, options)).rejects.toMatchObject({ code: 'TROUPE_CLUSTER_AUTH' });
   });
 
+  it('retry after a reset, to report why the server rejects them', async () => {
+    await using broker = await startNats({ jetStream: false, config: 'authorization { token: secret }' });
+    await using proxy = await startProxy(broker.urls[0] as string);
+    proxy.reset(3);
+    await expect(start({ urls: [proxy.url] }, { token: 'wrong' })).rejects.toMatchObject({
+      code: 'TROUPE_CLUSTER_AUTH',
+    });
+    proxy.reset(Infinity);
+    await expect(start({ urls: [proxy.url] }, { connectTimeout: 500 })).rejects.toMatchObject({
+      code: 'TROUPE_CLUSTER_UNREACHABLE',
+    });
+  });
+
   it('report a server that is down or does not respond', async () => {
     await using broker = await startNats({ jetStream: false });
     await using proxy = await startProxy(broker.urls[0] as string);

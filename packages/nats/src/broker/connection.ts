@@ -1,11 +1,15 @@
 /** Opens connections to NATS, and turns the client's errors into Troupe's without revealing credentials. */
 
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import * as client from '@nats-io/transport-node';
 import { plainError } from '@troupe/actors';
 import { clusterError } from '../errors.ts';
 import type { Settings } from '../options.ts';
 import { subjectsOf } from './subjects.ts';
+
+/** The pause between two attempts to open the first connection. */
+const RETRY_DELAY_MS = 50;
 
 /**
  * Connects to one of the servers. The connection then reconnects forever, and leaves an unresponsive server well within
@@ -44,9 +48,21 @@ export async function openConnection(settings: Settings, label: string): Promise
     try {
       return await client.connect(options);
     } catch (error) {
-      if (!(error instanceof client.TimeoutError) || performance.now() >= until) throw connectError(error, settings);
+      const isInconclusive = error instanceof client.TimeoutError || isReset(error);
+      if (!isInconclusive || performance.now() >= until) throw connectError(error, settings);
+      await sleep(RETRY_DELAY_MS);
     }
   }
+}
+
+/**
+ * A reset can hide the server's reason, so it is worth another attempt:
+ * 1. In TLS 1.3 the client finishes its handshake and sends CONNECT before the server checks the client's certificate.
+ * 2. The server sends an alert and closes the socket with CONNECT unread, which resets the connection.
+ * 3. The client may see the reset before it reads the alert.
+ */
+function isReset(error: unknown): boolean {
+  return /\b(ECONNRESET|EPIPE)\b/.test(plainError(error).message);
 }
 
 /** @throws TROUPE_CLUSTER_AUTH */
@@ -84,6 +100,11 @@ function connectError(error: unknown, { servers, connectTimeout }: Settings): Er
     );
   if (/tls|ssl|cert|doesn't exist/i.test(message))
     return failure('TROUPE_CLUSTER_AUTH', `TLS failed (${message}). Check the tls option and the server's certificate`);
+  if (isReset(error))
+    return failure(
+      'TROUPE_CLUSTER_UNREACHABLE',
+      'the server reset the connection. Check its log, and the tls option if it requires a client certificate',
+    );
   const why =
     error instanceof client.TimeoutError
       ? `no response within ${connectTimeout} ms`

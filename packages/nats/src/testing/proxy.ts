@@ -11,6 +11,8 @@ export interface LoopbackProxy extends AsyncDisposable {
   cut(): void;
   /** Ends a cut. The connections that lost data are closed, so their clients reconnect. */
   heal(): void;
+  /** Answers the next `count` connections with a TCP reset. */
+  reset(count: number): void;
 }
 
 /**
@@ -22,6 +24,7 @@ export async function startProxy(target: string): Promise<LoopbackProxy> {
   const port = Number(target.slice(target.lastIndexOf(':') + 1));
   const sockets = new Set<Socket>();
   let isCut = false;
+  let resetsLeft = 0;
   const forward = (from: Socket, to: Socket): void => {
     sockets.add(from);
     from.on('data', (bytes) => {
@@ -38,6 +41,11 @@ export async function startProxy(target: string): Promise<LoopbackProxy> {
     for (const socket of sockets) socket.destroy();
   };
   const server = createServer({ noDelay: true }, (client) => {
+    if (resetsLeft > 0) {
+      resetsLeft--;
+      client.resetAndDestroy();
+      return;
+    }
     const upstream = connect({ host: '127.0.0.1', port, noDelay: true });
     forward(client, upstream);
     forward(upstream, client);
@@ -51,6 +59,9 @@ export async function startProxy(target: string): Promise<LoopbackProxy> {
     heal() {
       if (isCut) closeAll();
       isCut = false;
+    },
+    reset(count) {
+      resetsLeft = count;
     },
     async [Symbol.asyncDispose]() {
       closeAll();
