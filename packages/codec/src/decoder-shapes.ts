@@ -7,6 +7,7 @@
  */
 
 import type { ByteReader } from './byte-reader.ts';
+import { Constants, interned } from './code-generation.ts';
 import { KnownText } from './known-text.ts';
 import { Malformed } from './malformed.ts';
 import { sparse } from './rules.ts';
@@ -148,7 +149,7 @@ type Build = (source: FieldSource) => object;
 function fromTemplate(names: readonly string[]): Build {
   const template = { ...Object.fromEntries(names.map((name) => [name, null])) };
   // Property keys are interned strings, which makes each store faster.
-  const keys = names.map((name) => Object.keys({ [name]: null })[0] as string);
+  const keys = names.map(interned);
   return (source) => {
     const object: Record<string, unknown> = { ...template };
     for (let index = 0; index < keys.length; index++) object[keys[index] as string] = source.read();
@@ -174,9 +175,6 @@ function generate(keys: readonly string[]): Build | undefined {
   return made;
 }
 
-/**
- * Keys are quoted with `JSON.stringify` to prevent code injection. `__proto__` is a computed key, so it stays a field.
- */
 function generateNew(keys: readonly string[]): Build | undefined {
   // Inline the most common field types: small integers and short strings. Each field gets its own type feedback.
   const reads = keys.map(
@@ -188,20 +186,14 @@ else if (token === ${Token.Uint32} && at + 5 <= end && (field${index} = view.get
 else if ((token & 0xe0) === 0xa0) { field${index} = text${index}.read(source, view, at, token & 31); at += 1 + (token & 31); }
 else { source.position = at; field${index} = source.read(); at = source.position; }`,
   );
-  const fields = keys.map(
-    (key, index) => `${key === '__proto__' ? '["__proto__"]' : JSON.stringify(key)}: field${index}`,
-  );
+  const constants = new Constants();
   const code = `${keys.map((_, index) => `const text${index} = new KnownText();`).join('\n')}
 return (source) => {
 const { view, end } = source;
 let at = source.position, token;
 ${reads.join('\n')}
 source.position = at;
-return { ${fields.join(', ')} };
+return ${constants.literal(keys)};
 };`;
-  try {
-    return new Function('KnownText', code)(KnownText) as Build;
-  } catch {
-    return undefined;
-  }
+  return constants.run<Build>(code, { KnownText });
 }

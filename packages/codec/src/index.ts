@@ -1,3 +1,4 @@
+export { keepTextOutOfCode } from './code-generation.ts';
 export { Copier, type CopierOptions } from './copier.ts';
 export { Decoder, type DecoderOptions } from './decoder.ts';
 export { ENCODER_DEFAULTS, Encoder, type EncoderOptions } from './encoder.ts';
@@ -6,6 +7,7 @@ export { CODEC_ERRORS, type CodecErrorCode } from './errors.ts';
 export type { HiddenClasses, SetFlags } from './hidden-classes.ts';
 export { type InspectionUtil, type ReferenceHook, type ValueInspector, valueInspector } from './inspector.ts';
 export { type Moved, move, share } from './marks.ts';
+export { isPlainMessagePack } from './plain-message-pack.ts';
 export { DEPTH_MAX } from './rules.ts';
 export type { Sendable } from './sendable.ts';
 export { SHAPES_MAX } from './wire.ts';

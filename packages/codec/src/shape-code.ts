@@ -5,6 +5,7 @@
  * If the host forbids code generation, the codec keeps using its loops.
  */
 
+import { Constants } from './code-generation.ts';
 import type { Copier } from './copier.ts';
 import type { Encoder } from './encoder.ts';
 import type { ValueInspector } from './inspector.ts';
@@ -47,17 +48,19 @@ export interface ShapeCopier extends Matcher {
 }
 
 export function generateWriter(keys: readonly string[], inspector: ValueInspector): ShapeWriter | undefined {
+  const constants = new Constants();
   const fields = keys.map((key, index) =>
     writeField(
-      `value[${quoted(key)}]`,
+      `value[${constants.key(key)}]`,
       `at = text${index}.write(out, field, at);`,
       `if (level === 0 && typeof field === 'object') encoder.hold(value);
-encoder.steps[level] = ${quoted(key)};
+encoder.steps[level] = ${constants.key(key)};
 at = encoder.write(field, at, site${index});`,
     ),
   );
   return compile<ShapeWriter>(
     keys,
+    constants,
     inspector,
     `write: (encoder, out, value, at, level) => { const { view, limit } = out; let field;\n${fields.join('\n')}\nreturn at; },
 model, sites: [${keys.map((_, index) => `site${index}`)}], texts: [${keys.map((_, index) => `text${index}`)}], tree: undefined,`,
@@ -91,8 +94,9 @@ at |= 0;`;
 }
 
 export function generateCopier(keys: readonly string[], inspector: ValueInspector): ShapeCopier | undefined {
+  const constants = new Constants();
   const fields = keys.map((key, index) => {
-    const name = quoted(key);
+    const name = constants.key(key);
     return `field = copy[${name}];
 if (typeof field !== 'number' && typeof field !== 'string' && typeof field !== 'boolean') {
   copier.steps[level] = ${name};
@@ -102,74 +106,66 @@ if (typeof field !== 'number' && typeof field !== 'string' && typeof field !== '
   });
   return compile<ShapeCopier>(
     keys,
+    constants,
     inspector,
-    `flat: ${flatCopier(keys)},
+    `flat: ${flatCopier(keys, constants)},
 shallow: (value) => ({ ...value }),
 deepen: (copier, copy, level) => { let field;\n${fields.join('\n')}\n},`,
   );
 }
 
 /** Returns the source code of `ShapeCopier.flat`. It stops trying once a field of the shape has held an object. */
-function flatCopier(keys: readonly string[]): string {
+function flatCopier(keys: readonly string[], constants: Constants): string {
   const fields = keys.map(
-    (key, index) => `const field${index} = value[${quoted(key)}];
+    (key, index) => `const field${index} = value[${constants.key(key)}];
 if (typeof field${index} === 'object' ? field${index} !== null : typeof field${index} === 'function' || typeof field${index} === 'symbol') {
   isFlat = false;
   return undefined;
 }`,
   );
-  const literal = keys.map((key, index) => `${key === '__proto__' ? '["__proto__"]' : quoted(key)}: field${index}`);
+  const first = constants.key(keys[0] as string);
   // A hidden class does not cover index keys. They would come first in `for...in`.
   return `((isFlat) => (value) => {
-if (!isFlat || inspector.isProxy(value) || ${isNotPlain('value', keys)} || !model.hasClassOf(value)) return undefined;
-for (const key in value) if (key === ${quoted(keys[0] as string)}) break; else return undefined;
+if (!isFlat || inspector.isProxy(value) || ${isNotPlain('value', first)} || !model.hasClassOf(value)) return undefined;
+for (const key in value) if (key === ${first}) break; else return undefined;
 ${fields.join('\n')}
-return { ${literal.join(', ')} };
+return ${constants.literal(keys)};
 })(true)`;
-}
-
-/** Quotes a key for generated code. `JSON.stringify` prevents code injection. */
-export function quoted(key: string): string {
-  return JSON.stringify(key);
 }
 
 /** The declarations that the code from `isNotPlain` needs. */
 export const PLAIN = 'const { getPrototypeOf, prototype } = Object, absent = Symbol();';
 
 /**
- * Returns source code that tests whether `object` is not a plain object with this shape's first key.
+ * Returns source code that tests whether `object` is not a plain object with the key that the expression
+ * `firstKey` gives.
  *
  * Looking up an absent key tells the optimizing compiler the hidden class, which turns `getPrototypeOf` into a
  * constant. The first key is tested earlier so that objects of other classes, such as refs, do not pollute that type
  * feedback.
  */
-export function isNotPlain(object: string, keys: readonly string[]): string {
-  return `!(${quoted(keys[0] as string)} in ${object}) || absent in ${object} || getPrototypeOf(${object}) !== prototype`;
+export function isNotPlain(object: string, firstKey: string): string {
+  return `!(${firstKey} in ${object}) || absent in ${object} || getPrototypeOf(${object}) !== prototype`;
 }
 
 function compile<Code extends Matcher>(
   keys: readonly string[],
+  constants: Constants,
   inspector: ValueInspector,
   methods: string,
 ): Code | undefined {
   // The loop comes last because it lists all keys. For a buffer at this site, that would create a string per byte.
-  const source = `'use strict';
-${PLAIN}
+  const source = `${PLAIN}
 const model = new ObjectModel(inspector, keys, (value) => ({ ...value }));
 ${keys.map((_, index) => `const text${index} = new TextSite(), site${index} = new ShapeSite();`).join('\n')}
 return {
 matches: (value) => {
-  if (${isNotPlain('value', keys)}) return false;
+  if (${isNotPlain('value', constants.key(keys[0] as string))}) return false;
   let count = 0;
   for (const key in value) count++;
   return count === ${keys.length} && model.isMatch(value);
 },
 ${methods}
 };`;
-  try {
-    const given = { keys, inspector, ObjectModel, TextSite, ShapeSite };
-    return new Function(...Object.keys(given), source)(...Object.values(given)) as Code;
-  } catch {
-    return undefined;
-  }
+  return constants.run<Code>(source, { keys, inspector, ObjectModel, TextSite, ShapeSite });
 }

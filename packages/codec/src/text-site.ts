@@ -4,6 +4,7 @@
  */
 
 import type { ByteWriter } from './byte-writer.ts';
+import { type Constants, interned } from './code-generation.ts';
 
 /** With the one-byte header, this length fills four 32-bit words. */
 const LENGTH_MAX = 15;
@@ -25,10 +26,11 @@ export class TextSite {
   /**
    * Source code equivalent to `write` for the cached string. `field`, `at`, `out`, `view` and `limit` must be in scope.
    */
-  get source(): string {
+  source(constants: Constants): string {
     const { length } = this;
     const other = 'at = out.string(field, at);';
     if (length === 0 || this.changes === CHANGES_MAX) return other;
+    if (!constants.inlinesText) return `at = ${constants.name(this)}.write(out, field, at);`;
     const words = [this.word0, this.word1, this.word2, this.word3].slice(0, Math.ceil(length / 4));
     const stores = words.map((word, index) => `view.setInt32(at + ${4 * index}, ${word});`).join(' ');
     return `if (field === ${JSON.stringify(this.text)} && at + 16 <= limit) { ${stores} at += ${length}; } else ${other}`;
@@ -59,7 +61,7 @@ export class TextSite {
 
   private keep(out: ByteWriter, text: string, at: number, end: number): void {
     this.changes++;
-    this.text = text.length < SLICE_LENGTH_MIN ? text : nameOf(text);
+    this.text = text.length < SLICE_LENGTH_MIN ? text : interned(text);
     this.length = end - at;
     const bytes = new Uint8Array(16);
     bytes.set(out.bytes.subarray(at, end));
@@ -69,9 +71,4 @@ export class TextSite {
     this.word2 = view.getInt32(8);
     this.word3 = view.getInt32(12);
   }
-}
-
-/** Interns a string by using it as a property key. The result is not a slice, and is identical to an equal literal. */
-function nameOf(text: string): string {
-  return Object.keys({ [text]: 0 })[0] as string;
 }

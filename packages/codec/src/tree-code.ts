@@ -9,10 +9,11 @@
  */
 
 import type { ByteWriter } from './byte-writer.ts';
+import { Constants } from './code-generation.ts';
 import { LISTINGS_PER_MODEL } from './models.ts';
 import type { ValueRules } from './rules.ts';
 import { SeenObjects } from './seen-objects.ts';
-import { isNotPlain, PLAIN, quoted, type ShapeWriter, writeField } from './shape-code.ts';
+import { isNotPlain, PLAIN, type ShapeWriter, writeField } from './shape-code.ts';
 import type { Shape, ShapeSite } from './shape-trie.ts';
 import { TextSite } from './text-site.ts';
 import { ONE_BYTE_SHAPES, Token } from './wire.ts';
@@ -132,7 +133,7 @@ const GIVE_UP = `return ${MISS};`;
 
 /** The source code of a function, with the shapes and models that it refers to. */
 class TreeSource {
-  private readonly given: object[] = [];
+  private readonly constants = new Constants();
   private readonly body: string | undefined;
   private parts = 0;
   private fields = 0;
@@ -146,15 +147,13 @@ class TreeSource {
     return this.body === undefined;
   }
 
-  equals({ body, given }: TreeSource): boolean {
-    return body === this.body && given.every((object, index) => object === this.given[index]);
+  equals({ body, constants }: TreeSource): boolean {
+    return body === this.body && constants.equals(this.constants);
   }
 
-  compile(rules: ValueRules): TreeCode {
-    const source = `'use strict';
-${PLAIN}
+  compile(rules: ValueRules): TreeCode | undefined {
+    const source = `${PLAIN}
 const { inspector, arrays } = rules, classes = inspector.hiddenClasses();
-const [${this.given.map((_, index) => `given${index}`)}] = given;
 return (out, value, at) => {
 if (inspector.isProxy(value)) return ${OTHER};
 const { view, limit } = out;
@@ -163,11 +162,7 @@ at |= 0;
 ${this.body}
 return at;
 };`;
-    return new Function('rules', 'given', 'SeenObjects', source)(rules, this.given, SeenObjects) as TreeCode;
-  }
-
-  private name(object: object): string {
-    return `given${this.given.push(object) - 1}`;
+    return this.constants.run<TreeCode>(source, { rules, SeenObjects });
   }
 
   /**
@@ -176,19 +171,21 @@ return at;
    */
   private record(shape: Shape<ShapeWriter> | undefined, object: string, otherwise: string): string | undefined {
     if (shape?.code === undefined || this.fields + shape.keys.length > FIELDS_MAX) return undefined;
+    const { constants } = this;
     const { keys } = shape;
     const { model, sites, texts } = shape.code;
     if (model.object === undefined) return undefined;
     this.fields += keys.length;
     const fields = keys.map((key, index) => {
       const site = sites[index] as Site;
-      return this.part(`${object}[${quoted(key)}]`, texts[index] as TextSite, site, site.hasList);
+      return this.part(`${object}[${constants.key(key)}]`, texts[index] as TextSite, site, site.hasList);
     });
+    const first = constants.key(keys[0] as string);
     // A hidden class does not cover index keys. They would come first in `for...in`, so checking the first key is
     // enough.
-    return `if (${isNotPlain(object, keys)} || !classes.areSame(${object}, ${this.name(model.object)})) ${otherwise}
-for (const key in ${object}) if (key === ${quoted(keys[0] as string)}) break; else ${otherwise}
-field = ${this.name(shape)}.id;
+    return `if (${isNotPlain(object, first)} || !classes.areSame(${object}, ${constants.name(model.object)})) ${otherwise}
+for (const key in ${object}) if (key === ${first}) break; else ${otherwise}
+field = ${constants.name(shape)}.id;
 if (field < 0) ${otherwise}
 if (field < ${ONE_BYTE_SHAPES} && at < limit) view.setUint8(at++, 0x40 | field);
 else at = out.recordHeader(field, at);
@@ -207,7 +204,7 @@ if (typeof field !== 'object' || inspector.isProxy(field) || (seen ??= new SeenO
 ${container}`;
     return writeField(
       value,
-      text.source,
+      text.source(this.constants),
       `if (typeof field === 'boolean') at = out.byte(field ? ${Token.True} : ${Token.False}, at);
 else if (field === null) at = out.byte(${Token.Nil}, at);
 else if (field === undefined) at = out.undefined(at);

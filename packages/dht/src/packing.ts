@@ -1,4 +1,5 @@
 /** Versioned MessagePack: an array whose first element is the format version. */
+import { isPlainMessagePack } from '@troupe/codec';
 import type { TroupeError } from '@troupe/protocol';
 import { Packr } from 'msgpackr';
 import { errorOf, failure } from './errors.ts';
@@ -20,6 +21,7 @@ export function packVersioned(fields: readonly unknown[]): Uint8Array {
 
 /** @throws TROUPE_DHT_RECORD_MALFORMED */
 export function unpackVersioned(bytes: Uint8Array): unknown[] {
+  if (!isPlainMessagePack(bytes)) throw malformed('it is not plain MessagePack');
   let fields: unknown;
   try {
     // msgpackr attaches a property to its input, so it gets a view of its own.

@@ -7,6 +7,7 @@
  *
  * A status is an index into `SAGA_STATUSES` or `STEP_STATUSES`.
  */
+import { isPlainMessagePack } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
 import { Packr } from 'msgpackr';
 import { SAGA_STATUSES, type SagaRecord, STEP_STATUSES, type StepError, type StepRecord } from './record.ts';
@@ -59,6 +60,7 @@ export function decodeWrite(bytes: Uint8Array): SagaWrite {
 }
 
 function unpackArray(bytes: Uint8Array): unknown[] {
+  if (!isPlainMessagePack(bytes)) throw malformedRecord('it is not plain MessagePack');
   let fields: unknown;
   try {
     // msgpackr attaches a property to its input, so it gets a view of its own.

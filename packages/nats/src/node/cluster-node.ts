@@ -6,6 +6,7 @@
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
 import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
 import { tick } from '@troupe/cluster';
+import { keepTextOutOfCode } from '@troupe/codec';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../options.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
@@ -71,6 +72,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
   private nextEpoch: number;
 
   constructor(setup: NodeSetup, life: number, bus: Bus) {
+    keepTextOutOfCode();
     this.setup = setup;
     this.bus = bus;
     this.process = setup.self.process;

@@ -5,7 +5,7 @@
 
 import * as util from 'node:util';
 import { optionInvalid } from '@troupe/actors';
-import { Decoder, Encoder, valueInspector } from '@troupe/codec';
+import { Decoder, Encoder, isPlainMessagePack, valueInspector } from '@troupe/codec';
 import { Packr } from 'msgpackr';
 import { entityError } from './errors.ts';
 
@@ -75,6 +75,7 @@ export function encodeRecord(type: string, version: number, { state, reminders, 
 
 /** @throws Error if the record is malformed, of another type, or has a newer format. */
 export function decodeRecord(type: string, record: Uint8Array): Image & { readonly version: number } {
+  if (!isPlainMessagePack(record)) throw new Error('Its record is malformed.');
   // msgpackr adds a property to its input, after which the store's own array could not be sent to a node.
   const fields: unknown = packr.unpack(record.subarray());
   const [format, stored, version, state, reminders, requests] = Array.isArray(fields) ? fields : [];
