@@ -8,7 +8,12 @@ import { runStep } from './step.ts';
 import { listSteps, REPORTS } from './steps.ts';
 
 const { values } = parseArgs({
-  options: { passed: { type: 'string', default: '0' }, failed: { type: 'string', multiple: true, default: [] } },
+  options: {
+    passed: { type: 'string', default: '0' },
+    failed: { type: 'string', multiple: true, default: [] },
+    /** The seconds that installation took. */
+    elapsed: { type: 'string', default: '0' },
+  },
 });
 let passed = Number(values.passed);
 /** The names of the steps that failed before this program started. */
@@ -17,8 +22,8 @@ let failed = failedSteps.length;
 const failures: string[] = [];
 const skipped: string[] = [];
 
-/** CI kills a run after 90 minutes and loses its results, so stop well before that. */
-const RUN_SECONDS = 70 * 60;
+/** CI kills a run after 90 minutes and loses its results, so stop before that. */
+const RUN_SECONDS = 87 * 60 - Number(values.elapsed);
 
 const steps = listSteps();
 // Remove the reports of an earlier run, so that they are not counted again.

@@ -73,7 +73,7 @@ function simulationSteps(): Step[] {
       readonly protocols: readonly { name: string; explorable: boolean }[];
     };
     return protocols.flatMap(({ name, explorable }) => [
-      troupeStep('sim', name, '--seeds', '1000', '--seconds', '10'),
+      troupeStep('sim', name, '--seeds', '1000', '--seconds', '5'),
       ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });

@@ -14,6 +14,7 @@ const PROGRAM = join(import.meta.dirname, 'programs', 'ends.ts');
 const OWNER = 'cluster/n1';
 /** The program counts as hung after this many milliseconds without output. */
 const SILENT_MAX = 30_000;
+const ENDS = process.env['TROUPE_LONG'] === 'short' ? 3 : 10;
 const root = mkdtempSync(join(tmpdir(), 'troupe-ended-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
@@ -41,9 +42,9 @@ async function end(options: Omit<Ends, 'path' | 'owner' | 'seed'>) {
 
 describe('terminating a thread with a gate', () => {
   for (const [way, ends] of [
-    ['appends', 20],
-    ['opens', 10],
-    ['copies', 10],
+    ['appends', 2 * ENDS],
+    ['opens', ENDS],
+    ['copies', ENDS],
   ] as const)
     it(`keeps the process alive and all acknowledged writes while LMDB ${way}, ${ends} times`, async () => {
       expect(await end({ way, ends, isGuarded: true })).toEqual({ ended: ends, error: '', code: 0, signal: null });

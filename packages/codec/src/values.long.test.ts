@@ -7,7 +7,7 @@ import { dubious, sendable } from './testing/arbitrary-value.fixture.ts';
 import { difference } from './testing/difference.fixture.ts';
 import { nodeInspector as inspector } from './testing/node-inspector.fixture.ts';
 
-const RUNS = 3000;
+const RUNS = process.env['TROUPE_LONG'] === 'short' ? 600 : 3000;
 
 /** Creates a stream over shared memory, like a ring buffer's. */
 function stream() {

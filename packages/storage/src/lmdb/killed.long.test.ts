@@ -15,7 +15,7 @@ import { openVolume } from './open-volume.ts';
 
 const OWNER = 'cluster/n1';
 const PROGRAM = join(import.meta.dirname, 'load.fixture.ts');
-const KILLS = 30;
+const KILLS = process.env['TROUPE_LONG'] === 'short' ? 10 : 30;
 const root = mkdtempSync(join(tmpdir(), 'troupe-killed-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
