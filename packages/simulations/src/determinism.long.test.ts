@@ -3,10 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { SIMULATION_NAMES } from './registry.ts';
 import { load } from './runnable.ts';
 
-/** Seeds per protocol. Every fiftieth seed is run twice to check determinism. */
-const SEEDS = Number(process.env['TROUPE_SIM_SEEDS'] ?? 101);
+/** These simulations have a "sometimes" condition that only a few seeds in a hundred reach, or fewer. */
+const MORE_SEEDS: Readonly<Record<string, number>> = { pbft: 301, 'transaction-three-phase': 1_001 };
 
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
+  // Every fiftieth seed is run twice to check determinism.
+  const seeds = Number(process.env['TROUPE_SIM_SEEDS'] ?? MORE_SEEDS[name] ?? 101);
+
   it('has a valid definition', async () => {
     expect((await load({ simulation: name })).name).toBe(name);
   });
@@ -20,11 +23,11 @@ describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
       argument,
       strategy: 'mixed',
       from: 0,
-      seeds: SEEDS,
+      seeds,
       workers: 1,
     });
     expect(found).toBeUndefined();
-    expect(tally.seeds).toBe(SEEDS);
+    expect(tally.seeds).toBe(seeds);
     expect(Object.entries(tally.sometimes).filter(([, times]) => times === 0)).toEqual([]);
   });
 });
