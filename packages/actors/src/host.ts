@@ -6,6 +6,7 @@
 
 import type { ValueInspector } from '@troupe/codec';
 import type { Cell } from './cell.ts';
+import type { Disk } from './disk/disk.ts';
 import type { FrameType } from './nodes/wire.ts';
 
 /** A time or duration in milliseconds. It may be fractional. */
@@ -116,6 +117,8 @@ export interface Host {
   readonly log: Logger;
   /** Carries frames to other nodes. */
   readonly transport: Transport;
+  /** The disk of the node's process. If it is absent, services use the machine's real disk. */
+  readonly disk?: Disk;
   /** Creates an alarm that calls `ring` when it is due. */
   alarm(ring: () => void): Alarm;
   /** Called just before each message's handler. */

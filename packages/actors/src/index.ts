@@ -51,6 +51,7 @@ export {
   type Signals,
 } from './definition.ts';
 export type { AnyDefinition, Definition, ProtocolFrom, RefOf } from './definition-type.ts';
+export type { Disk } from './disk/disk.ts';
 export { ACTOR_ERRORS, type ActorErrorCode, actorError, Refusal } from './errors.ts';
 export type {
   Alarm,

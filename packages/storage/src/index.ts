@@ -1,8 +1,10 @@
+export type { Disk, TableChange, TableOptions } from '@troupe/actors/host';
 export { STORAGE_ERRORS, type StorageErrorCode } from './errors.ts';
 export { restoreVolume } from './lmdb/copy-volume.ts';
-export { openVolume, type VolumeOptions } from './lmdb/open-volume.ts';
+export { openVolume } from './lmdb/open-volume.ts';
 export { volumesIn } from './lmdb/place.ts';
-export { openTable, type Table, type TableChange, type TableOptions } from './lmdb/table.ts';
+export { openTable, type Table } from './lmdb/table.ts';
+export { localDisk } from './local-disk.ts';
 export { MemoryDisk, type MemoryDiskOptions, type SyncFault } from './memory/memory-disk.ts';
 export {
   type BlobChunk,
@@ -14,5 +16,6 @@ export {
   VOLUME_BOUNDS,
   type Volume,
   type VolumeBounds,
+  type VolumeOptions,
 } from './store.ts';
 export { syncDirectory } from './sync-path.ts';

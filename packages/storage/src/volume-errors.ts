@@ -61,6 +61,21 @@ export function diskFailed(path: string, cause?: unknown): TroupeError {
   );
 }
 
+/** Describes a failed file operation. `action` is a verb, such as `write`. */
+export function fileFailure(action: string, path: string, cause: unknown, isFull: boolean): TroupeError {
+  const advice = isFull ? 'Free some space, then try again.' : (flagAdvice(cause) ?? 'Check the disk and try again.');
+  const message = `Cannot ${action} ${path}: ${(cause as Error).message}. ${advice}`;
+  return storageError(isFull ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED', message, { path }, cause);
+}
+
+export function storeInUse(path: string, process: number): TroupeError {
+  return storageError(
+    'TROUPE_STORAGE_LOCKED',
+    `The store at ${path} is in use by another member in this process. Close the handle or the system that runs it, or use another directory.`,
+    { path, process },
+  );
+}
+
 export function lmdbUnavailable(path: string, cause: unknown): TroupeError {
   const advice = flagAdvice(cause) ?? 'Reinstall the lmdb package, and check that it supports this platform.';
   const message = `Cannot open the volume at ${path} because the lmdb package failed to load: ${String(cause)}. ${advice}`;

@@ -8,6 +8,17 @@ export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
 export { membersAmong } from '../core/peer-table.ts';
+export type { Disk } from '../disk/disk.ts';
+export type { Table, TableChange, TableOptions } from '../disk/table.ts';
+export type {
+  BlobChunk,
+  BlobStatus,
+  LogStore,
+  StoreBatch,
+  SyncOptions,
+  Volume,
+  VolumeOptions,
+} from '../disk/volume.ts';
 export type { Extension, KernelListener } from '../extension.ts';
 export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */

@@ -69,7 +69,7 @@ export class CoreMember<S extends GroupShape> {
     this.state = state;
     this.ctx = ctx;
     this.own = own;
-    this.storage = settings.storage?.(state.start) ?? own.memory;
+    this.storage = settings.storage?.(state.start, { disk: ctx.cell.kernel.host.disk }) ?? own.memory;
     own.records = this.storage === own.memory ? 'memory' : this.storage.lifetime;
     // A killed actor does not run its `stopped` hook.
     ctx.whenOver(() => void this.stopped().catch(() => {}));

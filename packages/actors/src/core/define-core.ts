@@ -7,6 +7,7 @@ import type { Core, CoreShape, IsTied, NodeId, RepliesOf } from '@troupe/protoco
 import type { ActorType } from '../actor-type.ts';
 import type { Context } from '../api/context.ts';
 import { type Definition, defineActor } from '../definition.ts';
+import type { Disk } from '../disk/disk.ts';
 import { actorError } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import { described, mustBeObject, mustHaveOnly, optionInvalid } from '../option.ts';
@@ -30,8 +31,10 @@ export interface CoreSettings<S extends CoreShape> {
   /**
    * Creates the storage for one incarnation of a member. If it is omitted or returns undefined, the member's
    * incarnations share a `memoryStorage`, which is lost when the node exits.
+   *
+   * `host.disk` is the simulated disk in a simulation. Where it is undefined, use `localDisk` from `troupe/storage`.
    */
-  readonly storage?: (start: CoreStart<S>) => CoreStorage<S> | undefined;
+  readonly storage?: (start: CoreStart<S>, host: { readonly disk: Disk | undefined }) => CoreStorage<S> | undefined;
   /**
    * The state machine that applies the core's commands. It is required if the core applies any, and is recreated for
    * each incarnation.

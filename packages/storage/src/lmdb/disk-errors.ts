@@ -17,7 +17,8 @@ const EIO = 5;
 const MARGIN_BYTES = 1024 * 1024;
 const PIECE_BYTES = 1024 * 1024;
 
-function isFull(error: unknown): boolean {
+/** Returns whether an error of Node.js or LMDB means that there is no space left. */
+export function isFull(error: unknown): boolean {
   const { code, errno, message } = error as { code?: unknown; errno?: unknown; message?: unknown };
   // Node.js has no code for EDQUOT, so check the number too.
   return FULL.has(code) || FULL.has(errno) || (code === undefined && message === NO_ROOM);

@@ -13,7 +13,7 @@ import { resolve } from 'node:path';
 import { isTroupeError, type TroupeError } from '@troupe/protocol';
 import { storageError } from '../errors.ts';
 import { removeJournals } from '../journal/journal.ts';
-import type { Volume } from '../store.ts';
+import type { Volume, VolumeOptions } from '../store.ts';
 import { foreignOwner } from '../volume-errors.ts';
 import { Commits } from './commits.ts';
 import { backUp, makeVolume } from './copy-volume.ts';
@@ -25,16 +25,6 @@ import type { ReadContent } from './log-state.ts';
 import { newestTransaction, type ReadVolume, readerOf, readVolume, rewriteMetaPages } from './read-volume.ts';
 import { FENCE_KEY, fenceRecord } from './record.ts';
 import { assertNotStale, recover } from './recover.ts';
-
-/** Options for `openVolume`. */
-export interface VolumeOptions {
-  /** The directory of the volume. It must be on a local disk. */
-  readonly path: string;
-  /** Identifies the member that the data belongs to, such as `cluster-7/n1`. Opening another owner's volume fails. */
-  readonly owner: string;
-  /** Creates a new volume, and fails if the path is in use. Without it, the volume must exist. @default false */
-  readonly create?: boolean;
-}
 
 /**
  * Incremental validations to try while an earlier opening keeps committing. After that, validate under the writer lock.

@@ -8,6 +8,7 @@
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { Table as HostTable, TableChange, TableOptions } from '@troupe/actors/host';
 import { storageError } from '../errors.ts';
 import { diskFailed, diskFull, foreignOwner, volumeEnded } from '../volume-errors.ts';
 import { reasonOf } from './commits.ts';
@@ -29,36 +30,8 @@ const KEY_BYTES_MAX = 1_900;
 /** Validation yields after this many records. */
 const STRIDE = 1_024;
 
-/** Options for `openTable`. */
-export interface TableOptions {
-  /** The directory of the table. It must be on a local disk. */
-  readonly path: string;
-  /** Identifies what the data is for. Opening another owner's table fails. */
-  readonly owner: string;
-}
-
-/** Sets a key to a value, or removes it if the value is undefined. */
-export type TableChange = readonly [key: Uint8Array, value: Uint8Array | undefined];
-
-/** An ordered table on disk. Reads see every commit that has resolved. */
-export interface Table {
-  /** Returns the value of a key. @throws TROUPE_STORAGE_CORRUPT */
-  get(key: Uint8Array): Buffer | undefined;
-  /** Returns up to `limit` rows with keys from `start` (inclusive) to `end` (exclusive), in byte order. */
-  range(start: Uint8Array, end: Uint8Array, limit: number): (readonly [key: Buffer, value: Buffer])[];
-  /** Like `range`, but returns only the keys. */
-  keys(start: Uint8Array, end: Uint8Array, limit: number): Buffer[];
-  /**
-   * Applies changes atomically, and resolves when they are durable. Calls must not overlap. A key has at most 1,900
-   * bytes.
-   *
-   * @throws (rejects) TROUPE_STORAGE_FULL, after which the table is unchanged and still usable.
-   * @throws (rejects) TROUPE_STORAGE_FAILED or TROUPE_STORAGE_REVOKED, after which it must be reopened.
-   */
-  commit(changes: readonly TableChange[]): Promise<void>;
-  /** Waits for the commit in progress, and closes the table. */
-  close(): Promise<void>;
-}
+/** An ordered table on disk, whose reads return buffers. */
+export type Table = HostTable<Buffer>;
 
 /**
  * Opens a table, and creates it if the directory has none. Opening validates all stored data. An earlier handle in this
