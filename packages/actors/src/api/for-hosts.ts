@@ -3,6 +3,13 @@
 export { Causality, type CausalitySetup } from '../causal/causality.ts';
 export { SystemCausality } from '../causal/system-causality.ts';
 export type { Cell } from '../cell.ts';
+export {
+  currentProcess,
+  type HostedNode,
+  type HostedProcess,
+  type HostedSystemOptions,
+  hostProcesses,
+} from '../cluster/hosted-process.ts';
 export type { ComputePool } from '../compute/compute.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '../compute/work.ts';
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';

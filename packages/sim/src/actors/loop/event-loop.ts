@@ -15,6 +15,11 @@ export interface Steps {
   rested(): void;
 }
 
+/** A simulated node. Nodes with the same `thread` share their microtasks. */
+export interface EventOwner {
+  readonly thread: object;
+}
+
 // Capture the originals, because guards replace them during a run.
 const { nextTick } = process;
 const later = setImmediate;
@@ -26,6 +31,10 @@ const EVENTS_A_TURN = 1_024;
 export class EventLoop {
   /** Whether an event, or work that it caused, is running. */
   isRunning = false;
+  /** The owner of the running event, if it has one. */
+  current: EventOwner | undefined = undefined;
+  /** Real work that must finish before the next event. */
+  private blockers: (() => Promise<void>)[] = [];
   private tasks: (() => void)[] = [];
   private isDirty = false;
   private readonly mark = (): void => {
@@ -35,6 +44,11 @@ export class EventLoop {
   /** Queues a task to run after the current event and before the next. */
   soon(run: () => void): void {
     this.tasks.push(run);
+  }
+
+  /** Runs real asynchronous work, without guards, after the current event. The next event waits for it. */
+  block(work: () => Promise<void>): void {
+    this.blockers.push(work);
   }
 
   /** Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. */
@@ -70,6 +84,8 @@ export class EventLoop {
           if (this.isDirty) return void settled.then(hop);
           if (this.isRunning) steps.rested();
           this.isRunning = false;
+          if (this.blockers.length > 0)
+            return void this.runBlockers().then(() => later(() => this.turn(steps, resolve, reject)), reject);
           if (--left < 0) return void later(() => this.turn(steps, resolve, reject));
           this.isRunning = true;
           this.isDirty = false;
@@ -80,6 +96,10 @@ export class EventLoop {
       }
     };
     goOn();
+  }
+
+  private async runBlockers(): Promise<void> {
+    for (const work of this.blockers.splice(0)) await work();
   }
 
   private runTasks(): void {

@@ -25,13 +25,29 @@ export interface ClusterOptions {
   readonly faults: DrawnFaults;
   /** The capacity of a lane in bytes. When it is full, messages wait in the sender's heap. */
   readonly laneBytes: number;
-  /** Which messages are redelivered to a restarted node. The main node never restarts. */
-  readonly redeliver: Redelivery;
+  /** Returns which messages are redelivered to a node after it restarts. The main node never restarts. */
+  readonly redeliver: (node: string) => Redelivery;
   readonly defect: HostDefect | undefined;
   /** Called before each message is handled. */
   readonly watch: ((handling: Occasion) => void) | undefined;
   /** Whether the explorer chooses the delivery order. If so, messages take no time and each frame is its own event. */
   readonly isOrdered: boolean;
+  /** The process that the nodes are threads of, in a simulation of several processes. */
+  readonly process?: ClusterProcess;
+}
+
+/** What the nodes of a process share. */
+export interface ClusterProcess {
+  readonly name: string;
+  readonly clock: NodeClock;
+  /** How far the wall clock has been set forward or back, in ticks. */
+  readonly wallShift: number;
+  /** Gives a new node its disk and broker client. */
+  equip(host: SimHost): void;
+  /** Holds the event if the process is paused. Returns whether it did. */
+  defers(event: PlannedEvent): boolean;
+  /** Replaces the cluster's own log. */
+  logged(entry: LogEntry): void;
 }
 
 /** A log entry written by a simulated node. */
@@ -50,6 +66,12 @@ export interface LogEntry {
 
 /** The number of log entries kept. Older ones are dropped. */
 const LOGS_MAX = 1_000;
+
+/** Appends an entry to a bounded log. */
+export function appendLog(logs: LogEntry[], entry: LogEntry): void {
+  logs.push(entry);
+  if (logs.length > LOGS_MAX) logs.shift();
+}
 
 /** Event labels for an action of the program, the end of its sleep, and a node's timer. */
 export const PROGRAM = 'program';
@@ -82,12 +104,12 @@ export class PlannedEvent extends WorldEvent {
   }
 
   label(): string {
-    return `${this.host.name} ${this.sort}`;
+    return `${this.host.label} ${this.sort}`;
   }
 
   describe(): EventDescription {
     const { host, sort, received } = this;
-    const node = host.name as EventDescription['node'];
+    const node = host.label as EventDescription['node'];
     if (received === undefined) return { node, kind: 'other', text: sort };
     const [text, from] = sort.split(' from ') as [string, EventDescription['node']];
     return { node, kind: 'deliver', text, received, ...(from === undefined ? {} : { from }) };
@@ -121,8 +143,6 @@ export class Cluster {
   readonly options: ClusterOptions;
   readonly names: string[];
   readonly logs: LogEntry[] = [];
-  /** The node whose event is running. */
-  current: SimHost | undefined = undefined;
   /** Called when code outside any actor throws, which would crash a real thread. */
   onThrown: (host: SimHost, error: unknown) => void = (_host, error) => {
     throw error;
@@ -161,6 +181,7 @@ export class Cluster {
   }
 
   private newClock(name: string): NodeClock {
+    if (this.options.process !== undefined) return this.options.process.clock;
     const { driftPerMillion, offsetMax } = this.options.faults.clocks;
     return new NodeClock(this.around(`drift ${name}`, driftPerMillion), this.around(`offset ${name}`, offsetMax));
   }
@@ -173,7 +194,9 @@ export class Cluster {
   }
 
   newHost(index: number, life: number): SimHost {
-    return new SimHost(this, index, life, this.clocks[index] as NodeClock);
+    const host = new SimHost(this, index, life, this.clocks[index] as NodeClock);
+    this.options.process?.equip(host);
+    return host;
   }
 
   // --- events
@@ -189,11 +212,11 @@ export class Cluster {
     if (!this.loop.isRunning) this.onEscape(host);
   }
 
-  /** Runs a task within the current event if that event is on the same node, or else as a new event. */
+  /** Runs a task within the current event if that event is on the same thread, or else as a new event. */
   soon(host: SimHost, run: () => void): void {
     if (!host.isAlive) return;
     this.mustBeWithin(host);
-    if (this.current === host) this.loop.soon(() => this.guarded(host, run));
+    if (this.loop.current?.thread === host.thread) this.loop.soon(() => this.guarded(host, run));
     else this.plan(host, this.world.now, TURN, run);
   }
 
@@ -201,7 +224,9 @@ export class Cluster {
   defers(event: PlannedEvent): boolean {
     const { host } = event;
     if (!host.isAlive) return false;
-    if (!host.isStarted || this.isPaused(host)) {
+    if (this.options.process?.defers(event)) return true;
+    // The main thread runs code before it has a kernel.
+    if ((!host.isStarted && host.index !== 0) || this.isPaused(host)) {
       const held = this.held.get(host);
       if (held === undefined) this.held.set(host, [event]);
       else held.push(event);
@@ -224,7 +249,7 @@ export class Cluster {
 
   /** Runs a function immediately as the given node. */
   enter(host: SimHost, run: () => void): void {
-    this.current = host;
+    this.loop.current = host;
     host.published();
     this.guarded(host, run);
   }
@@ -247,8 +272,8 @@ export class Cluster {
   }
 
   logged(entry: LogEntry): void {
-    this.logs.push(entry);
-    if (this.logs.length > LOGS_MAX) this.logs.shift();
+    if (this.options.process === undefined) appendLog(this.logs, entry);
+    else this.options.process.logged(entry);
   }
 
   // --- lanes
@@ -274,7 +299,7 @@ export class Cluster {
 
   /** Notifies the sender that a lane has free capacity again. */
   room(lane: Lane): void {
-    this.plan(lane.from, this.world.now + 1, `room to ${lane.to.name}`, () => lane.drain());
+    this.plan(lane.from, this.world.now + 1, `room to ${lane.to.label}`, () => lane.drain());
   }
 
   // --- faults

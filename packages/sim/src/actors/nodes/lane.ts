@@ -96,7 +96,7 @@ export class Lane {
     this.to = to;
     this.kind = kind;
     this.backlog = new Backlog(from.kernel, to.index, kind === DATA);
-    this.arrivalSort = `${kind === DATA ? 'message' : 'answer'} from ${from.name}`;
+    this.arrivalSort = `${kind === DATA ? 'message' : 'answer'} from ${from.label}`;
     this.encoder = new Encoder({
       inspector: from.inspector,
       references: from.kernel.refs,
@@ -222,7 +222,7 @@ export class Lane {
     this.weigh(bytes, 1);
     const { tracer } = from.world;
     const text = tracer === undefined ? '' : this.textOf(type, kind, target);
-    const arrival = from.cluster.arrives(this, at, tracer?.send(to.name as never, text, 'sent'));
+    const arrival = from.cluster.arrives(this, at, tracer?.send(to.label as never, text, 'sent'));
     const frame = { type, kind, target, sender, correlation, deadline, payload: packed, extra: beside, bytes };
     this.frames.push({ ...frame, at, arrival, attempts: 0, waits: false, isLost: false });
     from.wrote(this);

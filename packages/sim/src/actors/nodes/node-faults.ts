@@ -108,6 +108,6 @@ export class NodeFaults {
   }
 
   private mayCrash(kind: NodeFault, index: number): boolean {
-    return kind !== 'crash' || (this.crashes[index] ?? 0) < this.supervision.restartsMax;
+    return kind !== 'crash' || (this.crashes[index] ?? 0) < this.supervision.restartsMax(index);
   }
 }

@@ -4,16 +4,20 @@
  * step by step. `NodeLives` has the restart rules, and the kernels handle the consequences for actors.
  */
 import {
+  actorError,
   Causality,
   type CausalityOptions,
   Kernel,
   type KernelOptions,
   messagesLost,
   NodeLives,
+  type NodeNetwork,
   type NodeRestarts,
   optionInvalid,
   STAT_COUNT,
   SystemCausality,
+  type SystemHost,
+  type SystemNetwork,
   statsBlock,
 } from '@troupe/actors';
 import { type NodeThreads, REMOVED } from '@troupe/actors/host';
@@ -26,11 +30,15 @@ import type { SimHost } from './sim-host.ts';
 const START_TICKS = 20;
 /** A notice between nodes, or a thread's exit, takes 1 tick plus up to this many to be noticed. */
 const NOTICE_DELAY_MAX = 5;
+/** The interval between checks for whether the system is idle, in ticks. */
+const POLL_TICKS = 2;
 
 export interface NodeRules extends NodeRestarts {
   /** How long a node may be unresponsive before it is terminated, in ticks. `false` disables the watchdog. */
   readonly hangTimeout: number | false;
 }
+
+type Options = Partial<KernelOptions> & CausalityOptions & { readonly network?: SystemNetwork | undefined };
 
 interface Node {
   readonly index: number;
@@ -52,8 +60,8 @@ interface Node {
 export class NodeSupervision implements NodeThreads {
   readonly main: SimHost;
   private readonly cluster: Cluster;
-  private readonly rules: NodeRules;
-  private readonly options: Partial<KernelOptions> & CausalityOptions;
+  private readonly rules: (node: string) => NodeRules;
+  private readonly options: Options;
   private readonly nodes: Node[];
   /** The incarnations that main knows to be dead. */
   private readonly ended: SimHost[] = [];
@@ -61,7 +69,7 @@ export class NodeSupervision implements NodeThreads {
   private orphans: RedeliveryLane[] = [];
   private isClosed = false;
 
-  constructor(cluster: Cluster, rules: NodeRules, options: Partial<KernelOptions> & CausalityOptions) {
+  constructor(cluster: Cluster, rules: (node: string) => NodeRules, options: Options) {
     this.cluster = cluster;
     this.rules = rules;
     this.options = options;
@@ -75,11 +83,15 @@ export class NodeSupervision implements NodeThreads {
     const { cluster, main } = this;
     const causality = SystemCausality.of(this.options, cluster.names)?.main;
     if (causality !== undefined) main.transport = causality.over(main.transport);
+    const { network } = this.options;
+    if (network !== undefined) main.transport = network.over(main.transport);
     const home = new Kernel(main, { index: 0, nodes: cluster.names, options: this.options, causality });
     main.start(home);
+    network?.attach(home);
     home.observers.add((event) => main.observe(event));
     for (const node of this.nodes) {
-      this.startKernel(node, this.newLife(node), [], cluster.names);
+      const host = this.newLife(node);
+      this.startKernel(node, host, [], cluster.names, undefined);
       node.record.up();
     }
     const hosts = [main, ...this.nodes.map(({ life }) => life as SimHost)];
@@ -100,7 +112,7 @@ export class NodeSupervision implements NodeThreads {
       const node = (this.nodes[index - 1] ??= this.newNode(index, name));
       node.isGone = false;
       node.isRemoved = false;
-      node.record.reset(this.rules);
+      node.record.reset(this.rules(name));
       this.restart(node);
       await this.main.kernel.nodes.whenUp(index);
     };
@@ -119,8 +131,44 @@ export class NodeSupervision implements NodeThreads {
     return this.nodes[index - 1]?.isRemoved === true;
   }
 
-  get restartsMax(): number {
-    return this.rules.restarts;
+  restartsMax(index: number): number {
+    return this.rules(this.cluster.names[index] as string).restarts;
+  }
+
+  /** Returns the operations that a `System` needs. */
+  systemHost(): SystemHost {
+    const { world } = this.cluster;
+    return {
+      close: async () => this.close(),
+      setRef: () => {},
+      counters: () => this.counters(),
+      quiet: async (timeout) => {
+        const until = world.now + timeout;
+        while (!this.isQuiet && world.now < until) await this.main.sleep(POLL_TICKS);
+        return this.isQuiet;
+      },
+      kill: async (node, orderedBy) => this.kill(this.indexOf(node), orderedBy),
+      threads: this,
+    };
+  }
+
+  /** Returns the index of a worker node. @throws TROUPE_NODE_UNKNOWN */
+  indexOf(node: string): number {
+    const { names } = this.cluster;
+    const index = names.indexOf(node);
+    if (index >= 1) return index;
+    const message = `Unknown worker node '${node}'. Use one of [${names.slice(1).join(', ')}].`;
+    throw actorError('TROUPE_NODE_UNKNOWN', message, { node });
+  }
+
+  /** The running incarnations of all nodes, starting with main. */
+  get hosts(): SimHost[] {
+    const hosts: SimHost[] = [];
+    for (let index = 0; index <= this.nodes.length; index++) {
+      const host = this.living(index);
+      if (host !== undefined) hosts.push(host);
+    }
+    return hosts;
   }
 
   hostOf(index: number): SimHost | undefined {
@@ -187,7 +235,7 @@ export class NodeSupervision implements NodeThreads {
     const host = this.living(index);
     if (host === undefined || index === 0) return;
     this.cluster.pause(host, ticks);
-    const { hangTimeout } = this.rules;
+    const { hangTimeout } = this.rules(host.name);
     if (hangTimeout === false || ticks <= hangTimeout) return;
     this.onMain(
       `watchdog of ${host.name}`,
@@ -224,7 +272,7 @@ export class NodeSupervision implements NodeThreads {
     return {
       index,
       name,
-      record: new NodeLives(this.rules),
+      record: new NodeLives(this.rules(name)),
       life: undefined,
       lives: 0,
       isGone: false,
@@ -241,10 +289,17 @@ export class NodeSupervision implements NodeThreads {
     return host;
   }
 
-  private startKernel(node: Node, host: SimHost, recoverFrom: readonly number[], names: readonly string[]): void {
+  private startKernel(
+    node: Node,
+    host: SimHost,
+    recoverFrom: readonly number[],
+    names: readonly string[],
+    network: NodeNetwork | undefined,
+  ): void {
     const setup = this.causality?.begins(node.index, host.life);
     const causality = setup === undefined ? undefined : new Causality(setup);
     if (causality !== undefined) host.transport = causality.over(host.transport);
+    if (network !== undefined) host.transport = network.over(host.transport);
     const kernel = new Kernel(host, {
       index: node.index,
       nodes: names,
@@ -255,6 +310,7 @@ export class NodeSupervision implements NodeThreads {
       causality,
     });
     host.start(kernel);
+    network?.attach(kernel);
     kernel.observers.add((event) => {
       host.observe(event);
       if (event.type !== 'started' && event.type !== 'stopped') kernel.observers.report(event);
@@ -338,6 +394,7 @@ export class NodeSupervision implements NodeThreads {
     const host = this.newLife(node);
     const orphanedLanes = this.orphanedLanes(node, host);
     main.connect(host);
+    const network = undefined;
     const known = [main, ...others.map(({ life }) => life as SimHost)];
     const gone = main.kernel.nodes.gone();
     const names = [...main.kernel.nodes.all];
@@ -357,6 +414,7 @@ export class NodeSupervision implements NodeThreads {
             host,
             known.map(({ index }) => index),
             names,
+            network,
           );
           for (const lane of orphanedLanes) host.inherit(lane.from.index, [lane]);
           for (const other of known) {

@@ -26,7 +26,7 @@ import {
 import { valueInspector } from '@troupe/codec';
 import type { NodeClock } from '../../world/node-clock.ts';
 import type { World } from '../../world/world.ts';
-import { type Cluster, type PlannedEvent, TIMER } from './cluster.ts';
+import { type Cluster, type PlannedEvent, TIMER, WAKES } from './cluster.ts';
 import { Lane } from './lane.ts';
 import { RedeliveryLane } from './redelivery-lane.ts';
 
@@ -52,6 +52,10 @@ export class SimHost implements Host {
   readonly world: World;
   readonly index: number;
   readonly name: string;
+  /** The name in traces and reports. It starts with the name of the process, if there are several. */
+  readonly label: string;
+  /** Identifies the simulated thread. The main nodes of all systems in a process share one. */
+  thread: object = this;
   /** The incarnation number, starting at 1. */
   readonly life: number;
   readonly log: Logger;
@@ -59,9 +63,9 @@ export class SimHost implements Host {
     ...scope,
     watch: (begins, ran) => {
       const end = scope.watch(begins, ran);
-      this.watches.add(end);
+      this.cleanups.add(end);
       return () => {
-        this.watches.delete(end);
+        this.cleanups.delete(end);
         end();
       };
     },
@@ -87,8 +91,8 @@ export class SimHost implements Host {
   readonly actors = new Set<Cell>();
   /** Undefined until the node has started. */
   private started: Kernel | undefined = undefined;
-  /** Functions that stop segment watchers. All incarnations share a thread, so a crash must stop them explicitly. */
-  private readonly watches = new Set<() => void>();
+  /** Run when the node crashes. All incarnations share a real thread, so their resources must be freed explicitly. */
+  private readonly cleanups = new Set<() => void>();
   private readonly peers: (Peer | undefined)[] = [];
   /** Redelivery lanes whose reader is restarting. */
   private readonly waiting = new Map<number, RedeliveryLane>();
@@ -103,7 +107,7 @@ export class SimHost implements Host {
   /** An arrow function, because callers detach it from the host. */
   readonly choose: Choose = (label, n) => {
     let named = this.labels.get(label);
-    if (named === undefined) this.labels.set(label, (named = `${this.name} ${label}`));
+    if (named === undefined) this.labels.set(label, (named = `${this.label} ${label}`));
     return this.world.choose(named, n);
   };
 
@@ -112,12 +116,14 @@ export class SimHost implements Host {
     this.world = cluster.world;
     this.index = index;
     this.name = cluster.names[index] as string;
+    const { process } = cluster.options;
+    this.label = process === undefined ? this.name : `${process.name}/${this.name}`;
     this.life = life;
     this.nodeClock = clock;
     const now = (): number => EPOCH_MONOTONIC + clock.read(this.world.now);
-    this.clock = { now, wall: () => now() - EPOCH_MONOTONIC + EPOCH_WALL };
+    this.clock = { now, wall: () => now() - EPOCH_MONOTONIC + EPOCH_WALL + (process?.wallShift ?? 0) };
     this.log = loggerOf(
-      (level) => (fields, text) => cluster.logged({ at: cluster.world.now, node: this.name, level, fields, text }),
+      (level) => (fields, text) => cluster.logged({ at: cluster.world.now, node: this.label, level, fields, text }),
     );
     this.transport = {
       send: (node, type, kind, target, sender, correlation, deadline, payload, extra) => {
@@ -174,6 +180,11 @@ export class SimHost implements Host {
 
   alarm(ring: () => void): Alarm {
     return new SimAlarm(this, ring);
+  }
+
+  /** Resolves after `ticks` ticks. The wake-up is a node event, so the shrinker cannot remove it as a client action. */
+  sleep(ticks: number): Promise<void> {
+    return new Promise((resolve) => void this.cluster.plan(this, this.world.now + ticks, WAKES, resolve));
   }
 
   /** Converts a time on this node's clock to virtual time. */
@@ -266,7 +277,13 @@ export class SimHost implements Host {
   crash(isOrdered = false): void {
     this.blamesWaiting = !isOrdered && this.started?.stats[Stat.Serving] !== 1;
     this.isAlive = false;
-    for (const end of this.watches) end();
+    for (const cleanup of this.cleanups) cleanup();
+    this.cleanups.clear();
+  }
+
+  /** Calls `cleanup` when the node crashes or exits. */
+  onCrash(cleanup: () => void): void {
+    this.cleanups.add(cleanup);
   }
 
   /** Counts a frame written in the current turn. */
@@ -297,7 +314,7 @@ export class SimHost implements Host {
   }
 
   private newDataLane(other: SimHost): Lane {
-    const redelivery = other.index === 0 ? 'none' : this.cluster.options.redeliver;
+    const redelivery = other.index === 0 ? 'none' : this.cluster.options.redeliver(other.name);
     return redelivery === 'none' ? new Lane(this, other, DATA) : new RedeliveryLane(this, other, redelivery);
   }
 

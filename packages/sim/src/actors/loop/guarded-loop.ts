@@ -1,0 +1,100 @@
+/**
+ * Runs the events of one simulation under the guards, and collects the errors that end the run.
+ *
+ * Runs on one thread are serialized, because the guards and the currently running actor are global to the thread.
+ */
+import { simError } from '../../errors.ts';
+import { type GuardCode, installGuards } from '../../guards/guards.ts';
+import { EventLoop, type Steps } from './event-loop.ts';
+
+/** How long to wait in real time for an unfinished program to reveal that it awaited real I/O. */
+const ESCAPE_MILLISECONDS = 20;
+/** The alternative to recommend for each guard error. */
+const INSTEAD: Readonly<Record<GuardCode, string>> = {
+  TROUPE_SIM_TIME: 'Use ctx.now(), or world.now outside actors',
+  TROUPE_SIM_TIMER: 'Use ctx.sleep() or ctx.after(), or world.sleep() and world.after() outside actors',
+  TROUPE_SIM_RANDOM: 'Use ctx.random() or ctx.choose(), or world.choose() outside actors',
+  TROUPE_SIM_NETWORK: 'Model the remote service as an actor, and simulate that instead',
+  TROUPE_SIM_ESCAPE: 'Move that work into an actor, and simulate that instead',
+};
+
+export interface GuardedSteps extends Steps {
+  /** Returns whether simulated code is still waiting after the last event, possibly for real I/O. */
+  isWaiting(): boolean;
+  /** Returns whether the current async context belongs to code whose rejections do not fail the run. */
+  isIgnored?(): boolean;
+}
+
+let last: Promise<unknown> = Promise.resolve();
+
+/** Starts `run` after all earlier runs on this thread have finished. */
+export function serialized<T>(run: () => Promise<T>): Promise<T> {
+  const result = last.then(run);
+  last = result.catch(() => {});
+  return result;
+}
+
+export class GuardedLoop extends EventLoop {
+  /** An error that fails the run when the current event finishes. */
+  private failure: { readonly error: unknown } | undefined = undefined;
+
+  fail(error: unknown): void {
+    this.failure ??= { error };
+  }
+
+  /** Fails the run because `subject` ran outside any event. */
+  escaped(subject: string): void {
+    this.fail(
+      simError(
+        'TROUPE_SIM_ESCAPE',
+        `${subject} resumed outside virtual time because it awaited something real, such as file I/O. Replace the I/O with a simulated actor.`,
+      ),
+    );
+  }
+
+  /** Runs events until `steps.step` returns `false`. Rejects with the first failure. */
+  override async run(steps: GuardedSteps): Promise<void> {
+    const uninstall = installGuards(this, INSTEAD, (error) => this.fail(error));
+    const unhandled = (error: unknown): void => {
+      if (steps.isIgnored?.() !== true) this.fail(unhandledRejection(error));
+    };
+    const rested = (): void => {
+      this.throwFailure();
+      steps.rested();
+    };
+    process.on('unhandledRejection', unhandled);
+    try {
+      await super.run({ step: steps.step, rested });
+      // Unhandled rejections from the last events are reported one turn of the event loop later.
+      await new Promise<void>((resolve) => setImmediate(resolve));
+      if (steps.isWaiting()) await this.awaitEscape();
+      this.throwFailure();
+    } catch (error) {
+      // Otherwise the rejections that this run left would fail the next one.
+      await new Promise<void>((resolve) => setImmediate(resolve));
+      throw error;
+    } finally {
+      uninstall();
+      process.off('unhandledRejection', unhandled);
+    }
+  }
+
+  private throwFailure(): void {
+    if (this.failure !== undefined) throw this.failure.error;
+  }
+
+  /**
+   * Waits briefly for real I/O to complete. Virtual time can run out first, which would misreport an escape as a hang.
+   */
+  private async awaitEscape(): Promise<void> {
+    for (let waited = 0; waited < ESCAPE_MILLISECONDS && this.failure === undefined; waited++)
+      await new Promise<void>((resolve) => setTimeout(resolve, 1));
+  }
+}
+
+function unhandledRejection(error: unknown): Error {
+  const message = error instanceof Error ? error.message : String(error);
+  return simError('TROUPE_SIM_UNHANDLED', `Unhandled promise rejection in a simulated run: ${message}`, {
+    cause: error,
+  });
+}
