@@ -5,7 +5,15 @@
 import { builtinModules } from 'node:module';
 import { posix } from 'node:path';
 import type { Finding } from './finding.ts';
-import { type Architecture, innerRefusal, LAYERS_PATH, layerOf, refusal } from './layers.ts';
+import {
+  type Architecture,
+  folderRefusal,
+  innerRefusal,
+  LAYERS_PATH,
+  layerOf,
+  layerOfFile,
+  refusal,
+} from './layers.ts';
 import { type ModuleFacts, readModuleFacts, type Use } from './module-facts.ts';
 import { isTestMaterial, type Member, type Package, type SourceFile } from './workspace.ts';
 
@@ -18,7 +26,8 @@ export interface LayeringInput {
   readonly tools: readonly string[];
 }
 
-const FACADE = 'troupe';
+/** A test may start a system or load a simulation the way users do. Fixtures may not, because they are compiled with their package. */
+const FOR_TESTS: readonly string[] = ['troupe', '@troupe/simulations'];
 
 export function checkLayering(input: LayeringInput): Finding[] {
   return [
@@ -63,6 +72,11 @@ class PackageCheck {
     );
     for (const use of facts.imports) this.#checkImport(source, use, isTest);
     if (!isTest) this.#checkPurity(source, facts);
+    const { id, sources } = this.#pack;
+    const hasCore = sources.some(({ path }) => path.startsWith(`packages/${id}/src/core/`));
+    const hasFolders = hasCore && layerOf(this.#input.architecture, id)?.hosted !== undefined;
+    if (hasFolders && !/^packages\/[^/]+\/src\/(index\.ts$|(core|service|sim)\/)/.test(source.path))
+      this.#found(source.path, undefined, 'is in a protocol package: move it to core/, service/ or sim/');
   }
 
   #checkImport(source: SourceFile, use: Use, isTest: boolean): void {
@@ -85,34 +99,42 @@ class PackageCheck {
     if (isTestMaterial(target)) return [`ships, and imports ${specifier}, which does not`];
     const { id } = this.#pack;
     const below = (path: string): string => posix.relative(`packages/${id}/src`, path);
-    return [innerRefusal(this.#input.architecture.inner[id] ?? [], below(source.path), below(target))];
+    const { architecture } = this.#input;
+    return [
+      folderRefusal(architecture, source.path, target),
+      innerRefusal(architecture.inner[id] ?? [], below(source.path), below(target)),
+    ];
   }
 
   #packageProblems(path: string, specifier: string, isTest: boolean): (string | undefined)[] {
     const name = packageOf(specifier);
     const sibling = this.#input.packages.find((other) => other.manifest.name === name);
     if (sibling?.id === this.#pack.id) return ['imports itself by name: use a relative path'];
-    // A test may start a system the way users do. Fixtures may not, because they are compiled with their package.
-    if (name === FACADE && path.endsWith('.test.ts')) return [checkEntry(sibling, specifier)];
+    if (FOR_TESTS.includes(name) && path.endsWith('.test.ts')) return [checkEntry(sibling, specifier)];
     if (!isTest) this.#imported.add(name);
-    const why = sibling && refusal(this.#input.architecture, this.#pack.id, sibling.id);
+    const { architecture } = this.#input;
+    const entry = sibling?.manifest.exports?.[`.${specifier.slice(name.length)}`] ?? './src/index.ts';
+    const why =
+      sibling &&
+      (refusal(architecture, this.#pack.id, sibling.id) ??
+        (isTest ? undefined : folderRefusal(architecture, path, posix.join('packages', sibling.id, entry))));
     return [
       why && `may not import ${specifier}: ${why}`,
       checkEntry(sibling, specifier),
-      sibling || isTest ? undefined : this.#externalProblem(name),
+      sibling || isTest ? undefined : this.#externalProblem(path, name),
       this.#declares(name, isTest) ? undefined : `imports ${name}, which its package.json does not declare`,
     ];
   }
 
-  #externalProblem(name: string): string | undefined {
+  #externalProblem(path: string, name: string): string | undefined {
     const { architecture } = this.#input;
-    if (layerOf(architecture, this.#pack.id)?.pure !== true) return undefined;
+    if (layerOfFile(architecture, path)?.pure !== true) return undefined;
     if (architecture.externals[this.#pack.id]?.includes(name) === true) return undefined;
     return `is a core and may not import ${name}: take it through an interface`;
   }
 
   #checkPurity(source: SourceFile, facts: ModuleFacts): void {
-    const layer = layerOf(this.#input.architecture, this.#pack.id);
+    const layer = layerOfFile(this.#input.architecture, source.path);
     const each = (uses: readonly Use[], problem: (what: string) => string) => {
       for (const use of uses) this.#found(source.path, use.line, problem(use.what));
     };

@@ -9,6 +9,11 @@ export interface Layer {
   readonly pure: boolean;
   /** Whether the layer must get time, randomness and all I/O from its host. */
   readonly timeless: boolean;
+  /**
+   * The folders below `src/` that run on a host. They are exempt from `pure` and `timeless`, and the
+   * rest of the package, its core, may not import them.
+   */
+  readonly hosted?: readonly string[];
   readonly packages: readonly string[];
 }
 
@@ -40,6 +45,27 @@ export function layerOf(architecture: Architecture, id: string): Layer | undefin
   return architecture.layers.find((layer) => layer.packages.includes(id));
 }
 
+/** Returns the layer of a file in `packages/`, with the rules that apply to its folder. */
+export function layerOfFile(architecture: Architecture, path: string): Layer | undefined {
+  const layer = layerOf(architecture, path.split('/')[1] ?? '');
+  const isHosted = layer?.hosted?.some((folder) => path.split('/').slice(3).join('/').startsWith(folder)) === true;
+  return layer !== undefined && isHosted ? { ...layer, pure: false, timeless: false } : layer;
+}
+
+/** Only the simulator, simulations and the layers above all services may load the simulator. */
+const SIMULATOR_USERS: ReadonlySet<string> = new Set(['sim', 'simulations', 'cli', 'troupe', 'inspector']);
+const isSimulation = (path: string): boolean => /^packages\/(sim|[^/]+\/src\/sim)\//.test(path);
+
+/** Returns why one shipped file may not import another, of any package, or undefined if it may. */
+export function folderRefusal(architecture: Architecture, importer: string, imported: string): string | undefined {
+  const from = layerOfFile(architecture, importer);
+  if (from?.pure === true && layerOfFile(architecture, imported)?.pure === false)
+    return `a core is pure, and ${imported} is not`;
+  if (isSimulation(imported) && !isSimulation(importer) && !SIMULATOR_USERS.has(importer.split('/')[1] ?? ''))
+    return `only sim/ may import ${imported}, so that a service does not load the simulator`;
+  return undefined;
+}
+
 /** Returns why `importer` may not import `imported`, or undefined if it may. */
 export function refusal(architecture: Architecture, importer: string, imported: string): string | undefined {
   const from = layerOf(architecture, importer);
@@ -47,7 +73,6 @@ export function refusal(architecture: Architecture, importer: string, imported: 
   if (from === undefined || to === undefined) return undefined;
   if (architecture.layers.indexOf(to) >= architecture.layers.indexOf(from))
     return `imports go down only: ${importer} is on ${from.layer}, ${imported} on ${to.layer}`;
-  if (from.pure && !to.pure) return `${from.layer} is pure, and ${imported} is not`;
   const refused = architecture.refusals.find((rule) => rule.importers.includes(importer) && rule.layer === to.layer);
   if (refused !== undefined) return refused.why;
   const only = architecture.only[importer];

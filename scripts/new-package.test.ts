@@ -54,7 +54,7 @@ describe('a new package', () => {
     );
     newPackage({ id: 'a-host', layer: 'L4' }, root);
     newPackage({ id: 'a-protocol' }, root);
-    expect(['a-host', 'a-protocol'].map((id) => layerOf(readArchitecture(root), id)?.layer)).toEqual(['L4', 'L3']);
+    expect(['a-host', 'a-protocol'].map((id) => layerOf(readArchitecture(root), id)?.layer)).toEqual(['L4', 'L8']);
   });
 
   it('cannot have an existing or invalid name', () => {

@@ -1,9 +1,9 @@
 /** The vitest configuration that `npm test` and `npm run test:long` share. `--project codec` selects one package. */
 import { randomInt } from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
 
-/** Packages without process-wide state. Their test files share a process, which saves a start and the imports per file. */
+/** Packages without process-wide state outside `service/` and `sim/`. Their test files share a process, which saves a start and the imports per file. */
 const STATELESS = new Set([
   'broadcast',
   'check',
@@ -49,11 +49,16 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
     process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
     console.error(`To repeat the property tests, set TROUPE_PROPERTY_SEED=${process.env['TROUPE_PROPERTY_SEED']}`);
   }
-  const project = (name: string, folder: string, group: keyof typeof GROUPS): TestProjectInlineConfiguration => ({
+  const project = (
+    name: string,
+    folder: string,
+    group: keyof typeof GROUPS,
+    others: readonly string[] = [],
+  ): TestProjectInlineConfiguration => ({
     test: {
       name,
       include: [`${folder}/**/${files}`],
-      exclude: ['**/node_modules/**', '**/dist/**', ...exclude, ...(name === 'test' ? ['test/soak/**'] : [])],
+      exclude: ['**/node_modules/**', '**/dist/**', ...exclude, ...others.map((other) => `${folder}/${other}/**`)],
       environment: 'node',
       // Tests that start worker threads need a process of their own.
       pool: 'forks',
@@ -67,9 +72,18 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
   });
   const packages = readdirSync(new URL('../packages/', import.meta.url), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
-    .map(({ name }) =>
-      project(name, `packages/${name}/src`, SINGLE_THREADED.has(name) ? 'singleThreaded' : 'threaded'),
-    );
-  const folders = ['scripts', 'benchmarks', 'examples', 'test'].map((name) => project(name, name, 'threaded'));
+    .flatMap(({ name }) => {
+      const folder = `packages/${name}/src`;
+      const hosted = ['service', 'sim'].filter((part) => existsSync(new URL(`../${folder}/${part}`, import.meta.url)));
+      return [
+        project(name, folder, SINGLE_THREADED.has(name) ? 'singleThreaded' : 'threaded', hosted),
+        ...hosted.map((part) =>
+          project(`${name}-${part}`, `${folder}/${part}`, part === 'sim' ? 'singleThreaded' : 'threaded'),
+        ),
+      ];
+    });
+  const folders = ['scripts', 'benchmarks', 'examples', 'test'].map((name) =>
+    project(name, name, 'threaded', ['soak']),
+  );
   return { test: { watch: false, projects: [...packages, ...folders, project('soak', 'test/soak', 'alone')] } };
 }

@@ -1,7 +1,7 @@
 import { mkdtempDisposable, readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readKeys } from '@troupe/services/pbft';
+import { readKeys } from '@troupe/pbft/service';
 import { describe, expect, it } from 'vitest';
 import { UsageError } from './command.ts';
 import { pbft } from './pbft.ts';

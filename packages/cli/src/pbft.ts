@@ -28,7 +28,7 @@ export const pbft: Command = {
   async run(args) {
     const { action, directory, nodes, clients, cluster, json } = parse(args);
     // Imported here because it loads LMDB, which other commands do not need.
-    const { bootstrap, generateKeys, writeKeys } = await import('@troupe/services/pbft');
+    const { bootstrap, generateKeys, writeKeys } = await import('@troupe/pbft/service');
     try {
       if (action === 'keygen') {
         const files = await writeKeys(directory, generateKeys({ nodes, ...(clients && { clients }) }));

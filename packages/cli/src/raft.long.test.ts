@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Keyed, nodeId } from '@troupe/protocol';
-import { configurationOf, groupStorage, inspectStore, type Raft, type Term } from '@troupe/services/raft';
+import { configurationOf, groupStorage, inspectStore, type Raft, type Term } from '@troupe/raft/service';
 import { afterAll, expect, test } from 'vitest';
 import { raft as command } from './raft.ts';
 import { troupe } from './troupe.fixture.ts';

@@ -1,7 +1,7 @@
 /** `troupe raft`: offline operations on the stores of a Raft cluster. */
 
 import { isTroupeError } from '@troupe/protocol';
-import type { StoreSummary } from '@troupe/services/raft';
+import type { StoreSummary } from '@troupe/raft/service';
 import { type Command, oneOf, parseWords, UsageError } from './command.ts';
 
 const NAME = 'raft';
@@ -61,7 +61,7 @@ async function act(
   isLossAccepted: boolean,
 ): Promise<Readonly<Record<string, unknown>>> {
   // Imported here because it loads LMDB, which other commands do not need.
-  const { bootstrap, inspectGroups, inspectStore, recover, restore } = await import('@troupe/services/raft');
+  const { bootstrap, inspectGroups, inspectStore, recover, restore } = await import('@troupe/raft/service');
   const cluster = text('cluster');
   const nodes = (): readonly string[] =>
     text('nodes')

@@ -1,4 +1,4 @@
-export { WAITING_MAX } from './coordinator.ts';
+export { WAITING_MAX } from './core/coordinator.ts';
 export type {
   CommitDurable,
   CommitIndication,
@@ -9,16 +9,16 @@ export type {
   Decision,
   RefusalReason,
   Vote,
-} from './messages.ts';
-export type { CommitOptions, CommitState, CoordinatorState, ParticipantState, TwoPhaseCommit } from './state.ts';
-export { type StorePart, TransactionBuffer, type Versioned } from './store/transaction-buffer.ts';
+} from './core/messages.ts';
+export type { CommitOptions, CommitState, CoordinatorState, ParticipantState, TwoPhaseCommit } from './core/state.ts';
+export { type StorePart, TransactionBuffer, type Versioned } from './core/store/transaction-buffer.ts';
 export {
   CONFLICT,
   type StoreAnswer,
   type StoreQuery,
   type StoreState,
   transactionalStore,
-} from './store/transactional-store.ts';
+} from './core/store/transactional-store.ts';
 export {
   type ThreePhase,
   type ThreePhaseCommit,
@@ -26,7 +26,7 @@ export {
   type ThreePhaseOptions,
   type ThreePhaseState,
   threePhaseCommit,
-} from './three-phase/three-phase-commit.ts';
+} from './core/three-phase/three-phase-commit.ts';
 export {
   type AbortCause,
   type CoordinatorCall,
@@ -35,7 +35,7 @@ export {
   type RunRequest,
   type TransactionCoordinator,
   transactionCoordinator,
-} from './transactions/coordinator.ts';
+} from './core/transactions/coordinator.ts';
 export {
   type DecisionAnswer,
   type DecisionCommand,
@@ -44,13 +44,13 @@ export {
   type DecisionResult,
   decisionLog,
   type OpenTransaction,
-} from './transactions/decision-log.ts';
-export type { TransactionId } from './transactions/horizon.ts';
+} from './core/transactions/decision-log.ts';
+export type { TransactionId } from './core/transactions/horizon.ts';
 export type {
   CommitProtocol,
   ParticipantReply,
   ParticipantReport,
   ParticipantRequest,
-} from './transactions/messages.ts';
-export { type TransactionParticipant, transactionParticipant } from './transactions/participant.ts';
-export { COMMIT_DEFAULTS, twoPhaseCommit } from './two-phase-commit.ts';
+} from './core/transactions/messages.ts';
+export { type TransactionParticipant, transactionParticipant } from './core/transactions/participant.ts';
+export { COMMIT_DEFAULTS, twoPhaseCommit } from './core/two-phase-commit.ts';

@@ -1,15 +1,15 @@
-export { type BatchOutcome, DhtClient, type DhtClientHost, type DhtClientOptions } from './client.ts';
+export { type BatchOutcome, DhtClient, type DhtClientHost, type DhtClientOptions } from './core/client.ts';
 export {
   type ControlCommand,
   type ControlQuery,
   type ControlResult,
   type ControlState,
   controlMachine,
-} from './control-machine.ts';
-export { dht } from './dht.ts';
-export type { Column, Entry, Register } from './entry.ts';
-export { DHT_ERRORS, type DhtErrorCode, errorOf, type Failure } from './errors.ts';
-export type { DhtMessage } from './messages.ts';
+} from './core/control-machine.ts';
+export { dht } from './core/dht.ts';
+export type { Column, Entry, Register } from './core/entry.ts';
+export { DHT_ERRORS, type DhtErrorCode, errorOf, type Failure } from './core/errors.ts';
+export type { DhtMessage } from './core/messages.ts';
 export {
   type Context,
   checkOperation,
@@ -22,7 +22,7 @@ export {
   type Result,
   VALUE_LENGTH_MAX,
   type Value,
-} from './operations.ts';
+} from './core/operations.ts';
 export {
   DHT_DEFAULTS,
   type DhtOptions,
@@ -30,9 +30,9 @@ export {
   PARTITION_STRATEGIES,
   type PartitionStrategy,
   settingsOf,
-} from './options.ts';
-export { partitionOf, placementOf, type Replicas } from './placement.ts';
-export { type DhtDurable, type DhtRecord, decodeRecord, encodeRecord, type Meta, recordsOf } from './records.ts';
+} from './core/options.ts';
+export { partitionOf, placementOf, type Replicas } from './core/placement.ts';
+export { type DhtDurable, type DhtRecord, decodeRecord, encodeRecord, type Meta, recordsOf } from './core/records.ts';
 export type {
   BatchReply,
   BatchRequest,
@@ -44,7 +44,7 @@ export type {
   ScanReply,
   SyncReport,
   TransferProgress,
-} from './requests.ts';
+} from './core/requests.ts';
 export {
   activeMembers,
   createRing,
@@ -57,5 +57,5 @@ export {
   type Ring,
   type RingCommand,
   type RingMember,
-} from './ring.ts';
-export type { Dht, DhtState } from './state.ts';
+} from './core/ring.ts';
+export type { Dht, DhtState } from './core/state.ts';

@@ -11,12 +11,12 @@ export type {
   LockScheduler,
   Released,
   Ticket,
-} from './backend.ts';
-export { LOCK_ERRORS, type LockErrorCode, lockError, unavailable } from './errors.ts';
-export { type Fence, FencingGuard } from './guard.ts';
-export { type Completion, Lease, type LeaseHost, type LeaseListener, notOwner, timedOut } from './lease.ts';
-export { type QuorumOptions, quorumBackend } from './quorum.ts';
-export { retry } from './retry.ts';
-export { LOCK_RULES, type LockRules } from './rules.ts';
-export { type LockServer, serverBackend } from './server.ts';
-export { type LockCommand, type LockResult, type LockTable, lockTable } from './table.ts';
+} from './core/backend.ts';
+export { LOCK_ERRORS, type LockErrorCode, lockError, unavailable } from './core/errors.ts';
+export { type Fence, FencingGuard } from './core/guard.ts';
+export { type Completion, Lease, type LeaseHost, type LeaseListener, notOwner, timedOut } from './core/lease.ts';
+export { type QuorumOptions, quorumBackend } from './core/quorum.ts';
+export { retry } from './core/retry.ts';
+export { LOCK_RULES, type LockRules } from './core/rules.ts';
+export { type LockServer, serverBackend } from './core/server.ts';
+export { type LockCommand, type LockResult, type LockTable, lockTable } from './core/table.ts';

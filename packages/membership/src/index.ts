@@ -1,5 +1,5 @@
-export { MEMBERSHIP_ERRORS, membershipError } from './errors.ts';
-export { type Availability, LoadBalancer, type PickOptions } from './load-balancer.ts';
+export { MEMBERSHIP_ERRORS, membershipError } from './core/errors.ts';
+export { type Availability, LoadBalancer, type PickOptions } from './core/load-balancer.ts';
 export {
   isLive,
   MEMBERS_MAX,
@@ -8,19 +8,19 @@ export {
   type MemberStatus,
   NAME_LENGTH_MAX,
   type Profile,
-} from './member.ts';
-export type { SwimMessage } from './messages.ts';
+} from './core/member.ts';
+export type { SwimMessage } from './core/messages.ts';
 export {
   PHI_DEFAULTS,
   PhiAccrualDetector,
   type PhiAccrualFailureDetector,
   type PhiSettings,
   phiAccrualFailureDetector,
-} from './phi-accrual.ts';
-export { checkProfile, SWIM_DEFAULTS, type SwimOptions, type SwimSettings } from './settings.ts';
-export { type Resolver, survives } from './split-brain.ts';
-export type { Swim, SwimReply, SwimRequest, SwimState } from './state.ts';
-export { swim } from './swim.ts';
+} from './core/phi-accrual.ts';
+export { checkProfile, SWIM_DEFAULTS, type SwimOptions, type SwimSettings } from './core/settings.ts';
+export { type Resolver, survives } from './core/split-brain.ts';
+export type { Swim, SwimReply, SwimRequest, SwimState } from './core/state.ts';
+export { swim } from './core/swim.ts';
 export {
   EMPTY_VIEW,
   eventsBetween,
@@ -29,4 +29,4 @@ export {
   PARTITION_HISTORY_MAX,
   type Partition,
   type View,
-} from './view.ts';
+} from './core/view.ts';

@@ -1,4 +1,4 @@
-export type { Decree, PaxosDurable, PaxosRecord, Slot } from './multi/log.ts';
+export type { Decree, PaxosDurable, PaxosRecord, Slot } from './core/multi/log.ts';
 export type {
   PaxosCommand,
   PaxosIndication,
@@ -7,20 +7,20 @@ export type {
   PaxosRequest,
   PaxosResult,
   PaxosStatus,
-} from './multi/messages.ts';
-export { multiPaxos } from './multi/multi-paxos.ts';
+} from './core/multi/messages.ts';
+export { multiPaxos } from './core/multi/multi-paxos.ts';
 export {
   PAXOS_DEFAULTS,
   type PaxosLimits,
   type PaxosOptions,
   type PaxosSettings,
   paxosSettings,
-} from './multi/options.ts';
-export type { MultiPaxos, PaxosState } from './multi/state.ts';
-export type { Ballot, RoleOptions } from './roles.ts';
+} from './core/multi/options.ts';
+export type { MultiPaxos, PaxosState } from './core/multi/state.ts';
+export type { Ballot, RoleOptions } from './core/roles.ts';
 export {
   type SingleDecreeMessage,
   type SingleDecreeOptions,
   type SingleDecreePaxos,
   singleDecreePaxos,
-} from './single-decree.ts';
+} from './core/single-decree.ts';

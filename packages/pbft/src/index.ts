@@ -1,9 +1,9 @@
-export { PbftClient, type PbftClientOptions, type PbftOutcome } from './client.ts';
-export type { Cryptography, Verifier } from './cryptography.ts';
-export { type PbftDurable, type PbftRecord, RECORD_VERSION } from './durable.ts';
-export { verifyEquivocation } from './equivocation.ts';
-export { PBFT_ERRORS } from './errors.ts';
-export { REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+export { PbftClient, type PbftClientOptions, type PbftOutcome } from './core/client.ts';
+export type { Cryptography, Verifier } from './core/cryptography.ts';
+export { type PbftDurable, type PbftRecord, RECORD_VERSION } from './core/durable.ts';
+export { verifyEquivocation } from './core/equivocation.ts';
+export { PBFT_ERRORS } from './core/errors.ts';
+export { REQUESTS_IN_FLIGHT_MAX } from './core/messages.ts';
 export {
   type Authentication,
   type GroupOptions,
@@ -12,8 +12,8 @@ export {
   type PbftSettings,
   pbftSettings,
   primaryOf,
-} from './options.ts';
-export { type CryptographyOf, pbft } from './pbft.ts';
+} from './core/options.ts';
+export { type CryptographyOf, pbft } from './core/pbft.ts';
 export type {
   DropReason,
   EquivocationProof,
@@ -25,5 +25,5 @@ export type {
   PbftRequest,
   PbftResult,
   PbftStatus,
-} from './shape.ts';
-export type { PbftState } from './state.ts';
+} from './core/shape.ts';
+export type { PbftState } from './core/state.ts';

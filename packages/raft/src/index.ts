@@ -29,8 +29,8 @@ export {
   snapshotsAround,
   withSessions,
 } from '@troupe/state-machine';
-export { BATCH_MAX, type Coalesced, type CoalescedState, type CoalesceOptions, coalesce } from './coalesce.ts';
-export { RAFT_ERRORS } from './errors.ts';
+export { BATCH_MAX, type Coalesced, type CoalescedState, type CoalesceOptions, coalesce } from './core/coalesce.ts';
+export { RAFT_ERRORS } from './core/errors.ts';
 export type {
   CommandEntry,
   Configuration,
@@ -43,9 +43,9 @@ export type {
   NodeChange,
   NoOpEntry,
   Term,
-} from './log/entry.ts';
-export type { CommittedCommand, RaftCommand, RaftResult } from './machine/machine.ts';
-export { type MachineCopy, machineOf, type RunningMachine } from './machine/machine-of.ts';
+} from './core/log/entry.ts';
+export type { CommittedCommand, RaftCommand, RaftResult } from './core/machine/machine.ts';
+export { type MachineCopy, machineOf, type RunningMachine } from './core/machine/machine-of.ts';
 export {
   type ChangedConfiguration,
   changeConfiguration,
@@ -53,8 +53,8 @@ export {
   isJoint,
   membersOf,
   votersOf,
-} from './membership/membership.ts';
-export { isRaftMessage } from './messages/message-check.ts';
+} from './core/membership/membership.ts';
+export { isRaftMessage } from './core/messages/message-check.ts';
 export type {
   AppendEntries,
   AppendEntriesReply,
@@ -69,9 +69,9 @@ export type {
   RequestVoteReply,
   TimeoutNow,
   Wake,
-} from './messages/messages.ts';
-export { JOINED_TERM_MAX, RAFT_DEFAULTS, type RaftOptions } from './options.ts';
-export { raft } from './raft.ts';
+} from './core/messages/messages.ts';
+export { JOINED_TERM_MAX, RAFT_DEFAULTS, type RaftOptions } from './core/options.ts';
+export { raft } from './core/raft.ts';
 export type {
   PeerStatus,
   Proposal,
@@ -82,7 +82,7 @@ export type {
   RaftStatus,
   ReadConsistency,
   RefusalReason,
-} from './requests/requests.ts';
-export type { DurableState, Raft, RaftState, RaftTimer, RaftToken, VolatileState } from './state.ts';
-export { isOfWitness } from './storage/durable.ts';
-export type { RaftDurable, RaftRecord } from './storage/records.ts';
+} from './core/requests/requests.ts';
+export type { DurableState, Raft, RaftState, RaftTimer, RaftToken, VolatileState } from './core/state.ts';
+export { isOfWitness } from './core/storage/durable.ts';
+export type { RaftDurable, RaftRecord } from './core/storage/records.ts';

@@ -1,6 +1,8 @@
 /** A method-based API over replicas that run the `keyValue()` machine. */
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type Ticks } from '@troupe/protocol';
+import type { Cancel, Scheduler } from '@troupe/service-kit';
+import { checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
 import type {
   Expectation,
   KeyValueAnswer,
@@ -11,8 +13,6 @@ import type {
   KeyValueResult,
 } from '@troupe/state-machine';
 import type { ClientErrors } from './client/client-errors.ts';
-import { checkRequestOptions, type RequestOptions } from './client/request-options.ts';
-import type { Cancel, Scheduler } from './client-host.ts';
 
 /** The options of a handle's `follow`. */
 export interface FollowOptions<Answer> extends RequestOptions {

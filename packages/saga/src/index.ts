@@ -1,7 +1,7 @@
-export { applyOnce, type Barrier, type BarrierEntry, compensateOnce, pruneBarrier } from './barrier.ts';
-export { SAGA_ERRORS, type SagaErrorCode } from './errors.ts';
-export { orchestrator } from './orchestrator.ts';
-export type { RetryPolicy, SagaPlan, StepPlan } from './plan.ts';
+export { applyOnce, type Barrier, type BarrierEntry, compensateOnce, pruneBarrier } from './core/barrier.ts';
+export { SAGA_ERRORS, type SagaErrorCode } from './core/errors.ts';
+export { orchestrator } from './core/orchestrator.ts';
+export type { RetryPolicy, SagaPlan, StepPlan } from './core/plan.ts';
 export {
   isFinished,
   SAGA_STATUSES,
@@ -10,9 +10,9 @@ export {
   type StepError,
   type StepRecord,
   type StepStatus,
-} from './record.ts';
-export { decodeWrite, encodeWrite } from './record-format.ts';
-export { SAGA_RULES, type SagaRules } from './rules.ts';
+} from './core/record.ts';
+export { decodeWrite, encodeWrite } from './core/record-format.ts';
+export { SAGA_RULES, type SagaRules } from './core/rules.ts';
 export type {
   Invocation,
   Orchestrator,
@@ -23,6 +23,6 @@ export type {
   SagaReply,
   SagaRequest,
   SagaWrite,
-} from './shape.ts';
-export { applyToSharedLog, createSharedLog, type SharedLog, type SharedLogCommand } from './shared-log.ts';
-export type { AttemptOutcome } from './transitions.ts';
+} from './core/shape.ts';
+export { applyToSharedLog, createSharedLog, type SharedLog, type SharedLogCommand } from './core/shared-log.ts';
+export type { AttemptOutcome } from './core/transitions.ts';

@@ -1,9 +1,9 @@
 import type { NodeId } from '@troupe/protocol';
 import { explore } from '@troupe/sim';
+import { firstViolation } from '@troupe/sim/testing';
 import { describe, expect, it } from 'vitest';
 import { bugs } from './broadcast.bug.ts';
 import simulation from './broadcast.ts';
-import { firstViolation } from './first-violation.fixture.ts';
 import { injectBug, loadSimulation } from './load.ts';
 
 const loaded = await loadSimulation('broadcast');

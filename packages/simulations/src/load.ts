@@ -3,9 +3,9 @@
  * optional `bugs` export lists injectable bugs. The bugs of built-in simulations exist only in the repository and are
  * not published.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, globSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
 import { TroupeError } from '@troupe/protocol';
 import { type AnyActorSimulation, type AnySimulation, SIMULATION_NAMES, SIMULATIONS } from './registry.ts';
 
@@ -14,6 +14,7 @@ interface Loaded<S> {
   readonly bugs: readonly { readonly id: string; readonly what: string; readonly inject: (simulation: S) => S }[];
 }
 
+/** The simulation of a core, with its injectable bugs. */
 export type LoadedSimulation = Loaded<AnySimulation>;
 type LoadedActorSimulation = Loaded<AnyActorSimulation>;
 type AnyBugs = LoadedSimulation['bugs'];
@@ -94,10 +95,12 @@ async function importModule(path: string): Promise<UserModule> {
   }
 }
 
+/** In the repository, the bugs of a simulation are in `NAME.bug.ts` beside it. */
 async function packagedBugs(name: string): Promise<AnyBugs> {
-  const url = new URL(`./${name}.bug.ts`, import.meta.url);
-  if (!existsSync(fileURLToPath(url))) return [];
-  return checkedBugs(((await import(url.href)) as UserModule).bugs, name);
+  if (!import.meta.url.endsWith('.ts')) return [];
+  const packages = resolve(import.meta.dirname, '../..');
+  const [path] = globSync([`simulations/src/${name}.bug.ts`, `*/src/sim/${name}.bug.ts`], { cwd: packages });
+  return path === undefined ? [] : checkedBugs((await importModule(resolve(packages, path))).bugs, name);
 }
 
 function checked(value: unknown, from: string): AnySimulation | AnyActorSimulation {

@@ -1,4 +1,4 @@
-export { SNAPSHOT_ERRORS, type SnapshotErrorCode } from './errors.ts';
+export { SNAPSHOT_ERRORS, type SnapshotErrorCode } from './core/errors.ts';
 export {
   type ChannelSnapshot,
   type CoreSnapshot,
@@ -7,9 +7,9 @@ export {
   type LocalSnapshot,
   messagesInFlight,
   SNAPSHOT_VERSION,
-} from './global-snapshot.ts';
-export type { AbortReason, SnapshotMessage } from './messages.ts';
-export { openSnapshot, type SnapshotForm, sealSnapshot } from './snapshot-bytes.ts';
+} from './core/global-snapshot.ts';
+export type { AbortReason, SnapshotMessage } from './core/messages.ts';
+export { openSnapshot, type SnapshotForm, sealSnapshot } from './core/snapshot-bytes.ts';
 export {
   ENDED_MAX,
   IN_FLIGHT_MAX,
@@ -20,6 +20,6 @@ export {
   type SnapshotState,
   type TakeSnapshot,
   type WithSnapshots,
-} from './state.ts';
-export type { ChannelEnds } from './topology.ts';
-export { type HasAllState, withSnapshots } from './with-snapshots.ts';
+} from './core/state.ts';
+export type { ChannelEnds } from './core/topology.ts';
+export { type HasAllState, withSnapshots } from './core/with-snapshots.ts';

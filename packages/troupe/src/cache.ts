@@ -1,1 +1,1 @@
-export * from '@troupe/services/cache';
+export * from '@troupe/cache';

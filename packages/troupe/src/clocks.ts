@@ -8,4 +8,4 @@ export {
   MachineIds,
   SnowflakeIds,
   type SnowflakeIdsOptions,
-} from '@troupe/services/ids';
+} from '@troupe/ids';

@@ -1,4 +1,4 @@
 /** Atomic commitment across nodes, and its simulation. */
 
-export * from '@troupe/services/commit';
-export { type CommitObserved, default as twoPhaseCommitSimulation } from '@troupe/simulations/commit';
+export * from '@troupe/commit/service';
+export { type CommitObserved, default as twoPhaseCommitSimulation } from '@troupe/commit/sim';

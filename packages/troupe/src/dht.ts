@@ -1,1 +1,1 @@
-export * from '@troupe/services/dht';
+export * from '@troupe/dht/service';

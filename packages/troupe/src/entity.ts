@@ -1,1 +1,1 @@
-export * from '@troupe/services/entity';
+export * from '@troupe/entity';

@@ -1,1 +1,1 @@
-export * from '@troupe/services/lock';
+export * from '@troupe/lock/service';

@@ -1,1 +1,1 @@
-export * from '@troupe/services/membership';
+export * from '@troupe/membership/service';

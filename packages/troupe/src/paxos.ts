@@ -1,1 +1,1 @@
-export * from '@troupe/services/paxos';
+export * from '@troupe/paxos/service';

@@ -1,1 +1,1 @@
-export * from '@troupe/services/pbft';
+export * from '@troupe/pbft/service';

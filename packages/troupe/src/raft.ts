@@ -1,1 +1,1 @@
-export * from '@troupe/services/raft';
+export * from '@troupe/raft/service';

@@ -1,1 +1,1 @@
-export * from '@troupe/services/saga';
+export * from '@troupe/saga/service';

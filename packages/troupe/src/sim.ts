@@ -8,4 +8,4 @@ export {
   isLinearizable,
   newHistory,
   noteCall,
-} from '@troupe/simulations/client-history';
+} from '@troupe/sim/history';

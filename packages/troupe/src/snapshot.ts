@@ -18,6 +18,6 @@ export {
   type SystemSnapshot,
   type TimerSnapshot,
 } from '@troupe/actors';
-export { decodeGlobalSnapshot, decodeSnapshot, encodeSnapshot, relocateSnapshot } from '@troupe/services/snapshot';
-export { default as snapshotSimulation, type SnapshotObserved } from '@troupe/simulations/snapshot';
 export * from '@troupe/snapshot';
+export { decodeGlobalSnapshot, decodeSnapshot, encodeSnapshot, relocateSnapshot } from '@troupe/snapshot/service';
+export { default as snapshotSimulation, type SnapshotObserved } from '@troupe/snapshot/sim';

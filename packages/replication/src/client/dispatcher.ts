@@ -8,11 +8,11 @@
  * The dispatcher uses callbacks and a `Scheduler` only, so a synchronous simulation runs the same code as production.
  */
 import type { NodeId } from '@troupe/protocol';
-import type { Cancel, Scheduler } from '../client-host.ts';
+import type { Cancel, Scheduler } from '@troupe/service-kit';
+import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { reasonIn } from './client-errors.ts';
 import { PendingCall } from './pending-call.ts';
 import { type Attempt, type ReplicaGroup, UNRESPONSIVE_MILLISECONDS } from './replica-group.ts';
-import { type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
 /** Calls in flight. This is below the number of replies that a session keeps. */
 const OUTSTANDING_MAX = 8_192;

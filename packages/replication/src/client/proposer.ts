@@ -1,15 +1,15 @@
 /** Proposes commands within a client session, so that each is applied once however often it is resent. */
 
+import type { Cancel } from '@troupe/service-kit';
+import { checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
 import { plainCopy, plainSize, type SessionCommand, type SessionResult } from '@troupe/state-machine';
 import { BlockWriter, sizeOfBlock } from '../block.ts';
-import type { Cancel } from '../client-host.ts';
 import { type ReceivedResult, resultReceiver, type SentResult } from '../result-blocks.ts';
 import { ClientSession } from './client-session.ts';
 import { Dispatcher, unsettled } from './dispatcher.ts';
 import { refusedPart } from './non-plain-part.ts';
 import type { PendingCall } from './pending-call.ts';
 import type { ReplicaGroup } from './replica-group.ts';
-import { checkRequestOptions, type RequestOptions } from './request-options.ts';
 
 /** The overhead of a command beyond its data. */
 const ENVELOPE_BYTES = 64;

@@ -1,11 +1,11 @@
 /** Sends queries. Queries made in the same turn share a request, which is retried until it is answered. */
 import { TroupeError } from '@troupe/protocol';
+import type { RequestOptions } from '@troupe/service-kit';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
 import type { ClientErrors } from './client-errors.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { ReplicaGroup } from './replica-group.ts';
-import type { RequestOptions } from './request-options.ts';
 
 /** The size assumed for a query. The machine limits the size of each answer, and the replica limits their total. */
 const QUERY_BYTES = 256;

@@ -1,6 +1,6 @@
 /** A group of replicas as one client sees it: which replica leads, and how to send a request to a replica. */
 import type { NodeId } from '@troupe/protocol';
-import type { Cancel, Scheduler } from '../client-host.ts';
+import type { Cancel, Scheduler } from '@troupe/service-kit';
 import type { ClientErrors, FailureReason } from './client-errors.ts';
 
 /** A healthy replica answers a local request well within this time. @units milliseconds */

@@ -1,0 +1,197 @@
+/** Runs the coordinator core in a handle. Each of its messages becomes a call to the decision log or to a participant. */
+
+import { type NodeId, nodeId, type RequestId, ticks } from '@troupe/protocol';
+import type { RaftHandle } from '@troupe/raft/service';
+import type { ClientHost, RequestOptions } from '@troupe/service-kit';
+import {
+  type AbortCause,
+  type CoordinatorCall,
+  type Decision,
+  type DecisionAnswer,
+  type DecisionCommand,
+  type DecisionQuery,
+  type DecisionResult,
+  type OpenTransaction,
+  type ParticipantReply,
+  type ParticipantRequest,
+  type RunReply,
+  type RunRequest,
+  type TransactionCoordinator,
+  type TransactionId,
+  transactionCoordinator,
+} from '../index.ts';
+import { commitError } from './errors.ts';
+import { HostDriver } from './host-driver.ts';
+
+export type LogHandle = RaftHandle<DecisionCommand, DecisionQuery, DecisionResult, DecisionAnswer>;
+
+/** Calls a participant. It must settle within a few seconds, and is repeated if it rejects. */
+export type CallParticipant = (name: NodeId, request: ParticipantRequest) => Promise<ParticipantReply>;
+
+/** The timeout of one call. @units milliseconds */
+export const CALL_MILLISECONDS = 5_000;
+
+/** No participant can have this name, because it is not valid for a directory. */
+const LOG = nodeId('/log');
+const TIMING = { retryTicks: ticks(50), scanTicks: ticks(500) };
+
+/** The part that `Coordinator` and `TransactionalStore` share. */
+export class CoordinatorClient implements AsyncDisposable {
+  readonly #host: ClientHost;
+  readonly #log: LogHandle;
+  readonly #callParticipant: CallParticipant;
+  readonly #owned: AsyncDisposableStack;
+  readonly #driver: HostDriver<TransactionCoordinator>;
+  readonly #waiting = new Map<RequestId, (reply: RunReply) => void>();
+  /** The calls in flight. The core's retransmissions of these are dropped. */
+  readonly #calls = new Set<string>();
+  #nextRequest = 1;
+  #onIdle: (() => void) | undefined;
+  #closing: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(
+    host: ClientHost,
+    { log, abandonedBelow }: { readonly log: LogHandle; readonly abandonedBelow: TransactionId },
+    callParticipant: CallParticipant,
+    owned: AsyncDisposableStack,
+  ) {
+    this.#host = host;
+    this.#log = log;
+    this.#callParticipant = callParticipant;
+    this.#owned = owned;
+    const options = { log: LOG, abandonedBelow, ...TIMING };
+    this.#driver = new HostDriver(host, transactionCoordinator, options, {
+      send: (to, call) => this.#send(to, call as CoordinatorCall),
+      reply: (id, reply) => this.#settle(id, reply),
+      indicate: ({ kind, ...details }) => {
+        if (kind === 'split') host.log.error(details, 'a participant did not follow the outcome of a transaction');
+        else host.log.debug(details, 'recovering a transaction');
+      },
+    });
+    const unknown: RunReply = { id: null, outcome: 'unknown', cause: null, pending: [], split: [] };
+    owned.defer(
+      host.onEnd(() => {
+        for (const id of this.#waiting.keys()) this.#settle(id, unknown);
+      }),
+    );
+    this.#driver.step((driver, now) => driver.start(now, false));
+  }
+
+  /** The member that leads the decision log, as far as this handle knows. */
+  get leader(): NodeId | null {
+    return this.#log.leader;
+  }
+
+  /**
+   * Returns the outcome of a transaction. It is `'unknown'` for an id that was never assigned, or for a finished
+   * transaction that is not among the latest 65,536.
+   *
+   * @throws (rejects) the errors of a Raft handle's `read`
+   */
+  async outcome(id: TransactionId, options?: RequestOptions): Promise<Decision | 'undecided' | 'unknown'> {
+    const answer = await this.#log.read({ kind: 'outcome', id }, options);
+    return answer.kind === 'outcome' ? answer.outcome : 'unknown';
+  }
+
+  /**
+   * Lists the transactions of all coordinators that some participant has not acknowledged yet.
+   *
+   * @throws (rejects) the errors of a Raft handle's `read`
+   */
+  async pending(options?: RequestOptions): Promise<readonly OpenTransaction[]> {
+    const answer = await this.#log.read({ kind: 'scan' }, options);
+    return answer.kind === 'scanned' ? answer.open : [];
+  }
+
+  /** Waits for the commits in progress, and then stops everything that this handle started. */
+  close(): Promise<void> {
+    this.#closing ??= this.#end();
+    return this.#closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** @internal @throws TROUPE_COMMIT_CLOSED */
+  protected mustBeOpen(): void {
+    if (this.#closing !== undefined || this.#host.isEnded)
+      throw commitError('TROUPE_COMMIT_CLOSED', 'Cannot run the transaction: the handle is closed.');
+  }
+
+  /** @internal Runs a transaction. Use `failureOf` to interpret the reply. */
+  protected submit(request: RunRequest): Promise<RunReply> {
+    this.mustBeOpen();
+    const id = this.#nextRequest++;
+    return new Promise((resolve) => {
+      this.#waiting.set(id, resolve);
+      this.#driver.step((driver, now) => driver.request(now, id, request));
+    });
+  }
+
+  #settle(id: RequestId, reply: RunReply): void {
+    this.#waiting.get(id)?.(reply);
+    this.#waiting.delete(id);
+    if (this.#waiting.size === 0) this.#onIdle?.();
+  }
+
+  #send(to: NodeId, call: CoordinatorCall): void {
+    const key = `${to} ${call.kind} ${'id' in call ? call.id : 'token' in call ? call.token : ''}`;
+    if (this.#calls.has(key)) return;
+    this.#calls.add(key);
+    this.#call(to, call).then(
+      (reply) => {
+        this.#calls.delete(key);
+        this.#driver.step((driver, now) => driver.message(now, to, reply));
+      },
+      (error: unknown) => {
+        this.#calls.delete(key);
+        this.#host.log.debug({ err: error, to, call: call.kind }, 'a call of a transaction coordinator failed');
+      },
+    );
+  }
+
+  #call(to: NodeId, call: CoordinatorCall): Promise<TransactionCoordinator['Message']> {
+    if (to !== LOG) return this.#callParticipant(to, call as ParticipantRequest);
+    return call.kind === 'scan' ? this.#log.read(call) : this.#log.propose(call as DecisionCommand);
+  }
+
+  async #end(): Promise<void> {
+    if (this.#waiting.size > 0)
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve;
+      });
+    this.#driver.stop();
+    await this.#owned.disposeAsync();
+  }
+}
+
+const CAUSES: Readonly<Record<AbortCause['kind'], (cause: AbortCause) => string>> = {
+  vote: ({ participant, reason }) => `'${participant}' voted no: ${reason}`,
+  timeout: ({ participant }) => `'${participant}' did not vote in time`,
+  'log-unavailable': () => 'the decision log did not answer in time. Check that a majority of its members is running',
+  overloaded: () => 'too many transactions are in progress',
+  recovery: () => 'it took so long that recovery took it over',
+};
+
+/** Returns the caller's error, or undefined if the transaction committed. */
+export function failureOf({ id, outcome, cause, split }: RunReply): Error | undefined {
+  const name = id === null ? 'The transaction' : `Transaction ${id}`;
+  if (split.length > 0)
+    return commitError(
+      'TROUPE_COMMIT_SPLIT',
+      `${name} was decided as '${outcome}', but ${split.join(', ')} reported the opposite. Repair their data by hand.`,
+      { id, decision: outcome, participants: split },
+    );
+  if (outcome === 'unknown')
+    return commitError(
+      'TROUPE_COMMIT_OUTCOME_UNKNOWN',
+      `${name} may have committed: its outcome was not confirmed. Recovery will complete it. Call outcome(id) before you repeat it.`,
+      { id },
+    );
+  if (cause === null) return undefined;
+  const { kind, participant, reason } = cause;
+  const data = { id, cause: kind, participant, reason };
+  return commitError('TROUPE_COMMIT_ABORTED', `${name} was aborted: ${CAUSES[kind](cause)}.`, data);
+}

@@ -1,0 +1,10 @@
+/** Distributed transactions, and the cores of atomic commitment. `import * as commit from 'troupe/commit'`. */
+
+export * from '../index.ts';
+export type { Committed, Coordinator, RunOptions } from './coordinator.ts';
+export { defineParticipant, type ParticipantDefinition } from './define-participant.ts';
+export { COMMIT_ERRORS } from './errors.ts';
+export type { ParticipantHooks, TransactionContext } from './participant-runtime.ts';
+export { type AttachOptions, attach, type PlacedParticipant, type StartOptions, start } from './start.ts';
+export { type AttachStoreOptions, attachStore, type StartStoreOptions, startStore } from './start-store.ts';
+export type { Transaction, TransactionalStore } from './transactional-store.ts';

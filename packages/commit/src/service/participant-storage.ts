@@ -1,0 +1,60 @@
+/** A participant's log on disk: one volume with one `RecordLog`. */
+import type { CoreStorage } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import {
+  type ClientHost,
+  prepareGroup,
+  RecordLog,
+  type StorageOption,
+  type StoreLocation,
+  Volumes,
+  volumeStorage,
+} from '@troupe/service-kit';
+import { type TransactionParticipant, transactionParticipant } from '../index.ts';
+
+const LOG = 'participant';
+const foreign = 'TROUPE_COMMIT_FOREIGN_STORE';
+
+const volumes = new Volumes({
+  missing: 'TROUPE_COMMIT_STORE_MISSING',
+  missingAdvice: 'If this participant is new, start once with storage: { directory, create: true }.',
+  exists: foreign,
+  foreign,
+  closed: 'TROUPE_COMMIT_CLOSED',
+  final: [],
+});
+
+/** Creates the log if `storage` allows it, and checks that it opens. Returns null for a log in memory. */
+export async function prepareLog(
+  host: ClientHost,
+  group: string,
+  self: NodeId,
+  storage: StorageOption,
+): Promise<StoreLocation | null> {
+  await using prepared = await prepareGroup(host, {
+    protocol: 'commit',
+    group,
+    placement: { members: [self], local: new Map([[self, host.node]]), isClustered: false },
+    storage,
+    volumes,
+    openVolume: undefined,
+    createStores: (locations, origin) =>
+      volumes.createAll(locations, undefined, origin, (volume) => void volume.open(LOG, { create: true })),
+  });
+  const location = prepared.locate(self);
+  if (location !== null)
+    await volumes.use(location, undefined, (volume) =>
+      new RecordLog(transactionParticipant, volume.open(LOG), { foreign }).load(),
+    );
+  return location;
+}
+
+export function logStorage(location: StoreLocation): CoreStorage<TransactionParticipant> {
+  return volumeStorage<TransactionParticipant>(volumes, location, undefined, (volume) => {
+    const log = new RecordLog(transactionParticipant, volume.open(LOG), { foreign });
+    return {
+      load: () => log.load() as TransactionParticipant['Durable'],
+      writeAll: (records) => void log.append(records),
+    };
+  });
+}

@@ -1,0 +1,170 @@
+import { optionInvalid } from '@troupe/actors';
+import { type NodeId, ticks } from '@troupe/protocol';
+import type { RaftHandle } from '@troupe/raft/service';
+import { type ClientHost, checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { KEY_VALUE_DEFAULTS, plainCopy } from '@troupe/state-machine';
+import {
+  CONFLICT,
+  type ParticipantReply,
+  type ParticipantRequest,
+  type StoreAnswer,
+  type StoreQuery,
+  TransactionBuffer,
+  type Versioned,
+} from '../index.ts';
+import { mustBePlain } from './coordinator.ts';
+import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
+import type { Log } from './deployment.ts';
+import { commitError } from './errors.ts';
+
+export type GroupHandle = RaftHandle<ParticipantRequest, StoreQuery, ParticipantReply, StoreAnswer>;
+
+/** One attempt at a transaction. Its writes are buffered until the function returns. */
+export interface Transaction {
+  /** Returns the value of a key, or undefined if it is missing. It sees the transaction's own writes. */
+  get<Value = unknown>(key: string): Promise<Value | undefined>;
+  /** Sets a key to a copy of a value, which must be plain data and not undefined. */
+  put(key: string, value: unknown): void;
+  delete(key: string): void;
+}
+
+/** How long groups may take to vote. The locks of a crashed coordinator are released after about this time. */
+const VOTE_TICKS = ticks(2_000);
+const BACKOFF_MILLISECONDS_MAX = 256;
+/** Well below the size limit of a Raft command, although a character may take three bytes. */
+const PART_BYTES_MAX = 1 << 21;
+const { keyLengthMax, valueBytesMax } = KEY_VALUE_DEFAULTS;
+
+const copyOf = (value: unknown): unknown => plainCopy(value)?.copy;
+
+/** A key-value store over several Raft groups, with strictly serializable transactions. `startStore` returns one. */
+export class TransactionalStore extends CoordinatorClient {
+  readonly #host: ClientHost;
+  readonly #groups: ReadonlyMap<NodeId, GroupHandle>;
+  readonly #names: readonly NodeId[];
+
+  /** @internal */
+  constructor(host: ClientHost, log: Log, groups: ReadonlyMap<NodeId, GroupHandle>, owned: AsyncDisposableStack) {
+    const options = { timeout: CALL_MILLISECONDS };
+    super(host, log, (name, request) => (groups.get(name) as GroupHandle).propose(request, options), owned);
+    this.#host = host;
+    this.#groups = groups;
+    this.#names = [...groups.keys()];
+  }
+
+  /**
+   * Runs `work` as one transaction and returns its result. After a conflict, `work` runs again, so it must have no other
+   * effects. If it throws, nothing is written. `timeout` and `signal` end the retries, but not a commit in progress.
+   *
+   * @throws (rejects) the error of `work`, the reason of `signal`, TROUPE_COMMIT_CONFLICT, TROUPE_COMMIT_ABORTED,
+   * TROUPE_COMMIT_OUTCOME_UNKNOWN, TROUPE_COMMIT_VALUE_INVALID, TROUPE_COMMIT_CLOSED, TROUPE_OPTION_INVALID, and the errors
+   * of a Raft handle's `read`. Only after TROUPE_COMMIT_OUTCOME_UNKNOWN can the transaction have taken effect.
+   * @example
+   * ```ts
+   * await store.transaction(async (tx) => {
+   *   const balance = Number((await tx.get('alice')) ?? 0);
+   *   tx.put('alice', balance + 10);
+   * });
+   * ```
+   */
+  async transaction<T>(work: (transaction: Transaction) => T | Promise<T>, options: RequestOptions = {}): Promise<T> {
+    if (typeof work !== 'function') throw optionInvalid('the argument of store.transaction', 'a function', work);
+    checkRequestOptions('store.transaction', options);
+    const { timeout = TIMEOUT_DEFAULT, signal } = options;
+    const deadline = this.#host.now() + timeout;
+    for (let attempts = 1; ; attempts++) {
+      this.mustBeOpen();
+      signal?.throwIfAborted();
+      const buffer = new TransactionBuffer(this.#names);
+      const outcome = await this.#attempt(work, buffer, options);
+      let failure: Error | undefined;
+      if ('error' in outcome || buffer.isReadOnly) {
+        // An error counts only if `work` saw a consistent state.
+        if (await this.#validate(buffer, options)) {
+          if ('error' in outcome) throw outcome.error;
+          return outcome.result;
+        }
+      } else {
+        const parts = buffer.parts();
+        for (const [name, part] of parts) mustBePlain(`The transaction's part in ${name}`, part, PART_BYTES_MAX);
+        const reply = await this.submit({ protocol: 'two-phase', parts, timeoutTicks: VOTE_TICKS });
+        if (reply.outcome === 'commit' && reply.split.length === 0) return outcome.result;
+        const { cause } = reply;
+        if (cause?.reason !== CONFLICT) failure = failureOf(reply);
+        if (failure !== undefined && (cause === null || cause.kind === 'vote')) throw failure;
+      }
+      const pause = 1 + this.#host.choose('backoff', Math.min(2 ** attempts, BACKOFF_MILLISECONDS_MAX));
+      if (this.#host.now() + pause > deadline) throw failure ?? conflict(attempts);
+      await this.#host.sleep(pause);
+    }
+  }
+
+  /** Reads one key in a transaction of its own. */
+  get<Value = unknown>(key: string, options?: RequestOptions): Promise<Value | undefined> {
+    return this.transaction((transaction) => transaction.get<Value>(key), options);
+  }
+
+  /** Writes one key in a transaction of its own. */
+  put(key: string, value: unknown, options?: RequestOptions): Promise<void> {
+    return this.transaction((transaction) => transaction.put(key, value), options);
+  }
+
+  async #attempt<T>(
+    work: (transaction: Transaction) => T | Promise<T>,
+    buffer: TransactionBuffer,
+    options: RequestOptions,
+  ): Promise<{ readonly result: T } | { readonly error: unknown }> {
+    let isOver = false;
+    const check = (key: string): void => {
+      if (isOver)
+        throw commitError('TROUPE_COMMIT_CLOSED', 'The transaction has ended. Await all its calls before returning.');
+      if (typeof key === 'string' && key.length <= keyLengthMax) return;
+      throw commitError('TROUPE_COMMIT_VALUE_INVALID', `A key must be a string of at most ${keyLengthMax} characters.`);
+    };
+    const transaction: Transaction = {
+      get: async <Value>(key: string) => {
+        check(key);
+        const known = buffer.find(key);
+        if (known !== undefined) return copyOf(known.value) as Value;
+        const answer = await this.#group(buffer.groupOf(key)).read({ kind: 'get', key }, options);
+        return copyOf(buffer.read(key, answer as Versioned)) as Value;
+      },
+      put(key, value) {
+        check(key);
+        if (value === undefined)
+          throw commitError('TROUPE_COMMIT_VALUE_INVALID', `The value of '${key}' is undefined. Use delete or null.`);
+        mustBePlain(`The value of '${key}'`, value, valueBytesMax);
+        buffer.write(key, copyOf(value));
+      },
+      delete(key) {
+        check(key);
+        buffer.write(key, undefined);
+      },
+    };
+    try {
+      return { result: await work(transaction) };
+    } catch (error) {
+      return { error };
+    } finally {
+      isOver = true;
+    }
+  }
+
+  async #validate(buffer: TransactionBuffer, options: RequestOptions): Promise<boolean> {
+    const answers = await Promise.all(
+      [...buffer.parts()]
+        .filter(([, { reads }]) => reads.length > 0)
+        .map(([name, { reads }]) => this.#group(name).read({ kind: 'validate', reads }, options)),
+    );
+    return answers.every((answer) => answer.kind === 'validated' && answer.isValid);
+  }
+
+  #group(name: NodeId): GroupHandle {
+    return this.#groups.get(name) as GroupHandle;
+  }
+}
+
+function conflict(attempts: number): Error {
+  const message = `The transaction conflicted with others in all ${attempts} attempts, and had no effect. Retry it, or raise its timeout.`;
+  return commitError('TROUPE_COMMIT_CONFLICT', message, { attempts });
+}

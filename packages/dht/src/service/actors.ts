@@ -1,0 +1,70 @@
+/** The actors of a store, and the names and topics by which clients find them. */
+import { type CoreProtocol, defineActor, defineCore, defineTopic, type Ref, type Topic } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import type { RaftHandle } from '@troupe/raft/service';
+import { defineRaft } from '@troupe/raft/service';
+import type { GroupName } from '@troupe/service-kit';
+import {
+  type ControlCommand,
+  type ControlQuery,
+  type ControlResult,
+  controlMachine,
+  type Dht,
+  type DhtIndication,
+  dht,
+  type Level,
+  type PartitionStrategy,
+  type Ring,
+} from '../index.ts';
+import { memberStorage, type VolumeLocation } from './member-storage.ts';
+
+/** What a client needs to know about a store. */
+export interface StoreDescription {
+  readonly ring: Ring;
+  readonly level: Level;
+  readonly w: number;
+  readonly partitionStrategy: PartitionStrategy;
+  readonly timeout: number;
+  readonly waitTimeout: number;
+}
+
+/** A member's indication, which the directory forwards to the controller. */
+export interface MemberEvent {
+  readonly node: NodeId;
+  readonly indication: DhtIndication;
+}
+
+export type ControlHandle = RaftHandle<ControlCommand, ControlQuery, ControlResult, ControlResult>;
+export type MemberRef = Ref<CoreProtocol<Dht>>;
+
+/** One member. Its options also hold `volume`, which the core ignores. */
+export const DhtMember = defineCore(import.meta, 'DhtMember', dht, {
+  startsAlone: true,
+  storage: ({ options }) => memberStorage((options as { readonly volume?: VolumeLocation }).volume),
+});
+
+/** The Raft group that orders ring changes and stores the `strong` keys. */
+export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine());
+
+/** Describes the store to clients that connect. It runs on the main node of each process that has started the store. */
+export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
+  init: (store: string) => ({ store, description: undefined as StoreDescription | undefined, clients: 0 }),
+  on: {
+    describe: (state) => state.description && { ...state.description, serial: state.clients++ },
+    set(state, description: StoreDescription) {
+      state.description = description;
+    },
+    indication(state, event: MemberEvent, ctx) {
+      ctx.publish(memberTopic(state.store), event);
+    },
+  },
+});
+
+export const groupName = (store: string): GroupName => ({ protocol: 'dht', group: store });
+/** The receptionist key of the directories of a store across processes. */
+export const directoryKey = (store: string): string => `troupe/dht/directory/${store}`;
+export const directoryName = (store: string): string => `${store}.directory`;
+export const controlName = (store: string): string => `${store}.raft`;
+export const memberTopic = (store: string): Topic<MemberEvent> => defineTopic(`troupe/dht/members/${store}`);
+/** Carries every new ring to the clients, and `null` when the store closes. */
+export const ringTopic = (store: string): Topic<Ring | null> => defineTopic(`troupe/dht/ring/${store}`);

@@ -1,0 +1,224 @@
+/**
+ * One client session, shared by all handles of a system or of one actor incarnation. It supplies the I/O of the core's
+ * `DhtClient`, which batches, routes and retries.
+ */
+import type { RefOf } from '@troupe/actors';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
+import { attach } from '@troupe/raft/service';
+import { type ClientHost, type ClientOwner, cachedClient, clientHost, type RequestOptions } from '@troupe/service-kit';
+import { activeMembers, DhtClient, errorOf, type Failure, type Operation, type Result } from '../index.ts';
+import {
+  type ControlHandle,
+  controlName,
+  DhtControl,
+  type DhtDirectory,
+  directoryKey,
+  directoryName,
+  ringTopic,
+  type StoreDescription,
+} from './actors.ts';
+import { BatchSender } from './batch-sender.ts';
+import { dhtError, notRunning } from './errors.ts';
+import { MemberRefs } from './member-refs.ts';
+
+/** The result of an operation that did not fail. */
+export type Success = Exclude<Result, Failure>;
+
+/** The time for a reply to arrive after the coordinator's own timeout, in milliseconds. */
+const REPLY_MARGIN = 500;
+
+/** Returns the owner's connection to a store, and opens it on first use. @throws (rejects) TROUPE_DHT_NOT_RUNNING */
+export function connectionTo(owner: ClientOwner, store: string): Promise<Connection> {
+  const host = clientHost(owner);
+  return cachedClient(host, `dht\0${store}`, (forget) => host.detached(() => connect(owner, store, forget)));
+}
+
+async function connect(owner: ClientOwner, store: string, forget: () => void): Promise<Connection> {
+  const host = clientHost(owner);
+  const description = await describe(host, store);
+  const members = new MemberRefs(host, store);
+  await members.findRemote();
+  const ids = activeMembers(description.ring).map(({ id }) => id);
+  const refs = await Promise.all(ids.map((id) => members.find(id)));
+  const local = ids.find((_, at) => refs[at]?.node === host.node);
+  return new Connection(owner, description, members, local, forget);
+}
+
+/** Asks this process's directory of the store, or else those of the other processes. */
+async function describe(host: ClientHost, store: string): Promise<StoreDescription & { readonly serial: number }> {
+  type Directory = RefOf<typeof DhtDirectory>;
+  const local = await host.whereis<Directory>(directoryName(store));
+  const directories =
+    local !== undefined ? [local] : host.process === undefined ? [] : await host.find(directoryKey(store));
+  const ask = async (directory: unknown) => (await (directory as Directory).ask.describe()) ?? Promise.reject();
+  return await Promise.any(directories.map(ask)).catch(() => Promise.reject(notRunning(store)));
+}
+
+/** One owner's connection to a store. All handles of that owner share it. */
+export class Connection {
+  readonly host: ClientHost;
+  readonly store: string;
+  readonly description: StoreDescription;
+  readonly client: DhtClient;
+  readonly members: MemberRefs;
+  /** Identifies this session in CRDT states. It changes when a write may or may not have taken effect. */
+  writer: string;
+  readonly #owner: ClientOwner;
+  readonly #serial: number;
+  readonly #askOptions: { readonly timeout: number };
+  readonly #cleanups: (() => void)[];
+  /** For each key, the end of the last read-modify-write operation. */
+  readonly #updates = new Map<string, Promise<unknown>>();
+  readonly #drained = Promise.withResolvers<void>();
+  readonly #isClosed = (): boolean => this.#closed;
+  #raft: Promise<ControlHandle> | undefined;
+  #closed = false;
+  #inFlight = 0;
+
+  constructor(
+    owner: ClientOwner,
+    description: StoreDescription & { readonly serial: number },
+    members: MemberRefs,
+    preferred: NodeId | undefined,
+    forget: () => void,
+  ) {
+    const host = clientHost(owner);
+    const { ring, partitionStrategy, waitTimeout, timeout, serial } = description;
+    this.host = host;
+    this.store = ring.layout.store;
+    this.description = description;
+    this.members = members;
+    this.#owner = owner;
+    this.#serial = serial;
+    this.#askOptions = { timeout: timeout + REPLY_MARGIN };
+    this.writer = this.newWriter();
+    const sender = new BatchSender(host, members, this.#askOptions.timeout);
+    this.client = new DhtClient(
+      ring,
+      {
+        now: () => host.now(),
+        // A retry must also run if the host ends first, so that its caller gets an answer.
+        after: (ticks, action) => (ticks === 0 ? host.soon(action) : void host.sleep(ticks).then(action, action)),
+        send: (member, request, done) => sender.send(member, request, done),
+        strong: (operation, done) => void host.detached(() => this.#strong(operation).then(done)),
+      },
+      { preferred, partitionStrategy, waitTicks: waitTimeout },
+    );
+    void this.#drained.promise.then(() => members.close());
+    this.#cleanups = [forget];
+    this.#cleanups.push(
+      host.subscribe(ringTopic(this.store), (next) => (next === null ? void this.close() : this.client.adopt(next))),
+      host.onEnd(() => void this.close()),
+    );
+  }
+
+  /** @throws TROUPE_DHT_NOT_RUNNING */
+  mustBeOpen(): void {
+    if (this.#closed) throw notRunning(this.store);
+  }
+
+  /** Runs one operation. @throws (rejects) the operation's failure; TROUPE_DHT_NOT_RUNNING */
+  run(operation: Operation, isAbandoned: () => boolean = this.#isClosed): Promise<Success> {
+    return new Promise((resolve, reject) => {
+      this.mustBeOpen();
+      this.#inFlight++;
+      const done = (result: Result): void => {
+        if (result.kind !== 'failed') resolve(result);
+        else {
+          if (result.code === 'TROUPE_DHT_OUTCOME_UNKNOWN') this.writer = this.newWriter();
+          reject(errorOf(result));
+        }
+        if (--this.#inFlight === 0 && this.#closed) this.#drained.resolve();
+      };
+      this.client.submit(operation, done, isAbandoned);
+    });
+  }
+
+  /**
+   * Stops waiting for `work` when the timeout expires or the signal aborts.
+   *
+   * @param work should start nothing new once `isAbandoned` returns true
+   * @throws (rejects) TROUPE_DHT_ABANDONED
+   */
+  limit<T>({ timeout, signal }: RequestOptions, work: (isAbandoned: () => boolean) => Promise<T>): Promise<T> {
+    if (timeout === undefined && signal === undefined) return work(this.#isClosed);
+    return new Promise((resolve, reject) => {
+      let isAbandoned = false;
+      const abandon = (reason: string): void => {
+        isAbandoned = true;
+        const message = `Stopped waiting for store '${this.store}' because ${reason}. A change may still take effect.`;
+        reject(dhtError('TROUPE_DHT_ABANDONED', message, { store: this.store }, signal?.reason));
+      };
+      const onAbort = (): void => abandon('the signal aborted');
+      if (signal?.aborted) return onAbort();
+      const working = work(() => isAbandoned || this.#closed);
+      const isTimed = timeout !== undefined && timeout !== Infinity;
+      const cancel = isTimed ? this.host.after(timeout, () => abandon(`${timeout} ms have passed`)) : undefined;
+      signal?.addEventListener('abort', onAbort, { once: true });
+      void working.then(resolve, reject).then(() => {
+        cancel?.();
+        signal?.removeEventListener('abort', onAbort);
+      });
+    });
+  }
+
+  /** Runs `work` after this session's earlier updates of the key, so that each update sees the previous one. */
+  inOrder<T>(key: string, work: () => Promise<T>): Promise<T> {
+    const result = this.#updates.get(key)?.then(work) ?? work();
+    const forget = (): void => void (this.#updates.get(key) === settled && this.#updates.delete(key));
+    const settled = result.then(forget, forget);
+    this.#updates.set(key, settled);
+    return result;
+  }
+
+  onClose(cleanup: () => void): void {
+    if (this.#closed) cleanup();
+    else this.#cleanups.push(cleanup);
+  }
+
+  /** Rejects new operations and resolves when those in flight have settled. */
+  close(): Promise<void> {
+    this.#closed = true;
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    if (this.#inFlight === 0) this.#drained.resolve();
+    return this.#drained.promise;
+  }
+
+  async #strong(operation: Operation): Promise<Result> {
+    let isProposed = false;
+    try {
+      const raft = await (this.#raft ??= this.#attach());
+      if (operation.kind === 'get') return (await raft.read(operation, this.#askOptions)) as Result;
+      isProposed = true;
+      return (await raft.propose(operation, this.#askOptions)) as Result;
+    } catch (error) {
+      return raftFailure(error, isProposed);
+    }
+  }
+
+  #attach(): Promise<ControlHandle> {
+    const attaching = attach(this.#owner, { machine: DhtControl, cluster: controlName(this.store) });
+    attaching.then(
+      (raft) => this.#drained.promise.then(() => raft.close()).catch(() => {}),
+      () => (this.#raft = undefined),
+    );
+    return attaching;
+  }
+
+  newWriter(): string {
+    const draw = (): string => this.host.choose('dht writer', 2 ** 30).toString(36);
+    return `${this.#serial}-${draw()}-${draw()}`;
+  }
+}
+
+/** Translates an error of the Raft client. */
+export function raftFailure(error: unknown, isWrite: boolean): Failure {
+  const detail = error instanceof Error ? error.message : String(error);
+  const hadNoEffect = isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') || isTroupeError(error, 'TROUPE_RAFT_OVERLOADED');
+  if (isWrite && !hadNoEffect) {
+    const message = `The store's Raft group did not confirm the change, which may still take effect. ${detail}`;
+    return { kind: 'failed', code: 'TROUPE_DHT_OUTCOME_UNKNOWN', message };
+  }
+  const message = `The store's Raft group is unavailable, and the operation had no effect. ${detail}`;
+  return { kind: 'failed', code: 'TROUPE_DHT_UNAVAILABLE', message };
+}

@@ -1,0 +1,273 @@
+/**
+ * The control plane of a store. It runs on the main node and takes no part in reads and writes. It submits ring changes
+ * to the Raft group, passes committed rings to members and clients, paces transfers, and stops members that have left.
+ *
+ * A store across processes has one controller in each process, which looks after that process's member only.
+ */
+import type { Cluster, RefOf, System } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
+import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
+import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
+import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
+import { dhtError, notRunning } from './errors.ts';
+import { MemberActors } from './member-actors.ts';
+import { mustBeRunning, type StoreSettings } from './options.ts';
+import { ProcessGroup } from './process-group.ts';
+import { Rebalancer } from './rebalancer.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+type DirectoryRef = RefOf<typeof DhtDirectory> & AsyncDisposable;
+
+/** The pause before the voters are reconciled again after a failure, in milliseconds. */
+const RECONCILE_RETRY_DELAY = 500;
+
+export class Controller {
+  readonly rebalancer: Rebalancer;
+  readonly #system: System;
+  readonly #host: ClientHost;
+  readonly #settings: StoreSettings;
+  readonly #files: StoreDirectory | undefined;
+  readonly #directory: DirectoryRef;
+  readonly #control: ControlGroup | ProcessGroup;
+  readonly #members: MemberActors;
+  readonly #nodes: Map<string, string>;
+  readonly #subscriptions: (() => void)[] = [];
+  /** The members' proposals in flight. Members repeat them. */
+  readonly #proposals = new Set<string>();
+  /** The members that are being stopped. */
+  readonly #retiring = new Map<string, Promise<void>>();
+  #ring: Ring;
+  #ringChanged = Promise.withResolvers<void>();
+  #reconciling: Promise<void> = Promise.resolve();
+  #isReconcileQueued = false;
+  #cancelRetry: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(system: System, settings: StoreSettings, files: StoreDirectory | undefined, directory: DirectoryRef) {
+    this.#system = system;
+    this.#host = clientHost(system);
+    this.#settings = settings;
+    this.#files = files;
+    this.#directory = directory;
+    this.#ring = settings.firstRing;
+    this.#nodes = new Map(settings.nodes);
+    const { name, process } = settings;
+    this.#control =
+      process === undefined
+        ? new ControlGroup(system, name, files)
+        : new ProcessGroup(system, settings, process, files);
+    this.#members = new MemberActors(system, settings, files, directory, () => this.#ring);
+    this.rebalancer = new Rebalancer(this.#host, this.#members.refs, settings);
+  }
+
+  get isOnDisk(): boolean {
+    return this.#files !== undefined;
+  }
+
+  /** After a rejection, the caller must call `close`. */
+  async start(): Promise<void> {
+    const control = this.#control;
+    const isClustered = control instanceof ProcessGroup;
+    if (isClustered) this.#ring = await control.start();
+    const nodes = isClustered ? this.#nodes : await this.#startOnThreads(control);
+    this.rebalancer.begin(this.#ring.epoch);
+    this.#subscriptions.push(
+      this.#system.subscribe(memberTopic(this.#settings.name), (event) => this.#onMemberEvent(event)),
+      this.#system.onEvent(({ type }) => type === 'node-up' && this.#reconcile()),
+      this.#host.onEnd(() => this.#stopWorking()),
+    );
+    const restarted = isClustered ? control.hasRun : this.#files?.isReopened === true;
+    await this.#members.startAll(nodes, this.#ring, restarted);
+    await this.#describe();
+    if (isClustered) this.#subscriptions.push((this.#system.cluster as Cluster).watch(() => this.#reconcile()));
+    if (isClustered || restarted) this.#reconcile();
+    // The first reconciliation adds a new process's member to the ring.
+    if (isClustered) await this.#reconciling;
+  }
+
+  /** Starts the voters. @returns the node of each member of the stored ring */
+  async #startOnThreads(control: ControlGroup): Promise<ReadonlyMap<string, string>> {
+    const voters = this.#files?.voters() ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
+    this.#ring = await control.start(this.#placed(voters), this.#ring);
+    const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
+    const ignored = [...this.#nodes.keys()].filter((id) => !ids.includes(id));
+    if (ignored.length > 0) {
+      this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
+    }
+    return this.#placed(ids);
+  }
+
+  /** Starts a member and commits its addition. */
+  async join({ node, ...member }: NewMember & { readonly node: string }): Promise<void> {
+    const { id } = member;
+    if (this.#settings.process !== undefined)
+      throw dhtError('TROUPE_DHT_INVALID', `Cannot join '${id}' from here: a process joins by calling dht.start.`, {
+        id,
+      });
+    mustBeRunning(this.#system, id, node);
+    await this.#retiring.get(id);
+    this.#mustBeOpen();
+    if (this.#members.ids.includes(id)) {
+      const message = `The store '${this.#settings.name}' already has a member '${id}'. Choose another id.`;
+      throw dhtError('TROUPE_DHT_DUPLICATE_MEMBER', message, { id });
+    }
+    this.#files?.mustBeUnused(id);
+    this.#nodes.set(id, node);
+    try {
+      await this.#members.add(id, node, this.#ring);
+      await this.submit({ kind: 'join', store: this.#settings.name, member });
+    } catch (error) {
+      // The member must keep running if the ring may list it.
+      if (!isTroupeError(error, 'TROUPE_DHT_OUTCOME_UNKNOWN') && !this.#isClosed) await this.#retire(id, 0, true);
+      throw error;
+    }
+  }
+
+  /** Commits the removal of a member. It also stops a member whose join was never committed. */
+  async remove(id: string): Promise<void> {
+    await this.submit({ kind: 'remove', id }).catch(async (error: unknown) => {
+      if (!isTroupeError(error, 'TROUPE_DHT_NOT_MEMBER') || !this.#members.ids.includes(id)) throw error;
+      await this.#retire(id, 0, false);
+    });
+  }
+
+  async submit(command: RingCommand): Promise<void> {
+    this.#mustBeOpen();
+    try {
+      this.#adopt(await this.#control.submit(command));
+    } catch (error) {
+      // The group may have lost its majority, or may have committed a ring that no one has seen.
+      if (isTroupeError(error, 'TROUPE_DHT_UNAVAILABLE') || isTroupeError(error, 'TROUPE_DHT_OUTCOME_UNKNOWN')) {
+        this.#reconcile();
+      }
+      throw error;
+    }
+  }
+
+  /** Resolves when no transition is in progress, departed members have stopped, and the voters have been updated. */
+  async settled(): Promise<void> {
+    while (this.#ring.next !== null && !this.#isClosed) await this.#ringChanged.promise;
+    await Promise.all([...this.#retiring.values(), this.#reconciling]);
+    this.#mustBeOpen();
+  }
+
+  async close(): Promise<void> {
+    this.#stopWorking();
+    if (!this.#host.isEnded) this.#system.publish(ringTopic(this.#settings.name), null);
+    await this.#directory[Symbol.asyncDispose]();
+    await Promise.all([this.#members.close(), this.#control.close(), ...this.#retiring.values()]);
+    await this.#reconciling;
+    // A reconciliation may have rebuilt the group in the meantime.
+    await this.#control.close();
+  }
+
+  #stopWorking(): void {
+    this.#isClosed = true;
+    for (const unsubscribe of this.#subscriptions.splice(0)) unsubscribe();
+    this.#cancelRetry?.();
+    this.rebalancer.stop();
+    this.#ringChanged.resolve();
+  }
+
+  #onMemberEvent({ node, indication }: MemberEvent): void {
+    if (indication.kind === 'ring') {
+      if (indication.ring.epoch < this.#ring.epoch) this.#members.tell(node, { kind: 'ring', ring: this.#ring });
+      // Members pass on the rings that the controllers of other processes have committed.
+      else this.#adopt(indication.ring);
+      this.#members.detector.report(node);
+      this.rebalancer.report(node, indication.transfer);
+    } else if (!this.#proposals.has(node)) {
+      this.#proposals.add(node);
+      void this.submit(indication.command)
+        .catch(() => {})
+        .then(() => {
+          this.#proposals.delete(node);
+          if (!this.#isClosed) this.#members.tell(node, { kind: 'ring', ring: this.#ring });
+        });
+    }
+  }
+
+  #adopt(ring: Ring): void {
+    const former = this.#ring;
+    if (ring.epoch <= former.epoch || this.#isClosed) return;
+    this.#ring = ring;
+    // The progress of a finished transition stays readable.
+    if (ring.next !== null) this.rebalancer.begin(ring.epoch);
+    else this.rebalancer.finish();
+    this.#describe().catch(() => {});
+    this.#system.publish(ringTopic(this.#settings.name), ring);
+    for (const id of this.#members.ids) this.#members.tell(id, { kind: 'ring', ring });
+    const active = new Set(activeMembers(ring).map(({ id }) => id));
+    for (const { id } of activeMembers(former)) {
+      // In a cluster, a member that was removed while it was cut off keeps running, and joins again.
+      const stays = this.#settings.process !== undefined && !(this.#nodes.has(id) && isLeaving(former, id));
+      // The pause lets the member finish the operations that it coordinates.
+      if (!active.has(id) && !stays) void this.#retire(id, 2 * this.#settings.core.retryTicks, ring.next === null);
+    }
+    this.#reconcile();
+    this.#ringChanged.resolve();
+    this.#ringChanged = Promise.withResolvers();
+  }
+
+  /** @param deletesFiles whether the member holds nothing that the others lack */
+  #retire(id: string, delay: number, deletesFiles: boolean): Promise<void> {
+    const retire = async (): Promise<void> => {
+      await this.#host.sleep(delay);
+      await this.#members.stop(id);
+      if (deletesFiles) await this.#files?.deleteMember(id);
+    };
+    const retiring = retire()
+      .catch((err: unknown) => this.#warn(err, `cannot stop or clean up member '${id}'`))
+      .then(() => void this.#retiring.delete(id));
+    this.#retiring.set(id, retiring);
+    return retiring;
+  }
+
+  #reconcile(): void {
+    if (this.#isReconcileQueued || this.#isClosed) return;
+    this.#isReconcileQueued = true;
+    this.#reconciling = this.#reconciling.then(async () => {
+      this.#isReconcileQueued = false;
+      this.#cancelRetry?.();
+      if (this.#isClosed) return;
+      const outcome = await this.#reconcileOnce().catch((err: unknown) =>
+        this.#warn(err, "cannot update the store's Raft group: retrying"),
+      );
+      if (outcome !== undefined) this.#adopt(outcome.ring);
+      if (outcome?.isHealthy || this.#isClosed) return;
+      this.#cancelRetry = this.#host.after(RECONCILE_RETRY_DELAY, () => this.#reconcile());
+    });
+  }
+
+  #reconcileOnce(): Promise<Reconciled> {
+    const control = this.#control;
+    if (control instanceof ProcessGroup)
+      return control.reconcile(() => this.#members.ids.some((id) => !this.#retiring.has(id)));
+    return control.reconcile(
+      () => this.#ring,
+      (id) => this.#nodes.get(id) ?? id,
+    );
+  }
+
+  async #describe(): Promise<void> {
+    const { core, waitTimeout } = this.#settings;
+    const { level, w, partitionStrategy, timeoutTicks: timeout } = core;
+    await this.#directory.ask.set({ ring: this.#ring, level, w, partitionStrategy, timeout, waitTimeout });
+  }
+
+  /** A member that the options do not list runs on the node of the same name. */
+  #placed(ids: readonly string[]): ReadonlyMap<string, string> {
+    const placed = new Map(ids.map((id) => [id, this.#nodes.get(id) ?? id]));
+    for (const [id, node] of placed) mustBeRunning(this.#system, id, node);
+    return placed;
+  }
+
+  #mustBeOpen(): void {
+    if (this.#isClosed) throw notRunning(this.#settings.name);
+  }
+
+  #warn(err: unknown, message: string): undefined {
+    if (!this.#isClosed) this.#host.log.warn({ store: this.#settings.name, err }, message);
+  }
+}

@@ -1,0 +1,30 @@
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { DhtErrorCode } from '../index.ts';
+
+/** The error codes that `troupe/dht` adds to those of the core, with their meanings and remedies. */
+export const DHT_SERVICE_ERRORS = {
+  TROUPE_DHT_NOT_RUNNING:
+    'No store with this name runs in the system, or it has been closed. Start the store before connecting, and check its name.',
+  TROUPE_DHT_ABANDONED:
+    "The caller's timeout expired or its signal aborted. A write or a membership change may still take effect. Read the key or the status to find out.",
+  TROUPE_DHT_CONFLICT:
+    'The key has several concurrent values and the handle has no merge function. Use read() and write back the resolved value with its context, or pass a merge function.',
+  TROUPE_DHT_FOREIGN_DIRECTORY:
+    'The directory holds another store, the data of a former member, or other files. Nothing was changed. Use the original name and settings, or an empty directory.',
+} as const satisfies Readonly<Record<ErrorCode, string>>;
+
+/** Creates an error of the DHT service. */
+export function dhtError(
+  code: keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode,
+  message: string,
+  data: Readonly<Record<string, unknown>> = {},
+  cause?: unknown,
+): TroupeError {
+  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
+}
+
+/** Creates the error for a store that is not running. */
+export function notRunning(store: string): TroupeError {
+  const message = `The store '${store}' is not running. Start it first, or check the name.`;
+  return dhtError('TROUPE_DHT_NOT_RUNNING', message, { store });
+}

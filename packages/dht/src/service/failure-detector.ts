@@ -1,0 +1,68 @@
+/** Runs a SWIM member beside each member of the store, and gives each member the failures that its own SWIM member sees. */
+import type { System } from '@troupe/actors';
+import type { Membership } from '@troupe/membership/service';
+import { attach, start } from '@troupe/membership/service';
+import type { NodeId } from '@troupe/protocol';
+
+type Report = (observer: NodeId, unreachable: readonly NodeId[]) => void;
+
+export class FailureDetector {
+  readonly #system: System;
+  readonly #name: string;
+  readonly #report: Report;
+  readonly #views = new Map<string, Membership>();
+  readonly #departures = new Map<string, Promise<void>>();
+  #cluster: Membership | undefined;
+
+  constructor(system: System, store: string, report: Report) {
+    this.#system = system;
+    this.#name = `${store}.members`;
+    this.#report = report;
+  }
+
+  /** @param nodes the node of each member */
+  async start(nodes: ReadonlyMap<string, string>, probeInterval: number): Promise<void> {
+    this.#cluster = await start(this.#system, { cluster: this.#name, nodes: Object.fromEntries(nodes), probeInterval });
+    await Promise.all([...nodes.keys()].map((id) => this.#observe(id)));
+  }
+
+  async add(id: string, node: string): Promise<void> {
+    await this.#departures.get(id);
+    await this.#cluster?.join(id, { node });
+    await this.#observe(id);
+  }
+
+  /** Does not wait, because the member's node may hang. */
+  drop(id: string): void {
+    const cluster = this.#cluster;
+    void this.#views.get(id)?.close();
+    this.#views.delete(id);
+    // If both fail, the member stays in the view as failed. The store ignores members that are not in its ring.
+    const departure = cluster?.leave(id).catch(() => cluster.remove(id));
+    const forget = (): void => void this.#departures.delete(id);
+    if (departure !== undefined) this.#departures.set(id, departure.then(forget, forget));
+  }
+
+  /** Reports the observer's current view. A member that has restarted needs it again. */
+  report(observer: string): void {
+    const members = this.#views.get(observer)?.view.members;
+    if (members === undefined) return;
+    // A mere suspicion is not reported. It is often wrong under load, and would make operations fail needlessly.
+    const unreachable = members.filter(({ status }) => status === 'failed');
+    this.#report(
+      observer as NodeId,
+      unreachable.map(({ id }) => id),
+    );
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#views.values(), this.#cluster].map((handle) => handle?.close()));
+  }
+
+  async #observe(id: string): Promise<void> {
+    const view = await attach(this.#system, { cluster: this.#name, member: id });
+    this.#views.set(id, view);
+    view.watch(() => this.report(id));
+    this.report(id);
+  }
+}

@@ -1,0 +1,302 @@
+/** The operations of a store that any client can use. */
+import { isDeepStrictEqual } from 'node:util';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
+import { type ClientOwner, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
+import { type Context, isStrongKey, type Level, type Operation, type Ring, type Value } from '../index.ts';
+import { type Connection, connectionTo, type Success } from './connection.ts';
+import { dhtError } from './errors.ts';
+import { compareReplicas, listKeys, type ReplicaReport, type StoreStatus, storeStatus } from './inspect.ts';
+import { type Merge, NAME_DEFAULT } from './options.ts';
+import { decodeValue, encodeValue } from './values.ts';
+
+/** Overrides the store's defaults for one operation. Without `timeout`, the store's own timeouts bound the wait. */
+export interface OperationOptions extends RequestOptions {
+  readonly level?: Level;
+  /** Contacts only the first `n` replicas. Applies to the levels `eventual` and `weak`. */
+  readonly n?: number;
+  readonly r?: number;
+  readonly w?: number;
+}
+
+/** The options of `put` and `delete`. */
+export interface WriteOptions extends OperationOptions {
+  /** The context of an earlier `read`. The write replaces the siblings that this read returned. */
+  readonly context?: Context | null;
+}
+
+/** The result of `read`. */
+export interface Siblings<V> {
+  /** Empty if the key is absent. There are several values only after concurrent writes in a store that keeps siblings. */
+  readonly values: readonly V[];
+  /** Plain data to pass to the next write of this key. It is `null` unless the store keeps siblings. */
+  readonly context: Context | null;
+}
+
+/** The options of {@link connect}. */
+export interface ConnectOptions<V> {
+  /** @default 'dht' */
+  readonly name?: string;
+  /** The store's merge function. Functions cannot cross threads, so every client passes it again. */
+  readonly merge?: Merge<V>;
+}
+
+type Read = Extract<Success, { kind: 'read' }>;
+type Run = (operation: Operation) => Promise<Success>;
+
+const OPERATION_OPTIONS = ['level', 'n', 'r', 'w'];
+const WRITE_OPTIONS = [...OPERATION_OPTIONS, 'context'];
+const SEES_OWN_WRITES: readonly Level[] = ['strong', 'causal', 'read-your-writes'];
+/** Returned by a change that leaves the key as it is. */
+const UNCHANGED = Symbol('unchanged');
+
+/**
+ * Returns a handle to a running store, for the program or for an actor on any node. The underlying session is cached
+ * and ends with its owner, so an actor can call this in every handler and has nothing to close.
+ *
+ * @param owner a system, or an actor's `ctx`
+ * @throws (rejects) TROUPE_DHT_NOT_RUNNING, TROUPE_OPTION_INVALID
+ * @example
+ * async visit(_state, user: string, ctx) {
+ *   const store = await connect<number>(ctx, { name: 'visits' });
+ *   await store.put(user, ctx.now());
+ * }
+ */
+export async function connect<V = unknown>(owner: ClientOwner, options: ConnectOptions<V> = {}): Promise<DhtHandle<V>> {
+  mustHaveOnly('dht.connect', options, ['name', 'merge']);
+  const { name = NAME_DEFAULT, merge } = options;
+  if (typeof name !== 'string' || name === '') throw optionInvalid('name', 'a non-empty string', name);
+  if (merge !== undefined && typeof merge !== 'function') throw optionInvalid('merge', 'a function', merge);
+  const connection = await connectionTo(owner, name);
+  if (merge !== undefined && connection.client.ring.layout.conflicts !== 'siblings') {
+    throw optionInvalid('merge', `absent, because the last writer wins in store '${name}'`, merge);
+  }
+  return new DhtHandle(connection, merge);
+}
+
+/**
+ * Reads and writes the keys of a store. Operations that start in the same turn travel in one batch.
+ *
+ * Every method can reject with TROUPE_DHT_INVALID, TROUPE_DHT_TOO_LARGE, TROUPE_DHT_WRONG_LEVEL, TROUPE_DHT_UNAVAILABLE,
+ * TROUPE_DHT_PARTITIONED or TROUPE_DHT_NOT_RUNNING, and has then had no effect. A write that rejects with
+ * TROUPE_DHT_OUTCOME_UNKNOWN or TROUPE_DHT_ABANDONED may still take effect.
+ */
+export class DhtHandle<V = unknown> {
+  readonly #connection: Connection;
+  readonly #merge: Merge<V> | undefined;
+
+  /** @internal */
+  constructor(connection: Connection, merge: Merge<V> | undefined) {
+    this.#connection = connection;
+    this.#merge = merge;
+  }
+
+  get name(): string {
+    return this.#connection.store;
+  }
+
+  /** The newest ring that this client has seen. */
+  get ring(): Ring {
+    return this.#connection.client.ring;
+  }
+
+  /** A number that covers everything this session has read or written. See {@link resume}. */
+  get sessionToken(): number {
+    return this.#connection.client.token;
+  }
+
+  /** Orders this session's later writes after everything that another session's token covers. */
+  resume(sessionToken: number): void {
+    this.#connection.client.resume(sessionToken);
+  }
+
+  /**
+   * Returns the value of a key, or `undefined` if it is absent. Concurrent values are combined by the merge function.
+   *
+   * @throws (rejects) TROUPE_DHT_CONFLICT if the key has siblings and there is no merge function
+   */
+  async get(key: string, options?: OperationOptions): Promise<V | undefined> {
+    return this.#resolve(key, (await this.#run('get', { kind: 'get', key }, options, OPERATION_OPTIONS)) as Read);
+  }
+
+  /** Returns all concurrent values of a key, and the context that lets a write replace them. */
+  async read(key: string, options?: OperationOptions): Promise<Siblings<V>> {
+    const { values, context } = (await this.#run('read', { kind: 'get', key }, options, OPERATION_OPTIONS)) as Read;
+    return { values: values.map(decodeValue) as V[], context };
+  }
+
+  /**
+   * Stores a copy of the value. With a merge function and no context, it merges the value into the stored one.
+   *
+   * @throws (rejects) TROUPE_VALUE_REFUSED if the value could not be read back equal; TROUPE_DHT_TOO_MANY_SIBLINGS
+   */
+  async put(key: string, value: V, options?: WriteOptions): Promise<void> {
+    const encoded = encodeValue(value);
+    const merge = this.#merge;
+    if (merge === undefined || options?.context != null || this.#isStrong(key)) {
+      await this.#run('put', { kind: 'put', key, value: encoded }, options, WRITE_OPTIONS);
+      return;
+    }
+    const copy = decodeValue(encoded) as V;
+    await this.#modify('put', key, options, WRITE_OPTIONS, (old) => (old === undefined ? copy : merge(old, copy)));
+  }
+
+  /** Deletes a key. Deleting an absent key succeeds. */
+  async delete(key: string, options?: WriteOptions): Promise<void> {
+    await this.#run('delete', { kind: 'delete', key }, options, WRITE_OPTIONS);
+  }
+
+  /**
+   * Reads a key, applies `change` and writes the result. No concurrent update is lost: a strong key retries with
+   * compare-and-set, and a store with a merge function keeps both results and merges them.
+   *
+   * @param change may be called several times. It returns the new value, or `undefined` to delete the key. `writer`
+   * identifies this session, as CRDTs require.
+   * @param options The default level is at least `read-your-writes`.
+   * @returns the value that was written
+   * @throws (rejects) TROUPE_DHT_INVALID for a last-writer key, where concurrent updates would be lost
+   */
+  async update<U extends V | undefined>(
+    key: string,
+    change: (value: V | undefined, writer: string) => U,
+    options?: OperationOptions,
+  ): Promise<U> {
+    if (typeof change !== 'function') throw optionInvalid('the change of an update', 'a function', change);
+    if (this.ring.layout.conflicts === 'last-writer' && !this.#isStrong(key)) {
+      const message = `Cannot update '${key}' safely: the last writer wins. Use a strong key or a merge function.`;
+      throw dhtError('TROUPE_DHT_INVALID', message, { key });
+    }
+    return (await this.#modify('update', key, options, OPERATION_OPTIONS, change)) as U;
+  }
+
+  /**
+   * Atomically replaces the value of a strong key if it is deeply equal to `expected`. In both arguments, `undefined`
+   * means that the key is absent.
+   *
+   * @returns whether the value was replaced
+   */
+  async compareAndSet(
+    key: string,
+    expected: V | undefined,
+    value: V | undefined,
+    options: RequestOptions = {},
+  ): Promise<boolean> {
+    checkRequestOptions('store.compareAndSet', options);
+    const [from, to] = [encodeOrNull(expected), encodeOrNull(value)];
+    if (!(from instanceof Uint8Array)) {
+      const operation = { kind: 'compare-and-set', key, expected: from, value: to } as const;
+      return (await this.#run('compareAndSet', operation, options, [])).kind === 'written';
+    }
+    // Equal objects can have different encodings, so they are compared here.
+    const [copy, next] = [decodeValue(from), to === null ? undefined : (decodeValue(to) as V)];
+    const change = (old: V | undefined) => (isDeepStrictEqual(old, copy) ? next : UNCHANGED);
+    const strong = { ...options, level: 'strong' } as const;
+    return (await this.#modify('compareAndSet', key, strong, OPERATION_OPTIONS, change)) !== UNCHANGED;
+  }
+
+  /** Lists the keys that start with `prefix`, sorted, by scanning every member. Strong keys are not listed. */
+  async keys(prefix = '', options: RequestOptions = {}): Promise<string[]> {
+    if (typeof prefix !== 'string') throw optionInvalid('the prefix', 'a string', prefix);
+    return await this.limited('keys', options, () => listKeys(this.#connection, prefix));
+  }
+
+  /** Compares all replicas and reports where they differ. It changes nothing. Writes in flight count as differences. */
+  async check(options: RequestOptions = {}): Promise<ReplicaReport> {
+    return await this.limited('check', options, () => compareReplicas(this.#connection, 'check'));
+  }
+
+  /** Runs anti-entropy between all replicas now, and reports the differences that it fixed. */
+  async repair(options: RequestOptions = {}): Promise<ReplicaReport> {
+    return await this.limited('repair', options, () => compareReplicas(this.#connection, 'repair'));
+  }
+
+  /** Returns the ring and the status of each member. */
+  status(): Promise<StoreStatus> {
+    return storeStatus(this.#connection);
+  }
+
+  /** Validates the options and applies the timeout and the signal. */
+  protected limited<T>(
+    method: string,
+    options: RequestOptions,
+    work: (isAbandoned: () => boolean) => Promise<T>,
+    otherOptions: readonly string[] = [],
+  ): Promise<T> {
+    checkRequestOptions(`store.${method}`, options, otherOptions);
+    this.#connection.mustBeOpen();
+    return this.#connection.limit(options, work);
+  }
+
+  #run(method: string, operation: Operation, options: WriteOptions | undefined, known: string[]): Promise<Success> {
+    if (options === undefined) return this.#connection.run(operation);
+    const run = (isAbandoned: () => boolean) => this.#connection.run(withOptions(operation, options), isAbandoned);
+    return this.limited(method, options, run, known);
+  }
+
+  /** A read-modify-write cycle that starts again whenever the write was rejected because of a concurrent one. */
+  #modify(
+    method: string,
+    key: string,
+    options: OperationOptions = {},
+    known: string[],
+    change: (value: V | undefined, writer: string) => V | undefined | typeof UNCHANGED,
+  ): Promise<V | undefined | typeof UNCHANGED> {
+    const connection = this.#connection;
+    const isStrong = this.#isStrong(key);
+    const usual = method === 'update' ? sessionLevel(connection.description.level) : connection.description.level;
+    const level = options.level ?? (isStrong ? 'strong' : usual);
+    // A CRDT writer that may miss its own earlier updates must not reuse its id.
+    const writer = (): string => (SEES_OWN_WRITES.includes(level) ? connection.writer : connection.newWriter());
+    const cycle = async (isAbandoned: () => boolean) => {
+      const run: Run = (operation) => connection.run(withOptions(operation, { ...options, level }), isAbandoned);
+      for (;;) {
+        const read = (await run({ kind: 'get', key })) as Read;
+        if (isAbandoned()) break;
+        const value = change(this.#resolve(key, read), writer());
+        if (value === UNCHANGED || (await writeAfter(read, key, encodeOrNull(value), run))) return value;
+      }
+      connection.mustBeOpen();
+      return UNCHANGED;
+    };
+    return this.limited(method, options, (isAbandoned) => connection.inOrder(key, () => cycle(isAbandoned)), known);
+  }
+
+  #resolve(key: string, { values }: Read): V | undefined {
+    if (values.length <= 1) return values.length === 0 ? undefined : (decodeValue(values[0] as Value) as V);
+    const merge = this.#merge;
+    if (merge !== undefined) return (values.map(decodeValue) as V[]).reduce((a, b) => merge(a, b));
+    const message = `The key '${key}' has ${values.length} concurrent values. Use read() to resolve them, or pass a merge function.`;
+    throw dhtError('TROUPE_DHT_CONFLICT', message, { key });
+  }
+
+  #isStrong(key: string): boolean {
+    return typeof key === 'string' && isStrongKey(this.ring.layout, key);
+  }
+}
+
+/** @returns false if a concurrent write prevented this one */
+async function writeAfter({ version, context }: Read, key: string, value: Value | null, run: Run): Promise<boolean> {
+  if (version !== undefined) {
+    return (await run({ kind: 'compare-and-set', key, expected: version, value })).kind === 'written';
+  }
+  try {
+    await run(value === null ? { kind: 'delete', key, context: context ?? [] } : { kind: 'put', key, value, context });
+    return true;
+  } catch (error) {
+    if (isTroupeError(error, 'TROUPE_DHT_TOO_MANY_SIBLINGS')) return false;
+    throw error;
+  }
+}
+
+function withOptions(operation: Operation, options: WriteOptions): Operation {
+  const { timeout: _timeout, signal: _signal, ...overrides } = options;
+  return { ...overrides, ...operation };
+}
+
+function sessionLevel(level: Level): Level {
+  return level === 'causal' ? level : 'read-your-writes';
+}
+
+function encodeOrNull(value: unknown): Value | null {
+  return value === undefined ? null : encodeValue(value);
+}

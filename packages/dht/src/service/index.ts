@@ -1,0 +1,28 @@
+/** A replicated key-value store on a consistent-hash ring: `import * as dht from 'troupe/dht'`. */
+export {
+  type Context,
+  createRing,
+  DHT_ERRORS,
+  type Dht,
+  dht,
+  KEY_LENGTH_MAX,
+  LEVELS,
+  type Level,
+  type PartitionStrategy,
+  type Ring,
+  VALUE_LENGTH_MAX,
+} from '../index.ts';
+export { type OrSet, orSet, type PnCounter, pnCounter } from './crdt.ts';
+export { DHT_SERVICE_ERRORS } from './errors.ts';
+export {
+  type ConnectOptions,
+  connect,
+  type DhtHandle,
+  type OperationOptions,
+  type Siblings,
+  type WriteOptions,
+} from './handle.ts';
+export type { MemberStatus, ReplicaReport, StoreStatus } from './inspect.ts';
+export type { MemberOptions, Merge, RebalanceOptions, StartOptions } from './options.ts';
+export type { RebalanceProgress } from './rebalancer.ts';
+export { type ChangeOptions, type DhtStore, start } from './store.ts';

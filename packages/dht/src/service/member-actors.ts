@@ -1,0 +1,111 @@
+/** Starts and stops the member actors of a store, each with its failure detector. */
+import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import { clientHost, listMember, spawnMember } from '@troupe/service-kit';
+import { activeMembers, type Dht, type DhtRequest, type Ring } from '../index.ts';
+import { DhtMember, groupName } from './actors.ts';
+import { FailureDetector } from './failure-detector.ts';
+import { MemberRefs } from './member-refs.ts';
+import type { StoreSettings } from './options.ts';
+import { ProcessDetector } from './process-detector.ts';
+import type { StoreDirectory } from './store-directory.ts';
+
+/** A member answers its first request only after it has loaded its records. In milliseconds. */
+const START_TIMEOUT = 600_000;
+
+export class MemberActors {
+  readonly refs: MemberRefs;
+  readonly detector: FailureDetector | ProcessDetector;
+  readonly #system: System;
+  readonly #settings: StoreSettings;
+  readonly #directory: StoreDirectory | undefined;
+  readonly #subscriber: Ref<CoreSubscriber<Dht>>;
+  readonly #running = new Map<string, Promise<OwnedRef<unknown>>>();
+  /** Shows the member of a store across processes in `troupe cluster status`. */
+  #listing: AsyncDisposable | undefined;
+
+  /**
+   * @param subscriber receives the members' indications
+   * @param ring returns the current ring
+   */
+  constructor(
+    system: System,
+    settings: StoreSettings,
+    directory: StoreDirectory | undefined,
+    subscriber: Ref<CoreSubscriber<Dht>>,
+    ring: () => Ring,
+  ) {
+    this.#system = system;
+    this.#settings = settings;
+    this.#directory = directory;
+    this.#subscriber = subscriber;
+    this.refs = new MemberRefs(clientHost(system), settings.name);
+    const { name, process } = settings;
+    const suspect = (id: string, members: readonly NodeId[]): void => this.tell(id, { kind: 'suspect', members });
+    const ids = (): NodeId[] => activeMembers(ring()).map(({ id }) => id);
+    this.detector =
+      process === undefined
+        ? new FailureDetector(system, name, suspect)
+        : new ProcessDetector(system, name, ids, (members) => suspect(process.self, members));
+  }
+
+  get ids(): readonly string[] {
+    return [...this.#running.keys()];
+  }
+
+  /**
+   * Starts this process's members, and waits until each has loaded its records.
+   *
+   * @param restarted whether the members have run before
+   */
+  async startAll(nodes: ReadonlyMap<string, string>, ring: Ring, restarted: boolean): Promise<void> {
+    const missing = restarted ? [...nodes.keys()].filter((id) => this.#directory?.hasMember(id) === false) : [];
+    if (missing.length > 0) {
+      const message = 'the files of these members are missing: refilling them from the other replicas';
+      clientHost(this.#system).log.warn({ store: this.#settings.name, missing }, message);
+    }
+    const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
+    const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings.probeInterval)]);
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  /** Starts a member that the ring does not list yet. */
+  async add(id: string, node: string, ring: Ring): Promise<void> {
+    await this.#spawn(id, node, ring, false);
+    await this.detector.add(id, node);
+  }
+
+  async stop(id: string): Promise<void> {
+    this.detector.drop(id);
+    await this.#stop(id);
+  }
+
+  /** The request is lost if the member is down. A member that restarts reports its ring, and is then updated. */
+  tell(id: string, request: DhtRequest): void {
+    this.refs.ask(id as NodeId, request, {}).catch(() => {});
+  }
+
+  async close(): Promise<void> {
+    this.refs.close();
+    await Promise.all([this.detector.close(), ...this.ids.map((id) => this.#stop(id))]);
+  }
+
+  async #spawn(id: string, node: string, ring: Ring, restarted: boolean): Promise<void> {
+    const { name, core, process } = this.#settings;
+    const self = id as NodeId;
+    const options = { ...core, self, nodes: [self], ring, restarted, volume: this.#directory?.volumeOf(id) };
+    const start = { group: name, options, subscriber: this.#subscriber };
+    const where = { ...groupName(name), node, isClustered: process !== undefined };
+    const spawning = spawnMember(clientHost(this.#system), DhtMember, start, where);
+    this.#running.set(id, spawning);
+    await spawning;
+    if (process !== undefined) this.#listing = await listMember(clientHost(this.#system), groupName(name), self);
+    await this.refs.ask(self, { kind: 'status' }, { timeout: START_TIMEOUT });
+  }
+
+  async #stop(id: string): Promise<void> {
+    const ref = await this.#running.get(id)?.catch(() => undefined);
+    await Promise.all([ref, this.#listing].map((actor) => actor?.[Symbol.asyncDispose]()));
+    this.#running.delete(id);
+  }
+}

@@ -1,0 +1,47 @@
+/** The storage of one incarnation of a member. */
+import { existsSync } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
+import type { CoreStorage } from '@troupe/actors';
+import { assertDefined, isTroupeError } from '@troupe/protocol';
+import { openVolume, type Volume } from '@troupe/storage';
+import type { Dht } from '../index.ts';
+import { RecordLog } from './record-log.ts';
+
+export interface VolumeLocation {
+  readonly path: string;
+  /** Names the store and the member. A volume with another owner is rejected. */
+  readonly owner: string;
+}
+
+const LOG_NAME = 'dht';
+
+/**
+ * An in-memory member persists nothing. With the lifetime 'thread', the runtime would keep it from starting again after
+ * its node has crashed. The core handles that case itself by asking to be refilled.
+ */
+const NO_STORAGE: CoreStorage<Dht> = { lifetime: 'disk', load: () => undefined, append: () => undefined };
+
+/** Creates a missing volume. That is safe, because a restarted member without records is refilled before it serves. */
+export function memberStorage(location: VolumeLocation | undefined): CoreStorage<Dht> {
+  if (location === undefined) return NO_STORAGE;
+  let volume: Volume | undefined;
+  let log: RecordLog | undefined;
+  const isFull = (failure: unknown): boolean => isTroupeError(failure, 'TROUPE_STORAGE_FULL');
+  return {
+    lifetime: 'disk',
+    async load() {
+      await volume?.close();
+      volume = await openVolume({ ...location, create: !existsSync(location.path) });
+      log = new RecordLog(volume.open(LOG_NAME, { create: !volume.stores().includes(LOG_NAME) }));
+      return await log.load(setImmediate);
+    },
+    append(records) {
+      assertDefined(log, 'a loaded log').append(records);
+      return assertDefined(volume, 'an open volume').sync({ atOnce: true });
+    },
+    isInUse: (failure) => isTroupeError(failure, 'TROUPE_STORAGE_LOCKED'),
+    isFull,
+    isFinal: (failure) => !isFull(failure),
+    close: () => volume?.close(),
+  };
+}

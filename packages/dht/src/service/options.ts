@@ -1,0 +1,228 @@
+/** The options of `start`, their defaults and their validation. */
+import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import {
+  createRing,
+  type DhtSettings,
+  type Level,
+  type NewMember,
+  type PartitionStrategy,
+  type Ring,
+  settingsOf,
+} from '../index.ts';
+import { mustBeFileName } from './store-directory.ts';
+
+/** Combines two concurrent values. It must be commutative, associative and idempotent. */
+export type Merge<V> = (a: V, b: V) => V;
+
+/** A member and the node that runs it. A string is short for `{ id }`. */
+export interface MemberOptions extends NewMember {
+  /** @default the id */
+  readonly node?: string;
+}
+
+/** Limits on the transfers that follow a join, a leave or a crash. */
+export interface RebalanceOptions {
+  /**
+   * The number of chunks in flight in the whole store. Each member pulls one chunk at a time.
+   * @default 2
+   */
+  readonly concurrency?: number;
+  /** @default Infinity */
+  readonly bytesPerSecond?: number;
+  /** @default 65536 */
+  readonly chunkBytes?: number;
+}
+
+/** The options of `start`. Times are in milliseconds. */
+export interface StartOptions<V = unknown> {
+  /** The members of a new store. A store on disk remembers its members and takes only their nodes from this list. */
+  readonly nodes?: readonly (string | MemberOptions)[];
+  /**
+   * Instead of `nodes`, runs one member in each process of a cluster that calls `start`. These processes create the store
+   * and order its changes. Any other process joins it by making the same call.
+   */
+  readonly processes?: readonly (string | NewMember)[];
+  /** With `processes`, the node that runs this process's member. @default 'main' */
+  readonly node?: string;
+  /** With `processes`, how long a member may be out of `system.cluster` before it is removed. @default 300000 */
+  readonly removeAfter?: number;
+  /** Identifies the store in the system and on disk. @default 'dht' */
+  readonly name?: string;
+  /** The number of replicas of each key. @default 3 */
+  readonly n?: number;
+  /** The number of replicas that must answer a read. @default a majority of `n` */
+  readonly r?: number;
+  /** The number of replicas that must acknowledge a write. @default a majority of `n` */
+  readonly w?: number;
+  /** The consistency level of operations that specify none. `'strong'` makes every key strong. @default 'eventual' */
+  readonly level?: Level;
+  /** Keys with one of these prefixes are stored by Raft and are linearizable. @default [] */
+  readonly strongPrefixes?: readonly string[];
+  /** Whether other members stand in for unreachable replicas at the levels that allow it. @default true */
+  readonly sloppy?: boolean;
+  /** How concurrent writes to one key are resolved. @default 'last-writer' */
+  readonly conflicts?: 'last-writer' | 'siblings' | Merge<V>;
+  /** What members do while they cannot reach a majority. @default 'continue' */
+  readonly partitionStrategy?: PartitionStrategy;
+  /** How long the strategy `'wait'` retries an operation. @default 30000 */
+  readonly waitTimeout?: number;
+  /** How long a coordinator waits for a quorum. @default 2000 */
+  readonly quorumTimeout?: number;
+  /** @default 'memory' */
+  readonly storage?: 'memory' | { readonly directory: string };
+  /** The number of hash ranges, which are the units of ownership and transfer. @default 256 */
+  readonly partitions?: number;
+  /** The interval between a member's anti-entropy exchanges. @default 1000 */
+  readonly antiEntropyInterval?: number;
+  /** The interval between a member's failure-detection probes. @default 250 */
+  readonly probeInterval?: number;
+  /** `false` lifts all limits, which is required in the actor simulator. */
+  readonly rebalance?: RebalanceOptions | false;
+}
+
+/** The settings of one process of a store across processes. */
+export interface ProcessSettings {
+  /** The name of this process, which is also the id of its member. */
+  readonly self: string;
+  readonly node: string;
+  readonly removeAfter: number;
+}
+
+/** Validated options. */
+export interface StoreSettings {
+  readonly name: string;
+  readonly firstRing: Ring;
+  /** Undefined for a store on threads. */
+  readonly process: ProcessSettings | undefined;
+  /** The node of each member that runs in this process. */
+  readonly nodes: ReadonlyMap<string, string>;
+  readonly core: DhtSettings;
+  readonly waitTimeout: number;
+  readonly probeInterval: number;
+  readonly directory: string | undefined;
+  readonly throttle: { readonly concurrency: number; readonly bytesPerSecond: number } | undefined;
+}
+
+export const NAME_DEFAULT = 'dht';
+
+const OPTIONS: { readonly [K in keyof Required<StartOptions>]: true } = {
+  nodes: true,
+  processes: true,
+  node: true,
+  removeAfter: true,
+  name: true,
+  n: true,
+  r: true,
+  w: true,
+  level: true,
+  strongPrefixes: true,
+  sloppy: true,
+  conflicts: true,
+  partitionStrategy: true,
+  waitTimeout: true,
+  quorumTimeout: true,
+  storage: true,
+  partitions: true,
+  antiEntropyInterval: true,
+  probeInterval: true,
+  rebalance: true,
+};
+
+/** @throws TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER */
+export function storeSettings<V>(options: StartOptions<V>, system?: System): StoreSettings {
+  mustHaveOnly('dht.start', options, Object.keys(OPTIONS));
+  const { name = NAME_DEFAULT, storage = 'memory', rebalance = {}, level, conflicts } = options;
+  const { waitTimeout = 30_000, probeInterval = 250, quorumTimeout, antiEntropyInterval } = options;
+  const process = processSettings(options, system);
+  const nodes = options.processes ?? options.nodes;
+  if (!Array.isArray(nodes)) throw optionInvalid('nodes', "a list of nodes, such as ['n1', 'n2', 'n3']", nodes);
+  if (rebalance !== false) mustHaveOnly('rebalance', rebalance, ['concurrency', 'bytesPerSecond', 'chunkBytes']);
+  const { concurrency = 2, bytesPerSecond = Infinity, chunkBytes } = rebalance || {};
+  mustBePositive({ probeInterval, quorumTimeout, antiEntropyInterval, chunkBytes });
+  mustBePositive({ waitTimeout, concurrency, bytesPerSecond }, true);
+  if (level === 'strong' && options.strongPrefixes !== undefined) {
+    throw optionInvalid(
+      'strongPrefixes',
+      "absent, because the level 'strong' covers every key",
+      options.strongPrefixes,
+    );
+  }
+  const directory = directoryOf(storage);
+  const members = nodes.map((member) => placedMember(member, directory !== undefined));
+  const layout = {
+    store: name,
+    n: options.n,
+    partitions: options.partitions,
+    conflicts: typeof conflicts === 'function' ? 'siblings' : conflicts,
+    strongPrefixes: level === 'strong' ? [''] : options.strongPrefixes,
+  };
+  const firstRing = createRing(layout, members);
+  const core = settingsOf({
+    ring: firstRing,
+    level: level === 'strong' ? undefined : level,
+    r: options.r,
+    w: options.w,
+    sloppy: options.sloppy,
+    partitionStrategy: options.partitionStrategy,
+    timeoutTicks: quorumTimeout,
+    antiEntropyTicks: antiEntropyInterval,
+    chunkBytes,
+    durable: directory !== undefined,
+    pacedTransfers: true,
+  });
+  const throttle = rebalance === false ? undefined : { concurrency, bytesPerSecond };
+  const local =
+    process === undefined ? members : [placedMember({ id: process.self, node: process.node }, directory !== undefined)];
+  const placed = new Map(local.map(({ id, node }) => [id, node]));
+  return { name, firstRing, process, nodes: placed, core, waitTimeout, probeInterval, directory, throttle };
+}
+
+function processSettings<V>(options: StartOptions<V>, system: System | undefined): ProcessSettings | undefined {
+  const { nodes, processes, node = 'main', removeAfter = 300_000 } = options;
+  if (processes === undefined) {
+    for (const name of ['node', 'removeAfter'] as const)
+      if (options[name] !== undefined) throw optionInvalid(name, "absent unless 'processes' is given", options[name]);
+    return undefined;
+  }
+  if (nodes !== undefined) throw optionInvalid('nodes', "absent when 'processes' is given", nodes);
+  if (!Array.isArray(processes))
+    throw optionInvalid('processes', "a list of processes, such as ['a', 'b', 'c']", processes);
+  if (system?.cluster === undefined)
+    throw optionInvalid('processes', "absent in a system without the option 'cluster' (use 'nodes')", processes);
+  mustBePositive({ removeAfter }, true);
+  return { self: system.cluster.process, node, removeAfter };
+}
+
+/** @throws TROUPE_OPTION_INVALID */
+export function placedMember(member: string | MemberOptions, isOnDisk: boolean): NewMember & { readonly node: string } {
+  const given = typeof member === 'string' ? { id: member } : member;
+  mustHaveOnly('a member', given, ['id', 'node', 'weight', 'zone']);
+  const { id, node = id, weight, zone } = given;
+  if (typeof id !== 'string' || id === '') throw optionInvalid('the id of a member', 'a non-empty string', id);
+  if (isOnDisk) mustBeFileName(id);
+  return { id, node, weight: weight ?? 1, zone: zone ?? null };
+}
+
+/** @throws TROUPE_OPTION_INVALID */
+export function mustBeRunning(system: System, id: string, node: string): void {
+  if (system.nodes.includes(node)) return;
+  throw optionInvalid(`the node of member '${id}'`, `a running node (${system.nodes.join(', ')})`, node);
+}
+
+/** Checks the options that are present. @throws TROUPE_OPTION_INVALID */
+export function mustBePositive(options: Readonly<Record<string, unknown>>, allowsInfinity = false): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || (allowsInfinity && value === Infinity)) continue;
+    if (Number.isSafeInteger(value) && (value as number) > 0) continue;
+    throw optionInvalid(name, `a positive integer${allowsInfinity ? ' or Infinity' : ''}`, value);
+  }
+}
+
+function directoryOf(storage: StartOptions['storage']): string | undefined {
+  if (storage === 'memory') return undefined;
+  if (typeof storage?.directory !== 'string' || storage.directory === '') {
+    throw optionInvalid('storage', "'memory' or { directory }", storage);
+  }
+  mustHaveOnly('storage', storage, ['directory']);
+  return storage.directory;
+}

@@ -1,0 +1,113 @@
+/**
+ * A member's records in one log of `@troupe/storage`. Only the newest record of each key matters, so the log is cleaned
+ * as in a log-structured file system: an append also copies the live entries of the oldest records to the end and drops
+ * those records. The work is proportional to the append, and the log stays within about twice the live data.
+ */
+
+import type { LogStore } from '@troupe/storage';
+import { type DhtDurable, type DhtRecord, decodeRecord, dht, encodeRecord } from '../index.ts';
+
+/** The position of a record, shared by all its keys. */
+interface Slot {
+  readonly index: number;
+  readonly bytesPerKey: number;
+}
+
+/** Obsolete records may take this much space before cleaning starts. */
+const SLACK_BYTES = 2 ** 22;
+/** Old bytes cleaned for each byte appended. Cleaning must outpace appending. */
+const CLEANING_FACTOR = 4;
+const READ_BYTES = 2 ** 22;
+
+export class RecordLog {
+  readonly #store: LogStore;
+  readonly #slackBytes: number;
+  readonly #slots = new Map<string, Slot>();
+  #metaIndex = 0;
+  #liveBytes = 0;
+  #totalBytes = 0;
+
+  constructor(store: LogStore, slackBytes: number = SLACK_BYTES) {
+    this.#store = store;
+    this.#slackBytes = slackBytes;
+  }
+
+  /**
+   * Replays the log. Call it once, before `append`.
+   *
+   * @param pause is awaited between reads, so that a large log does not block the thread
+   * @throws (rejects) TROUPE_DHT_RECORD_MALFORMED
+   */
+  async load(pause: () => Promise<void>): Promise<DhtDurable | undefined> {
+    const store = this.#store;
+    let durable: DhtDurable | undefined;
+    for (let index = store.firstIndex; index <= store.lastIndex; await pause()) {
+      for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES)) {
+        const record = decodeRecord(bytes);
+        this.#note(record, index++, bytes.length);
+        durable = dht.fold?.(durable, record);
+      }
+    }
+    return durable;
+  }
+
+  /** Writes the records and the cleaning in one atomic batch. After a throw, the log must be reopened. */
+  append(records: readonly DhtRecord[]): void {
+    const store = this.#store;
+    const from = store.lastIndex + 1;
+    const entries: Uint8Array[] = [];
+    const add = (record: DhtRecord): number => {
+      const bytes = encodeRecord(record);
+      this.#note(record, from + entries.length, bytes.length);
+      entries.push(bytes);
+      return bytes.length;
+    };
+    let budget = CLEANING_FACTOR * records.reduce((bytes, record) => bytes + add(record), 0);
+    let oldest = store.firstIndex;
+    let carried = emptyRecord();
+    let carriedBytes = 0;
+    const carry = (): void => {
+      if (carried.meta !== null || carried.keys.length > 0) add(carried);
+      carried = emptyRecord();
+      carriedBytes = 0;
+    };
+    for (; budget > 0 && oldest < from && this.#totalBytes > 2 * this.#liveBytes + this.#slackBytes; oldest++) {
+      const bytes = store.entries(oldest, oldest + 1)[0] as Uint8Array;
+      this.#collectLive(decodeRecord(bytes), oldest, carried);
+      this.#totalBytes -= bytes.length;
+      budget -= bytes.length;
+      carriedBytes += bytes.length;
+      if (carriedBytes >= 2 ** 16) carry();
+    }
+    carry();
+    store.write({ compact: oldest, append: { from, entries } });
+  }
+
+  /** A removal is never live: once it is the oldest record, no earlier version of its key remains. */
+  #collectLive({ meta, keys, entries }: DhtRecord, index: number, into: ReturnType<typeof emptyRecord>): void {
+    if (index === this.#metaIndex) into.meta = meta;
+    keys.forEach((key, at) => {
+      if (this.#slots.get(key)?.index !== index) return;
+      into.keys.push(key);
+      into.entries.push(entries[at] ?? null);
+    });
+  }
+
+  #note({ meta, keys, entries }: DhtRecord, index: number, bytes: number): void {
+    if (meta !== null) this.#metaIndex = index;
+    this.#totalBytes += bytes;
+    const slot = { index, bytesPerKey: bytes / keys.length };
+    keys.forEach((key, at) => {
+      this.#liveBytes -= this.#slots.get(key)?.bytesPerKey ?? 0;
+      if (entries[at] === null) this.#slots.delete(key);
+      else {
+        this.#slots.set(key, slot);
+        this.#liveBytes += slot.bytesPerKey;
+      }
+    });
+  }
+}
+
+function emptyRecord(): { meta: DhtRecord['meta']; keys: string[]; entries: DhtRecord['entries'][number][] } {
+  return { meta: null, keys: [], entries: [] };
+}

@@ -1,0 +1,44 @@
+/**
+ * Known defects of Dynamo-style stores, which the simulation must find. Numbers 5, 6 and 14 concern pure functions and
+ * have direct tests in `@troupe/hash-ring` and `@troupe/dht`.
+ */
+
+import type { InjectedBug } from '@troupe/sim';
+import { dhtWith, RULES, type Rules, STAMPS_PER_TICK } from '../core/testing/index.ts';
+import type { Column } from '../index.ts';
+import { type Node, nodeOf } from './node.ts';
+import type { DhtObserved } from './observer.ts';
+
+export const bugs: readonly InjectedBug<Node, DhtObserved>[] = [
+  bug('dht-1', 'tombstones are purged although one member has not acknowledged them', {
+    isPurgePhaseComplete: (waiting) => waiting.length <= 1,
+  }),
+  bug('dht-2', 'a late hint overwrites newer data', { applyHint: (_, hint) => hint }),
+  bug('dht-3', 'hints are dropped when the ring changes', { dropsPartition: () => true }),
+  bug('dht-4', 'operations bypass a new owner while it bootstraps', { nextOwners: () => null }),
+  bug('dht-7', 'hints count toward a strict quorum', { countsFallbacks: () => true }),
+  bug('dht-8', 'the last writer is decided by the physical clock', { stamp: (_, now) => now * STAMPS_PER_TICK }),
+  bug('dht-9', 'a put does not replace the versions that its writer has read', { replacedBy: () => [] }),
+  bug('dht-10', 'a write that timed out is reported as having had no effect', { mayHaveEffect: () => false }),
+  bug('dht-11', 'a hint is deleted as soon as it is sent', { mayDeleteHint: () => true }),
+  bug('dht-12', 'replicas serve a coordinator whose ring is out of date', {
+    acceptsEpoch: (theirs, ours) => theirs <= ours,
+  }),
+  bug('dht-13', 'the version counter of a key restarts under the same actor after a purge', {
+    newActor: (self) => self,
+  }),
+  bug('dht-15', 'a read prunes superseded entries from the version vector', {
+    mergeAnswer: (merged, answer) => {
+      if (typeof answer[0] === 'number') return RULES.mergeAnswer(merged, answer);
+      const live = (answer as readonly Column[]).filter(([, , values]) => values.length > 0);
+      return RULES.mergeAnswer(merged, live.length > 0 ? live : answer);
+    },
+  }),
+  bug('dht-16', 'a member that has lost its data serves again without being refilled', {
+    pullers: ({ next }, hasLostData) => (hasLostData ? [] : (next ?? [])),
+  }),
+];
+
+function bug(id: string, what: string, rules: Partial<Rules>): InjectedBug<Node, DhtObserved> {
+  return { id, what, inject: (simulation) => ({ ...simulation, core: nodeOf(dhtWith({ ...RULES, ...rules })) }) };
+}

@@ -1,0 +1,74 @@
+import { coreRunnable, RandomChooser } from '@troupe/sim';
+import { injectBug, loadSimulation } from '@troupe/simulations';
+import { describe, expect, it } from 'vitest';
+import type { Level, Result } from '../index.ts';
+import { bugs } from './dht.bug.ts';
+import { CHECKS, type Logged, REGISTER } from './history.ts';
+import { SITUATIONS } from './observer.ts';
+
+const loaded = await loadSimulation('dht');
+
+const LOST = 'no acknowledged write is lost';
+const RETURNS = 'no deleted or overwritten value returns';
+
+/** To find a new seed, run `troupe sim dht --bug ID --seeds 2000 --strategy random`. */
+const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
+  'dht-1': [165, RETURNS],
+  'dht-2': [0, LOST],
+  'dht-3': [526, LOST],
+  'dht-4': [89, RETURNS],
+  'dht-7': [300, LOST],
+  'dht-8': [17, RETURNS],
+  'dht-9': [0, RETURNS],
+  'dht-10': [10, 'a read returns only values that may have been written'],
+  'dht-11': [268, LOST],
+  'dht-12': [157, 'replicas converge, and no hint or tombstone remains'],
+  'dht-13': [54, LOST],
+  'dht-15': [241, RETURNS],
+  'dht-16': [156, LOST],
+};
+
+describe('the DHT simulation', { timeout: 60_000 }, () => {
+  it('keeps every promise and reaches every situation in a few seeds', async () => {
+    const runnable = coreRunnable(loaded.simulation);
+    const reached = new Set<string>();
+    for (let seed = 0; seed < 200 && (seed < 20 || reached.size < SITUATIONS.length); seed++) {
+      const outcome = await runnable.run(new RandomChooser(seed));
+      expect(outcome.violation, `seed ${seed}`).toBeUndefined();
+      for (const situation of outcome.reached) reached.add(situation);
+    }
+    expect([...reached].sort()).toEqual(SITUATIONS.toSorted());
+  });
+
+  it.each(bugs)('finds $id: $what', async ({ id }) => {
+    const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
+    const { violation } = await coreRunnable(injectBug(loaded, id)).run(new RandomChooser(seed));
+    expect(violation?.property).toBe(property);
+  });
+});
+
+describe('the check of each level', () => {
+  /** Each step is a client, `put` or `get`, a key and a value. The steps do not overlap. */
+  function logOf(level: Level, steps: readonly string[]): Logged[] {
+    return steps.map((step, i) => {
+      const [client, kind, name, value] = step.split(' ');
+      const key = `${REGISTER}${name}`;
+      const read: Result = { kind: 'read', values: value === undefined ? [] : [value], context: null };
+      const common = { client: Number(client), began: 2 * i, ended: 2 * i + 1, replaces: [] };
+      return kind === 'get'
+        ? { ...common, operation: { kind, key, level }, result: read }
+        : { ...common, operation: { kind: 'put', key, level, value: value ?? '' }, result: { kind: 'written' } };
+    });
+  }
+
+  it.each([
+    ['strong keys are linearizable', 'strong', ['1 put x a', '2 get x']],
+    ['causal operations are causally consistent', 'causal', ['1 put x a', '1 put y b', '2 get y b', '2 get x']],
+    ['monotonic reads never go back', 'monotonic-reads', ['1 put x a', '1 put x b', '2 get x b', '2 get x a']],
+    ['a session reads its writes', 'read-your-writes', ['1 put x a', '1 get x']],
+  ] as const)('rejects a stale last read: %s', (name, level, steps) => {
+    const check = (log: Logged[]): unknown => CHECKS[name]?.({ log, hasSiblings: false, losesData: false });
+    expect(check(logOf(level, steps.slice(0, -1)))).toBe(true);
+    expect(check(logOf(level, steps))).toBeTypeOf('string');
+  });
+});

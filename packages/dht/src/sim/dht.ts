@@ -1,0 +1,93 @@
+/**
+ * The DHT under message loss, partitions, crashes, failing disks and skewed clocks, while members join, leave, are removed
+ * and lose their data. Raft orders the ring changes and the `strong` operations. Clients use every consistency level.
+ */
+
+import { fingerprint, type NodeId, ticks } from '@troupe/protocol';
+import { machineOf } from '@troupe/raft';
+import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
+import { controlMachine, createRing, dht, placementOf } from '../index.ts';
+import { useStore } from './clients.ts';
+import { CHECKS } from './history.ts';
+import { memberOf, type Node, nodeOf } from './node.ts';
+import { type DhtObserved, observer, SITUATIONS } from './observer.ts';
+import { VOTERS } from './remote.ts';
+import { STRONG_PREFIX } from './session.ts';
+
+type DhtView = View<Node, DhtObserved>;
+
+const SAFETY_TICKS = 900;
+
+/** The simulation of the DHT that `troupe sim dht` runs. */
+export default defineSimulation<Node, DhtObserved>({
+  name: 'dht',
+  core: nodeOf(dht),
+  nodes: [4, 6],
+  options,
+  machine: () => {
+    const run = machineOf(controlMachine());
+    return ({ command }) => run(command.command);
+  },
+  faults: {
+    processes: { crashes: (nodes) => nodes, staysDown: () => 0, crashesInWrites: true },
+    disks: { failurePerMille: 50, full: true },
+    clocks: { jumpMax: ticks(200) },
+  },
+  safetyTicks: SAFETY_TICKS,
+  livenessTicks: 5_000,
+  clients: (world) => useStore(world, SAFETY_TICKS),
+  observer,
+  always: Object.fromEntries(
+    Object.keys(CHECKS).map((name) => [name, ({ observed }: DhtView) => observed.violations.get(name) ?? true]),
+  ),
+  sometimes: Object.fromEntries(
+    SITUATIONS.map((name) => [name, ({ observed }: DhtView) => observed.reached.has(name)]),
+  ),
+  eventually: {
+    'replicas converge, and no hint or tombstone remains': (view) =>
+      view.observed.isReported ? haveConverged(view) : 'the members do not report that they have converged',
+  },
+});
+
+function options(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Node['Options'] {
+  const pick = <T>(label: string, values: readonly T[]): T => values[draw(label, values.length)] as T;
+  const layout = {
+    store: 'simulated',
+    n: pick('replicas', [3, 3, 2]),
+    partitions: 4,
+    leaves: 2,
+    points: 4,
+    conflicts: pick('conflicts', ['last-writer', 'siblings'] as const),
+    strongPrefixes: [STRONG_PREFIX],
+  };
+  return {
+    self,
+    nodes: nodes.slice(0, VOTERS),
+    cluster: layout.store,
+    electionTimeoutTicks: ticks(60),
+    heartbeatTicks: ticks(20),
+    snapshotEntries: pick('entries between snapshots', [0, 8]),
+    ring: createRing(layout, nodes.slice(0, nodes.length - draw('spare nodes', 2))),
+    sloppy: pick('sloppy quorums', [true, true, true, false]),
+    partitionStrategy: pick('partition strategy', ['continue', 'continue', 'fail-fast', 'read-only'] as const),
+    retryTicks: 20,
+    timeoutTicks: 80,
+    antiEntropyTicks: pick('anti-entropy interval', [40, 160]),
+    purgeTicks: pick('purge interval', [40, 160]),
+    chunkBytes: pick('chunk size', [2 ** 16, 80]),
+  };
+}
+
+/** Compares the entries themselves, because the members' own check relies on the Merkle hashes. */
+function haveConverged({ nodes }: DhtView): true | string {
+  const members = nodes.map(({ state }) => memberOf(state));
+  const { ring } = members.map(({ view }) => view).reduce((a, b) => (a.ring.epoch >= b.ring.epoch ? a : b));
+  const { leaves } = ring.layout;
+  for (const [partition, { owners }] of placementOf(ring).entries()) {
+    const copies = members
+      .filter(({ self }) => owners.includes(self))
+      .map(({ store }) => fingerprint(store.leaves.slice(partition * leaves, (partition + 1) * leaves)));
+    if (new Set(copies).size > 1) return `the replicas of partition ${partition} differ`;
+  }
+  return true;
+}

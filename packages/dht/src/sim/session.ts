@@ -1,0 +1,110 @@
+/** A client that runs random operations at every level, one at a time, through the real `DhtClient`. */
+import { type Context, DhtClient, type Level, type Result, type Ring } from '../index.ts';
+import { isAcknowledged, type Logged, REGISTER } from './history.ts';
+import type { Remote } from './remote.ts';
+
+/** The state that the sessions of one run share. */
+export interface Workload {
+  readonly remote: Remote;
+  readonly ring: Ring;
+  readonly endsAt: number;
+  readonly losesData: boolean;
+  /** Each run uses a few of the key families, so that their keys see many operations. */
+  readonly families: readonly Family[];
+  readonly log: Logged[];
+  events: number;
+}
+
+/** The keys with one prefix, which are always used at one level. */
+export type Family = readonly [prefix: string, level: Level];
+
+export const STRONG_PREFIX = 'strong-';
+
+export const FAMILIES: readonly Family[] = [
+  ['eventual-', 'eventual'],
+  ['causal-', 'causal'],
+  ['own-', 'read-your-writes'],
+  [`${REGISTER}causal-`, 'causal'],
+  [`${REGISTER}monotonic-`, 'monotonic-reads'],
+  [`${REGISTER}own-`, 'read-your-writes'],
+  ['weak-', 'weak'],
+  [STRONG_PREFIX, 'strong'],
+];
+
+/** New keys come into use at this interval. Old keys are rarely written, so a lost write stays visible. */
+const KEY_TICKS = 80;
+const PAUSE_TICKS_MAX = 20;
+
+export class Session {
+  readonly #id: number;
+  readonly #workload: Workload;
+  readonly #client: DhtClient;
+  /** For each key, the last context and value read, and the writes that the next write must replace. */
+  readonly #known = new Map<string, { context: Context | null; value: string | null; writes: readonly number[] }>();
+
+  constructor(id: number, workload: Workload) {
+    const { remote, ring } = workload;
+    this.#id = id;
+    this.#workload = workload;
+    this.#client = new DhtClient(ring, remote.clientHost(), {
+      preferred: remote.pick('preferred member', [undefined, ...remote.world.nodes]),
+      partitionStrategy: remote.pick('client strategy', ['continue', 'wait'] as const),
+      waitTicks: 100,
+      retryTicks: 10,
+    });
+  }
+
+  run(done: () => void): void {
+    const { world } = this.#workload.remote;
+    if (world.now >= this.#workload.endsAt) return done();
+    const pause = (): void => world.after(world.choose('pause', PAUSE_TICKS_MAX), () => this.run(done));
+    this.submit(this.#draw(), pause);
+  }
+
+  /** Runs an operation and logs it. */
+  submit(operation: Logged['operation'], done: (result: Result) => void): void {
+    const workload = this.#workload;
+    const { log, ring } = workload;
+    const { key } = operation;
+    const known = this.#known.get(key) ?? { context: null, value: null, writes: [] };
+    const hasSiblings = ring.layout.conflicts === 'siblings';
+    const began = workload.events++;
+    this.#client.submit(operation, (result) => {
+      const logged = { client: this.#id, operation, result, began, ended: workload.events++, replaces: known.writes };
+      log.push(logged);
+      if (result.kind === 'read') {
+        const seen = result.values.map((value) => Number(value.slice(1)));
+        const value = (result.values[0] as string | undefined) ?? null;
+        this.#known.set(key, {
+          context: result.context,
+          value,
+          writes: hasSiblings ? seen : [...known.writes, ...seen],
+        });
+      } else if (!hasSiblings && isAcknowledged(logged)) {
+        this.#known.set(key, { ...known, writes: [...known.writes, began] });
+      }
+      done(result);
+    });
+  }
+
+  #draw(): Logged['operation'] {
+    const { remote, families, losesData, ring, events } = this.#workload;
+    const { world } = remote;
+    const [prefix, level] = remote.pick('key family', families);
+    const newest = Math.floor(world.now / KEY_TICKS);
+    const age = world.choose('old key', 3) === 2 ? world.choose('key age', Math.min(newest, 4) + 1) : 0;
+    const key = `${prefix}${newest - age}`;
+    const kind = remote.pick('operation', ['get', 'put', 'get', 'put', 'get', 'delete'] as const);
+    if (kind === 'get') return { kind, key, level };
+    // A value names its put by the put's `began`.
+    const value = `v${events}`;
+    const { context = null, value: expected = null } = this.#known.get(key) ?? {};
+    if (level === 'strong' && world.choose('compare', 2) === 1)
+      return { kind: 'compare-and-set', key, level, expected, value };
+    const quorums = [{}, { w: 1 }, { n: 1, w: 1 }, { w: ring.layout.n }];
+    const quorum = level === 'eventual' && !losesData ? remote.pick('quorum', quorums) : {};
+    const mayDelete = !prefix.startsWith(REGISTER) && (ring.layout.conflicts !== 'siblings' || context !== null);
+    if (kind === 'delete' && mayDelete) return { kind, key, level, context, ...quorum };
+    return { kind: 'put', key, level, value, context, ...quorum };
+  }
+}

@@ -1,0 +1,55 @@
+/** Opens the entity store that an option describes. */
+
+import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { PLACEMENT_OPTIONS } from '@troupe/service-kit';
+import type { EntityStore } from './entity-store.ts';
+import { available } from './errors.ts';
+import { memoryStore } from './memory-store.ts';
+import type { PostgresStoreOptions } from './postgres-store.ts';
+import type { RaftStoreOptions } from './raft-store.ts';
+
+/** Where entities are stored. The processes of a cluster must share a Raft or PostgreSQL store. */
+export type EntityStoreOption =
+  | 'memory'
+  | { readonly directory: string }
+  | { readonly raft: RaftStoreOptions }
+  | { readonly postgres: PostgresStoreOptions }
+  | EntityStore;
+
+const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntityStore";
+
+/**
+ * Call it on the main node. It loads only the backend that the option names.
+ *
+ * @throws TROUPE_OPTION_INVALID, and the errors of the backend
+ */
+export async function openStore(system: System, option: EntityStoreOption): Promise<EntityStore> {
+  if (option === 'memory') return memoryStore();
+  if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
+  if (typeof option !== 'object' || option === null || Object.keys(option).length !== 1)
+    throw optionInvalid('the entity store', EXPECTED, option);
+  if ('directory' in option) {
+    if (typeof option.directory !== 'string' || option.directory === '')
+      throw optionInvalid('the directory of the entity store', 'a path', option.directory);
+    return (await import('./embedded-store.ts')).embeddedStore(option.directory);
+  }
+  if ('raft' in option) {
+    mustBeObject('the options of the Raft store', option.raft);
+    mustHaveOnly('the Raft store', option.raft, [...PLACEMENT_OPTIONS, 'storage', 'cluster']);
+    return (await import('./raft-store.ts')).raftStore(system, option.raft);
+  }
+  if (!('postgres' in option)) throw optionInvalid('the entity store', EXPECTED, option);
+  mustBeObject('the options of the PostgreSQL store', option.postgres);
+  return (await import('./postgres-store.ts')).postgresStore(option.postgres);
+}
+
+/** Wraps the application's own store, so that all its failures reach callers as TROUPE_ENTITY_STORE_UNAVAILABLE. */
+function customStore(store: EntityStore): EntityStore {
+  const names = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'close'] as const;
+  const methods = names.map((name) => {
+    if (typeof store[name] !== 'function')
+      throw optionInvalid(`${name} of the entity store`, 'a function', store[name]);
+    return [name, (...args: unknown[]) => available('custom', () => Reflect.apply(store[name], store, args))];
+  });
+  return Object.fromEntries(methods);
+}

@@ -1,0 +1,113 @@
+/** An entity store in a Raft group. Every member keeps all records in memory, and its log on its own storage. */
+
+import type { System } from '@troupe/actors';
+import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
+import { type PlacementOptions, pickPlacement, type StorageOption } from '@troupe/service-kit';
+import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+import type { DueEntity, EntityChange, EntityId, EntityStore } from './entity-store.ts';
+import { type EntityData, EntityTables } from './entity-tables.ts';
+import { available } from './errors.ts';
+
+/** Options of the Raft store: where its members run, and where they keep their logs. */
+export interface RaftStoreOptions extends PlacementOptions {
+  /** The members' storage. A directory is initialized on first use. */
+  readonly storage: StorageOption;
+  /** The name of the Raft group. @default 'entities' */
+  readonly cluster?: string;
+}
+
+type Command =
+  | { readonly kind: 'claim'; readonly shards: readonly number[] }
+  | { readonly kind: 'save'; readonly changes: readonly EntityChange[] };
+type Query =
+  | { readonly kind: 'epochs'; readonly shards: readonly number[] }
+  | { readonly kind: 'load'; readonly ids: readonly EntityId[] }
+  | { readonly kind: 'due'; readonly shards: readonly number[]; readonly until: number; readonly limit: number }
+  | { readonly kind: 'keys'; readonly type: string; readonly after: string | undefined; readonly limit: number };
+type Answer = readonly (Uint8Array | undefined)[] | readonly DueEntity[] | readonly string[] | readonly number[];
+
+/** A save is split into commands of about this many bytes, and an answer ends after as many. */
+const PART_BYTES = 2 ** 21;
+const COMMAND_BYTES_MAX = 15 * 2 ** 20;
+/** An upper estimate of a change's size without its record. */
+const CHANGE_BYTES = 1_500;
+
+/** Indexes are rebuilt from the plain state, which is what replicas compare and snapshot. */
+const tables = new WeakMap<EntityData, EntityTables>();
+function tablesOf(data: EntityData): EntityTables {
+  const known = tables.get(data) ?? new EntityTables(data);
+  tables.set(data, known);
+  return known;
+}
+
+const machine: StateMachine<EntityData, Command, Query, readonly number[], Answer> = {
+  version: 'entities 1',
+  create: () => new EntityTables().data,
+  apply: (data, command) =>
+    command.kind === 'claim' ? tablesOf(data).claim(command.shards) : tablesOf(data).save(command.changes),
+  query(data, query) {
+    if (query.kind === 'epochs') return tablesOf(data).epochs(query.shards);
+    if (query.kind === 'due') return tablesOf(data).due(query.shards, query.until, query.limit);
+    if (query.kind === 'keys') return tablesOf(data).keys(query.type, query.after, query.limit);
+    const [first = []] = inParts(tablesOf(data).load(query.ids), (record) => record?.length ?? 0);
+    return first;
+  },
+  snapshot: (data) => plainToBytes(data),
+  restore: (bytes) => plainFromBytes(bytes) as EntityData,
+};
+
+export const EntityMachine: RaftDefinition<Command, Query, readonly number[], Answer> = defineRaft(
+  import.meta,
+  'Entities',
+  machine,
+  { raft: { commandBytesMax: COMMAND_BYTES_MAX } },
+);
+
+/** Starts this process's members of the group. @throws the errors of `raft.start` */
+export async function raftStore(system: System, options: RaftStoreOptions): Promise<EntityStore> {
+  const { storage, cluster = 'entities' } = options;
+  const group = await start(system, {
+    machine: EntityMachine,
+    cluster,
+    ...pickPlacement(options),
+    storage: typeof storage === 'object' ? { ...storage, create: true } : storage,
+  });
+  const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
+  const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));
+  return {
+    claim: (shards) => propose({ kind: 'claim', shards }),
+    epochs: (shards) => read<readonly number[]>({ kind: 'epochs', shards }),
+    async load(ids) {
+      let records: readonly (Uint8Array | undefined)[] = [];
+      while (records.length < ids.length)
+        records = records.concat(await read<typeof records>({ kind: 'load', ids: ids.slice(records.length) }));
+      return records;
+    },
+    async save(all) {
+      let offset = 0;
+      const parts = inParts(all, ({ record }) => CHANGE_BYTES + (record?.length ?? 0)).map(async (changes) => {
+        const first = offset;
+        offset += changes.length;
+        return (await propose({ kind: 'save', changes })).map((index) => first + index);
+      });
+      return (await Promise.all(parts)).flat();
+    },
+    due: (shards, until, limit) => read<readonly DueEntity[]>({ kind: 'due', shards, until, limit }),
+    keys: (type, after, limit) => read<readonly string[]>({ kind: 'keys', type, after, limit }),
+    close: () => group.close(),
+  };
+}
+
+function inParts<T>(items: readonly T[], sizeOf: (item: T) => number): T[][] {
+  const parts: T[][] = [];
+  let bytes = PART_BYTES;
+  for (const item of items) {
+    if (bytes >= PART_BYTES) {
+      parts.push([]);
+      bytes = 0;
+    }
+    parts.at(-1)?.push(item);
+    bytes += sizeOf(item);
+  }
+  return parts;
+}

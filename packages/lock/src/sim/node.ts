@@ -1,0 +1,61 @@
+/** A simulated node: a member of the embedded Raft group, or an independent server that syncs every command. */
+
+import type { AnyShape, Core, RequestId, Shape, Ticks } from '@troupe/protocol';
+import { type LogIndex, type RaftOptions, raft } from '@troupe/raft';
+import type { LockCommand, LockResult, LockTable, lockTable } from '../index.ts';
+
+/** The lock table, which an injected bug may replace. */
+export type Table = typeof lockTable;
+
+interface ServerRecord {
+  readonly command: LockCommand;
+  readonly time: Ticks;
+}
+
+type Server = Shape<{
+  State: { table: LockTable; written: number; unsynced: [RequestId | null, LockResult][] };
+  Request: LockCommand;
+  Reply: LockResult;
+  Record: ServerRecord;
+  Durable: LockTable;
+  Token: number;
+}>;
+
+/** Models Redis with `appendfsync always`. */
+export function server(table: Table): Core<Server> {
+  const apply = (state: LockTable, { command, time }: ServerRecord): LockResult =>
+    table.apply(state, command, { index: 1 as LogIndex, time });
+  return {
+    name: 'lock-server',
+    init: (_, durable) => ({
+      table: table.restore(table.snapshot(durable ?? table.create())),
+      written: 0,
+      unsynced: [],
+    }),
+    step(state, event, out) {
+      if (event.kind === 'request') {
+        const record = { command: event.request, time: event.now };
+        state.unsynced.push([event.id, apply(state.table, record)]);
+        out.persist(++state.written, record);
+      } else if (event.kind === 'persisted') {
+        const synced = state.unsynced.length - (state.written - event.token);
+        for (const [id, result] of state.unsynced.splice(0, synced)) out.reply(id, result);
+      }
+    },
+    fold(durable = table.create(), record) {
+      apply(durable, record);
+      return durable;
+    },
+  };
+}
+
+/** Runs Raft if the options are Raft's, and otherwise the server. */
+export function raftOrServer(serverCore: Core<Server>): Core<AnyShape> {
+  const [member, alone] = [raft, serverCore] as unknown as [Core<AnyShape>, Core<AnyShape>];
+  return {
+    name: 'lock',
+    init: (options: RaftOptions | null, durable) => (options === null ? alone : member).init(options, durable),
+    step: (state, event, out) => ('table' in state ? alone : member).step(state, event, out),
+    fold: (durable, record) => ('kind' in record ? member : alone).fold?.(durable, record),
+  };
+}

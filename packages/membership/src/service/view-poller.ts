@@ -1,0 +1,110 @@
+/**
+ * Keeps a copy of one member's view by polling. The member stores no subscription, so its restart loses none, and a member
+ * that hangs is noticed by the timeout. A long poll would keep an ask open, which blocks `system.drain()`.
+ */
+
+import type { ClientHost } from '@troupe/service-kit';
+import {
+  EMPTY_VIEW,
+  eventsBetween,
+  type Member,
+  type MembershipEvent,
+  nextView,
+  type SwimSettings,
+  type View,
+} from '../index.ts';
+import { findMember, type MemberRef } from './member.ts';
+
+const POLLS_PER_INTERVAL = 5;
+/** The poller gives up on a member that does not answer within this many probe intervals. */
+const TIMEOUT_INTERVALS = 4;
+
+/** The members that a poller can ask. */
+export interface Observers {
+  /** In order of preference. */
+  readonly ids: readonly string[];
+  /** Whether to stay with the first member, even when it is down or has left. */
+  readonly isPinned: boolean;
+}
+
+export class ViewPoller {
+  view: View = EMPTY_VIEW;
+  /** The member that is being polled. */
+  observer: string;
+  private readonly host: ClientHost;
+  private readonly settings: SwimSettings;
+  private readonly observers: Observers;
+  private readonly onChange: (events: readonly MembershipEvent[]) => void;
+  /** The members that have failed since the last answer. */
+  private readonly tried = new Set<string>();
+  private isStopped = false;
+
+  constructor(host: ClientHost, settings: SwimSettings, observers: Observers, onChange: ViewPoller['onChange']) {
+    this.host = host;
+    this.settings = settings;
+    this.observers = observers;
+    this.onChange = onChange;
+    this.observer = observers.ids[0] as string;
+    host.soon(() => void this.run());
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.view = nextView(this.view, this.view.members, false, this.host.now());
+  }
+
+  private async run(): Promise<void> {
+    while (!this.isStopped) {
+      try {
+        await this.poll(await findMember(this.host, this.settings.cluster, this.observer));
+      } catch (error) {
+        if (!this.isStopped) this.host.log.debug({ err: error, member: this.observer }, 'a membership poll failed');
+      }
+      if (this.selectNextObserver()) continue;
+      this.publish(this.view.members, false);
+      await this.pause(this.settings.probeInterval);
+    }
+  }
+
+  /** Never resolves if the owner stops first. */
+  private pause(delay: number): Promise<void> {
+    return new Promise((resolve) => this.host.after(delay, resolve));
+  }
+
+  /** Returns when the member has left. */
+  private async poll(ref: MemberRef): Promise<void> {
+    const timeout = TIMEOUT_INTERVALS * this.settings.probeInterval;
+    const interval = this.settings.probeInterval / POLLS_PER_INTERVAL;
+    for (let after = -1; !this.isStopped; await this.pause(interval)) {
+      const reply = await this.host.detached(() => ref.ask.request({ kind: 'view', after }, { timeout }));
+      if (reply.kind !== 'view') continue;
+      after = reply.version;
+      const { members, serving } = reply.view;
+      const hasLeft = members.some(({ id, status }) => id === this.observer && status === 'left');
+      // The cluster keeps serving when the observer leaves it.
+      this.publish(members, hasLeft && !this.observers.isPinned ? this.view.serving : serving);
+      if (hasLeft) return;
+      this.tried.clear();
+    }
+  }
+
+  /** Returns false if every member has been tried. The next round then begins with the preferred member. */
+  private selectNextObserver(): boolean {
+    const { ids, isPinned } = this.observers;
+    if (isPinned) return false;
+    this.tried.add(this.observer);
+    const { members } = this.view;
+    const ranked = [...members.filter(({ status }) => status === 'active'), ...members].map(({ id }) => id);
+    const next = [...ranked, ...ids].find((id) => !this.tried.has(id));
+    if (next === undefined) this.tried.clear();
+    this.observer = next ?? (ids[0] as string);
+    return next !== undefined;
+  }
+
+  private publish(members: readonly Member[], serving: boolean): void {
+    if (this.isStopped) return;
+    const before = this.view;
+    this.view = nextView(before, members, serving, this.host.now());
+    this.onChange(eventsBetween(before, this.view));
+  }
+}

@@ -1,0 +1,11 @@
+/** Multi-Paxos groups on threads or across processes, and the Paxos cores. `import * as paxos from 'troupe/paxos'`. */
+
+export type { FollowOptions } from '@troupe/replication';
+export type { RequestOptions } from '@troupe/service-kit';
+export { keyValue, plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+export * from '../index.ts';
+export { definePaxos, type PaxosDefinition, type PaxosDefinitionSettings } from './define-paxos.ts';
+export { PAXOS_ERRORS } from './errors.ts';
+export { type KeyValueHandle, KeyValueStore, type PaxosHandle, type ReadOptions } from './handle.ts';
+export { PaxosGroup } from './paxos-group.ts';
+export { type AttachOptions, attach, type StartOptions, start } from './start.ts';

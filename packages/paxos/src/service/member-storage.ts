@@ -1,0 +1,62 @@
+/** A member's records on disk: one volume with one `RecordLog`. */
+import type { CoreProtocol, CoreStorage, Ref } from '@troupe/actors';
+import type { Shape } from '@troupe/protocol';
+import { RecordLog, type StoreLocation, Volumes, volumeStorage } from '@troupe/service-kit';
+import { type MultiPaxos, multiPaxos, type PaxosDurable, type PaxosOptions, paxosSettings } from '../index.ts';
+import { paxosError } from './errors.ts';
+
+/** The shape of a member's core. `location` is null for a member in memory. */
+export type PaxosMember = Shape<
+  Omit<MultiPaxos, 'Options'> & { Options: PaxosOptions & { readonly location: StoreLocation | null } }
+>;
+
+export type MemberRef = Ref<CoreProtocol<PaxosMember>>;
+
+const LOG = 'paxos';
+const foreign = 'TROUPE_PAXOS_FOREIGN_STORE';
+
+export const volumes: Volumes = new Volumes({
+  missing: 'TROUPE_PAXOS_STORE_MISSING',
+  missingAdvice: 'To create a new group, pass storage: { directory, create: true }.',
+  exists: foreign,
+  foreign,
+  closed: 'TROUPE_PAXOS_CLOSED',
+  final: [],
+});
+
+/** Other quorums might not intersect those that chose the stored slots, so a store keeps its configuration. */
+const identityOf = (options: PaxosOptions, version: string): string =>
+  `${paxosSettings(options).configuration}; machine ${version}`;
+
+export function createStores(
+  locations: readonly StoreLocation[],
+  origin: string | undefined,
+  options: Omit<PaxosOptions, 'self'>,
+  version: string,
+): Promise<void> {
+  return volumes.createAll(locations, undefined, origin, (volume, { self }) => {
+    const identity = Buffer.from(identityOf({ ...options, self }, version));
+    volume.open(LOG, { create: true }).write({ values: { identity } });
+  });
+}
+
+export function memberStorage(options: PaxosMember['Options'], version: string): CoreStorage<PaxosMember> | undefined {
+  const { location } = options;
+  if (location === null) return undefined;
+  return volumeStorage<PaxosMember>(volumes, location, undefined, (volume) => {
+    const { path } = location;
+    if (!volume.stores().includes(LOG))
+      throw paxosError(foreign, `The store at ${path} is not a Paxos store.`, { path });
+    const store = volume.open(LOG);
+    const expected = identityOf(options, version);
+    const got = Buffer.from(store.get('identity') ?? []).toString();
+    if (got !== expected)
+      throw paxosError(
+        foreign,
+        `The store at ${path} was created with [${got}], not with [${expected}]. Start the group with its original settings.`,
+        { path, expected, got },
+      );
+    const log = new RecordLog(multiPaxos, store, { foreign });
+    return { load: () => log.load() as PaxosDurable, writeAll: (records) => void log.append(records) };
+  });
+}

@@ -1,0 +1,213 @@
+/** Packs the commands, or the queries, of one turn into operations, and settles each call with its result or its timeout. */
+
+import { BlockWriter, PendingCall, refusedPart } from '@troupe/replication';
+import { checkRequestOptions, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { plainCopy, plainSize } from '@troupe/state-machine';
+import type { PbftOutcome } from '../index.ts';
+import { Alarm } from './alarm.ts';
+import { CLIENT_ERRORS, serviceError } from './errors.ts';
+import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure } from './operations.ts';
+
+/** Further calls wait in the queue, where they form larger operations. */
+const OPERATIONS_IN_FLIGHT_MAX = 4;
+/** The bounds of the queue. Further calls are rejected. */
+export const QUEUED_CALLS_MAX = 65_536;
+const QUEUED_BYTES_MAX = 256 << 20;
+
+export interface BatcherOptions {
+  readonly kind: 'command' | 'query';
+  readonly requestBytesMax: number;
+  /** Sends an operation. @returns a function that abandons it */
+  send(operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void;
+}
+
+interface Batch {
+  readonly calls: readonly PendingCall[];
+  readonly abandon: () => void;
+}
+
+export class Batcher {
+  private readonly scheduler: Scheduler;
+  private readonly options: BatcherOptions;
+  private readonly blocks: BlockWriter;
+  private readonly alarm: Alarm;
+  private readonly inFlight = new Set<Batch>();
+  private queue: PendingCall[] = [];
+  private queuedBytes = 0;
+  private isScheduled = false;
+  private closedWith: Error | undefined;
+
+  constructor(scheduler: Scheduler, options: BatcherOptions) {
+    this.scheduler = scheduler;
+    this.options = options;
+    this.blocks = new BlockWriter(options.kind, options.requestBytesMax - 1);
+    this.alarm = new Alarm(scheduler, () => this.expire());
+  }
+
+  call(data: unknown, options?: RequestOptions): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      if (this.closedWith !== undefined) throw this.closedWith;
+      if (options !== undefined) checkRequestOptions(`a ${this.options.kind}`, options);
+      const signal = options?.signal;
+      if (signal?.aborted === true) throw CLIENT_ERRORS.cancelled(signal);
+      const bytes = plainSize(data, this.options.requestBytesMax) ?? 0;
+      if (bytes > this.options.requestBytesMax) throw this.tooLarge();
+      // The value is encoded later, and the caller may have changed it by then.
+      const copied = plainCopy(data);
+      if (copied === null) throw this.notPlain(refusedPart(data));
+      if (this.queue.length >= QUEUED_CALLS_MAX || this.queuedBytes > QUEUED_BYTES_MAX)
+        throw serviceError(
+          'TROUPE_PBFT_OVERLOADED',
+          `${this.queue.length} calls are queued. Await some of them first.`,
+        );
+      const call = new PendingCall(copied.copy, bytes, options?.timeout ?? TIMEOUT_DEFAULT, resolve, reject);
+      if (signal !== undefined) call.endWith(signal, () => this.giveUp(call, CLIENT_ERRORS.cancelled(signal)));
+      this.queue.push(call);
+      this.queuedBytes += bytes;
+      this.schedule();
+    });
+  }
+
+  /**
+   * Rejects all pending and future calls.
+   *
+   * @param isUnapplied whether commands that were sent are known to have had no effect
+   */
+  close(error: Error, isUnapplied: boolean): void {
+    this.closedWith ??= error;
+    this.alarm.cancel();
+    for (const call of this.pending()) {
+      if (isUnapplied) call.fail(error);
+      else this.giveUp(call, error);
+    }
+    for (const batch of this.inFlight) batch.abandon();
+    this.inFlight.clear();
+    this.queue = [];
+  }
+
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.scheduler.soon(() => this.flush());
+  }
+
+  private flush(): void {
+    this.isScheduled = false;
+    const { queue } = this;
+    const now = this.scheduler.now();
+    let earliest = Number.POSITIVE_INFINITY;
+    // The calls of this turn are at the end of the queue. They share one clock reading.
+    for (let at = queue.length - 1; at >= 0 && queue[at]?.deadline === 0; at--) {
+      const call = queue[at] as PendingCall;
+      call.deadline = now + call.timeout || Number.MIN_VALUE;
+      earliest = Math.min(earliest, call.deadline);
+    }
+    this.alarm.ringBy(earliest);
+    let taken = 0;
+    while (taken < queue.length && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX) taken = this.sendFrom(taken);
+    if (taken > 0) this.queue = queue.slice(taken);
+  }
+
+  /** Sends one operation with the queued calls from `start` on. @returns the position of the first call left */
+  private sendFrom(start: number): number {
+    const { blocks, queue } = this;
+    const calls: PendingCall[] = [];
+    blocks.begin(0, 0);
+    let at = start;
+    for (; at < queue.length && calls.length < CALLS_PER_OPERATION_MAX; at++) {
+      const call = queue[at] as PendingCall;
+      if (!call.isSettled && !this.pack(call, calls)) break;
+      this.queuedBytes -= call.bytes;
+    }
+    if (calls.length === 0) return at;
+    const abandon = this.options.send(encodeOperation(blocks.taken()), (outcome) => this.settle(batch, outcome));
+    const batch: Batch = { calls, abandon };
+    this.inFlight.add(batch);
+    return at;
+  }
+
+  /** Adds a call to the block, or fails it if no block can hold it. @returns false if it needs the next block */
+  private pack(call: PendingCall, calls: PendingCall[]): boolean {
+    try {
+      if (this.blocks.add(calls.length, call.data)) {
+        call.isUnsure = this.options.kind === 'command';
+        calls.push(call);
+      } else if (calls.length > 0) return false;
+      else call.fail(this.tooLarge());
+    } catch (error) {
+      call.fail(this.notPlain((error as Error).message));
+      // The encoder's state is unknown now, so the block is written again.
+      this.blocks.begin(0, 0);
+      for (const [number, { data }] of calls.entries()) this.blocks.add(number, data);
+    }
+    return true;
+  }
+
+  private settle(batch: Batch, outcome: PbftOutcome): void {
+    this.inFlight.delete(batch);
+    const results = outcome.kind === 'result' ? decodeResults(outcome.result) : [];
+    const repeated: PendingCall[] = [];
+    for (let at = 0; at < batch.calls.length; at++) {
+      const call = batch.calls[at] as PendingCall;
+      const result = results[at];
+      if (call.isSettled) continue;
+      if (outcome.kind === 'session-expired' && this.options.kind === 'query') repeated.push(call);
+      else if (at >= results.length) call.fail(outcomeUnknown('the replicas evicted the session of this handle'));
+      else if (!(result instanceof Failure)) call.succeed(result);
+      else if (result.isCrowdedOut && this.options.kind === 'query') repeated.push(call);
+      else call.fail(machineFailed(this.options.kind, result));
+    }
+    if (repeated.length > 0) this.queue = [...repeated, ...this.queue];
+    for (const call of repeated) this.queuedBytes += call.bytes;
+    if (this.queue.length > 0) this.schedule();
+  }
+
+  private expire(): void {
+    const now = this.scheduler.now();
+    let earliest = Number.POSITIVE_INFINITY;
+    for (const call of this.pending()) {
+      if (call.deadline === 0) continue;
+      if (call.deadline > now) earliest = Math.min(earliest, call.deadline);
+      else this.giveUp(call, unavailable(call.timeout));
+    }
+    this.queue = this.queue.filter((call) => !call.isSettled);
+    this.queuedBytes = this.queue.reduce((sum, call) => sum + call.bytes, 0);
+    this.alarm.ringBy(earliest);
+  }
+
+  /** A command that has been sent may still be applied, whatever made its caller give up. */
+  private giveUp(call: PendingCall, error: Error): void {
+    call.fail(call.isUnsure ? outcomeUnknown('it was not confirmed before the call ended', error) : error);
+  }
+
+  private pending(): PendingCall[] {
+    return [...[...this.inFlight].flatMap(({ calls }) => calls), ...this.queue].filter((call) => !call.isSettled);
+  }
+
+  private tooLarge(): Error {
+    const { kind, requestBytesMax: limit } = this.options;
+    const message = `Cannot send a ${kind} larger than ${limit} bytes. Split it, or raise requestBytesMax in definePbft.`;
+    return CLIENT_ERRORS.create('commandTooLarge', message, { limit });
+  }
+
+  private notPlain(found: string): Error {
+    return serviceError(
+      'TROUPE_PBFT_NOT_PLAIN_DATA',
+      `Cannot send the ${this.options.kind}: ${found}. Use plain data.`,
+    );
+  }
+}
+
+function unavailable(timeout: number): Error {
+  const message = `Too few replicas answered within ${timeout} ms. Check handle.status(), or raise the timeout.`;
+  return serviceError('TROUPE_PBFT_UNAVAILABLE', message, { timeout });
+}
+
+function outcomeUnknown(why: string, cause?: Error): Error {
+  const message = `The command may or may not be applied: ${why}. Read the state before you repeat it.`;
+  return serviceError('TROUPE_PBFT_OUTCOME_UNKNOWN', message, {}, cause);
+}
+
+function machineFailed(kind: string, { message }: Failure): Error {
+  return serviceError('TROUPE_PBFT_MACHINE_FAILED', `The machine failed on a ${kind}: ${message}`, { reason: message });
+}

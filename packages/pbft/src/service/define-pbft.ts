@@ -1,0 +1,92 @@
+import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { Core } from '@troupe/protocol';
+import type { OpenVolume } from '@troupe/service-kit';
+import type { StateMachine } from '@troupe/state-machine';
+import { type Cryptography, type Pbft, type PbftOptions, type PbftSettings, pbft } from '../index.ts';
+import { cryptographyOf } from './cryptography.ts';
+import type { KeySet } from './keys.ts';
+import type { Replica, ReplicaOptions } from './replica.ts';
+import { replicaMachine } from './replica-machine.ts';
+import { replicaStorage } from './replica-storage.ts';
+
+const TUNING = [
+  'faults',
+  'requestBytesMax',
+  'retransmitTicks',
+  'viewChangeTicks',
+  'clockSkewTicks',
+  'checkpointInterval',
+  'logWindow',
+  'pipelineMax',
+  'batchRequestsMax',
+  'pendingMax',
+  'sessionsMax',
+  'chunkBytes',
+] as const;
+
+/** The options of the protocol core that a definition can set. A tick is one millisecond. */
+export type PbftTuning = { readonly [Name in (typeof TUNING)[number] as keyof Pick<PbftOptions, Name>]?: number };
+
+/** The settings of `definePbft`. */
+export interface PbftDefinitionSettings {
+  /** Timeouts and limits. `PBFT_DEFAULTS` has the defaults. */
+  readonly pbft?: PbftTuning;
+  /** Opens a replica's volume. @default `openVolume` of `@troupe/storage` */
+  readonly openVolume?: OpenVolume;
+  /** Builds the protocol core. Tests pass `byzantine` of `@troupe/pbft/testing` to make replicas misbehave. @default pbft */
+  readonly core?: (cryptographyOf: (settings: PbftSettings) => Cryptography) => Core<Pbft>;
+}
+
+declare const types: unique symbol;
+
+/** A state machine that `start` can replicate with PBFT. */
+export interface PbftDefinition<Command, Query, Result, Answer> {
+  /** The name given to `definePbft`, and the default name of the group. */
+  readonly name: string;
+  /** The actor that runs one replica. */
+  readonly core: CoreDefinition<Replica>;
+  /** The settings given to `definePbft`. */
+  readonly settings: PbftDefinitionSettings;
+  /** The machine's name and version, as recorded in each store. */
+  readonly version: string;
+  readonly [types]?: (command: Command, query: Query, result: Result) => Answer;
+}
+
+/**
+ * Defines a replicated state machine. Export the result from the top level of a module, under `name`, so that every
+ * thread can load it. The machine has the same interface as for `defineRaft`.
+ *
+ * @param meta the module's `import.meta`
+ * @throws TROUPE_OPTION_INVALID, TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
+ * @example
+ * ```ts
+ * import { definePbft, keyValue } from 'troupe/pbft';
+ *
+ * export const Store = definePbft(import.meta, 'Store', keyValue());
+ * ```
+ */
+export function definePbft<State, Command, Query, Result, Answer>(
+  meta: Pick<ImportMeta, 'url'>,
+  name: string,
+  machine: StateMachine<State, Command, Query, Result, Answer>,
+  settings: PbftDefinitionSettings = {},
+): PbftDefinition<Command, Query, Result, Answer> {
+  mustBeObject('the machine of definePbft', machine);
+  for (const method of ['create', 'apply', 'query', 'snapshot', 'restore'] as const)
+    if (typeof machine[method] !== 'function') throw optionInvalid(`machine.${method}`, 'a function', machine[method]);
+  mustBeObject('the settings of definePbft', settings);
+  mustHaveOnly('definePbft', settings, ['pbft', 'openVolume', 'core']);
+  mustHaveOnly('definePbft.pbft', settings.pbft ?? {}, TUNING);
+  const inner = (settings.core ?? pbft)(({ keys }) => cryptographyOf(keys as KeySet));
+  const replica: Core<Replica> = {
+    ...inner,
+    init: ({ store: _store, ...options }: ReplicaOptions, durable) => inner.init(options, durable),
+  };
+  const core = defineCore(meta, name, replica, {
+    startsAlone: true,
+    machine: replicaMachine(machine),
+    storage: ({ options: { store, ...options } }) =>
+      store && replicaStorage(inner, options, store, settings.openVolume),
+  });
+  return { name, core, settings, version: `${name}: ${machine.version ?? 'no version'}` };
+}

@@ -1,0 +1,44 @@
+/** Runs a user's state machine on the operations that the core has ordered. */
+import type { Machine } from '@troupe/actors';
+import type { LogIndex, StateMachine } from '@troupe/state-machine';
+import type { PbftCommand, PbftOperation, PbftResult } from '../index.ts';
+import { decodeOperation, encodeResults } from './operations.ts';
+import type { Replica } from './replica.ts';
+
+interface Running<State> {
+  state: State;
+}
+
+/** A faulty client can send any command, so an exception in `apply` or `query` fails that call and not the replica. */
+export function replicaMachine<State, Command, Query>(
+  machine: StateMachine<State, Command, Query, unknown, unknown>,
+): Machine<Replica> {
+  const query = ({ state }: Running<State>, data: Uint8Array): Uint8Array =>
+    encodeResults(decodeOperation(data), (each) => machine.query(state, each as Query));
+
+  const execute = (running: Running<State>, { index, time, isQuery, data }: PbftOperation): Uint8Array => {
+    if (isQuery) return query(running, data);
+    const at = { index: index as LogIndex, time };
+    return encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
+  };
+
+  return {
+    create: (): Running<State> => ({ state: machine.create() }),
+    snapshot: ({ state }: Running<State>): Uint8Array => machine.snapshot(state),
+    restore: (data: Uint8Array): Running<State> => ({ state: machine.restore(data) }),
+    apply(running: Running<State>, command: PbftCommand): PbftResult {
+      switch (command.kind) {
+        case 'execute':
+          return { kind: 'results', results: command.operations.map((operation) => execute(running, operation)) };
+        case 'query':
+          return { kind: 'results', results: command.queries.map((data) => query(running, data)) };
+        case 'snapshot':
+          return { kind: 'snapshot', data: machine.snapshot(running.state) };
+        case 'restore':
+          // Copied, because a machine may view the whole underlying buffer or keep and mutate it.
+          running.state = machine.restore(new Uint8Array(command.data));
+          return { kind: 'restored' };
+      }
+    },
+  };
+}

@@ -1,0 +1,113 @@
+/** Creates and opens the stores of replicas. Each replica has a volume of its own, with one log. */
+import { type CoreStorage, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { Core, NodeId } from '@troupe/protocol';
+import {
+  locationOf,
+  type OpenVolume,
+  RecordLog,
+  type StoreLocation,
+  Volumes,
+  volumeStorage,
+} from '@troupe/service-kit';
+import type { LogStore } from '@troupe/storage';
+import type { Pbft, PbftDurable, PbftOptions } from '../index.ts';
+import { serviceError } from './errors.ts';
+import { isName } from './keys.ts';
+import type { Replica, StoreOptions } from './replica.ts';
+
+/** The options of `bootstrap`. */
+export interface BootstrapOptions {
+  /** The directory that will hold one subdirectory per replica. */
+  readonly directory: string;
+  /** The name of the group. By default, `start` uses the name given to `definePbft`. */
+  readonly cluster: string;
+  /** The replicas whose stores to create: all of them for a new group, or one whose disk was lost. */
+  readonly nodes: readonly string[];
+  /** Creates a volume. @default `openVolume` of `@troupe/storage` */
+  readonly openVolume?: OpenVolume;
+}
+
+const LOG = 'pbft';
+
+export const volumes = new Volumes({
+  missing: 'TROUPE_PBFT_STORE_MISSING',
+  missingAdvice: 'Create the stores of a new group with: npx troupe pbft bootstrap.',
+  exists: 'TROUPE_PBFT_STORE_EXISTS',
+  foreign: 'TROUPE_PBFT_FOREIGN_STORE',
+  closed: 'TROUPE_PBFT_CLOSED',
+  final: ['TROUPE_PBFT_KEYS_FOREIGN', 'TROUPE_PBFT_OTHER_MACHINE'],
+});
+
+/**
+ * Creates empty stores, either all or none. This is a separate step because a replica that silently started from an
+ * empty store could contradict its earlier messages.
+ *
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PBFT_STORE_EXISTS, TROUPE_STORAGE_…
+ */
+export async function bootstrap(options: BootstrapOptions): Promise<void> {
+  mustBeObject('the options of pbft.bootstrap', options);
+  mustHaveOnly('pbft.bootstrap', options, ['directory', 'cluster', 'nodes', 'openVolume']);
+  const { directory, cluster, nodes, openVolume } = options;
+  for (const [name, value] of Object.entries({ directory, cluster }))
+    if (typeof value !== 'string' || value === '') throw optionInvalid(name, 'a non-empty string', value);
+  if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isName))
+    throw optionInvalid('nodes', 'a list of names made of letters, digits, "_", "." and "-"', nodes);
+  const locations = nodes.map((self) => locationOf(directory, cluster, self as NodeId));
+  await createStores(locations, undefined, openVolume);
+}
+
+export async function createStores(
+  locations: readonly StoreLocation[],
+  origin: string | undefined,
+  openVolume?: OpenVolume,
+): Promise<void> {
+  await volumes.createAll(locations, openVolume, origin, (volume) => void volume.open(LOG, { create: true }));
+}
+
+export function replicaStorage(
+  core: Core<Pbft>,
+  coreOptions: PbftOptions,
+  options: StoreOptions,
+  open: OpenVolume | undefined,
+): CoreStorage<Replica> {
+  return volumeStorage<Replica>(volumes, options.location, open, (volume) => {
+    if (!volume.stores().includes(LOG))
+      throw serviceError(
+        'TROUPE_PBFT_STORE_MISSING',
+        `${options.location.path} holds no PBFT log. It belongs to another protocol, or its bootstrap was interrupted.`,
+      );
+    const store = volume.open(LOG);
+    claim(store, options);
+    const log = new RecordLog(core, store, volumes.errors);
+    return {
+      load() {
+        const durable = log.load();
+        // `init` rejects a store with other settings. Here that fails `start`. Later it would cause a restart loop.
+        core.init(coreOptions, durable);
+        return durable as PbftDurable;
+      },
+      writeAll: (records) => void log.append(records),
+    };
+  });
+}
+
+/** Checks the keys and the machine against those that the store was written with, and records them for the next start. */
+function claim(store: LogStore, { location: { path }, keys, machine, acceptMachine }: StoreOptions): void {
+  const stored = (name: string): string | undefined => {
+    const bytes = store.get(name);
+    return bytes && Buffer.from(bytes).toString();
+  };
+  if ((stored('keys') ?? keys) !== keys)
+    throw serviceError(
+      'TROUPE_PBFT_KEYS_FOREIGN',
+      `The store at ${path} was written with other keys. Start the group with its original key set.`,
+      { path },
+    );
+  if ((stored('machine') ?? machine) !== machine && !acceptMachine)
+    throw serviceError(
+      'TROUPE_PBFT_OTHER_MACHINE',
+      `The store at ${path} was written by '${stored('machine')}', not by '${machine}'. Start that machine, or pass acceptMachine.`,
+      { path, expected: machine, got: stored('machine') },
+    );
+  store.write({ values: { keys: Buffer.from(keys), machine: Buffer.from(machine) } });
+}

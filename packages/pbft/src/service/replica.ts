@@ -1,0 +1,23 @@
+/** The types of a replica's actor: the core's, with the location of the store among the options. */
+import type { CoreProtocol, Ref } from '@troupe/actors';
+import type { Shape } from '@troupe/protocol';
+import type { StoreLocation } from '@troupe/service-kit';
+import type { Pbft, PbftOptions } from '../index.ts';
+
+export interface StoreOptions {
+  readonly location: StoreLocation;
+  /** A hash of the replicas' public keys. Stored certificates are valid under these keys only. */
+  readonly keys: string;
+  /** The machine's name and version. */
+  readonly machine: string;
+  readonly acceptMachine: boolean;
+}
+
+export interface ReplicaOptions extends PbftOptions {
+  /** Undefined for a replica that runs in memory. */
+  readonly store: StoreOptions | undefined;
+}
+
+export type Replica = Shape<Omit<Pbft, 'Options'> & { Options: ReplicaOptions }>;
+
+export type ReplicaRef = Ref<CoreProtocol<Replica>>;

@@ -1,0 +1,138 @@
+/** The simulated replicas: their options, which of them are Byzantine, and what they report to the observer. */
+
+import type { Core, Effects, Event, NodeId, Ticks } from '@troupe/protocol';
+import type { DrawOption } from '@troupe/sim';
+import {
+  BEHAVIOURS,
+  type Behaviour,
+  byzantine,
+  decode,
+  intercept,
+  pbftWith,
+  RULES,
+  type Rules,
+  standInCryptography,
+} from '../core/testing/index.ts';
+import type {
+  GroupOptions,
+  Pbft,
+  PbftIndication,
+  PbftOptions,
+  PbftReply,
+  PbftRequest,
+  PbftSettings,
+} from '../index.ts';
+import { exploredStep, isExplored } from './exploration.ts';
+
+export const GROUP = 'sim';
+export const CORRECT_CLIENTS = ['alice', 'bob'] as const;
+export const FAULTY_CLIENT = 'mallory';
+
+/** What a simulated client tells the observer. It travels as a request, which the replica ignores. */
+export type Report =
+  | { readonly kind: 'completed'; readonly operation: number | null; readonly result: number; readonly atLeast: number }
+  | { readonly kind: 'session-expired' }
+  | { readonly kind: 'finished' };
+
+/** What a simulated replica tells the observer, in addition to its own indications. */
+type Probe =
+  | { readonly kind: 'byzantine' }
+  | { readonly kind: 'correct'; readonly nodes: readonly NodeId[] }
+  | {
+      readonly kind: 'sent';
+      readonly vote: 'pre-prepare' | 'prepare' | 'commit';
+      readonly view: number;
+      readonly sequence: number;
+      readonly digest: string;
+    }
+  | { readonly kind: 'ignored'; readonly reason: string; readonly blamed: string | null };
+
+export type SimulatedPbft = Omit<Pbft, 'Request' | 'Reply' | 'Indication'> & {
+  Request: PbftRequest | { readonly kind: 'report'; readonly report: Report } | { readonly kind: 'group' };
+  Reply: PbftReply | { readonly kind: 'group'; readonly group: Required<GroupOptions> };
+  Indication: PbftIndication | Probe;
+};
+
+export function faultsOf(nodes: readonly NodeId[]): number {
+  return Math.floor((nodes.length - 1) / 3);
+}
+
+export function replicaOptions(self: NodeId, all: readonly NodeId[], draw: DrawOption): PbftOptions {
+  // A run's cost grows with the square of the group, so most runs use four replicas and leave the other nodes silent.
+  const nodes = draw('all nodes are replicas', 3) === 1 ? all : all.slice(0, 4);
+  if (!nodes.includes(self))
+    return { group: 'unused', self, nodes: all, clients: [], keys: ['silent'], retransmitTicks: 1_000 as Ticks };
+  const pick = <T>(label: string, values: readonly T[]): T => values[draw(label, values.length)] as T;
+  const checkpointInterval = pick('checkpoint interval', [4, 2, 2, 64]);
+  return {
+    group: GROUP,
+    self,
+    nodes,
+    clients: [...CORRECT_CLIENTS, FAULTY_CLIENT],
+    keys: drawBehaviours(self, nodes, draw),
+    authentication: pick('authentication', ['mac', 'signed'] as const),
+    retransmitTicks: 40 as Ticks,
+    viewChangeTicks: pick('view-change timeout', [120, 80]) as Ticks,
+    clockSkewTicks: 200 as Ticks,
+    checkpointInterval,
+    logWindow: checkpointInterval * pick('checkpoints in the window', [4, 2]),
+    pipelineMax: pick('pipeline', [4, 1, 2]),
+    batchRequestsMax: pick('batch size', [16, 1, 2]),
+    sessionsMax: pick('sessions', [8, 8, 1]),
+    chunkBytes: pick('chunk size', [1 << 16, 100]),
+  };
+}
+
+/** Up to f consecutive replicas are Byzantine, so that consecutive primaries can fail. They share one or two behaviours. */
+function drawBehaviours(self: NodeId, nodes: readonly NodeId[], draw: DrawOption): Behaviour[] {
+  const count = draw('byzantine replicas', 5) === 0 ? 0 : faultsOf(nodes);
+  const first = Math.max(0, draw('first byzantine replica', nodes.length + 1) - 1);
+  const drawn = [
+    BEHAVIOURS[draw('behaviour', BEHAVIOURS.length)],
+    BEHAVIOURS[draw('second behaviour', 2 * BEHAVIOURS.length)],
+  ];
+  const isByzantine = (nodes.indexOf(self) - first + nodes.length) % nodes.length < count;
+  return isByzantine ? drawn.filter((behaviour) => behaviour !== undefined) : [];
+}
+
+/** The stand-in cryptography needs no keys, so the `keys` option carries the replica's behaviours. */
+export function behavioursOf({ keys }: PbftSettings): readonly Behaviour[] {
+  return keys as Behaviour[];
+}
+
+export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
+  const cryptographyOf = ({ self }: PbftSettings) => standInCryptography(self);
+  const correct = pbftWith(cryptographyOf, rules);
+  const core = byzantine(cryptographyOf, behavioursOf, { core: correct });
+  return {
+    ...core,
+    step(state, event, out) {
+      if (event.kind === 'request' && event.request.kind === 'report') return;
+      const inner = out as Effects<Pbft>;
+      const step = (effects: Effects<Pbft>) => core.step(state, event as Event<Pbft>, effects);
+      if (isExplored(state.settings)) return exploredStep(correct, state, event as Event<Pbft>, inner);
+      if (behavioursOf(state.settings).length > 0) {
+        if (event.kind === 'start') out.indicate({ kind: 'byzantine' });
+        return step(inner);
+      }
+      const { settings } = state;
+      if (event.kind === 'request' && event.request.kind === 'group')
+        return out.reply(event.id, { kind: 'group', group: settings });
+      if (event.kind === 'start') out.indicate({ kind: 'correct', nodes: settings.nodes });
+      const ignore = (reason: string): void => {
+        const isInvalid = event.kind === 'message' && /^(invalid|corrupt) /.test(reason);
+        out.indicate({ kind: 'ignored', reason, blamed: (isInvalid && decode(event.message, GROUP)?.sender) || null });
+      };
+      // Votes are broadcast, so it is enough to decode the frames for one recipient.
+      const watched = settings.nodes[settings.self === settings.nodes[0] ? 1 : 0];
+      const send = (to: NodeId, bytes: Uint8Array): void => {
+        out.send(to, bytes);
+        const frame = to === watched ? decode(bytes, GROUP) : undefined;
+        if (frame?.sender !== state.settings.self || !('digest' in frame.message && 'view' in frame.message)) return;
+        const { kind: vote, view, sequence, digest } = frame.message;
+        out.indicate({ kind: 'sent', vote, view, sequence, digest });
+      };
+      step(intercept(inner, { send, ignore }));
+    },
+  };
+}

@@ -1,0 +1,134 @@
+/**
+ * Yields a query's answer from one member, now and whenever that member has applied more. The member notifies once and
+ * is then asked again. An idle member is checked periodically with a linearizable read, because one that is partitioned
+ * or has a failing disk also sends no notifications.
+ */
+import type { Subscription } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import type { FollowOptions, MemberAnswer } from '@troupe/replication';
+import type { Scheduler } from '@troupe/service-kit';
+import { checkRequestOptions, isUnsendable, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import type { ReadConsistency } from '../../index.ts';
+import { raftError } from '../errors.ts';
+import type { RaftEvent } from './listener.ts';
+import type { Members } from './members.ts';
+import type { Outcome } from './raft-group.ts';
+
+/** How long a member may be idle before it is checked. Also the initial timeout of each query. @units milliseconds */
+const IDLE_MILLISECONDS = 1_000;
+
+export interface Followed {
+  readonly members: Members;
+  readonly watch: (tell: (event: RaftEvent) => void) => Subscription;
+  readonly onClose: (listener: () => void) => Disposable;
+}
+
+export async function* follow<Query, Answer>(
+  { members, watch, onClose }: Followed,
+  query: () => Query,
+  answerOf: (answer: MemberAnswer<unknown>) => Answer,
+  options: FollowOptions<Answer>,
+): AsyncGenerator<Answer, void> {
+  checkRequestOptions('handle.follow', options, ['hasMore']);
+  const { timeout = TIMEOUT_DEFAULT, signal, hasMore } = options;
+  const updates = new Updates();
+  const isOver = (): boolean => signal?.aborted === true;
+  // After an abort the caller may never call `next` again, so the listener must end the subscription itself.
+  using subscription = watch((event) => (isOver() ? subscription() : updates.take(event)));
+  // After the handle's owner has ended no timer fires, so closing must wake the wait.
+  using _closing = onClose(() => updates.wakeUp());
+  let place = 0;
+  let askTimeout = IDLE_MILLISECONDS;
+  let silentSince: number | undefined;
+  let consistency: ReadConsistency = 'stale';
+  while (!isOver()) {
+    members.mustBeOpen();
+    const { ids } = members;
+    const node = ids[place % ids.length];
+    updates.from(node);
+    const askedAt = members.now();
+    const outcome = await askOf(members, node, query(), consistency, askTimeout, signal);
+    if (isOver()) return;
+    // The query may be slow at every member, so allow twice as long as this attempt took.
+    const needed = Math.max(IDLE_MILLISECONDS, 2 * (members.now() - askedAt));
+    consistency = 'stale';
+    if (outcome.kind === 'replied' && outcome.reply.kind === 'read') {
+      silentSince = undefined;
+      askTimeout = needed;
+      const answer = answerOf(outcome.reply.answers[0] as MemberAnswer<unknown>);
+      yield answer;
+      if (hasMore?.(answer) !== true && !(await updates.next(members.scheduler, signal))) consistency = 'read-index';
+      continue;
+    }
+    if (outcome.kind !== 'replied' && isUnsendable(outcome.error)) throw outcome.error;
+    silentSince ??= members.now();
+    const left = silentSince + timeout - members.now();
+    if (left <= 0) throw noAnswer(outcome);
+    // Never shorten the timeout. An immediate failure says nothing about the query's cost.
+    askTimeout = Math.min(Math.max(askTimeout, needed), Math.max(IDLE_MILLISECONDS, left));
+    place++;
+    await members.pause();
+  }
+}
+
+async function askOf(
+  members: Members,
+  node: NodeId | undefined,
+  query: unknown,
+  consistency: ReadConsistency,
+  timeout: number,
+  signal: AbortSignal | undefined,
+): Promise<Outcome> {
+  if (node === undefined) return { kind: 'unreached', error: new Error('there is no member') };
+  const queries = [{ kind: 'ask', query }];
+  return members.ask(node, { kind: 'read', queries, consistency, tellsNext: true }, timeout, signal);
+}
+
+/** The indications after which the query is repeated. A leader change may mean that the followed member has stopped. */
+const UPDATES: ReadonlySet<string> = new Set(['leader-changed', 'applied', 'log-snapshot-installed', 'removed']);
+
+/** Tracks whether the followed member may have a new answer. */
+class Updates {
+  private node: NodeId | undefined;
+  private isThere = false;
+  private wake: (() => void) | undefined;
+
+  from(node: NodeId | undefined): void {
+    this.node = node;
+    this.isThere = false;
+  }
+
+  take({ node, indication: { kind } }: RaftEvent): void {
+    if (!UPDATES.has(kind) || (kind !== 'leader-changed' && node !== this.node)) return;
+    this.wakeUp();
+  }
+
+  wakeUp(): void {
+    this.isThere = true;
+    this.wake?.();
+  }
+
+  /** Resolves with true on a notification, or with false when it is time to check the member. */
+  async next(scheduler: Scheduler, signal: AbortSignal | undefined): Promise<boolean> {
+    if (this.isThere || signal?.aborted === true) return this.isThere;
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        cancelTimer();
+        signal?.removeEventListener('abort', end);
+        this.wake = undefined;
+        resolve();
+      };
+      const cancelTimer = scheduler.after(IDLE_MILLISECONDS, end);
+      signal?.addEventListener('abort', end, { once: true });
+      this.wake = end;
+    });
+    return this.isThere;
+  }
+}
+
+function noAnswer(outcome: Outcome): Error {
+  const last = outcome.kind === 'replied' ? JSON.stringify(outcome.reply) : String(outcome.error);
+  return raftError('TROUPE_RAFT_NO_LEADER', `No member answered in time. The last attempt: ${last}`, {
+    last,
+  });
+}

@@ -1,0 +1,101 @@
+/** The member actors that a handle knows, and the asks that it sends them. */
+import type { CoreProtocol, Ref } from '@troupe/actors';
+import type { NodeId, TroupeError } from '@troupe/protocol';
+import { askMember, type ClientHost, type Scheduler } from '@troupe/service-kit';
+import type { RaftRequest } from '../../index.ts';
+import { raftError } from '../errors.ts';
+import type { RaftMember } from '../member.ts';
+import { type Outcome, RaftGroup } from './raft-group.ts';
+
+export type MemberRef = Ref<CoreProtocol<RaftMember>>;
+export type MembersHost = Scheduler & Pick<ClientHost, 'detached' | 'sleep'>;
+
+const POLL_MILLISECONDS = 10;
+
+export class Members extends RaftGroup {
+  private readonly host: MembersHost;
+  private readonly refs = new Map<NodeId, MemberRef>();
+  /** Aborts when the handle closes, with TROUPE_RAFT_CLOSED as its reason. */
+  private readonly closing: AbortSignal;
+
+  constructor(host: MembersHost, closing: AbortSignal = new AbortController().signal) {
+    super(host);
+    this.host = host;
+    this.closing = closing;
+  }
+
+  /** Retry loops call this, because the members may have stopped with the handle. @throws TROUPE_RAFT_CLOSED */
+  mustBeOpen(): void {
+    this.closing.throwIfAborted();
+  }
+
+  get isOpen(): boolean {
+    return !this.closing.aborted;
+  }
+
+  get ids(): readonly NodeId[] {
+    return [...this.refs.keys()];
+  }
+
+  has(id: NodeId): boolean {
+    return this.refs.has(id);
+  }
+
+  add(id: NodeId, ref: MemberRef): void {
+    this.refs.set(id, ref);
+  }
+
+  delete(id: NodeId): void {
+    this.refs.delete(id);
+    if (this.leader === id) this.setLeader(null);
+  }
+
+  find(id: NodeId): MemberRef | undefined {
+    return this.refs.get(id);
+  }
+
+  /** @throws TROUPE_RAFT_MEMBER_UNKNOWN */
+  ref(id: NodeId): MemberRef {
+    const ref = this.find(id);
+    if (ref !== undefined) return ref;
+    throw this.unknown(id);
+  }
+
+  /** Returns the host's time in milliseconds. */
+  now(): number {
+    return this.host.now();
+  }
+
+  /** Waits between two attempts. @throws (rejects) TROUPE_RAFT_CLOSED if the handle's owner ends first */
+  async pause(milliseconds = POLL_MILLISECONDS): Promise<void> {
+    await this.host.sleep(milliseconds).catch(() => {
+      throw this.errors.closed();
+    });
+  }
+
+  /** Asks one member. Never rejects. */
+  async ask(id: NodeId, request: RaftRequest, timeout: number, signal?: AbortSignal): Promise<Outcome> {
+    const ref = this.refs.get(id);
+    if (ref === undefined) return { kind: 'unreached', error: this.unknown(id) };
+    const outcome = await askMember(this.host, ref, request, signal === undefined ? { timeout } : { timeout, signal });
+    if (outcome.kind === 'replied' || signal?.aborted !== true) return outcome;
+    return { kind: 'unknown', error: this.errors.cancelled(signal) };
+  }
+
+  /** Like `ask`, but also ends when the handle closes. The members may outlive the handle. */
+  async askWhileOpen(id: NodeId, request: RaftRequest, timeout: number, signal?: AbortSignal): Promise<Outcome> {
+    const { closing } = this;
+    const ending = signal === undefined ? closing : AbortSignal.any([closing, signal]);
+    const outcome = await this.ask(id, request, timeout, ending);
+    return closing.aborted && outcome.kind !== 'replied' ? { ...outcome, error: closing.reason } : outcome;
+  }
+
+  protected transmit(to: NodeId, request: RaftRequest, timeout: number, done: (outcome: Outcome) => void): void {
+    void this.ask(to, request, timeout).then(done);
+  }
+
+  private unknown(id: NodeId): TroupeError {
+    const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
+    return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
+  }
+}

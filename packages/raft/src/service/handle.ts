@@ -1,0 +1,397 @@
+/** The client of a running cluster. */
+import { optionInvalid, type Subscription } from '@troupe/actors';
+import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
+import { answerOf, BackupFile, type FollowOptions } from '@troupe/replication';
+import {
+  type Cancel,
+  checkRequestOptions,
+  type RequestOptions,
+  type Scheduler,
+  TIMEOUT_DEFAULT,
+} from '@troupe/service-kit';
+import {
+  type Configuration,
+  type LogIndex,
+  type MembershipChange,
+  membersOf,
+  type RaftReply,
+  type RaftRequest,
+  type RaftStatus,
+  type ReadConsistency,
+  type Term,
+} from '../index.ts';
+import { BACKUP_FORMAT } from './backup.ts';
+import { AdminRequests } from './client/admin-requests.ts';
+import { copyFrom } from './client/backup-source.ts';
+import { follow } from './client/follow-query.ts';
+import { handlesByListener, type RaftEvent } from './client/listener.ts';
+import { Members } from './client/members.ts';
+import type { RaftProposer, RaftReader } from './client/raft-group.ts';
+import { clientErrors } from './client/rejections.ts';
+import { type ChangeOptions, type JoinOptions, Membership } from './membership.ts';
+import { type Cluster, Roster } from './roster.ts';
+
+const STATUS_MILLISECONDS = 1_000;
+const CONSISTENCIES: readonly ReadConsistency[] = ['read-index', 'lease', 'stale'];
+
+/** The options of `handle.read`. */
+export interface ReadOptions extends RequestOptions {
+  /**
+   * The guarantee of the read.
+   *
+   * @default 'read-index'
+   */
+  readonly consistency?: ReadConsistency;
+  /** The member that must answer. By default the handle chooses one. */
+  readonly node?: string;
+}
+
+/**
+ * A handle to a running cluster, returned by `start` and `attach`. Requests go to the leader and are retried until they
+ * are answered or time out. Each command is applied once, however often it is resent. Closing the handle stops the
+ * members that it started.
+ */
+export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposable {
+  /** The cluster's name. */
+  readonly cluster: string;
+  private readonly parts: Cluster;
+  private readonly closing = new AbortController();
+  private readonly members: Members;
+  /** @internal */
+  readonly roster: Roster;
+  private readonly membership: Membership;
+  private readonly proposer: RaftProposer;
+  private readonly admin: AdminRequests;
+  private readonly readers = new Map<ReadConsistency, RaftReader>();
+  private readonly watchers = new Set<(event: RaftEvent) => void>();
+  private readonly closeListeners = new Set<() => void>();
+  private readonly stopWatchingHost: Cancel | undefined;
+  private ending: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(parts: Cluster) {
+    this.parts = parts;
+    this.cluster = parts.name;
+    this.members = new Members(parts.host, this.closing.signal);
+    this.members.probesSlowLeader = parts.probesSlowLeader;
+    this.admin = new AdminRequests(this.members);
+    this.proposer = this.members.proposer(parts);
+    this.roster = new Roster(parts, this.members);
+    this.membership = new Membership(this.roster, this.members, this.admin);
+    handlesByListener.set(parts.listener, (event) => this.deliver(event));
+    this.stopWatchingHost = parts.host.onEnd(() => void this.close().catch(() => {}));
+  }
+
+  /** @internal The clock and timers of the system that the handle runs in. */
+  get scheduler(): Scheduler {
+    return this.parts.host;
+  }
+
+  /** The length of one tick of log time. */
+  get tickMilliseconds(): number {
+    return this.parts.tickMilliseconds;
+  }
+
+  /** The members that this handle has started or found. */
+  get nodes(): readonly NodeId[] {
+    return this.members.ids;
+  }
+
+  [Symbol.for('nodejs.util.inspect.custom')](): string {
+    return `RaftHandle<${this.cluster}: ${this.nodes.join(', ')}>`;
+  }
+
+  /** The leader, as far as this handle knows. */
+  get leader(): NodeId | null {
+    return this.members.leader;
+  }
+
+  /**
+   * Applies a command exactly once and returns its result. Commands proposed in the same turn of the event loop share a
+   * request. Their order is guaranteed only if each is awaited before the next.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_OUTCOME_UNKNOWN, TROUPE_RAFT_CANCELLED,
+   * TROUPE_RAFT_OVERLOADED, TROUPE_RAFT_COMMAND_TOO_LARGE, TROUPE_RAFT_COMMAND_MALFORMED, TROUPE_RAFT_RESULT_MALFORMED,
+   * TROUPE_RAFT_APPLY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_CLOSED
+   */
+  propose(command: Command, options?: RequestOptions): Promise<Result> {
+    return this.proposer.propose(command, options) as Promise<Result>;
+  }
+
+  /**
+   * Queries the machine. By default the read is linearizable: it sees every command that completed before the call.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED, TROUPE_RAFT_OVERLOADED,
+   * TROUPE_RAFT_QUERY_FAILED, TROUPE_RAFT_DISK_FAILED, TROUPE_RAFT_NO_LEASE, TROUPE_RAFT_MEMBER_UNKNOWN,
+   * TROUPE_RAFT_CLOSED. TROUPE_VALUE_REFUSED or TROUPE_FRAME_TOO_LARGE if the answer cannot be sent. With `node`, also
+   * TROUPE_ASK_TIMEOUT, TROUPE_NODE_DOWN, TROUPE_DEAD_REF and TROUPE_RAFT_ROLE
+   */
+  async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
+    checkRequestOptions('handle.read', options, ['consistency', 'node']);
+    const { consistency = 'read-index', node } = options;
+    if (!CONSISTENCIES.includes(consistency))
+      throw optionInvalid('consistency', `one of ${CONSISTENCIES.join(', ')}`, consistency);
+    const question = { kind: 'ask', query, mayWait: node === undefined } as const;
+    if (node !== undefined) {
+      const request: RaftRequest = { kind: 'read', queries: [question], consistency };
+      const reply = await this.admin.one(nodeId(node), request, options);
+      return answerOf((reply as Extract<RaftReply, { kind: 'read' }>).answers[0] as never, clientErrors) as Answer;
+    }
+    return answerOf(await this.reader(consistency).read(question, options), clientErrors) as Answer;
+  }
+
+  /**
+   * Yields the answer to a query now, and again whenever a member has applied more. Several changes may produce one
+   * answer. If the member stops responding, another takes over, so an answer may be older than the previous one. It
+   * ends when its signal aborts or the loop exits.
+   *
+   * @throws (rejects) TROUPE_RAFT_NO_LEADER if no member answers within `timeout`, and the errors of `read`
+   */
+  follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
+    const followed = {
+      members: this.members,
+      watch: (tell: (event: RaftEvent) => void) => this.watch(tell),
+      onClose: (listener: () => void) => this.onClose(listener),
+    };
+    return follow(followed, query, (answer) => answerOf(answer, clientErrors) as Answer, options);
+  }
+
+  /**
+   * Returns each member's status, or the error from asking it. Members that were removed and have stopped are omitted.
+   */
+  async status(): Promise<ReadonlyMap<NodeId, RaftStatus | Error>> {
+    const refs = new Map(this.members.ids.map((id) => [id, this.members.find(id)]));
+    const all = [...refs.keys()].map(async (id): Promise<[NodeId, RaftStatus | Error]> => {
+      const outcome = await this.members.ask(id, { kind: 'status' }, STATUS_MILLISECONDS);
+      if (outcome.kind !== 'replied') return [id, asError(outcome.error)];
+      const { reply } = outcome;
+      if (reply.kind !== 'status') return [id, new Error(`${id} answered a status request with '${reply.kind}'.`)];
+      this.members.reportLeader(reply.status.leader, reply.status.term);
+      return [id, reply.status];
+    });
+    const statuses = new Map(await Promise.all(all));
+    for (const id of goneFrom(statuses, this.leader)) {
+      statuses.delete(id);
+      // It may have rejoined in the meantime.
+      if (this.members.find(id) === refs.get(id)) this.roster.forget(id);
+    }
+    return statuses;
+  }
+
+  /**
+   * Calls a listener with the members' events: leader changes, configurations and log snapshots.
+   *
+   * @returns a function that ends the subscription
+   * @throws TROUPE_OPTION_INVALID
+   */
+  watch(tell: (event: RaftEvent) => void): Subscription {
+    if (typeof tell !== 'function') throw optionInvalid('the argument of handle.watch', 'a function', tell);
+    this.watchers.add(tell);
+    const end = (): void => {
+      this.watchers.delete(tell);
+    };
+    return Object.assign(end, { [Symbol.dispose]: end });
+  }
+
+  /**
+   * Changes the membership, and resolves once the change is committed. A new voter must be running and must have caught
+   * up as a learner, which this method waits for. `join` does all these steps. A quorum of the remaining voters must be
+   * responsive. Other changes could cost the quorum permanently, and are rejected unless `force` is set.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_MEMBER_UNKNOWN, TROUPE_RAFT_NOT_CAUGHT_UP,
+   * TROUPE_RAFT_QUORUM_SILENT, TROUPE_RAFT_INVALID_CHANGE, TROUPE_RAFT_CHANGE_IN_PROGRESS, TROUPE_RAFT_OUTCOME_UNKNOWN,
+   * TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
+   */
+  async changeMembership(change: MembershipChange, options: ChangeOptions = {}): Promise<Configuration> {
+    checkRequestOptions('handle.changeMembership', options, ['force']);
+    return await this.membership.change(change, options, false);
+  }
+
+  /**
+   * Transfers leadership to a voter, by default the most up-to-date one. Commands wait for up to one election timeout
+   * per attempt, and there are at most three attempts.
+   *
+   * @returns the new leader
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_ROLE if the member cannot lead, TROUPE_RAFT_TRANSFER_FAILED if
+   * it is unresponsive or did not take over, TROUPE_RAFT_OUTCOME_UNKNOWN, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
+   */
+  async transferLeadership(to: string | null = null, options: RequestOptions = {}): Promise<NodeId> {
+    checkRequestOptions('handle.transferLeadership', options);
+    const request: RaftRequest = { kind: 'transfer-leadership', to: to === null ? null : nodeId(to) };
+    // A transfer to a named member is idempotent.
+    const { leader, term } = (await this.admin.leader(request, { ...options, repeats: to !== null })) as Extract<
+      RaftReply,
+      { kind: 'leadership-transferred' }
+    >;
+    this.members.reportLeader(leader, term);
+    return leader;
+  }
+
+  /**
+   * Makes a member take a log snapshot and drop the entries before it. If the member finds a leader within half of the
+   * timeout, the snapshot covers everything committed, and the call fails if the member cannot catch up.
+   *
+   * @returns the last index in the snapshot
+   */
+  async takeSnapshot(node: string, options: RequestOptions = {}): Promise<LogIndex> {
+    checkRequestOptions('handle.takeSnapshot', options);
+    const { timeout = TIMEOUT_DEFAULT } = options;
+    const deadline = this.members.now() + timeout;
+    // A restarted member has applied nothing yet. Once it can answer a read, it has caught up.
+    const hasApplied: RaftRequest = { kind: 'read', queries: [], consistency: 'read-index' };
+    const read = await this.admin.one(nodeId(node), hasApplied, options, timeout / 2).catch((error: unknown) => {
+      // A witness answers no reads, and has no machine that could be behind.
+      if (!isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && !isTroupeError(error, 'TROUPE_RAFT_ROLE')) throw error;
+    });
+    const take = async (): Promise<LogIndex> => {
+      const left = Math.max(0, deadline - this.members.now());
+      const reply = await this.admin.one(nodeId(node), { kind: 'take-snapshot' }, { ...options, timeout: left });
+      return (reply as Extract<RaftReply, { kind: 'snapshot-taken' }>).lastIncludedIndex;
+    };
+    const taken = await take();
+    // That snapshot may have been in progress already. The next one starts after this call.
+    return read?.kind === 'read' && taken >= read.index ? taken : await take();
+  }
+
+  /**
+   * Starts a new member with an empty store and adds it to the cluster, first as a learner and, once it has caught up,
+   * as a voter. The timeout applies to each step. It waits for other membership changes, and creates nothing until a
+   * leader has confirmed the commit index.
+   *
+   * If it fails before the member is added, call it again. After TROUPE_RAFT_NOT_CAUGHT_UP the member is a learner.
+   * After TROUPE_RAFT_OUTCOME_UNKNOWN the member keeps running: check `status`, and finish with `changeMembership`.
+   *
+   * @throws (rejects) TROUPE_RAFT_STORE_EXISTS, and the errors of `changeMembership`
+   */
+  async join(member: string, options: JoinOptions = {}): Promise<Configuration> {
+    checkRequestOptions('handle.join', options, ['node', 'as']);
+    return await this.membership.join(member, options);
+  }
+
+  /**
+   * Removes a member and stops its actor, after any other membership change. Its store is kept. It also stops a member
+   * that was removed earlier and still runs, as after TROUPE_RAFT_OUTCOME_UNKNOWN.
+   *
+   * @throws (rejects) the errors of `changeMembership`
+   */
+  async remove(member: string, options: RequestOptions = {}): Promise<Configuration> {
+    checkRequestOptions('handle.remove', options);
+    return await this.membership.remove(nodeId(member), options);
+  }
+
+  /**
+   * Writes the machine's whole state, including sessions, to a new file for `restore`. It contains every command that
+   * completed before the call. A follower makes the copy if there is one, so that the leader is not blocked.
+   *
+   * @returns the index of the last command in the backup
+   * @throws (rejects) the errors of `read`, TROUPE_ASK_TIMEOUT if the follower takes longer than `timeout`, or
+   * TROUPE_RAFT_BACKUP_FAILED if the file cannot be written, in which case none is left
+   */
+  async backup(file: string, options: RequestOptions = {}): Promise<LogIndex> {
+    checkRequestOptions('handle.backup', options);
+    this.members.mustBeOpen();
+    await using written = await BackupFile.create(BACKUP_FORMAT, file);
+    const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), await this.status(), options);
+    const { name: cluster, machineVersion: machine } = this.parts;
+    await written.write({ cluster, machine, index, time, data: new Uint8Array(data) });
+    return index;
+  }
+
+  /** Closes the session and stops the members that this handle started. Pending requests fail. */
+  async close(): Promise<void> {
+    this.ending ??= this.end();
+    await this.ending;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  /** @internal Calls `listener` when the handle begins to close, or immediately if it has. */
+  onClose(listener: () => void): Disposable {
+    if (this.members.isOpen) this.closeListeners.add(listener);
+    else listener();
+    return { [Symbol.dispose]: () => void this.closeListeners.delete(listener) };
+  }
+
+  /** @internal Passes a member's event to the watchers, and returns the errors that they threw. */
+  deliver(event: RaftEvent): readonly unknown[] {
+    const { indication } = event;
+    if (indication.kind === 'leader-changed') this.members.reportLeader(indication.leader, indication.term as Term);
+    if (indication.kind === 'configuration-changed') this.roster.discover(membersOf(indication.configuration));
+    const thrown: unknown[] = [];
+    for (const tell of this.watchers) {
+      try {
+        tell(event);
+      } catch (error) {
+        thrown.push(error);
+      }
+    }
+    return thrown;
+  }
+
+  /** @internal Returns a member's first status, or the reason why it did not start. */
+  async firstStatus(id: NodeId): Promise<{ readonly status: RaftStatus } | { readonly error: unknown }> {
+    const outcome = await this.members.ask(id, { kind: 'status' }, TIMEOUT_DEFAULT);
+    if (outcome.kind !== 'replied') return outcome;
+    const { reply } = outcome;
+    return reply.kind === 'status' ? { status: reply.status } : { error: new Error(`a status, got '${reply.kind}'`) };
+  }
+
+  /**
+   * @internal Logs a warning if the started members differ from the configuration, as when `start` is given an outdated
+   * list.
+   */
+  warnIfMisnamed(statuses: readonly RaftStatus[]): void {
+    const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
+    const members = membersOf(newest.configuration);
+    const missing = members.filter((id) => this.members.find(id) === undefined);
+    const idle = this.members.ids.filter((id) => !members.includes(id));
+    if (missing.length + idle.length === 0) return;
+    this.parts.listener.tell.misnamed({ missing, idle });
+  }
+
+  private reader(consistency: ReadConsistency): RaftReader {
+    const known = this.readers.get(consistency);
+    if (known !== undefined) return known;
+    this.members.mustBeOpen();
+    const reader = this.members.reader(consistency);
+    this.readers.set(consistency, reader);
+    return reader;
+  }
+
+  private async end(): Promise<void> {
+    const { host, listener } = this.parts;
+    const error = clientErrors.closed();
+    this.stopWatchingHost?.();
+    this.closing.abort(error);
+    for (const notify of this.closeListeners) notify();
+    for (const reader of this.readers.values()) reader.close(error);
+    await new Promise<void>((resolve) => {
+      // Once the owner has ended no timer fires, so the attempt to close the session could never time out.
+      const removeListener = host.onEnd(resolve);
+      this.proposer.close(error, () => {
+        removeListener();
+        resolve();
+      });
+    });
+    handlesByListener.delete(listener);
+    await this.roster.end();
+  }
+}
+
+/**
+ * Returns the members that another handle has removed: they have stopped, and the leader's configuration lacks them.
+ */
+function goneFrom(statuses: ReadonlyMap<NodeId, RaftStatus | Error>, leader: NodeId | null): readonly NodeId[] {
+  const its = leader === null ? undefined : statuses.get(leader);
+  if (its === undefined || its instanceof Error || its.role !== 'leader') return [];
+  const members = membersOf(its.configuration);
+  return [...statuses].flatMap(([id, status]) =>
+    isTroupeError(status, 'TROUPE_DEAD_REF') && !members.includes(id) ? [id] : [],
+  );
+}
+
+function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(String(error));
+}

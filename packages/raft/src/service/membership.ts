@@ -1,0 +1,156 @@
+/** A handle's membership changes: the safety checks, the change itself, and starting or stopping the member's actor. */
+import { optionInvalid } from '@troupe/actors';
+import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
+import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import type { Configuration, MembershipChange, NodeChange, RaftReply, RaftRequest } from '../index.ts';
+import type { AdminRequests } from './client/admin-requests.ts';
+import type { Members } from './client/members.ts';
+import {
+  committedBefore,
+  confirmedWithout,
+  mustBeFitToVote,
+  mustLeaveQuorum,
+  votesGivenBy,
+} from './client/membership-checks.ts';
+import { raftError } from './errors.ts';
+import type { Roster } from './roster.ts';
+
+const JOIN_AS = ['voter', 'learner', 'witness'] as const;
+
+/** The options of `handle.changeMembership`. */
+export interface ChangeOptions extends RequestOptions {
+  /**
+   * Skips the safety checks. It allows a voter that is not running or not caught up, and a change that leaves no
+   * responsive quorum. The quorum may be lost permanently.
+   *
+   * @default false
+   */
+  readonly force?: boolean;
+}
+
+/** The options of `handle.join`. */
+export interface JoinOptions extends RequestOptions {
+  /**
+   * The system node to run the member on.
+   *
+   * @default the node with the member's name, or the handle's node if the members run in separate processes
+   */
+  readonly node?: string;
+  /**
+   * The member's role.
+   *
+   * @default 'voter'
+   */
+  readonly as?: (typeof JOIN_AS)[number];
+}
+
+export class Membership {
+  private readonly roster: Roster;
+  private readonly members: Members;
+  private readonly admin: AdminRequests;
+  /** The members that are running but not added yet. */
+  private readonly joining = new Set<NodeId>();
+
+  constructor(roster: Roster, members: Members, admin: AdminRequests) {
+    this.roster = roster;
+    this.members = members;
+    this.admin = admin;
+  }
+
+  async join(member: string, options: JoinOptions): Promise<Configuration> {
+    const { node, as = 'voter', ...its } = options;
+    if (!JOIN_AS.includes(as)) throw optionInvalid('as', `one of ${JOIN_AS.join(', ')}`, as);
+    const { launcher } = this.roster;
+    if (launcher === undefined)
+      throw optionInvalid(
+        'storage',
+        'given to raft.attach, together with nodes or processes, before handle.join is called',
+        undefined,
+      );
+    this.members.mustBeOpen();
+    const id = nodeId(member);
+    launcher.mustBeLocal(id);
+    if ((await this.roster.running(id)) !== undefined)
+      throw raftError(
+        'TROUPE_RAFT_INVALID_CHANGE',
+        `Cannot join ${id}: it is already running. Use handle.changeMembership to change its role.`,
+        { node: id },
+      );
+    const committed = await committedBefore(this.members, id, its);
+    await this.roster.startJoining(id, node ?? launcher.nodeOf(id), committed);
+    let added: Configuration;
+    this.joining.add(id);
+    try {
+      added = await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, its);
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN')) await this.roster.stop(id);
+      throw error;
+    } finally {
+      this.joining.delete(id);
+    }
+    return as === 'voter' ? await this.changeNode({ kind: 'add-voter', node: id }, its) : added;
+  }
+
+  async remove(id: NodeId, options: RequestOptions): Promise<Configuration> {
+    const configuration = await this.changeNode({ kind: 'remove', node: id }, options).catch((error: unknown) =>
+      this.leftAlready(id, error, options),
+    );
+    await this.roster.stop(id);
+    return configuration;
+  }
+
+  /**
+   * Returns the configuration if a running member turns out to have been removed already. Otherwise rethrows the
+   * rejection.
+   */
+  private async leftAlready(id: NodeId, refusal: unknown, options: RequestOptions): Promise<Configuration> {
+    const ref = this.members.find(id);
+    if (!isTroupeError(refusal, 'TROUPE_RAFT_INVALID_CHANGE') || ref === undefined || this.joining.has(id))
+      throw refusal;
+    // The leader that rejected the removal may have been deposed without learning that the member was added.
+    const { configuration } = await confirmedWithout(this.members, id, options).catch((error: unknown) => {
+      throw isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE') ? refusal : error;
+    });
+    // The member may have been stopped in the meantime, and another of that name started.
+    if (this.members.find(id) !== ref) throw refusal;
+    return configuration;
+  }
+
+  /** Makes a simple change after any change in progress. */
+  private changeNode(change: NodeChange, options: RequestOptions): Promise<Configuration> {
+    return this.change({ kind: 'simple', change }, options, true);
+  }
+
+  /** @param waits whether to wait for a change in progress instead of failing */
+  async change(
+    change: MembershipChange,
+    { force = false, ...options }: ChangeOptions,
+    waits: boolean,
+  ): Promise<Configuration> {
+    const { timeout = TIMEOUT_DEFAULT } = options;
+    const deadline = this.members.now() + timeout;
+    const left = (): RequestOptions => ({ ...options, timeout: Math.max(0, deadline - this.members.now()) });
+    this.members.mustBeOpen();
+    for (let busy: unknown; ; await this.members.pause()) {
+      try {
+        const request: RaftRequest = force ? { kind: 'change-membership', change } : await this.checked(change, left);
+        const reply = await this.admin.leader(request, left());
+        return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
+      } catch (error) {
+        if (waits && isTroupeError(error, 'TROUPE_RAFT_CHANGE_IN_PROGRESS')) busy = error;
+        // The timeout was spent waiting for the other change, so report that.
+        else if (isTroupeError(error, 'TROUPE_RAFT_NO_LEADER') && this.members.leader !== null) throw busy ?? error;
+        else throw error;
+      }
+    }
+  }
+
+  /**
+   * Returns a request that is valid only for the voters that were checked. If n4 is down, removing either n2 or n3 is
+   * safe, but two concurrent removals would leave only n1 and n4.
+   */
+  private async checked(change: MembershipChange, left: () => RequestOptions): Promise<RaftRequest> {
+    for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
+    return { kind: 'change-membership', change, ifVoters: await mustLeaveQuorum(this.members, change, left()) };
+  }
+}

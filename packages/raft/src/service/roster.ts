@@ -1,0 +1,161 @@
+/** The member actors of a handle: those that it started and will stop, and those that it found running. */
+import { memberName, type OwnedRef, type RefOf } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import type { ProposerOptions } from '@troupe/replication';
+import { type Cancel, type ClientHost, type GroupName, watchMembers } from '@troupe/service-kit';
+import type { LogPosition } from '../index.ts';
+import type { RaftListener } from './client/listener.ts';
+import type { MemberRef, Members } from './client/members.ts';
+
+/** Creates and starts members. Only a handle that knows the cluster's storage has one. */
+export interface Launcher {
+  /** Creates the empty store of a joining member. Does nothing for a cluster in memory. */
+  readonly makeStore: (id: NodeId, joinedAfter: LogPosition) => Promise<void>;
+  readonly startMember: (
+    id: NodeId,
+    systemNode: string,
+    listener: Cluster['listener'],
+    joinedAfter?: LogPosition,
+  ) => Promise<OwnedRef<never>>;
+  /** Returns the node for a joining member that specifies none. */
+  readonly nodeOf: (id: NodeId) => string;
+  /** @throws TROUPE_OPTION_INVALID if the member belongs in another process */
+  readonly mustBeLocal: (id: NodeId) => void;
+  readonly close: () => Promise<void>;
+  /** How far a follower outside the thrifty quorum may lag. */
+  readonly thriftyMilliseconds: number;
+}
+
+/** Everything that a handle is created with. */
+export interface Cluster extends ProposerOptions {
+  readonly host: ClientHost;
+  readonly name: string;
+  readonly machineVersion: string;
+  readonly tickMilliseconds: number;
+  readonly probesSlowLeader: boolean;
+  readonly listener: RefOf<typeof RaftListener> & AsyncDisposable;
+  readonly launcher: Launcher | undefined;
+}
+
+export const groupName = (cluster: string): GroupName => ({ protocol: 'raft', group: cluster });
+
+export class Roster {
+  private readonly cluster: Cluster;
+  private readonly members: Members;
+  /** The members that stop when the handle closes. */
+  private readonly owned = new Map<NodeId, OwnedRef<never>>();
+  /** The members that are registered with the receptionist now. */
+  private listed: ReadonlyMap<NodeId, MemberRef> = new Map();
+  private readonly subscriptions: readonly Cancel[];
+
+  constructor(cluster: Cluster, members: Members) {
+    this.cluster = cluster;
+    this.members = members;
+    // A member whose node restarts remembers only the listener that it was spawned with. Only the main node gets node-up
+    // events. Other nodes learn of the restart when the member registers again.
+    const resubscribe = (): void => {
+      for (const id of members.ids)
+        if (this.owned.get(id) !== members.find(id) && !this.isGone(id)) this.subscribeTo(id);
+    };
+    const { host, name } = cluster;
+    this.subscriptions = [
+      host.onNodeUp(resubscribe),
+      watchMembers<MemberRef>(host, groupName(name), (found) => {
+        this.listed = found;
+        const remote = [...found].filter(([, ref]) => host.isRemote(ref));
+        for (const [id, ref] of remote) members.add(id, ref);
+        resubscribe();
+        // Members report only later changes to a new subscriber.
+        if (remote.length > 0) members.findLeader();
+      }),
+    ];
+    members.onLeader((leader) => this.discover([leader]));
+  }
+
+  /** Undefined if this handle cannot start members. */
+  get launcher(): Launcher | undefined {
+    return this.cluster.launcher;
+  }
+
+  /** Starts a new member with an empty store. */
+  async startJoining(id: NodeId, systemNode: string, joinedAfter: LogPosition): Promise<void> {
+    await (this.cluster.launcher as Launcher).makeStore(id, joinedAfter);
+    await this.start(id, systemNode, joinedAfter);
+  }
+
+  async start(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
+    const ref = await (this.cluster.launcher as Launcher).startMember(
+      id,
+      systemNode,
+      this.cluster.listener,
+      joinedAfter,
+    );
+    this.owned.set(id, ref);
+    this.members.add(id, ref as unknown as MemberRef);
+  }
+
+  /** Adds a member that is already running. It keeps running when this handle closes. */
+  adopt(id: NodeId, ref: MemberRef): void {
+    this.members.add(id, ref);
+    this.subscribeTo(id);
+  }
+
+  /**
+   * Adopts members that another handle has started, possibly under the name of a stopped one. It is called for every new
+   * configuration as well as every new leader: if another handle replaces all members one by one, the last member that this
+   * handle knows never reports a new leader.
+   */
+  discover(ids: readonly NodeId[]): void {
+    for (const id of ids)
+      this.running(id).then(
+        (ref) => {
+          if (ref !== undefined && this.members.isOpen && ref !== this.members.find(id)) this.adopt(id, ref);
+        },
+        () => {},
+      );
+  }
+
+  /** Looks a member up by name. Another handle may have started or stopped it. */
+  running(id: NodeId): Promise<MemberRef | undefined> {
+    return this.cluster.host.whereis<MemberRef>(memberName(this.cluster.name, id));
+  }
+
+  /** Whether a member of another process has stopped or is out of reach. */
+  private isGone(id: NodeId): boolean {
+    return this.cluster.host.isRemote(this.members.ref(id)) && !this.listed.has(id);
+  }
+
+  private subscribeTo(id: NodeId): void {
+    const { host, listener } = this.cluster;
+    host.detached(() => this.members.ref(id).tell.subscribe(listener as never));
+  }
+
+  async stop(id: NodeId): Promise<void> {
+    // A lost member may never have run in this system.
+    const ref = (this.members.find(id) ?? (await this.running(id))) as OwnedRef<unknown> | undefined;
+    this.owned.delete(id);
+    // A member in another process stops when that process closes its handle.
+    if (ref !== undefined && !this.cluster.host.isRemote(ref)) await ref[Symbol.asyncDispose]();
+    // Forget it only now. Earlier, a follower could still name it as leader, and `discover` would adopt it again.
+    this.members.delete(id);
+  }
+
+  /** Forgets a member that another handle has stopped. */
+  forget(id: NodeId): void {
+    this.owned.delete(id);
+    this.members.delete(id);
+  }
+
+  /** Stops the listener and the members that this handle started. */
+  async end(): Promise<void> {
+    for (const cancel of this.subscriptions) cancel();
+    const { host, launcher, listener } = this.cluster;
+    // They are the owner's children, and have stopped with it.
+    if (host.isEnded) return;
+    // Let lagging followers receive and write the last entries, so that any one store is enough for `recover`.
+    const lag = launcher?.thriftyMilliseconds ?? 0;
+    if (this.owned.size > 0 && lag > 0) await host.sleep(2 * lag).catch(() => {});
+    await Promise.all([...this.owned.values(), listener].map((ref) => ref[Symbol.asyncDispose]()));
+    await launcher?.close();
+  }
+}

@@ -1,0 +1,38 @@
+/** The storage of one Raft member on disk. */
+import type { CoreStorage } from '@troupe/actors';
+import { type OpenVolume, type StoreLocation, volumeStorage } from '@troupe/service-kit';
+import { raftError } from '../errors.ts';
+import type { MachineMark, RaftMember } from '../member.ts';
+import { volumes } from './locations.ts';
+import { memberStore, RaftStore } from './raft-store.ts';
+
+/** Returns the storage of a member that runs one group. */
+export function diskStorage(
+  place: StoreLocation,
+  open: OpenVolume | undefined,
+  machine?: MachineMark,
+): CoreStorage<RaftMember> {
+  let isLoaded = false;
+  return volumeStorage(volumes, place, open, (volume) => {
+    const records = new RaftStore(memberStore(volume));
+    // After a reopen, the version that `load` wrote may have been lost with the failed sync.
+    if (isLoaded && machine !== undefined) records.runs(machine);
+    return {
+      load() {
+        const durable = records.load();
+        const { cluster, self } = durable;
+        if (cluster === place.cluster && self === place.self) {
+          if (machine !== undefined) records.runs(machine);
+          isLoaded = true;
+          return durable;
+        }
+        throw raftError(
+          'TROUPE_RAFT_FOREIGN_STORE',
+          `The store at ${place.path} belongs to ${self} of ${cluster}, not to ${place.self} of the cluster ${place.cluster}. Give each cluster its own directory.`,
+          { path: place.path, expected: `${place.cluster}/${place.self}`, got: `${cluster}/${self}` },
+        );
+      },
+      writeAll: (group) => records.writeAll(group),
+    };
+  });
+}

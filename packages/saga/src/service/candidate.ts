@@ -1,0 +1,123 @@
+/**
+ * The main loop of an orchestrator actor: it claims the log, serves until a write fails or another orchestrator takes over,
+ * and then claims the log again. While another orchestrator holds the log, it is a standby.
+ */
+import type { Context } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
+import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { SAGA_ERRORS } from '../index.ts';
+import { DiskLog } from './disk-log.ts';
+import { NO_LOG, type SagaLog } from './log.ts';
+import { ReplicatedLog, type ReplicatedLogOptions } from './replicated-log.ts';
+import { type Call, type Respond, Server } from './server.ts';
+import type { Version } from './session.ts';
+
+/** Open calls are answered with `pending` this often, which shows callers that the orchestrator is alive. */
+export const PENDING_MILLISECONDS = 2_000;
+const RETRY_MILLISECONDS = { min: 50, max: 5_000 };
+
+/** The argument of an orchestrator actor. */
+export interface CandidateSetup {
+  readonly name: string;
+  readonly log: 'memory' | { readonly directory: string } | ReplicatedLogOptions;
+  readonly env: unknown;
+  readonly unfinishedMax: number;
+  readonly finishedMax: number;
+}
+
+export class Candidate {
+  /** Resolves after the first claim, with the error that `start` should throw, if any. */
+  readonly firstClaim: Promise<unknown>;
+  readonly #ctx: Context;
+  readonly #host: ClientHost;
+  readonly #setup: CandidateSetup;
+  readonly #versions: readonly Version[];
+  readonly #log: SagaLog;
+  readonly #ended: Promise<void>;
+  #server: Server | undefined;
+  #error: unknown;
+  #isStopping = false;
+  #wake: (() => void) | undefined;
+
+  constructor(ctx: Context, setup: CandidateSetup, versions: readonly Version[]) {
+    const { log, name } = setup;
+    this.#ctx = ctx;
+    this.#host = clientHost(ctx);
+    this.#setup = setup;
+    this.#versions = versions;
+    this.#log =
+      log === 'memory' ? NO_LOG : 'directory' in log ? new DiskLog(log.directory, name) : new ReplicatedLog(ctx, log);
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    this.firstClaim = promise;
+    this.#ended = this.#host.detached(() => this.#run(resolve));
+    // A killed actor does not run its `stopped` hook.
+    this.#host.onEnd(() => void this.stop());
+  }
+
+  serve(call: Call, respond: Respond): void {
+    if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
+    else this.#server.serve(call, respond);
+  }
+
+  /** Resolves when the log has been released. */
+  stop(): Promise<void> {
+    this.#isStopping = true;
+    this.#server?.session.stop();
+    this.#wake?.();
+    return this.#ended;
+  }
+
+  async #run(onClaim: (error: unknown) => void): Promise<void> {
+    for (let delay = RETRY_MILLISECONDS.min; !this.#isStopping; ) {
+      try {
+        const claim = await this.#log.claim();
+        this.#error = undefined;
+        if (claim === undefined) delay = this.#log.renewEvery ?? delay;
+        else if (!this.#isStopping) {
+          const { env, unfinishedMax, finishedMax } = this.#setup;
+          const options = { plans: this.#versions, unfinishedMax, finishedMax };
+          const surroundings = { epoch: claim.epoch, env, ctx: this.#ctx };
+          const server = new Server({ host: this.#host, log: this.#log, claim, options, surroundings });
+          onClaim(undefined);
+          delay = RETRY_MILLISECONDS.min;
+          await this.#lead(server);
+        }
+        onClaim(undefined);
+      } catch (error) {
+        this.#error = error;
+        // A Raft group may have no leader until more processes have started, so only its contents can fail `start`.
+        const isAboutContents = isTroupeError(error) && error.code in SAGA_ERRORS;
+        onClaim(this.#log instanceof ReplicatedLog && !isAboutContents ? undefined : error);
+        if (!this.#isStopping)
+          this.#host.log.error({ err: error }, 'The orchestrator cannot use its log, and will try again.');
+        delay = Math.min(2 * delay, RETRY_MILLISECONDS.max);
+      }
+      // If this fails, the lease expires instead.
+      await this.#log.release().catch(() => {});
+      if (!this.#isStopping) await this.#sleep(delay);
+    }
+  }
+
+  async #lead(server: Server): Promise<void> {
+    const tick = (): void => {
+      server.answerAll({ kind: 'pending' });
+      cancel = this.#host.after(PENDING_MILLISECONDS, tick);
+    };
+    let cancel = this.#host.after(PENDING_MILLISECONDS, tick);
+    this.#server = server;
+    try {
+      await server.session.run();
+    } finally {
+      cancel();
+      this.#server = undefined;
+      server.answerAll({ kind: 'inactive', error: undefined, mayHaveArrived: true });
+    }
+  }
+
+  #sleep(delay: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+      this.#host.after(delay, resolve);
+    });
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * A saga log in a volume on a local disk. Each entry replaces or removes one saga, so only the latest entry of each saga
+ * is live. Every write drops the entries before the oldest live one, and copies live entries that lag far behind to the
+ * end. The number of entries therefore stays proportional to the number of sagas.
+ *
+ * The volume provides the fencing: it rejects a second process, and revokes an earlier opening in this process.
+ */
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { assertDefined } from '@troupe/protocol';
+import { lockStore } from '@troupe/service-kit';
+import { type LogStore, openVolume, type Volume, volumesIn } from '@troupe/storage';
+import { decodeWrite, encodeWrite, type SagaRecord } from '../index.ts';
+import type { Claim, EncodedWrite, SagaLog } from './log.ts';
+
+const STORE_NAME = 'sagas';
+const EPOCH_NAME = 'epoch';
+/** The log may have this many entries per saga, plus `SLACK_ENTRIES`, before live entries are copied. */
+const ENTRIES_PER_SAGA = 8;
+const SLACK_ENTRIES = 1_000;
+const READ_BYTES = 2 ** 20;
+
+export class DiskLog implements SagaLog {
+  readonly #location: { readonly path: string; readonly owner: string };
+  /** The index of each saga's latest entry, in ascending order. */
+  readonly #live = new Map<string, number>();
+  #unlock: (() => void) | undefined;
+  #volume: Volume | undefined;
+  #store: LogStore | undefined;
+
+  constructor(directory: string, name: string) {
+    this.#location = { path: join(directory, 'saga-log'), owner: `saga/${name}` };
+  }
+
+  /** Creates the volume unless the directory already has one. A restarting orchestrator never replaces a lost log. */
+  static async createIfNew(directory: string, name: string): Promise<void> {
+    if (volumesIn(directory).length > 0) return;
+    const volume = await openVolume({ ...new DiskLog(directory, name).#location, create: true });
+    await volume.close();
+  }
+
+  async claim(): Promise<Claim> {
+    this.#unlock = await lockStore(this.#location.path);
+    const volume = (this.#volume = await openVolume(this.#location));
+    const store = (this.#store = volume.open(STORE_NAME, { create: !volume.stores().includes(STORE_NAME) }));
+    const sagas = new Map<string, SagaRecord>();
+    this.#live.clear();
+    for (let index = store.firstIndex; index <= store.lastIndex; await setImmediate()) {
+      for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES)) {
+        const { id, saga } = decodeWrite(bytes);
+        this.#note(id, saga === null ? undefined : index);
+        if (saga === null) sagas.delete(id);
+        else sagas.set(id, saga);
+        index++;
+      }
+    }
+    const epoch = Number(new TextDecoder().decode(store.get(EPOCH_NAME))) + 1;
+    store.write({ values: { [EPOCH_NAME]: new TextEncoder().encode(String(epoch)) } });
+    await store.sync();
+    return { epoch, sagas };
+  }
+
+  async write(writes: readonly EncodedWrite[]): Promise<boolean> {
+    const store = assertDefined(this.#store, 'a claimed log');
+    const from = store.lastIndex + 1;
+    const entries: Uint8Array[] = [];
+    const add = (id: string, saga: Uint8Array | null): void => {
+      this.#note(id, saga === null ? undefined : from + entries.length);
+      entries.push(saga ?? encodeWrite({ id, saga: null }));
+    };
+    for (const [id, saga] of writes) add(id, saga);
+    const lagMax = ENTRIES_PER_SAGA * this.#live.size + SLACK_ENTRIES;
+    let compact = from;
+    let copiedBytes = 0;
+    for (const [id, index] of this.#live) {
+      if (from - index <= lagMax || copiedBytes >= READ_BYTES) {
+        compact = Math.min(from, index);
+        break;
+      }
+      const saga = store.entries(index, index + 1)[0] as Uint8Array;
+      copiedBytes += saga.length;
+      add(id, saga);
+    }
+    store.write({ compact, append: { from, entries } });
+    await assertDefined(this.#volume, 'an open volume').sync({ atOnce: true });
+    return true;
+  }
+
+  async release(): Promise<void> {
+    const [volume, unlock] = [this.#volume, this.#unlock];
+    this.#volume = this.#store = this.#unlock = undefined;
+    try {
+      await volume?.close();
+    } finally {
+      unlock?.();
+    }
+  }
+
+  #note(id: string, index: number | undefined): void {
+    this.#live.delete(id);
+    if (index !== undefined) this.#live.set(id, index);
+  }
+}

@@ -1,0 +1,207 @@
+/** The client of a saga's orchestrators. */
+import { optionInvalid, type Subscription } from '@troupe/actors';
+import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { decodeWrite, SAGA_STATUSES, type SagaEvent, type SagaRecord, type SagaStatus } from '../index.ts';
+import type { Connection } from './connection.ts';
+import type { SagaMetrics } from './metrics.ts';
+import type { Call, EventCursor } from './server.ts';
+import { encodeValue } from './values.ts';
+import { infoOf, type SagaInfo } from './view.ts';
+
+const ID_LENGTH_MAX = 512;
+
+/** The options of `run` and `begin`. */
+export interface RunOptions extends RequestOptions {
+  /**
+   * The id of the saga. Repeating a call with the same id and data does not start a second saga.
+   *
+   * @default a random id
+   */
+  readonly id?: string;
+}
+
+/** The options of `list`. */
+export interface ListOptions extends RequestOptions {
+  /** Lists only the sagas with this status. Those with a parked compensation are `failed`. */
+  readonly status?: SagaStatus;
+  /**
+   * The maximum number of sagas.
+   *
+   * @default Infinity
+   */
+  readonly limit?: number;
+}
+
+/**
+ * A handle to the sagas of one definition, returned by `start` and `connect`. Calls go to the active orchestrator, and
+ * are resent if it crashes. Every method can reject with TROUPE_OPTION_INVALID, TROUPE_SAGA_NOT_RUNNING,
+ * TROUPE_SAGA_UNAVAILABLE and TROUPE_SAGA_ABANDONED.
+ */
+export class SagaHandle<Data, Results> {
+  readonly #connection: Connection;
+
+  /** @internal */
+  constructor(connection: Connection) {
+    this.#connection = connection;
+  }
+
+  /**
+   * Starts a saga and resolves when it is `completed`, `compensated` or `failed`. A failed step does not make it reject.
+   * It has no timeout by default.
+   *
+   * @throws (rejects) TROUPE_SAGA_ID_CONFLICT, TROUPE_SAGA_OVERLOADED, TROUPE_SAGA_TOO_LARGE, TROUPE_VALUE_REFUSED
+   * @example
+   * ```ts
+   * const outcome = await orders.run({ sku: 'tea', quantity: 2 }, { id: 'order-1' });
+   * if (outcome.status !== 'completed') console.log(outcome.failure);
+   * ```
+   */
+  async run(data: Data, options: RunOptions = {}): Promise<SagaInfo<Data, Results>> {
+    return this.#info(await this.#call(this.#starting('run', data, options), options, Infinity));
+  }
+
+  /**
+   * Starts a saga and resolves with its id once it is in the log.
+   *
+   * @throws (rejects) As `run` does.
+   */
+  async begin(data: Data, options: RunOptions = {}): Promise<string> {
+    const call = this.#starting('start', data, options);
+    await this.#call(call, options);
+    return call.id;
+  }
+
+  /**
+   * Resolves when a saga is `completed`, `compensated` or `failed`. It has no timeout by default.
+   *
+   * @throws (rejects) TROUPE_SAGA_NOT_FOUND
+   */
+  async wait(id: string, options: RequestOptions = {}): Promise<SagaInfo<Data, Results>> {
+    checkRequestOptions('sagas.wait', options);
+    return this.#info(await this.#call({ kind: 'wait', id: checkedId(id) }, options, Infinity));
+  }
+
+  /** Returns the durable state of a saga, or undefined if there is none with this id. */
+  async get(id: string, options: RequestOptions = {}): Promise<SagaInfo<Data, Results> | undefined> {
+    checkRequestOptions('sagas.get', options);
+    const encoded = await this.#call({ kind: 'get', id: checkedId(id) }, options);
+    return encoded === null ? undefined : this.#info(encoded);
+  }
+
+  /** Lists the sagas in the log, ordered by id. A long list is read in pages, so it is not an atomic snapshot. */
+  async list(options: ListOptions = {}): Promise<SagaInfo<Data, Results>[]> {
+    checkRequestOptions('sagas.list', options, ['status', 'limit']);
+    const { status = null, limit = Infinity } = options;
+    if (status !== null && !SAGA_STATUSES.includes(status))
+      throw optionInvalid('status', `one of ${SAGA_STATUSES.join(', ')}`, status);
+    if (limit !== Infinity && !(Number.isSafeInteger(limit) && limit >= 0))
+      throw optionInvalid('limit', 'a non-negative integer', limit);
+    const sagas: SagaInfo<Data, Results>[] = [];
+    for (;;) {
+      const call = { kind: 'list', status, after: sagas.at(-1)?.id ?? '', limit: limit - sagas.length } as const;
+      const page = (await this.#call(call, options)) as Uint8Array[];
+      if (page.length === 0) return sagas;
+      for (const encoded of page) sagas.push(this.#info(encoded));
+    }
+  }
+
+  /**
+   * Gives the parked compensations of a saga a new set of attempts. Resolves once that is in the log. Use `wait` for the
+   * outcome.
+   *
+   * @param options `step` limits the retry to one step.
+   * @throws (rejects) TROUPE_SAGA_NOT_FOUND, TROUPE_SAGA_UNKNOWN_STEP, TROUPE_SAGA_NOT_PARKED
+   */
+  async retry(id: string, options: RequestOptions & { readonly step?: string } = {}): Promise<void> {
+    checkRequestOptions('sagas.retry', options, ['step']);
+    const step = options.step === undefined ? null : checkedStep(options.step);
+    await this.#call({ kind: 'retry', id: checkedId(id), step }, options);
+  }
+
+  /**
+   * Records that an operator has undone a parked step by hand. The saga then compensates the steps before it.
+   *
+   * @throws (rejects) TROUPE_SAGA_NOT_FOUND, TROUPE_SAGA_UNKNOWN_STEP, TROUPE_SAGA_NOT_PARKED
+   */
+  async resolve(id: string, step: string, options: RequestOptions = {}): Promise<void> {
+    checkRequestOptions('sagas.resolve', options);
+    await this.#call({ kind: 'resolve', id: checkedId(id), step: checkedStep(step) }, options);
+  }
+
+  /** Returns the counters of the active orchestrator. */
+  async metrics(options: RequestOptions = {}): Promise<SagaMetrics> {
+    checkRequestOptions('sagas.metrics', options);
+    return (await this.#call({ kind: 'metrics' }, options)) as SagaMetrics;
+  }
+
+  /**
+   * Calls a listener with the events of all sagas, in order. Resolves once the watch is in place. Events can be lost when
+   * the orchestrator crashes or the watcher falls far behind, so use `wait` or `list` where that matters.
+   *
+   * @returns A function that ends the watch.
+   */
+  async watch(listener: (event: SagaEvent) => void): Promise<Subscription> {
+    if (typeof listener !== 'function') throw optionInvalid('the argument of sagas.watch', 'a function', listener);
+    const controller = new AbortController();
+    const { signal } = controller;
+    const next = async (cursor: EventCursor | null, timeout: number) =>
+      (await this.#call({ kind: 'events', cursor }, { signal }, timeout)) as {
+        cursor: EventCursor;
+        events: SagaEvent[];
+      };
+    let { cursor } = await next(null, TIMEOUT_DEFAULT);
+    const follow = async (): Promise<void> => {
+      while (!signal.aborted && !this.#connection.isClosed) {
+        // A watch outlasts any outage.
+        const page = await next(cursor, Infinity).catch(() => ({ cursor, events: [] }));
+        cursor = page.cursor;
+        for (const event of page.events) if (!signal.aborted) this.#notify(listener, event);
+      }
+    };
+    void this.#connection.host.detached(follow);
+    const end = (): void => controller.abort();
+    return Object.assign(end, { [Symbol.dispose]: end });
+  }
+
+  #notify(listener: (event: SagaEvent) => void, event: SagaEvent): void {
+    try {
+      listener(event);
+    } catch (error) {
+      this.#connection.host.log.error({ err: error }, 'A listener of saga events threw.');
+    }
+  }
+
+  #starting(kind: 'start' | 'run', data: Data, options: RunOptions): Extract<Call, { data: Uint8Array }> {
+    checkRequestOptions(kind === 'run' ? 'sagas.run' : 'sagas.begin', options, ['id']);
+    const { id = this.#randomId() } = options;
+    return { kind, id: checkedId(id), data: encodeValue('the data of a saga', data) };
+  }
+
+  /** Returns 128 random bits. They come from the host, so that simulations are deterministic. */
+  #randomId(): string {
+    const word = (): string =>
+      this.#connection.host
+        .choose('saga id', 2 ** 32)
+        .toString(16)
+        .padStart(8, '0');
+    return word() + word() + word() + word();
+  }
+
+  #call(call: Call, { timeout, signal }: RequestOptions, timeoutDefault = TIMEOUT_DEFAULT): Promise<unknown> {
+    return this.#connection.call(call, timeout ?? timeoutDefault, signal);
+  }
+
+  #info(encoded: unknown): SagaInfo<Data, Results> {
+    return infoOf(decodeWrite(encoded as Uint8Array).saga as SagaRecord);
+  }
+}
+
+function checkedId(id: string): string {
+  if (typeof id === 'string' && id !== '' && id.length <= ID_LENGTH_MAX && id.isWellFormed()) return id;
+  throw optionInvalid('the id of a saga', `a well-formed string of 1 to ${ID_LENGTH_MAX} characters`, id);
+}
+
+function checkedStep(step: string): string {
+  if (typeof step !== 'string') throw optionInvalid('step', 'the name of a step', step);
+  return step;
+}

@@ -1,0 +1,28 @@
+/** Durable sagas on the nodes of a system or a cluster: `import * as saga from 'troupe/saga'`. */
+export {
+  applyOnce,
+  type Barrier,
+  type BarrierEntry,
+  compensateOnce,
+  type Phase,
+  pruneBarrier,
+  SAGA_ERRORS,
+  type SagaEvent,
+  type SagaStatus,
+  type StepError,
+  type StepStatus,
+} from '../index.ts';
+export { defineSaga, type SagaDefinition, type SagaSettings } from './define-saga.ts';
+export { SAGA_SERVICE_ERRORS, StepRejection } from './errors.ts';
+export type { ListOptions, RunOptions, SagaHandle } from './handle.ts';
+export type { AttemptMetrics, SagaMetrics } from './metrics.ts';
+export { type ConnectOptions, connect, type Sagas, type StartOptions, start } from './start.ts';
+export {
+  type CompensationContext,
+  type RetryOptions,
+  type Step,
+  type StepContext,
+  type Steps,
+  steps,
+} from './steps.ts';
+export type { SagaInfo, StepInfo } from './view.ts';

@@ -1,0 +1,30 @@
+/** The storage interface of an orchestrator. */
+import type { SagaRecord } from '../index.ts';
+
+/** An encoded saga, or `null` to remove the saga with this id. */
+export type EncodedWrite = readonly [id: string, saga: Uint8Array | null];
+
+/** The log's contents at the start of an epoch. */
+export interface Claim {
+  readonly epoch: number;
+  readonly sagas: Map<string, SagaRecord>;
+}
+
+/** The log of one orchestrator. Calls do not overlap. After a rejection, `release` and `claim` come next. */
+export interface SagaLog {
+  /** Takes over the log and reads it. Resolves with undefined if another orchestrator holds it. */
+  claim(): Promise<Claim | undefined>;
+  /** Stores the writes durably. Resolves with false, and stores nothing, if another orchestrator has taken over. */
+  write(writes: readonly EncodedWrite[]): Promise<boolean>;
+  /** Lets another orchestrator take over. It does nothing if the log is not claimed. */
+  release(): Promise<void>;
+  /** If set, `write` must be called this often to keep the log, even with no writes. @units milliseconds */
+  readonly renewEvery?: number;
+}
+
+/** A log that stores nothing. The sagas exist only in the orchestrator's memory. */
+export const NO_LOG: SagaLog = {
+  claim: async () => ({ epoch: 1, sagas: new Map() }),
+  write: async () => true,
+  release: async () => {},
+};

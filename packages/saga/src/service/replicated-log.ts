@@ -1,0 +1,105 @@
+/** A saga log in a Raft group. A lease lets a standby take over, and an epoch fences the former orchestrator. */
+import type { Context } from '@troupe/actors';
+import type { RaftHandle } from '@troupe/raft/service';
+import { attach, defineRaft, type RaftDefinition } from '@troupe/raft/service';
+import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+import { applyToSharedLog, createSharedLog, decodeWrite, type SharedLog, type SharedLogCommand } from '../index.ts';
+import type { Claim, EncodedWrite, SagaLog } from './log.ts';
+
+type Command = SharedLogCommand<Uint8Array>;
+/** A query is the number of sagas to skip. Its answer is the next page, which is empty at the end. */
+type Group = RaftHandle<Command, number, number | null, Uint8Array[]>;
+
+const PAGE_BYTES = 2 ** 20;
+/** Enough for a batch that ends with a saga of the maximum size. */
+const COMMAND_BYTES_MAX = 15 * 2 ** 20;
+/** How long a stopping orchestrator tries to give up its lease. @units milliseconds */
+const RELEASE_TIMEOUT = 500;
+
+const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | null, Uint8Array[]> = {
+  version: 'saga log 1',
+  create: createSharedLog,
+  apply: (log, command, { time }) => applyToSharedLog(log, command, time),
+  query({ sagas }, skip) {
+    const page: Uint8Array[] = [];
+    let bytes = 0;
+    for (const saga of sagas.values().drop(skip)) {
+      page.push(saga);
+      bytes += saga.length;
+      if (bytes >= PAGE_BYTES) break;
+    }
+    return page;
+  },
+  snapshot: (log) => plainToBytes(log),
+  restore: (data) => plainFromBytes(data) as SharedLog<Uint8Array>,
+};
+
+export const SagaLogMachine: RaftDefinition<Command, number, number | null, Uint8Array[]> = defineRaft(
+  import.meta,
+  'SagaLog',
+  machine,
+  { raft: { commandBytesMax: COMMAND_BYTES_MAX } },
+);
+
+/** Where the log is, and the name and lease with which this orchestrator claims it. */
+export interface ReplicatedLogOptions {
+  readonly cluster: string;
+  readonly holder: string;
+  readonly lease: number;
+}
+
+export class ReplicatedLog implements SagaLog {
+  readonly renewEvery: number;
+  readonly #ctx: Context;
+  readonly #options: ReplicatedLogOptions;
+  #epoch: number | null = null;
+  /** Cleared when another orchestrator is seen to hold the log, so that two with one name do not take turns forever. */
+  #isRestart = true;
+
+  constructor(ctx: Context, options: ReplicatedLogOptions) {
+    this.#ctx = ctx;
+    this.#options = options;
+    this.renewEvery = options.lease / 4;
+  }
+
+  async claim(): Promise<Claim | undefined> {
+    const { holder, lease } = this.#options;
+    const epoch = await this.#propose({ kind: 'claim', holder, lease, isRestart: this.#isRestart });
+    if (epoch === null) return undefined;
+    const group = await this.#group();
+    const sagas: Claim['sagas'] = new Map();
+    for (let count = 0; ; ) {
+      const page = await group.read(count);
+      // This renews the lease, and proves that the page has no writes of a later epoch. Resuming from those would run a
+      // step twice while the newer orchestrator takes a rejection as proof that it had no effect.
+      if (!(await this.write([]))) return undefined;
+      if (page.length === 0) return { epoch, sagas };
+      count += page.length;
+      for (const { id, saga } of page.map(decodeWrite)) if (saga !== null) sagas.set(id, saga);
+    }
+  }
+
+  async write(writes: readonly EncodedWrite[]): Promise<boolean> {
+    const epoch = this.#epoch;
+    if (epoch === null) return false;
+    return (await this.#propose({ kind: 'write', epoch, writes, lease: this.#options.lease })) !== null;
+  }
+
+  async release(): Promise<void> {
+    const epoch = this.#epoch;
+    this.#epoch = null;
+    if (epoch === null) return;
+    const group = await this.#group();
+    await group.propose({ kind: 'write', epoch, writes: [], lease: 0 }, { timeout: RELEASE_TIMEOUT });
+  }
+
+  async #propose(command: Command): Promise<number | null> {
+    this.#epoch = await (await this.#group()).propose(command);
+    this.#isRestart = this.#epoch !== null;
+    return this.#epoch;
+  }
+
+  #group(): Promise<Group> {
+    return attach(this.#ctx, { machine: SagaLogMachine, cluster: this.#options.cluster });
+  }
+}

@@ -1,0 +1,177 @@
+/** Answers the handles' calls during one epoch. Callers only ever see durable state. */
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { encodeWrite, type SagaEvent, type SagaRecord, type SagaRequest, type SagaStatus } from '../index.ts';
+import { EventHistory } from './metrics.ts';
+import { Session, type SessionSetup } from './session.ts';
+import { isSameValue } from './values.ts';
+
+/** A position in the events of an orchestrator. */
+export interface EventCursor {
+  readonly epoch: number;
+  readonly seen: number;
+}
+
+/** A call from a handle. Every call may be sent more than once. */
+export type Call =
+  | { readonly kind: 'start' | 'run'; readonly id: string; readonly data: Uint8Array }
+  | { readonly kind: 'wait' | 'get'; readonly id: string }
+  | { readonly kind: 'retry' | 'resolve'; readonly id: string; readonly step: string | null }
+  | { readonly kind: 'list'; readonly status: SagaStatus | null; readonly after: string; readonly limit: number }
+  | { readonly kind: 'metrics' }
+  | { readonly kind: 'events'; readonly cursor: EventCursor | null };
+
+export type Answer =
+  | { readonly kind: 'done'; readonly value: unknown }
+  /** The orchestrator is active, but has no result yet. The caller sends the call again. */
+  | { readonly kind: 'pending' }
+  /** This orchestrator does not hold the log. `error` is the reason, unless it is a healthy standby. */
+  | { readonly kind: 'inactive'; readonly error: unknown; readonly mayHaveArrived: boolean }
+  | { readonly kind: 'rejected'; readonly error: unknown };
+
+export type Respond = (answer: Answer) => void;
+
+/** A page of a list ends after about this size. */
+const PAGE_BYTES = 2 ** 20;
+
+export class Server {
+  readonly session: Session;
+  readonly #setup: Omit<SessionSetup, 'onEvent'>;
+  readonly #history = new EventHistory();
+  /** The calls that wait for a write. */
+  readonly #writing = new Set<Respond>();
+  /** The calls that wait for the outcome of a saga, by its id. */
+  readonly #waiting = new Map<string, Respond[]>();
+  #watching: { readonly seen: number; readonly respond: Respond }[] = [];
+
+  /** @throws TROUPE_SAGA_DEFINITION_CHANGED */
+  constructor(setup: Omit<SessionSetup, 'onEvent'>) {
+    this.#setup = setup;
+    this.session = new Session({ ...setup, onEvent: (event) => this.#onEvent(event) });
+  }
+
+  serve(call: Call, respond: Respond): void {
+    const done = (value: unknown): void => respond({ kind: 'done', value });
+    switch (call.kind) {
+      case 'start':
+      case 'run': {
+        const { id, data } = call;
+        const known = this.session.state.runs.get(id)?.latest;
+        if (known !== undefined && !isSameValue(known.data, data))
+          return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
+        const stored = call.kind === 'run' ? () => this.#wait(id, respond) : () => done(null);
+        return this.#change({ kind: 'start', id, data }, respond, stored);
+      }
+      case 'retry':
+      case 'resolve':
+        return this.#change(call, respond, () => done(null));
+      case 'wait':
+        return this.#wait(call.id, respond);
+      case 'get': {
+        const saga = this.#stored(call.id);
+        return done(saga === undefined ? null : encode(saga));
+      }
+      case 'list':
+        return done(this.#list(call));
+      case 'metrics':
+        return done(this.#history.metrics(this.session.epoch, this.#setup.host, this.session.state));
+      case 'events':
+        return this.#watch(call.cursor, respond);
+    }
+  }
+
+  /** Gives every call that is still open this answer. Besides ending them, that bounds the memory of abandoned calls. */
+  answerAll(answer: Answer): void {
+    const open = [
+      ...this.#writing,
+      ...[...this.#waiting.values()].flat(),
+      ...this.#watching.map(({ respond }) => respond),
+    ];
+    this.#writing.clear();
+    this.#waiting.clear();
+    this.#watching = [];
+    for (const respond of open) respond(answer);
+  }
+
+  #stored(id: string): SagaRecord | undefined {
+    return this.session.state.runs.get(id)?.stored;
+  }
+
+  #change(request: SagaRequest, respond: Respond, onStored: () => void): void {
+    this.#writing.add(respond);
+    this.session.request(request, (reply) => {
+      if (!this.#writing.delete(respond)) return;
+      if (reply.kind === 'stored') onStored();
+      else this.#reject(reply.code, request.id, respond, 'step' in request ? request.step : null);
+    });
+  }
+
+  #wait(id: string, respond: Respond): void {
+    const saga = this.#stored(id);
+    if (saga === undefined) this.#reject('TROUPE_SAGA_NOT_FOUND', id, respond);
+    else if (isSettled(saga.status)) respond({ kind: 'done', value: encode(saga) });
+    else this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), respond]);
+  }
+
+  #list({ status, after, limit }: Extract<Call, { kind: 'list' }>): Uint8Array[] {
+    const ids: string[] = [];
+    for (const [id, { stored }] of this.session.state.runs)
+      if (stored !== undefined && id > after && (status === null || stored.status === status)) ids.push(id);
+    const page: Uint8Array[] = [];
+    let bytes = 0;
+    for (const id of ids.sort()) {
+      if (page.length >= limit || bytes >= PAGE_BYTES) break;
+      const encoded = encode(this.#stored(id) as SagaRecord);
+      page.push(encoded);
+      bytes += encoded.length;
+    }
+    return page;
+  }
+
+  /** A new watcher gets the current position. A watcher from an earlier epoch gets this epoch from its beginning. */
+  #watch(cursor: EventCursor | null, respond: Respond): void {
+    const { count } = this.#history;
+    const seen = cursor === null ? count : cursor.epoch === this.session.epoch ? Math.min(cursor.seen, count) : 0;
+    if (cursor === null || seen < count) this.#sendEvents(seen, respond);
+    else this.#watching.push({ seen, respond });
+  }
+
+  #sendEvents(seen: number, respond: Respond): void {
+    const cursor: EventCursor = { epoch: this.session.epoch, seen: this.#history.count };
+    respond({ kind: 'done', value: { cursor, events: this.#history.since(seen) } });
+  }
+
+  #onEvent(event: SagaEvent): void {
+    this.#history.add(event);
+    for (const { seen, respond } of this.#watching.splice(0))
+      this.#setup.host.soon(() => this.#sendEvents(seen, respond));
+    if (event.kind !== 'status-changed' || !isSettled(event.status)) return;
+    const { id } = event;
+    if (event.status === 'failed')
+      this.#setup.host.log.error({ saga: id }, 'A compensation is parked. Fix its cause, then retry the saga.');
+    const waiting = this.#waiting.get(id) ?? [];
+    this.#waiting.delete(id);
+    for (const respond of waiting) this.#wait(id, respond);
+  }
+
+  #reject(code: ErrorCode, id: string, respond: Respond, step: string | null = null): void {
+    const saga = this.session.state.runs.get(id)?.latest;
+    const steps = saga?.steps.map(({ name }) => name) ?? [];
+    const messages: Readonly<Record<ErrorCode, string>> = {
+      TROUPE_SAGA_ID_CONFLICT: `The saga '${id}' already exists with different data. Use a new id for a new saga.`,
+      TROUPE_SAGA_OVERLOADED: `Cannot start the saga '${id}': ${this.#setup.options.unfinishedMax} sagas are unfinished. Try again later, or raise unfinishedMax.`,
+      TROUPE_SAGA_NOT_FOUND: `There is no saga '${id}'. It was never started, or it finished and has been forgotten.`,
+      TROUPE_SAGA_UNKNOWN_STEP: `The saga '${id}' has no step '${step}'. Its steps are ${steps.join(', ')}.`,
+      TROUPE_SAGA_NOT_PARKED: `The saga '${id}' has no parked compensation${step === null ? '' : ` of '${step}'`}. Its status is ${saga?.status}.`,
+    };
+    respond({ kind: 'rejected', error: new TroupeError(code, messages[code] ?? code, { data: { id, step, steps } }) });
+  }
+}
+
+/** Returns whether a saga makes no more progress by itself. */
+function isSettled(status: SagaStatus): boolean {
+  return status !== 'running' && status !== 'compensating';
+}
+
+function encode(saga: SagaRecord): Uint8Array {
+  return encodeWrite({ id: saga.id, saga });
+}

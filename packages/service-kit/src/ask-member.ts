@@ -1,0 +1,45 @@
+/** Sends one request to a member's actor, and classifies the result. */
+import type { AskOptions } from '@troupe/actors';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
+import type { ClientHost } from './client-host.ts';
+
+/** What the transport knows about one request. */
+export type Outcome<Reply> =
+  | { readonly kind: 'replied'; readonly reply: Reply }
+  /** The member never saw the request. */
+  | { readonly kind: 'unreached'; readonly error: unknown }
+  /** The request may have taken effect, or may still. */
+  | { readonly kind: 'unknown'; readonly error: unknown };
+
+/** An ask that fails with one of these codes never reached a handler. */
+const UNDELIVERED = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF']);
+
+/**
+ * Asks a member. Never rejects. A request may serve many callers, so it does not inherit the deadline of the message
+ * that an actor is handling.
+ */
+export async function askMember<Request, Reply>(
+  host: Pick<ClientHost, 'detached'>,
+  member: { readonly ask: { request(request: Request, options: AskOptions): Promise<Reply> } },
+  request: Request,
+  options: AskOptions,
+): Promise<Outcome<Reply>> {
+  try {
+    return { kind: 'replied', reply: await host.detached(() => member.ask.request(request, options)) };
+  } catch (error) {
+    const isUndelivered = isTroupeError(error) && UNDELIVERED.has(error.code);
+    return { kind: isUndelivered ? 'unreached' : 'unknown', error: unwrapRejection(error) };
+  }
+}
+
+/** Whether the request or its reply could not be encoded, in which case another member would not help. */
+export function isUnsendable(error: unknown): error is TroupeError {
+  return isTroupeError(error, 'TROUPE_VALUE_REFUSED') || isTroupeError(error, 'TROUPE_FRAME_TOO_LARGE');
+}
+
+/** A member that could not start rejects each ask with TROUPE_REFUSED. Returns the error that stopped it from starting. */
+export function unwrapRejection(error: unknown): unknown {
+  if (!isTroupeError(error, 'TROUPE_REFUSED') || typeof error.data['code'] !== 'string') return error;
+  const { code, ...data } = error.data;
+  return new TroupeError(code as `TROUPE_${string}`, error.message, { data, cause: error });
+}

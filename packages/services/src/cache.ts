@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/cache`. */
+export * from '@troupe/cache';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/commit/service`. */
+export * from '@troupe/commit/service';

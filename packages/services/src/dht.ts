@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/dht/service`. */
+export * from '@troupe/dht/service';

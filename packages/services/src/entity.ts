@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/entity`. */
+export * from '@troupe/entity';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/ids`. */
+export * from '@troupe/ids';

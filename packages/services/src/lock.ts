@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/lock/service`. */
+export * from '@troupe/lock/service';

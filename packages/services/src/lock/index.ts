@@ -1,7 +1,0 @@
-/** Distributed locks with fencing tokens: `import * as lock from 'troupe/lock'`. */
-export { type Fence, FencingGuard, LOCK_ERRORS, type LockErrorCode } from '@troupe/lock';
-export { type ConnectOptions, connect } from './connect.ts';
-export { type AttachOptions, attach, type StartOptions, start } from './embedded.ts';
-export type { HeldLock } from './held-lock.ts';
-export type { LockInfo, Locks } from './locks.ts';
-export type { LockMetadata, LockOptions, LocksOptions, TryLockOptions } from './options.ts';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/membership/service`. */
+export * from '@troupe/membership/service';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/paxos/service`. */
+export * from '@troupe/paxos/service';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/pbft/service`. */
+export * from '@troupe/pbft/service';

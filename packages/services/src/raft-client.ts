@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/raft/client`. */
+export * from '@troupe/raft/client';

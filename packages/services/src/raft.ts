@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/raft/service`. */
+export * from '@troupe/raft/service';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/saga/service`. */
+export * from '@troupe/saga/service';

@@ -1,0 +1,2 @@
+/** @deprecated Import `@troupe/snapshot/service`. */
+export * from '@troupe/snapshot/service';
