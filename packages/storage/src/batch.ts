@@ -130,3 +130,11 @@ function refusal(store: string, expected: string, part: string): TroupeError {
     },
   );
 }
+
+/** LMDB allows 1,978 bytes, of which a table uses one. */
+const KEY_BYTES_MAX = 1_900;
+
+export function checkTableKey(key: Uint8Array): void {
+  if (key.length > KEY_BYTES_MAX)
+    throw storageError('TROUPE_STORAGE_BATCH', `A key has ${key.length} bytes, but the limit is ${KEY_BYTES_MAX}.`);
+}

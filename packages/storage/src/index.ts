@@ -5,7 +5,8 @@ export { openVolume } from './lmdb/open-volume.ts';
 export { volumesIn } from './lmdb/place.ts';
 export { openTable, type Table } from './lmdb/table.ts';
 export { localDisk } from './local-disk.ts';
-export { MemoryDisk, type MemoryDiskOptions, type SyncFault } from './memory/memory-disk.ts';
+export type { SyncFault } from './memory/device.ts';
+export { MemoryDisk, type MemoryDiskOptions } from './memory/memory-disk.ts';
 export {
   type BlobChunk,
   type BlobStatus,

@@ -12,7 +12,7 @@ import * as threads from 'node:worker_threads';
 import { storeInUse } from './volume-errors.ts';
 
 /** How long to wait for a holder that is stopping. @units milliseconds */
-export const LOCK_WAIT_MAX = 1_000;
+const LOCK_WAIT_MAX = 1_000;
 /** The pause between attempts. @units milliseconds */
 const PAUSE = 10;
 

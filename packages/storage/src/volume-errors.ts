@@ -3,6 +3,7 @@
 import type { TroupeError } from '@troupe/protocol';
 import { type StorageErrorCode, storageError } from './errors.ts';
 
+/** Creates the error for a path without a volume. */
 export function volumeMissing(path: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_MISSING',
@@ -11,6 +12,7 @@ export function volumeMissing(path: string): TroupeError {
   );
 }
 
+/** Creates the error for a path that is already in use. */
 export function volumeExists(path: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_EXISTS',
@@ -35,6 +37,7 @@ export function storeExists(path: string, store: string): TroupeError {
   );
 }
 
+/** Creates the error for data that belongs to another owner. */
 export function foreignOwner(path: string, expected: string, owner: string): TroupeError {
   return storageError(
     'TROUPE_STORAGE_OWNER',
@@ -43,6 +46,7 @@ export function foreignOwner(path: string, expected: string, owner: string): Tro
   );
 }
 
+/** Creates the error for a volume or table on a full disk. */
 export function diskFull(path: string, cause?: unknown): TroupeError {
   return storageError(
     'TROUPE_STORAGE_FULL',
@@ -52,6 +56,7 @@ export function diskFull(path: string, cause?: unknown): TroupeError {
   );
 }
 
+/** Creates the error for a volume or table whose disk failed. */
 export function diskFailed(path: string, cause?: unknown): TroupeError {
   return storageError(
     'TROUPE_STORAGE_FAILED',
@@ -68,6 +73,7 @@ export function fileFailure(action: string, path: string, cause: unknown, isFull
   return storageError(isFull ? 'TROUPE_STORAGE_FULL' : 'TROUPE_STORAGE_FAILED', message, { path }, cause);
 }
 
+/** Creates the error for a path whose lock is held. */
 export function storeInUse(path: string, process: number): TroupeError {
   return storageError(
     'TROUPE_STORAGE_LOCKED',

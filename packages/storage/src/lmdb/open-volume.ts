@@ -14,6 +14,7 @@ import { isTroupeError, type TroupeError } from '@troupe/protocol';
 import { storageError } from '../errors.ts';
 import { removeJournals } from '../journal/journal.ts';
 import type { Volume, VolumeOptions } from '../store.ts';
+import { syncAncestors } from '../sync-path.ts';
 import { foreignOwner } from '../volume-errors.ts';
 import { Commits } from './commits.ts';
 import { backUp, makeVolume } from './copy-volume.ts';
@@ -59,6 +60,7 @@ export async function openVolume(options: VolumeOptions): Promise<Volume> {
   newestTransaction(path);
   let environment: Environment | undefined;
   try {
+    await syncAncestors(path);
     environment = await Environment.open(path);
     const read = readerOf(environment, path);
     const { owner } = options;

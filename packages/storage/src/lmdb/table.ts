@@ -9,7 +9,9 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Table as HostTable, TableChange, TableOptions } from '@troupe/actors/host';
+import { checkTableKey } from '../batch.ts';
 import { storageError } from '../errors.ts';
+import { syncAncestors } from '../sync-path.ts';
 import { diskFailed, diskFull, foreignOwner, volumeEnded } from '../volume-errors.ts';
 import { reasonOf } from './commits.ts';
 import { committed } from './copy-volume.ts';
@@ -21,12 +23,11 @@ import { assertNoOtherProcess, locked } from './open-volume.ts';
 import { place } from './place.ts';
 import { dataFile, newestTransaction, openPages, rewriteMetaPages } from './read-volume.ts';
 import { FENCE_KEY, fenceRecord, readFence, seal, unseal } from './record.ts';
+import { VolumeFiles } from './volume-files.ts';
 
 const TABLE_FORMAT = 1;
 const HEADER_KEY = Buffer.from([1]);
 const ROW = Buffer.from([2]);
-/** LMDB allows 1,978 bytes, of which the table uses one. */
-const KEY_BYTES_MAX = 1_900;
 /** Validation yields after this many records. */
 const STRIDE = 1_024;
 
@@ -59,6 +60,7 @@ export async function openTable({ path: given, owner }: TableOptions): Promise<T
   newestTransaction(path);
   let environment: Environment | undefined;
   try {
+    await syncAncestors(path);
     environment = await Environment.open(path);
     return new LmdbTable(path, environment, await claim(environment, path, owner));
   } catch (error) {
@@ -129,6 +131,7 @@ class LmdbTable implements Table {
   private readonly path: string;
   private readonly environment: Environment;
   private readonly epoch: number;
+  private readonly files: VolumeFiles;
   private committing: Promise<unknown> = Promise.resolve();
   private closing: Promise<void> | undefined = undefined;
   private failure: unknown = undefined;
@@ -137,6 +140,7 @@ class LmdbTable implements Table {
     this.path = path;
     this.environment = environment;
     this.epoch = epoch;
+    this.files = new VolumeFiles(path, epoch);
   }
 
   get(key: Uint8Array): Buffer | undefined {
@@ -188,13 +192,14 @@ class LmdbTable implements Table {
     await environment.flushCommits().catch((error: unknown) => {
       throw (this.failure ??= diskFailed(path, error));
     });
+    if (this.files.missing(false) !== 'nothing')
+      throw (this.failure ??= diskFailed(path, new Error('its files were removed or moved')));
   }
 
   /** Every operation passes through here, so this also checks that the table is usable. */
   private storedKey(key: Uint8Array): Buffer {
     if (this.failure !== undefined) throw this.failure;
-    if (key.length > KEY_BYTES_MAX)
-      throw storageError('TROUPE_STORAGE_BATCH', `A key has ${key.length} bytes, but the limit is ${KEY_BYTES_MAX}.`);
+    checkTableKey(key);
     return Buffer.concat([ROW, key]);
   }
 }

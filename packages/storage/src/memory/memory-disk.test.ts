@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { VOLUME_CASES, type VolumeHarness } from '../testing/index.ts';
-import { MemoryDisk, type SyncFault } from './memory-disk.ts';
+import type { SyncFault } from './device.ts';
+import { MemoryDisk } from './memory-disk.ts';
 
 const OWNER = 'cluster/n1';
 const bytes = (text: string) => Buffer.from(text);

@@ -1,13 +1,7 @@
 import type { RestoreOptions, Volume } from '../store.ts';
 import { foreignOwner, volumeExists, volumeMissing } from '../volume-errors.ts';
-import { MemoryVolume } from './memory-volume.ts';
+import type { Choose, Device, SyncFault } from './device.ts';
 import { VolumeImage } from './volume-image.ts';
-
-/**
- * A fault to inject into a sync. `full` rejects with TROUPE_STORAGE_FULL and can be retried. `failed` rejects with
- * TROUPE_STORAGE_FAILED and makes the volume unusable.
- */
-export type SyncFault = 'full' | 'failed';
 
 /** Options for `MemoryDisk`. */
 export interface MemoryDiskOptions {
@@ -19,9 +13,6 @@ export interface MemoryDiskOptions {
   /** Chooses how many unsynced writes survive when a volume is reopened without a crash. By default none survive. */
   readonly choose?: Choose;
 }
-
-/** Returns an integer from 0 to `n - 1`. */
-type Choose = (label: string, n: number) => number;
 
 /**
  * An in-memory disk for tests and simulations. Its volumes follow the `Volume` contract, and faults can be injected.
@@ -36,14 +27,11 @@ type Choose = (label: string, n: number) => number;
  * console.log(disk.open('n1', { owner: 'n1' }).stores()); // ['log']
  */
 export class MemoryDisk {
-  private readonly onSync: NonNullable<MemoryDiskOptions['onSync']>;
-  private readonly choose: Choose;
+  private readonly device: Device;
   private readonly images = new Map<string, VolumeImage>();
-  private readonly volumes = new Map<string, MemoryVolume>();
 
-  constructor(options: MemoryDiskOptions = {}) {
-    this.onSync = options.onSync ?? (() => undefined);
-    this.choose = options.choose ?? (() => 0);
+  constructor({ onSync = () => undefined, choose = () => 0 }: MemoryDiskOptions = {}) {
+    this.device = { sync: onSync, choose, place: (path, image) => this.place(path, image), sharesSyncs: false };
   }
 
   /** Opens or creates a volume, like `openVolume`. If the volume is already open, the older handle is revoked. */
@@ -51,12 +39,7 @@ export class MemoryDisk {
     if (options.create === true) this.place(path, new VolumeImage(options.owner));
     const image = this.images.get(path);
     if (image === undefined) throw volumeMissing(path);
-    if (image.owner !== options.owner) throw foreignOwner(path, options.owner, image.owner);
-    this.volumes.get(path)?.end('TROUPE_STORAGE_REVOKED');
-    image.loseUnsynced(this.choose);
-    const volume = new MemoryVolume(path, image, this.onSync, (target, copy) => this.place(target, copy));
-    this.volumes.set(path, volume);
-    return volume;
+    return image.open(path, options.owner, this.device);
   }
 
   /** Creates a volume from a backup, like `restoreVolume`. */
@@ -72,9 +55,7 @@ export class MemoryDisk {
    * first `choose('writes kept', n)` unsynced ones.
    */
   crash(choose: Choose): void {
-    for (const volume of this.volumes.values()) volume.end('TROUPE_STORAGE_FAILED');
-    this.volumes.clear();
-    for (const image of this.images.values()) image.loseUnsynced(choose);
+    for (const image of this.images.values()) image.crash(choose);
   }
 
   private place(path: string, image: VolumeImage): void {

@@ -1,31 +1,27 @@
-/** An open volume of a `MemoryDisk`. */
+/** An open volume in memory. */
 
 import type { StorageErrorCode } from '../errors.ts';
 import { OpenStores } from '../open-stores.ts';
 import type { StoreBatch, Volume } from '../store.ts';
 import { diskFailed, diskFull } from '../volume-errors.ts';
-import type { MemoryDiskOptions } from './memory-disk.ts';
+import type { Device } from './device.ts';
 import { StoreImage } from './store-image.ts';
 import type { VolumeImage } from './volume-image.ts';
 
 export class MemoryVolume extends OpenStores<StoreImage> implements Volume {
   readonly owner: string;
   private readonly image: VolumeImage;
-  private readonly onSync: NonNullable<MemoryDiskOptions['onSync']>;
-  private readonly place: (path: string, image: VolumeImage) => void;
+  private readonly device: Device;
   private syncing: Promise<void> = Promise.resolve();
+  /** The last requested sync, until it starts. */
+  private queued: Promise<void> | undefined = undefined;
+  private backups: Promise<unknown> = Promise.resolve();
 
-  constructor(
-    path: string,
-    image: VolumeImage,
-    onSync: NonNullable<MemoryDiskOptions['onSync']>,
-    place: (path: string, image: VolumeImage) => void,
-  ) {
+  constructor(path: string, image: VolumeImage, device: Device) {
     super(path, image.found());
     this.owner = image.owner;
     this.image = image;
-    this.onSync = onSync;
-    this.place = place;
+    this.device = device;
   }
 
   protected override made(name: string): StoreImage {
@@ -40,18 +36,22 @@ export class MemoryVolume extends OpenStores<StoreImage> implements Volume {
   /** Runs syncs one at a time, so that each covers a well-defined set of writes. */
   override async sync(): Promise<void> {
     this.check();
-    const next = this.syncing.then(() => this.syncOnce());
-    this.syncing = next.catch(() => {});
-    await next;
+    if (this.queued === undefined || !this.device.sharesSyncs) {
+      this.queued = this.syncing.then(() => this.syncOnce());
+      this.syncing = this.queued.catch(() => {});
+    }
+    await this.queued;
   }
 
   async backup(path: string): Promise<void> {
     this.check();
-    this.place(path, this.image.copyDurable());
+    const placed = this.device.place(path, this.image.copyDurable());
+    this.backups = Promise.allSettled([this.backups, placed]);
+    await placed;
   }
 
   async close(): Promise<void> {
-    await this.syncing;
+    await Promise.all([this.syncing, this.backups]);
     this.end('TROUPE_STORAGE_CLOSED');
   }
 
@@ -65,10 +65,11 @@ export class MemoryVolume extends OpenStores<StoreImage> implements Volume {
   }
 
   private async syncOnce(): Promise<void> {
+    this.queued = undefined;
     this.check();
     const count = this.image.unsyncedCount;
     const bytes = this.unsyncedBytes;
-    const fault = await this.onSync();
+    const fault = await this.device.sync();
     this.check();
     if (fault === undefined) {
       this.image.settle(count);

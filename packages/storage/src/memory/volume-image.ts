@@ -1,14 +1,17 @@
-/** The simulated on-disk state of a volume: its durable stores, and the writes that may or may not survive a crash. */
-
-import type { StoreBatch } from '../store.ts';
+import type { StoreBatch, Volume } from '../store.ts';
+import { foreignOwner } from '../volume-errors.ts';
+import type { Choose, Device } from './device.ts';
+import { MemoryVolume } from './memory-volume.ts';
 import { StoreImage } from './store-image.ts';
 
 export type Write = { readonly store: string; readonly batch: StoreBatch | 'create' | 'drop' };
 
+/** The simulated on-disk state of a volume: its durable stores, and the writes that may or may not survive a crash. */
 export class VolumeImage {
   readonly owner: string;
   private durable = new Map<string, StoreImage>();
   private unsynced: Write[] = [];
+  private handle: MemoryVolume | undefined = undefined;
 
   constructor(owner: string) {
     this.owner = owner;
@@ -16,6 +19,20 @@ export class VolumeImage {
 
   get unsyncedCount(): number {
     return this.unsynced.length;
+  }
+
+  /** Opens the volume. An older handle is revoked, and the device chooses how many of its unsynced writes survive. */
+  open(path: string, owner: string, device: Device): Volume {
+    if (owner !== this.owner) throw foreignOwner(path, owner, this.owner);
+    this.handle?.end('TROUPE_STORAGE_REVOKED');
+    this.loseUnsynced(device.choose);
+    return (this.handle = new MemoryVolume(path, this, device));
+  }
+
+  /** Makes the open handle unusable, and keeps a chosen prefix of its unsynced writes. */
+  crash(choose: Choose): void {
+    this.handle?.end('TROUPE_STORAGE_FAILED');
+    this.loseUnsynced(choose);
   }
 
   /** Returns a copy of the durable stores. */
@@ -33,7 +50,7 @@ export class VolumeImage {
   }
 
   /** Keeps a chosen prefix of the unsynced writes and discards the rest. */
-  loseUnsynced(choose: (label: string, n: number) => number): void {
+  private loseUnsynced(choose: Choose): void {
     if (this.unsynced.length > 0) this.settle(choose('writes kept', this.unsynced.length + 1));
     this.unsynced = [];
   }
