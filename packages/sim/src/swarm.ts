@@ -63,7 +63,7 @@ export function faultBounds(given: SomeFaults | undefined, model: SystemModel): 
 }
 
 /** @throws TROUPE_CORE_OPTIONS */
-export function assertBounds(bounds: FaultBounds): void {
+export function assertBounds(bounds: Partial<FaultBounds>): void {
   for (const [name, value] of Object.values(bounds).flatMap((faults) => Object.entries(faults))) {
     if (value === undefined) continue;
     const most = mostOf(name);
@@ -83,9 +83,7 @@ function mostOf(fault: string): number | undefined {
 
 /** If every choice is 0, no faults are enabled. */
 export function drawFaults(bounds: FaultBounds, choose: Choose): DrawnFaults {
-  const isOn = (label: string, allowed = true) => allowed && choose(`${SWARM}${label}`, 2) === 1;
-  const upTo = <T extends number>(label: string, most: T): T =>
-    (isOn(label, most > 0) ? 1 + choose(`${SWARM}${label} strength`, most) : 0) as T;
+  const { isOn, upTo } = draws(choose);
   const { links, processes, disks, clocks } = bounds;
   return {
     links: {
@@ -98,18 +96,30 @@ export function drawFaults(bounds: FaultBounds, choose: Choose): DrawnFaults {
     delaySpread: isOn('long tail', links.delayMax > 0) ? 'long-tailed' : 'even',
     hasCrashes: isOn('crashes'),
     processes: drawProcessFaults(processes, isOn),
-    disks: {
-      delayMax: upTo('disk delay', disks.delayMax),
-      loseUnsynced: disks.loseUnsynced,
-      failurePerMille: upTo('disk failure', disks.failurePerMille),
-      full: isOn('disk full', disks.full),
-    } satisfies DiskFaults,
+    disks: drawDiskFaults(disks, choose),
     clocks: {
       driftPerMillion: upTo('drift', clocks.driftPerMillion),
       offsetMax: upTo('offset', clocks.offsetMax),
       jumpMax: upTo('jump', clocks.jumpMax),
     } satisfies ClockFaults,
   };
+}
+
+export function drawDiskFaults(bounds: DiskFaults, choose: Choose): DiskFaults {
+  const { isOn, upTo } = draws(choose);
+  return {
+    delayMax: upTo('disk delay', bounds.delayMax),
+    loseUnsynced: bounds.loseUnsynced,
+    failurePerMille: upTo('disk failure', bounds.failurePerMille),
+    full: isOn('disk full', bounds.full),
+  };
+}
+
+function draws(choose: Choose) {
+  const isOn = (label: string, allowed = true) => allowed && choose(`${SWARM}${label}`, 2) === 1;
+  const upTo = <T extends number>(label: string, most: T): T =>
+    (isOn(label, most > 0) ? 1 + choose(`${SWARM}${label} strength`, most) : 0) as T;
+  return { isOn, upTo };
 }
 
 function drawProcessFaults(bounds: ProcessFaults, isOn: (label: string, allowed?: boolean) => boolean): ProcessFaults {

@@ -5,8 +5,9 @@
 import { type CausalityOptions, type KernelOptions, NODE_BACKOFF, REDELIVERIES, System } from '@troupe/actors';
 import type { Chooser } from '../choices/chooser.ts';
 import { checkActorDefinition } from '../definition.ts';
+import { SimDisk } from '../disk/sim-disk.ts';
 import { simError } from '../errors.ts';
-import { FAULTS, type FaultBounds } from '../faults.ts';
+import { type DiskFaults, FAULTS, type FaultBounds } from '../faults.ts';
 import { PropertyViolation, type RunOutcome, type Violation, violationOf } from '../outcome.ts';
 import { PropertyChecker } from '../property-checker.ts';
 import { assertBounds, drawFaults } from '../swarm.ts';
@@ -42,6 +43,7 @@ export const ACTOR_FAULTS = {
   links: { delayMax: FAULTS.links.delayMax },
   processes: { crashes: (nodes: number) => Math.ceil(nodes / 2), pauses: true, slow: true },
   clocks: { driftPerMillion: 0, offsetMax: 0 },
+  disk: FAULTS.disks as DiskFaults,
 } as const;
 
 /** The result of one run of a simulation of actors. */
@@ -78,6 +80,7 @@ class ActorRun<O> {
   private readonly chooser: Chooser;
   private readonly world: World;
   private readonly loop = new GuardedLoop();
+  private readonly disk: SimDisk;
   private readonly cluster: Cluster;
   private readonly supervision: NodeSupervision;
   private readonly faults: NodeFaults;
@@ -109,7 +112,9 @@ class ActorRun<O> {
         `Expected redeliver to be one of ${[...REDELIVERIES].join(', ')}, got '${redeliver}'.`,
       );
     const drawn = drawFaults(bounds(simulation.faults), (label, n) => this.world.choose(label, n));
+    this.disk = new SimDisk(this.world, 'main', simulation.faults?.disk);
     this.cluster = new Cluster(this.world, this.loop, {
+      disk: this.disk,
       names: this.drawNodes(),
       faults: drawn,
       laneBytes,
@@ -160,7 +165,7 @@ class ActorRun<O> {
       ticks: this.world.now,
       hash: this.world.hash,
       reached: this.checker.reached,
-      faults: this.faults.counts,
+      faults: { ...this.faults.counts, ...this.disk.counts },
       logs: this.cluster.logs,
     };
   }
@@ -181,6 +186,7 @@ class ActorRun<O> {
         this.eventsUnderFaults = world.events;
         world.tracer?.open(world.now, { node: undefined, kind: 'fault', text: 'faults end' });
         this.faults.heal();
+        this.disk.heal();
         this.cluster.buggify.calm();
         this.world.calm();
         return true;
@@ -264,6 +270,7 @@ class ActorRun<O> {
         return world.now;
       },
       observed,
+      disk: supervision.main.disk,
       isUp: (node) => supervision.living(supervision.indexOf(node)) !== undefined,
       after: (ticks, action) => void cluster.plan(supervision.main, world.now + ticks, PROGRAM, action),
       sleep: (ticks) => supervision.main.sleep(ticks),

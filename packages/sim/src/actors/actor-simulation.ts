@@ -12,7 +12,8 @@ import type {
   SystemOptions,
   SystemSnapshot,
 } from '@troupe/actors';
-import type { ClockFaults, LinkFaults, ProcessFaults } from '../faults.ts';
+import type { SimulatedDisk } from '../disk/disk-view.ts';
+import type { ClockFaults, DiskFaults, LinkFaults, ProcessFaults } from '../faults.ts';
 import type { HostDefect } from './nodes/host-defect.ts';
 
 /**
@@ -133,6 +134,8 @@ export interface ActorFaults {
   readonly processes?: Partial<Pick<ProcessFaults, 'crashes' | 'pauses' | 'slow'>>;
   /** Clock drift and offsets. */
   readonly clocks?: Partial<Pick<ClockFaults, 'driftPerMillion' | 'offsetMax'>>;
+  /** Slow, lost and failed writes of the simulated disk. */
+  readonly disk?: Partial<DiskFaults>;
 }
 
 /** The API for the simulated program. The program must get all time and randomness from it. */
@@ -143,6 +146,8 @@ export interface ActorWorld<O = undefined> {
   readonly now: number;
   /** The history variable created by `ActorSimulation.observed`. */
   readonly observed: O;
+  /** The simulated disk that all nodes share. Use it to read and write files, or to fill or wipe the disk. */
+  readonly disk: SimulatedDisk;
   /** Returns whether the node is running. Other nodes may not have noticed a change yet. */
   isUp(node: string): boolean;
   /** Runs `action` once, after `ticks` ticks. */

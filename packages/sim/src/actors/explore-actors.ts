@@ -160,6 +160,7 @@ function smallest<O>(simulation: ActorSimulation<O>): ActorSimulation<O> {
       links: { delayMax: ticks(0) },
       processes: { crashes: () => 0, pauses: false, slow: false },
       clocks: { driftPerMillion: 0, offsetMax: ticks(0) },
+      disk: { delayMax: ticks(0), loseUnsynced: simulation.faults?.disk?.loseUnsynced ?? true },
     },
   };
 }

@@ -254,7 +254,7 @@ export class Commits {
   }
 }
 
-function misplaced(path: string): Error {
+export function misplaced(path: string): Error {
   return diskFailed(path, 'its files were removed or moved while it was open');
 }
 

@@ -13,7 +13,7 @@ import { checkTableKey } from '../batch.ts';
 import { storageError } from '../errors.ts';
 import { syncAncestors } from '../sync-path.ts';
 import { diskFailed, diskFull, foreignOwner, volumeEnded } from '../volume-errors.ts';
-import { reasonOf } from './commits.ts';
+import { misplaced, reasonOf } from './commits.ts';
 import { committed } from './copy-volume.ts';
 import { diskError, wasOutOfSpace } from './disk-errors.ts';
 import { Environment } from './environment.ts';
@@ -192,8 +192,7 @@ class LmdbTable implements Table {
     await environment.flushCommits().catch((error: unknown) => {
       throw (this.failure ??= diskFailed(path, error));
     });
-    if (this.files.missing(false) !== 'nothing')
-      throw (this.failure ??= diskFailed(path, new Error('its files were removed or moved')));
+    if (this.files.missing(false) !== 'nothing') throw (this.failure ??= misplaced(path));
   }
 
   /** Every operation passes through here, so this also checks that the table is usable. */

@@ -4,6 +4,7 @@
  */
 import type { Cell, LogLevel, Redelivery } from '@troupe/actors';
 import type { Occasion, Origin } from '../../choices/chooser.ts';
+import type { SimDisk } from '../../disk/sim-disk.ts';
 import type { DrawnFaults } from '../../swarm.ts';
 import { asynchronous } from '../../system-model.ts';
 import type { EventDescription } from '../../trace.ts';
@@ -34,6 +35,8 @@ export interface ClusterOptions {
   readonly isOrdered: boolean;
   /** The process that the nodes are threads of, in a simulation of several processes. */
   readonly process?: ClusterProcess;
+  /** The disk that the nodes share, if there is no `process` to provide one. */
+  readonly disk?: SimDisk;
 }
 
 /** What the nodes of a process share. */
@@ -195,6 +198,7 @@ export class Cluster {
 
   newHost(index: number, life: number): SimHost {
     const host = new SimHost(this, index, life, this.clocks[index] as NodeClock);
+    if (this.options.disk !== undefined) host.disk = this.options.disk.forHost(host);
     this.options.process?.equip(host);
     return host;
   }

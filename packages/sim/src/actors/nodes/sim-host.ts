@@ -24,6 +24,7 @@ import {
   type Transport,
 } from '@troupe/actors';
 import { valueInspector } from '@troupe/codec';
+import type { DiskView } from '../../disk/disk-view.ts';
 import type { NodeClock } from '../../world/node-clock.ts';
 import type { World } from '../../world/world.ts';
 import { type Cluster, type PlannedEvent, TIMER, WAKES } from './cluster.ts';
@@ -78,6 +79,8 @@ export class SimHost implements Host {
     later: (run: () => void): void => void this.cluster.plan(this, this.world.now + 1, 'slice', run),
   };
   transport: Transport;
+  /** Set by the cluster or its process, right after construction. */
+  disk!: DiskView;
   /** `false` once the node has crashed. */
   isAlive = true;
   /**
