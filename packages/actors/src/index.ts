@@ -13,6 +13,15 @@ export {
 export type { SystemTrace, TracedActor, TracedLife, TracedMessage, TraceEvent } from './causal/system-trace.ts';
 // For hosts.
 export type { Cell } from './cell.ts';
+export type {
+  Broker,
+  BrokerConnection,
+  BrokerConnectOptions,
+  BrokerInfo,
+  BrokerStatus,
+  BrokerStream,
+  BrokerStreamOptions,
+} from './cluster/broker.ts';
 export type { Cluster, ClusterMember, ClusterView, GroupAnnouncement, GroupStatus } from './cluster/cluster.ts';
 export type {
   ClusterConnection,

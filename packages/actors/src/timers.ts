@@ -15,6 +15,7 @@ export interface Timer extends Scheduled {
   fire: () => void;
 }
 
+/** A set of timers that share one alarm of the host. */
 export class Timers {
   private readonly heap = new TimeHeap<Timer>();
   private readonly alarm: Alarm;

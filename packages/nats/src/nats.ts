@@ -23,5 +23,5 @@ import { type NatsOptions, settingsOf } from './options.ts';
 export function nats(options: NatsOptions): ClusterOption {
   // The settings stay in this closure, so logging the options of `createSystem` does not reveal credentials.
   const settings = settingsOf(options);
-  return { connect: (definitions, load) => connectMain(settings, definitions, load) };
+  return { connect: (definitions, load, broker) => connectMain(settings, definitions, load, broker) };
 }

@@ -3,10 +3,12 @@
 import type { ClusterMember, GroupAnnouncement, GroupStatus, Kernel } from '@troupe/actors';
 import { Receptionist } from '@troupe/actors/host';
 import { compareIds, isTroupeError } from '@troupe/protocol';
-import { openConnection } from './broker/connection.ts';
+import { connectOptionsOf } from './broker/connect-options.ts';
 import { decodeRecord, isFields, memberOf } from './broker/records.ts';
 import { subjectsOf } from './broker/subjects.ts';
 import { ViewLog } from './broker/view-log.ts';
+import { natsBroker } from './client/nats-broker.ts';
+import { ClusterTimers } from './node/cluster-timers.ts';
 import { type NatsConnectionOptions, settingsOf } from './options.ts';
 
 /** A process's part in a protocol group. */
@@ -60,22 +62,17 @@ const REPORT_TIMEOUT = 1_500;
  */
 export async function clusterStatus(options: NatsConnectionOptions): Promise<ClusterStatus> {
   const settings = settingsOf({ ...options, process: 'status' });
-  const connection = await openConnection(settings, `${settings.name}/status`);
+  const connection = await natsBroker(settings).connect(connectOptionsOf(settings, 'status'));
   const readView = new ViewLog(connection, settings, REPORT_TIMEOUT).read().then(
     ({ view }) => view,
     (error) => (isTroupeError(error) ? error : undefined),
   );
   const processes = new Map<string, ProcessStatus>();
-  try {
-    const replies = await connection.requestMany(subjectsOf(settings.name).status, undefined, {
-      maxWait: REPORT_TIMEOUT,
-    });
-    for await (const { data } of replies) {
-      const report = readReport(settings.name, data);
-      if (report !== undefined) processes.set(report.incarnation, report);
-    }
-  } catch {
-    // No process is running, or the connection was lost. The members are then shown as unresponsive.
+  // If the request fails, the members are shown as unresponsive.
+  const replies = await connection.request(subjectsOf(settings.name).status, REPORT_TIMEOUT, Infinity).catch(() => []);
+  for (const reply of replies) {
+    const report = readReport(settings.name, reply);
+    if (report !== undefined) processes.set(report.incarnation, report);
   }
   const view = await readView;
   await connection.close();
@@ -93,7 +90,9 @@ export async function clusterStatus(options: NatsConnectionOptions): Promise<Clu
 
 /** Returns the groups of this process, with their current state. */
 export async function groupsOf(kernel: Kernel, announced: Iterable<GroupAnnouncement>): Promise<GroupReport[]> {
-  const late = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), GROUP_TIMEOUT).unref());
+  const late = new Promise<undefined>((resolve) =>
+    kernel.use(ClusterTimers).after(GROUP_TIMEOUT, () => resolve(undefined)),
+  );
   const inTime = (get: () => unknown): Promise<unknown> =>
     Promise.race([
       Promise.resolve()

@@ -1,11 +1,11 @@
 /** The module from which a worker thread creates its side of the cluster. */
 
 import type { NodeNetwork } from '@troupe/actors';
-import { NatsBus } from './broker/nats-bus.ts';
+import { BrokerBus } from './node/broker-bus.ts';
 import { ClusterNode, type NodeSetup } from './node/cluster-node.ts';
 
 export const WORKER_MODULE = import.meta.url;
 
 export function workerNetwork(setup: NodeSetup, life: number): NodeNetwork {
-  return new ClusterNode(setup, life, new NatsBus(setup.settings));
+  return new ClusterNode(setup, life, new BrokerBus(setup.settings));
 }

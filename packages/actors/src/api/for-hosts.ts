@@ -50,5 +50,5 @@ export type { NodeThreads } from '../scaling/scaling.ts';
 export { Snapshots } from '../snapshot/snapshots.ts';
 export { Streams } from '../stream/streams.ts';
 export type { SystemHost } from '../system.ts';
-export type { Timer } from '../timers.ts';
+export { type Timer, Timers } from '../timers.ts';
 export { type Host, Kernel, type KernelSetup } from './kernel.ts';

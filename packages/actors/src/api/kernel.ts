@@ -4,6 +4,7 @@ import { Causality } from '../causal/causality.ts';
 import { StampedArrivals } from '../causal/stamped-arrivals.ts';
 import { StampedCell } from '../causal/stamped-cell.ts';
 import { Cell } from '../cell.ts';
+import type { Broker } from '../cluster/broker.ts';
 import { Compute, type ComputeHost } from '../compute/compute.ts';
 import { Kernel as BareKernel, type KernelSetup as BareSetup } from '../kernel.ts';
 import { Shutdown } from '../lifecycle/shutdown.ts';
@@ -20,7 +21,10 @@ import { Streams } from '../stream/streams.ts';
 import { Context } from './context.ts';
 
 /** Everything that a node needs from its environment. */
-export interface Host extends ComputeHost {}
+export interface Host extends ComputeHost {
+  /** Replaces the servers that the `cluster` option names. Only the simulator provides it. */
+  readonly broker?: Broker | undefined;
+}
 
 /** The configuration that a host passes to a `Kernel`. */
 export interface KernelSetup extends BareSetup {

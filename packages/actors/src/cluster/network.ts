@@ -3,6 +3,7 @@
 import type { Host, Kernel } from '../api/kernel.ts';
 import type { Transport } from '../host.ts';
 import type { SystemHost } from '../system.ts';
+import type { Broker } from './broker.ts';
 
 /** Connects one node to the nodes of other processes. For use by hosts. */
 export interface NodeNetwork {
@@ -16,6 +17,8 @@ export interface NodeNetwork {
 export interface SystemNetwork extends NodeNetwork {
   /** Returns the setup of a worker node that is about to start or restart. */
   workerSetup(): NetworkSetup;
+  /** Creates the network of a worker node that runs on the calling thread, as simulated nodes do. */
+  workerInThread(life: number): NodeNetwork;
   /** Wraps the system's host, so that the process leaves the cluster when the system stops. */
   around(host: SystemHost): SystemHost;
 }
@@ -36,8 +39,12 @@ export interface NetworkModule {
 
 /** The value of the `cluster` option of `createSystem`. Create one with `nats` from `troupe/nats`. */
 export interface ClusterOption {
-  /** Connects to the broker, before the system starts. For use by `createSystem`. */
-  connect(definitions: ClusterDefinitions | undefined, load: Host['load']): Promise<ClusterConnection>;
+  /**
+   * Connects to the broker, before the system starts. For use by `createSystem`.
+   *
+   * @param broker The main node's `Host.broker`, if it has one.
+   */
+  connect(definitions: ClusterDefinitions | undefined, load: Host['load'], broker?: Broker): Promise<ClusterConnection>;
 }
 
 /**

@@ -2,9 +2,11 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { createSystem } from 'troupe';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { natsBroker } from '../client/nats-broker.ts';
 import { nats } from '../index.ts';
 import { settingsOf } from '../options.ts';
 import { hasNatsServer, type NatsBroker, startNats } from '../testing/index.ts';
+import { connectOptionsOf } from './connect-options.ts';
 import { subjectsOf } from './subjects.ts';
 import { ViewLog } from './view-log.ts';
 
@@ -25,7 +27,10 @@ describe.skipIf(!hasNatsServer())('the view log (needs nats-server)', { timeout:
         handleSigterm: false,
         cluster: nats({ ...options, process, evictAfter: 1_000 }),
       });
-    return { connection, start, subjects: subjectsOf(name), log: new ViewLog(connection, settingsOf(options), 20_000) };
+    const settings = settingsOf(options);
+    const own = await natsBroker(settings).connect(connectOptionsOf(settings, 'test'));
+    onTestFinished(() => own.close());
+    return { connection, start, subjects: subjectsOf(name), log: new ViewLog(own, settings, 20_000) };
   }
 
   it('accepts exactly one of several concurrent appends, including the first', async () => {

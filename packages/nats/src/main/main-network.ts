@@ -1,25 +1,25 @@
 /** The main node's side of the cluster: it joins and leaves, informs the workers, and implements `system.cluster`. */
 
-import { randomBytes } from 'node:crypto';
-import { type NatsConnection, PermissionViolationError, RequestError } from '@nats-io/transport-node';
 import type * as actors from '@troupe/actors';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { listening, mustBeFunction, mustBeRef, subscription } from '@troupe/actors/host';
-import { openConnection } from '../broker/connection.ts';
-import { NatsBus } from '../broker/nats-bus.ts';
+import { connectOptionsOf } from '../broker/connect-options.ts';
 import { encodeRecord } from '../broker/records.ts';
 import { subjectsOf } from '../broker/subjects.ts';
+import { natsBroker } from '../client/nats-broker.ts';
 import { clusterError } from '../errors.ts';
 import { type Allowed, readDefinitions } from '../node/allow-list.ts';
+import { BrokerBus } from '../node/broker-bus.ts';
 import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-node.ts';
+import { ClusterTimers } from '../node/cluster-timers.ts';
 import { LEFT } from '../node/link.ts';
 import { createNodeTableMemory } from '../node/node-table.ts';
 import type { Settings } from '../options.ts';
 import { groupsOf } from '../status.ts';
 import { HEADER_BYTES_MAX } from '../wire/packet.ts';
-import { WORKER_MODULE } from '../worker-network.ts';
+import { WORKER_MODULE, workerNetwork } from '../worker-network.ts';
 import { Directory } from './directory.ts';
-import { MembershipDriver, pollUntil } from './membership-driver.ts';
+import { MembershipDriver } from './membership-driver.ts';
 
 /** Twice the size of a batch, so that only large messages are fragmented. */
 const SEGMENT_BYTES_MAX = 128 * 1024;
@@ -27,30 +27,34 @@ const SEGMENT_BYTES_MAX = 128 * 1024;
 const NAME_TIMEOUT = 2_000;
 /** How long a process that stops waits for its last messages to be acknowledged, in milliseconds. */
 const FLUSH_TIMEOUT = 1_000;
+/** The size of the node table in a simulation, which starts thousands of short-lived processes. */
+const SIMULATED_NODES_MAX = 4_096;
 const ENDED = { unresponsive: undefined, left: LEFT, replaced: 'its process was restarted' } as const;
 
 /**
- * Connects to NATS and claims the process name.
+ * Connects to the broker and claims the process name.
  *
+ * @param simulated The broker of a simulated process, which replaces the NATS servers.
  * @throws (rejects) TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_NAME_TAKEN
  */
 export async function connectMain(
   settings: Settings,
   definitions: actors.ClusterDefinitions | undefined,
   load: actors.Host['load'],
+  simulated: actors.Broker | undefined,
 ): Promise<actors.ClusterConnection> {
   const { allowed, topics } = await readDefinitions(definitions, load);
-  const connection = await openConnection(settings, `${settings.name}/${settings.process}/main`);
-  const segmentBytes = Math.min(SEGMENT_BYTES_MAX, (connection.info?.max_payload ?? 0) - HEADER_BYTES_MAX);
+  const broker = simulated ?? natsBroker(settings);
+  const connection = await broker.connect(connectOptionsOf(settings, `${settings.process}/main`));
+  const segmentBytes = Math.min(SEGMENT_BYTES_MAX, connection.info.maxPayload - HEADER_BYTES_MAX);
   try {
     await claimName(connection, settings);
   } catch (error) {
     await connection.close();
     throw error;
   }
-  const [incarnation, secret] = [randomBytes(8).toString('hex'), randomBytes(32).toString('hex')];
-  const self = { process: settings.process, incarnation, secret };
-  const table = createNodeTableMemory();
+  const self = { process: settings.process, incarnation: broker.newId(8), secret: broker.newId(32) };
+  const table = createNodeTableMemory(simulated && SIMULATED_NODES_MAX);
   return new MainNetwork(
     connection,
     { settings, self, table, segmentBytes, allowed: allowed.entries, peers: [] },
@@ -59,17 +63,10 @@ export async function connectMain(
 }
 
 /** The server reports immediately if no process has the name, so a restart does not wait for an eviction. */
-async function claimName(connection: NatsConnection, settings: Settings): Promise<void> {
-  const { name, prefix } = subjectsOf(settings.name);
-  connection.subscribe(name(settings.process), { callback: (error, message) => void (error ?? message.respond()) });
-  try {
-    await connection.request(name(settings.process), undefined, { timeout: NAME_TIMEOUT });
-  } catch (error) {
-    if (!(error instanceof RequestError && error.cause instanceof PermissionViolationError)) return;
-    const message = `The NATS user may not use the subjects of cluster '${settings.name}'. Allow it to publish and subscribe to '${prefix}.>'.`;
-    throw clusterError('TROUPE_CLUSTER_AUTH', message);
-  }
-  throw nameTaken(settings);
+async function claimName(connection: actors.BrokerConnection, settings: Settings): Promise<void> {
+  const subject = subjectsOf(settings.name).name(settings.process);
+  connection.subscribe(subject, (_, replyTo) => replyTo !== undefined && connection.publish(replyTo, new Uint8Array()));
+  if ((await connection.request(subject, NAME_TIMEOUT, 1)).length > 0) throw nameTaken(settings);
 }
 
 function nameTaken({ name, process }: Settings): Error {
@@ -81,7 +78,7 @@ function nameTaken({ name, process }: Settings): Error {
 }
 
 class MainNetwork implements actors.ClusterConnection {
-  private readonly connection: NatsConnection;
+  private readonly connection: actors.BrokerConnection;
   private readonly setup: NodeSetup;
   private readonly topics: ReadonlySet<string>;
   private readonly node: ClusterNode;
@@ -89,13 +86,14 @@ class MainNetwork implements actors.ClusterConnection {
   private readonly groups = new Set<actors.GroupAnnouncement>();
   private kernel!: actors.Kernel;
   private directory!: Directory;
+  private timers!: ClusterTimers;
   private membership: MembershipDriver | undefined = undefined;
 
-  constructor(connection: NatsConnection, setup: NodeSetup, topics: ReadonlySet<string>) {
+  constructor(connection: actors.BrokerConnection, setup: NodeSetup, topics: ReadonlySet<string>) {
     this.connection = connection;
     this.setup = setup;
     this.topics = topics;
-    this.node = new ClusterNode(setup, 1, new NatsBus(setup.settings, connection));
+    this.node = new ClusterNode(setup, 1, new BrokerBus(setup.settings, connection));
     this.node.onAllow = (entry) => this.allow(entry);
   }
 
@@ -105,6 +103,7 @@ class MainNetwork implements actors.ClusterConnection {
 
   attach(kernel: actors.Kernel): void {
     this.kernel = kernel;
+    this.timers = kernel.use(ClusterTimers);
     this.node.attach(kernel);
     this.directory = new Directory(kernel, this.node, this.topics);
     // A worker misses the changes made while it starts.
@@ -114,8 +113,11 @@ class MainNetwork implements actors.ClusterConnection {
   }
 
   workerSetup(): actors.NetworkSetup {
-    const { allowed, peers } = this.syncMessage();
-    return { module: WORKER_MODULE, data: { ...this.setup, allowed, peers } satisfies NodeSetup };
+    return { module: WORKER_MODULE, data: this.currentSetup() };
+  }
+
+  workerInThread(life: number): actors.NodeNetwork {
+    return workerNetwork(this.currentSetup(), life);
   }
 
   around(host: actors.SystemHost): actors.SystemHost {
@@ -123,8 +125,8 @@ class MainNetwork implements actors.ClusterConnection {
       ...host,
       cluster: this.cluster(),
       quiet: async (timeout) => {
-        const until = performance.now() + timeout;
-        return (await host.quiet(timeout)) && (await this.flush(until - performance.now()));
+        const until = this.timers.now() + timeout;
+        return (await host.quiet(timeout)) && (await this.flush(until - this.timers.now()));
       },
       close: async () => {
         await this.flush(FLUSH_TIMEOUT);
@@ -167,27 +169,21 @@ class MainNetwork implements actors.ClusterConnection {
     const nodesUp = (): string[] => [kernel.index, ...kernel.nodes.othersUp()].map((index) => kernel.nodeName(index));
     const report = async (): Promise<Uint8Array> =>
       encodeRecord(settings.name, { ...member, nodes: nodesUp(), groups: await groupsOf(kernel, this.groups) });
-    connection.subscribe(subjectsOf(settings.name).status, {
+    connection.subscribe(subjectsOf(settings.name).status, (_, replyTo) => {
+      if (replyTo === undefined) return;
       // A report that fails is missing from the status, which shows the process as unresponsive.
-      callback: (error, message) =>
-        void (
-          error ??
-          report()
-            .then((bytes) => message.respond(bytes))
-            .catch(() => {})
-        ),
+      report()
+        .then((bytes) => connection.publish(replyTo, bytes))
+        .catch(() => {});
     });
     await membership.join();
   }
 
   async abort(): Promise<void> {
+    // A system that fails to start may have no kernel yet, or never close it.
+    this.timers?.close();
     // Wait for the last heartbeat to reach the server, unless the server is unreachable.
-    let isSent = false;
-    const sent = (): void => {
-      isSent = true;
-    };
-    this.connection.flush().then(sent, sent);
-    await pollUntil(() => isSent, FLUSH_TIMEOUT);
+    await this.connection.flush(FLUSH_TIMEOUT);
     await this.connection.close();
   }
 
@@ -239,6 +235,11 @@ class MainNetwork implements actors.ClusterConnection {
     if (isNew) this.directory.onListed(entry.key);
   }
 
+  private currentSetup(): NodeSetup {
+    const { allowed, peers } = this.syncMessage();
+    return { ...this.setup, allowed, peers };
+  }
+
   private syncMessage(): Extract<LocalMessage, { op: 'cluster-sync' }> {
     return { op: 'cluster-sync', allowed: this.node.allowed.entries, peers: [...this.node.peers] };
   }
@@ -262,6 +263,7 @@ class MainNetwork implements actors.ClusterConnection {
       }
       return flushed.has(index);
     };
-    return await pollUntil(() => [kernel.index, ...kernel.nodes.othersUp()].map(isFlushed).every(Boolean), timeout);
+    const areAllFlushed = (): boolean => [kernel.index, ...kernel.nodes.othersUp()].map(isFlushed).every(Boolean);
+    return await this.timers.pollUntil(areAllFlushed, timeout);
   }
 }

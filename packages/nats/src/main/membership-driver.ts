@@ -1,12 +1,12 @@
-/** Runs the membership core over NATS: heartbeats on core subjects, and views in JetStream. */
+/** Runs the membership core over the broker: heartbeats on subjects, and views in a stream. */
 
-import type { Msg, NatsConnection } from '@nats-io/transport-node';
-import { type Kernel, plainError } from '@troupe/actors';
+import { type BrokerConnection, type Kernel, plainError } from '@troupe/actors';
 import * as core from '@troupe/cluster';
 import { isTroupeError } from '@troupe/protocol';
 import { decodeRecord, encodeRecord, heartbeatOf } from '../broker/records.ts';
 import { type Subjects, subjectsOf } from '../broker/subjects.ts';
 import { ViewLog } from '../broker/view-log.ts';
+import { ClusterTimers } from '../node/cluster-timers.ts';
 import type { Settings } from '../options.ts';
 
 export type MembershipEvents = Pick<core.MembershipEffects, 'view' | 'peerUp' | 'peerDown' | 'ended'>;
@@ -17,27 +17,16 @@ const EVICT_TICKS = 10;
 const GREETING_TIMEOUT = 250;
 /** How long a process that stops waits for the view without it, in milliseconds. */
 const LEAVE_TIMEOUT = 2_000;
-const POLL_INTERVAL = 5;
-
-/** Resolves with whether the condition held within the time. */
-export async function pollUntil(condition: () => boolean | Promise<boolean>, timeout: number): Promise<boolean> {
-  const until = performance.now() + timeout;
-  while (!(await condition())) {
-    if (performance.now() >= until) return false;
-    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL));
-  }
-  return true;
-}
 
 export class MembershipDriver {
   readonly state: core.Membership;
   private readonly kernel: Kernel;
-  private readonly connection: NatsConnection;
+  private readonly connection: BrokerConnection;
   private readonly settings: Settings;
   private readonly subjects: Subjects;
   private readonly log: ViewLog;
   private readonly effects: core.MembershipEffects;
-  private timer: NodeJS.Timeout | undefined = undefined;
+  private readonly timers: ClusterTimers;
   /** Set after meeting a process or a view of another cluster or wire version. */
   private incompatibility: Error | undefined = undefined;
   /** When this process last answered the heartbeat of such a process. */
@@ -47,12 +36,13 @@ export class MembershipDriver {
 
   constructor(
     kernel: Kernel,
-    connection: NatsConnection,
+    connection: BrokerConnection,
     settings: Settings,
     self: core.Member,
     events: MembershipEvents,
   ) {
     this.kernel = kernel;
+    this.timers = kernel.use(ClusterTimers);
     this.connection = connection;
     this.settings = settings;
     this.subjects = subjectsOf(settings.name);
@@ -76,17 +66,16 @@ export class MembershipDriver {
    * @throws (rejects) TROUPE_CLUSTER_VERSION, TROUPE_CLUSTER_MISMATCH
    */
   async join(): Promise<void> {
-    const { connection, subjects, state } = this;
-    const callback = (error: Error | null, message: Msg): void => void (error ?? this.onHeartbeat(message.data));
-    connection.subscribe(subjects.heartbeats, { callback });
-    connection.subscribe(subjects.heartbeatsFor(state.self.incarnation), { callback });
-    this.timer = setInterval(() => core.onTick(state, this.effects), this.interval).unref();
+    const { connection, subjects, state, timers } = this;
+    for (const subject of [subjects.heartbeats, subjects.heartbeatsFor(state.self.incarnation)])
+      connection.subscribe(subject, (data) => this.onHeartbeat(data));
+    timers.every(this.interval, () => core.onTick(state, this.effects));
     core.onTick(state, this.effects);
     const timeout = this.hasJetStream ? this.settings.connectTimeout : GREETING_TIMEOUT;
     const isPeer = ({ incarnation }: core.Member): boolean =>
       incarnation === state.self.incarnation || state.contacts.get(incarnation)?.isPeer === true;
-    await pollUntil(() => state.phase !== 'joining' || this.incompatibility !== undefined, timeout);
-    await pollUntil(() => state.view.members.every(isPeer), GREETING_TIMEOUT);
+    await timers.pollUntil(() => state.phase !== 'joining' || this.incompatibility !== undefined, timeout);
+    await timers.pollUntil(() => state.view.members.every(isPeer), GREETING_TIMEOUT);
     if (this.incompatibility !== undefined) throw this.incompatibility;
     if (state.phase !== 'joining') return;
     const reason = this.hasJetStream
@@ -102,14 +91,13 @@ export class MembershipDriver {
     const { state, effects } = this;
     if (state.phase === 'joined') {
       core.leave(state, effects);
-      await pollUntil(() => this.state.phase === 'ended', LEAVE_TIMEOUT);
+      await this.timers.pollUntil(() => this.state.phase === 'ended', LEAVE_TIMEOUT);
     }
     core.abandon(state, effects);
-    clearInterval(this.timer);
   }
 
   private get hasJetStream(): boolean {
-    return this.connection.info?.jetstream === true;
+    return this.connection.info.hasStreams;
   }
 
   private onHeartbeat(bytes: Uint8Array): void {
@@ -118,9 +106,10 @@ export class MembershipDriver {
       core.onHeartbeat(state, heartbeatOf(decodeRecord(this.settings.name, bytes)), this.effects);
     } catch (error) {
       this.kernel.refusals.add('a heartbeat', { err: error });
-      if (!this.isIncompatible(error) || performance.now() - this.answeredAt < this.interval) return;
+      const now = this.timers.now();
+      if (!this.isIncompatible(error) || now - this.answeredAt < this.interval) return;
       // Answer, so that the other process fails to start instead of running alone.
-      this.answeredAt = performance.now();
+      this.answeredAt = now;
       const { process, incarnation } = state.self;
       this.publish({ process, incarnation, view: state.view.number, isLast: state.phase === 'ended' }, undefined);
     }
@@ -135,7 +124,6 @@ export class MembershipDriver {
 
   private publish(heartbeat: core.Heartbeat, to: string | undefined): void {
     const { connection, subjects } = this;
-    if (connection.isClosed()) return;
     const subject = to === undefined ? subjects.heartbeats : subjects.heartbeatsFor(to);
     connection.publish(subject, encodeRecord(this.settings.name, heartbeat));
   }

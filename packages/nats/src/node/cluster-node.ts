@@ -6,12 +6,12 @@
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
 import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
 import { tick } from '@troupe/cluster';
-import { keepTextOutOfCode } from '@troupe/codec';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../options.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
 import { Addresses, type Identity } from './addresses.ts';
 import { type Allowed, AllowList, allowedOf } from './allow-list.ts';
+import { ClusterTimers } from './cluster-timers.ts';
 import { Gate } from './gate.ts';
 import { CREDIT_BYTES } from './inbox.ts';
 import { Link, type LinkSetup } from './link.ts';
@@ -72,7 +72,6 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
   private nextEpoch: number;
 
   constructor(setup: NodeSetup, life: number, bus: Bus) {
-    keepTextOutOfCode();
     this.setup = setup;
     this.bus = bus;
     this.process = setup.self.process;
@@ -132,8 +131,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       'cluster-allow': { fields: [], handle: (_, { entry }) => this.onAllow(entry) },
       'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
     });
-    const timer = setInterval(() => this.tick(), interval).unref();
-    kernel.events.listen({ close: () => clearInterval(timer) });
+    kernel.use(ClusterTimers).every(interval, () => this.tick());
     this.bus.listen(kernel, id, (packet) => this.receive(packet));
   }
 

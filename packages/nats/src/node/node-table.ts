@@ -27,14 +27,14 @@ export interface NodeTableMemory {
 }
 
 /** The most nodes that a process can get to know while it runs. Addresses pack a node's index into 21 bits. */
-export const REMOTE_NODES_MAX = 1 << 20;
-const RECORDS_BYTES_MAX = 1 << 28;
+const REMOTE_NODES_MAX = 1 << 20;
+const RECORD_BYTES_MAX = 256;
 const GROWTH_BYTES = 1 << 16;
 
 /** Pages are not resident until they are written. */
-export const createNodeTableMemory = (): NodeTableMemory => ({
-  slots: new SharedArrayBuffer(4 * (1 + REMOTE_NODES_MAX)),
-  records: new SharedArrayBuffer(0, { maxByteLength: RECORDS_BYTES_MAX }),
+export const createNodeTableMemory = (nodesMax = REMOTE_NODES_MAX): NodeTableMemory => ({
+  slots: new SharedArrayBuffer(4 * (1 + nodesMax)),
+  records: new SharedArrayBuffer(0, { maxByteLength: nodesMax * RECORD_BYTES_MAX + GROWTH_BYTES }),
 });
 
 export const incarnationOf = (id: string): string => id.slice(0, id.indexOf('.'));
@@ -42,6 +42,7 @@ export const incarnationOf = (id: string): string => id.slice(0, id.indexOf('.')
 export class NodeTable {
   private readonly slots: Int32Array;
   private readonly records: SharedArrayBuffer;
+  private readonly nodesMax: number;
   /** This thread's copy of the published records. */
   private readonly nodes: RemoteNode[] = [];
   private readonly indexes = new Map<string, number>();
@@ -49,6 +50,7 @@ export class NodeTable {
   constructor({ slots, records }: NodeTableMemory) {
     this.slots = new Int32Array(slots);
     this.records = records;
+    this.nodesMax = this.slots.length - 1;
   }
 
   at(index: number): RemoteNode | undefined {
@@ -74,10 +76,10 @@ export class NodeTable {
     for (;;) {
       const index = this.indexOf(node.id);
       if (index !== undefined) return index;
-      if (this.nodes.length >= REMOTE_NODES_MAX)
+      if (this.nodes.length >= this.nodesMax)
         throw actorError(
           'TROUPE_NODE_BUSY',
-          `This process has met ${REMOTE_NODES_MAX} nodes of other processes, which is the limit. Restart it.`,
+          `This process has met ${this.nodesMax} nodes of other processes, which is the limit. Restart it.`,
         );
       offset ??= this.write(node);
       Atomics.compareExchange(this.slots, 1 + this.nodes.length, 0, offset + 1);
@@ -98,7 +100,7 @@ export class NodeTable {
   }
 
   private catchUp(): void {
-    while (this.nodes.length < REMOTE_NODES_MAX) {
+    while (this.nodes.length < this.nodesMax) {
       const start = Atomics.load(this.slots, 1 + this.nodes.length);
       if (start === 0) return;
       const [length] = new Uint8Array(this.records, start - 1, 1);

@@ -3,7 +3,7 @@
 import util from 'node:util';
 import { defineActor, FrameType, type Kernel, loggerOf, type Ref, type System } from '@troupe/actors';
 import type { Packet } from '@troupe/cluster';
-import { type ReferenceHook, valueInspector } from '@troupe/codec';
+import { keepTextOutOfCode, type ReferenceHook, valueInspector } from '@troupe/codec';
 import { encodeRecord } from '../broker/records.ts';
 import { Directory } from '../main/directory.ts';
 import { settingsOf } from '../options.ts';
@@ -62,6 +62,7 @@ export function batchOf(...frames: readonly Partial<Frame>[]): Uint8Array {
 
 /** @param createSystem Passed in, because only tests may import the facade. */
 export async function startVictim(createSystem: (options: object) => Promise<System>) {
+  keepTextOutOfCode();
   const errors: unknown[] = [];
   const logger = loggerOf(() => (fields) => void (errors.length < 100 && errors.push(fields['err'])));
   const peer = new RawPeer((packet) => node.receive(packet));

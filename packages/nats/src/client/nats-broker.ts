@@ -1,39 +1,52 @@
-/** Opens connections to NATS, and turns the client's errors into Troupe's without revealing credentials. */
+/**
+ * The broker interface on the NATS client. This folder is the only part of the cluster that uses real time, randomness
+ * and sockets. The client's errors become Troupe's without revealing credentials.
+ */
 
+import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as client from '@nats-io/transport-node';
-import { plainError } from '@troupe/actors';
+import type { Authenticator, NodeConnectionOptions } from '@nats-io/transport-node';
+import { type Broker, type BrokerConnection, type BrokerConnectOptions, plainError } from '@troupe/actors';
+import { keepTextOutOfCode } from '@troupe/codec';
+import { subjectsOf } from '../broker/subjects.ts';
 import { clusterError } from '../errors.ts';
 import type { Settings } from '../options.ts';
-import { subjectsOf } from './subjects.ts';
+import { ClientConnection } from './nats-connection.ts';
+
+type Client = typeof import('./core-library.ts');
 
 /** The pause between two attempts to open the first connection. */
 const RETRY_DELAY_MS = 50;
 
-/**
- * Connects to one of the servers. The connection then reconnects forever, and leaves an unresponsive server well within
- * `peerTimeout`.
- *
- * @param label Names the connection in the server's monitoring.
- * @throws (rejects) TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH
- */
-export async function openConnection(settings: Settings, label: string): Promise<client.NatsConnection> {
-  const { servers, connectTimeout, peerTimeout, token, user, pass } = settings;
+/** Returns the broker that consists of the NATS servers in the settings. */
+export function natsBroker(settings: Settings): Broker {
+  return {
+    connect: (options) => openConnection(settings, options),
+    newId: (bytes) => randomBytes(bytes).toString('hex'),
+  };
+}
+
+async function openConnection(settings: Settings, timing: BrokerConnectOptions): Promise<BrokerConnection> {
+  // This precedes the first await, because another thread may forward a value from the network before then.
+  keepTextOutOfCode();
+  const client = await import('./core-library.ts');
+  const { servers, token, user, pass } = settings;
+  const { label, connectTimeout } = timing;
   const tls = settings.tls ?? servers.some((server) => /^tls:/i.test(server));
-  const authenticator = authenticatorOf(settings);
-  const options: client.NodeConnectionOptions = {
+  const authenticator = authenticatorOf(client, settings);
+  const options: NodeConnectionOptions = {
     servers: [...servers],
     name: label,
     inboxPrefix: subjectsOf(settings.name).inbox,
     noEcho: true,
     noAsyncTraces: true,
     ignoreClusterUpdates: settings.discoverServers === false,
-    timeout: Math.min(connectTimeout, Math.max(500, peerTimeout / 4)),
-    pingInterval: Math.max(100, peerTimeout / 10),
+    timeout: timing.handshakeTimeout,
+    pingInterval: timing.pingInterval,
     maxPingOut: 2,
     maxReconnectAttempts: -1,
-    reconnectTimeWait: Math.min(250, peerTimeout / 10),
+    reconnectTimeWait: timing.reconnectDelay,
     reconnectJitter: 50,
     reconnectJitterTLS: 100,
     // A credentials file may be replaced with a valid one.
@@ -46,10 +59,10 @@ export async function openConnection(settings: Settings, label: string): Promise
   const until = performance.now() + connectTimeout;
   for (;;) {
     try {
-      return await client.connect(options);
+      return new ClientConnection(await client.connect(options), (error) => permissionError(client, error, settings));
     } catch (error) {
       const isInconclusive = error instanceof client.TimeoutError || isReset(error);
-      if (!isInconclusive || performance.now() >= until) throw connectError(error, settings);
+      if (!isInconclusive || performance.now() >= until) throw connectError(client, error, servers, connectTimeout);
       await sleep(RETRY_DELAY_MS);
     }
   }
@@ -66,7 +79,7 @@ function isReset(error: unknown): boolean {
 }
 
 /** @throws TROUPE_CLUSTER_AUTH */
-function authenticatorOf({ nkey, credsFile }: Settings): client.Authenticator | undefined {
+function authenticatorOf(client: Client, { nkey, credsFile }: Settings): Authenticator | undefined {
   if (nkey === undefined && credsFile === undefined) return undefined;
   let content: Uint8Array = Buffer.from(nkey ?? '');
   const readCreds = (): Uint8Array => {
@@ -89,7 +102,15 @@ function authenticatorOf({ nkey, credsFile }: Settings): client.Authenticator | 
   }
 }
 
-function connectError(error: unknown, { servers, connectTimeout }: Settings): Error {
+function permissionError(client: Client, error: unknown, { name }: Settings): Error | undefined {
+  if (!(error instanceof client.PermissionViolationError)) return undefined;
+  return clusterError(
+    'TROUPE_CLUSTER_AUTH',
+    `The NATS user may not use the subjects of cluster '${name}'. Allow it to publish and subscribe to '${subjectsOf(name).prefix}.>'.`,
+  );
+}
+
+function connectError(client: Client, error: unknown, servers: readonly string[], connectTimeout: number): Error {
   const { message } = plainError(error);
   const failure = (code: 'TROUPE_CLUSTER_AUTH' | 'TROUPE_CLUSTER_UNREACHABLE', why: string): Error =>
     clusterError(code, `Cannot connect to NATS at ${servers.join(', ')}: ${why}.`, { servers });

@@ -1,0 +1,72 @@
+/**
+ * A stream in JetStream.
+ *
+ * It uses only operations that are atomic on nats-server 2.9: appends at an expected stream sequence, and reads from the
+ * stream's leader. Key-value updates and direct reads are not.
+ */
+
+import type { NatsConnection } from '@nats-io/transport-node';
+import type { BrokerStream, BrokerStreamOptions } from '@troupe/actors';
+
+export class NatsStream implements BrokerStream {
+  private readonly connection: NatsConnection;
+  private readonly options: BrokerStreamOptions;
+  private readonly replicas: number;
+  private client: ReturnType<typeof openClient> | undefined = undefined;
+
+  constructor(connection: NatsConnection, options: BrokerStreamOptions, isClustered: boolean) {
+    this.connection = connection;
+    this.options = options;
+    this.replicas = options.replicas ?? (isClustered ? 3 : 1);
+  }
+
+  async last(): ReturnType<BrokerStream['last']> {
+    const { name, subject } = this.options;
+    const { manager, hasCode } = await this.open();
+    try {
+      // nats-server 2.9.10 crashes if a message is requested from a stream that another process is just creating.
+      if ((await manager.streams.info(name)).state.last_seq === 0) return undefined;
+      const message = await manager.streams.getMessage(name, { last_by_subj: subject });
+      return message === null ? undefined : { position: message.seq, data: message.data };
+    } catch (error) {
+      if (hasCode(error, 'StreamNotFound')) return undefined;
+      throw error;
+    }
+  }
+
+  async append(position: number, data: Uint8Array): Promise<number | undefined> {
+    const { name, subject, entriesMax } = this.options;
+    const { manager, hasCode, storage } = await this.open();
+    if (position === 0) {
+      const config = { name, subjects: [subject], max_msgs: entriesMax, storage, num_replicas: this.replicas };
+      await manager.streams.add(config).catch(async (error) => {
+        // Another process, or the operator, may have created it with other settings.
+        await manager.streams.info(name).catch(() => Promise.reject(error));
+      });
+    }
+    // nats-server 2.9 ignores an expected sequence of 0, so deduplication decides which process writes the first entry.
+    const condition = position === 0 ? { msgID: 'first' } : { expect: { lastSequence: position } };
+    try {
+      const ack = await manager.jetstream().publish(subject, data, condition);
+      return ack.duplicate ? undefined : ack.seq;
+    } catch (error) {
+      if (hasCode(error, 'StreamWrongLastSequence')) return undefined;
+      throw error;
+    }
+  }
+
+  private open(): ReturnType<typeof openClient> {
+    return (this.client ??= openClient(this.connection, this.options.timeout));
+  }
+}
+
+async function openClient(connection: NatsConnection, timeout: number) {
+  const library = await import('./jetstream-library.ts');
+  return {
+    // The two client packages may depend on different minor versions of the core client, whose types then differ.
+    manager: await library.jetstreamManager(connection as never, { checkAPI: false, timeout }),
+    storage: library.StorageType.File,
+    hasCode: (error: unknown, code: 'StreamNotFound' | 'StreamWrongLastSequence'): boolean =>
+      error instanceof library.JetStreamApiError && error.code === library.JetStreamApiCodes[code],
+  };
+}

@@ -1,0 +1,70 @@
+/** Carries a node's packets through the broker, with one subject per node. */
+
+import type { BrokerConnection, Kernel, Logger } from '@troupe/actors';
+import { connectOptionsOf } from '../broker/connect-options.ts';
+import { type Subjects, subjectsOf } from '../broker/subjects.ts';
+import { natsBroker } from '../client/nats-broker.ts';
+import type { Settings } from '../options.ts';
+import type { Bus } from './cluster-node.ts';
+import { ClusterTimers } from './cluster-timers.ts';
+
+/** The delay before a worker node tries to connect again, in milliseconds. */
+const RETRY = 500;
+
+export class BrokerBus implements Bus {
+  private readonly settings: Settings;
+  private readonly subjects: Subjects;
+  private connection: BrokerConnection | undefined;
+  private kernel!: Kernel;
+
+  /** Without a connection, the bus opens its own, and drops packets until then. */
+  constructor(settings: Settings, connection?: BrokerConnection) {
+    this.settings = settings;
+    this.subjects = subjectsOf(settings.name);
+    this.connection = connection;
+  }
+
+  listen(kernel: Kernel, id: string, receive: (packet: Uint8Array) => void): void {
+    this.kernel = kernel;
+    const subscribe = (connection: BrokerConnection): void => {
+      this.connection = connection;
+      connection.subscribe(this.subjects.node(id), receive);
+      logStatus(connection, kernel.host.log);
+    };
+    if (this.connection !== undefined) subscribe(this.connection);
+    else this.connect(subscribe, true);
+  }
+
+  publish(to: string, packet: Uint8Array): void {
+    try {
+      this.connection?.publish(this.subjects.node(to), packet);
+    } catch (error) {
+      // The server may have a lower max_payload than the one that this process first connected to.
+      this.kernel.refusals.add('an outbound packet', { err: error });
+    }
+  }
+
+  /** A worker's connection closes with its thread. */
+  private connect(onOpen: (connection: BrokerConnection) => void, isFirstAttempt: boolean): void {
+    const { kernel, settings } = this;
+    const broker = kernel.host.broker ?? natsBroker(settings);
+    broker
+      .connect(connectOptionsOf(settings, `${settings.process}/${kernel.name}`))
+      .then(onOpen)
+      .catch((error) => {
+        if (isFirstAttempt) kernel.host.log.warn({ err: error }, 'a node cannot connect to NATS, and will retry');
+        kernel.use(ClusterTimers).after(RETRY, () => this.connect(onOpen, false));
+      });
+  }
+}
+
+function logStatus(connection: BrokerConnection, log: Logger): void {
+  let lastError = '';
+  connection.onStatus((status) => {
+    if (status.type === 'error') {
+      if (status.reason !== lastError) log.error({ reason: status.reason }, 'NATS reported an error');
+      lastError = status.reason;
+    } else if (status.type === 'disconnect') log.warn({ server: status.server }, 'lost the connection to NATS');
+    else log.info({ server: status.server }, 'reconnected to NATS');
+  });
+}
