@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { kindOfCode } from '../packages/protocol/src/error-kind.ts';
 import type { Finding } from './finding.ts';
 import { isTestMaterial, type Package, ROOT, type SourceFile } from './workspace.ts';
 
@@ -58,17 +59,21 @@ export function checkErrorCodes(codes: readonly ErrorCode[], sources: readonly S
 export function renderErrorDocs(codes: readonly ErrorCode[]): string {
   const rows = codes
     .toSorted((a, b) => (a.code < b.code ? -1 : 1))
-    .map(({ code, listedBy, meaning }) => `| \`${code}\` | \`${listedBy}\` | ${meaning.replaceAll('|', '\\|')} |`);
+    .map(
+      ({ code, listedBy, meaning }) =>
+        `| \`${code}\` | \`${kindOfCode(code)}\` | \`${listedBy}\` | ${meaning.replaceAll('|', '\\|')} |`,
+    );
   return [
     '# Error codes',
     '',
     'Troupe throws a `TroupeError` with one of these codes, and details in `data`. Test for a code with',
-    '`isTroupeError(error, code)`. Codes are stable, and messages may change.',
+    '`isTroupeError(error, code)`. Codes are stable, and messages may change. The table gives the usual `kind` of each code.',
+    'An error can have another, for example when one code covers both a timeout and a cancellation.',
     '',
     "`npm run fix` generates this table from each package's `errors.ts`.",
     '',
-    '| Code | Package | Meaning |',
-    '| --- | --- | --- |',
+    '| Code | Kind | Package | Meaning |',
+    '| --- | --- | --- | --- |',
     ...rows,
     '',
   ].join('\n');

@@ -3,7 +3,9 @@
  * generated.
  */
 
-/** A stable identifier for a kind of error, such as `TROUPE_INVARIANT`. */
+import { type ErrorKind, kindOfCode } from './error-kind.ts';
+
+/** A stable identifier for an error, such as `TROUPE_INVARIANT`. */
 export type ErrorCode = `TROUPE_${string}`;
 
 /** The optional fields of a `TroupeError`. */
@@ -12,6 +14,8 @@ export interface ErrorDetails {
   readonly cause?: unknown;
   /** Machine-readable details as plain data, such as the undelivered message or the path to an invalid value. */
   readonly data?: Readonly<Record<string, unknown>>;
+  /** The error's kind, if it is not the usual one for its code. */
+  readonly kind?: ErrorKind;
 }
 
 /**
@@ -19,7 +23,7 @@ export interface ErrorDetails {
  */
 export class TroupeError extends Error {
   override readonly name: string = 'TroupeError';
-  /** Identifies the kind of error. Unlike the message, it is stable across releases. */
+  /** Identifies the error. Unlike the message, it is stable across releases. */
   readonly code: ErrorCode;
   /** Machine-readable details. The fields depend on the code. */
   readonly data: Readonly<Record<string, unknown>>;
@@ -28,6 +32,17 @@ export class TroupeError extends Error {
     super(bounded(message), 'cause' in details ? { cause: details.cause } : undefined);
     this.code = code;
     this.data = details.data ?? {};
+    if (details.kind !== undefined) this.kind = details.kind;
+  }
+
+  /** How a caller can react. Every service uses the same kinds. */
+  get kind(): ErrorKind {
+    return kindOfCode(this.code);
+  }
+
+  /** An own property travels with the error to other threads. */
+  set kind(value: unknown) {
+    Object.defineProperty(this, 'kind', { value, enumerable: true, writable: true, configurable: true });
   }
 }
 

@@ -9,6 +9,7 @@ export { CoreDriver, type DriverHost, type DriverSituation, IGNORE_REASONS_MAX }
 export { WAITING_SENDS_MAX } from './durability-gate.ts';
 export type { Effect, Effects } from './effects.ts';
 export { type ErrorCode, type ErrorDetails, isTroupeError, TroupeError } from './error.ts';
+export { type ErrorKind, kindOfCode } from './error-kind.ts';
 export { PROTOCOL_ERRORS } from './errors.ts';
 export type {
   AppliedEvent,

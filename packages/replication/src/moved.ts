@@ -1,3 +1,5 @@
+import { currentDisk } from '@troupe/service-kit';
+
 /** @deprecated Import these names from `@troupe/service-kit`. */
 export {
   askMember,
@@ -14,7 +16,6 @@ export {
   isUnsendable,
   listMember,
   locationOf,
-  lockStore,
   mustBeMembers,
   mustBeName,
   type NodesOption,
@@ -27,11 +28,11 @@ export {
   pickPlacement,
   placementOf,
   prepareGroup,
-  REPLICATION_ERRORS,
   RecordLog,
   type RecordLogOptions,
   type RequestOptions,
   type Scheduler,
+  SERVICE_ERRORS as REPLICATION_ERRORS,
   type StorageOption,
   type StoreLocation,
   spawnMember,
@@ -45,3 +46,6 @@ export {
   watchMembers,
   writeOrigin,
 } from '@troupe/service-kit';
+
+/** @deprecated Use `lock` of the host's `Disk`. */
+export const lockStore = (path: string): Promise<() => void> => currentDisk().lock(path);

@@ -14,8 +14,9 @@ export function cachedClient<T>(host: ClientHost, key: string, open: (forget: ()
   caches.set(host, clients);
   const cached = clients.get(key);
   if (cached !== undefined) return cached as Promise<T>;
-  const forget = (): void => void clients.delete(key);
-  const client = open(forget);
+  let client: Promise<T> | undefined;
+  const forget = (): void => void (clients.get(key) === client && clients.delete(key));
+  client = open(forget);
   clients.set(key, client);
   client.catch(forget);
   return client;

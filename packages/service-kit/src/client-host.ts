@@ -8,6 +8,7 @@ import {
   actorError,
   type Context,
   type Definition,
+  type Disk,
   isRef,
   type Logger,
   type OwnedRef,
@@ -17,7 +18,8 @@ import {
   System,
   type Topic,
 } from '@troupe/actors';
-import { type BareKernel, Names, Receptionist, Topics } from '@troupe/actors/host';
+import { type BareKernel, Names, Receptionist, Shutdown, Topics } from '@troupe/actors/host';
+import { localDisk } from '@troupe/storage';
 
 /** Cancels a timer or removes a listener. Calling it twice is harmless. */
 export type Cancel = () => void;
@@ -34,11 +36,24 @@ export interface Scheduler {
   choose(label: string, n: number): number;
 }
 
-/** The owner of a client: a system, or one incarnation of an actor (its `ctx`). */
-export type ClientOwner = System | Context;
+/** The `ctx` of an entity. Its clients belong to the actor that hosts the entities of its node. */
+export interface EntityOwner {
+  /** @internal */
+  readonly hostContext: Context;
+}
+
+/** The owner of a client: a system, one incarnation of an actor (its `ctx`), or an entity's `ctx`. */
+export type ClientOwner = System | Context | EntityOwner;
+
+export function isEntityOwner(owner: ClientOwner): owner is EntityOwner {
+  return (owner as Partial<EntityOwner> | undefined)?.hostContext !== undefined;
+}
+
+/** When the system shuts down, the program's actors stop first, then services that run the program's code, then the rest. */
+const STAGES = { runsUserCode: 1, other: 2 } as const;
 
 const RANDOM_STEPS = 2 ** 30;
-const hosts = new WeakMap<ClientOwner, ClientHost>();
+const hosts = new WeakMap<System | Context, ClientHost>();
 
 /**
  * Returns the host of a system or of an actor's `ctx`. The same owner always gets the same object, so the host can be the key
@@ -53,6 +68,7 @@ const hosts = new WeakMap<ClientOwner, ClientHost>();
  * ```
  */
 export function clientHost(owner: ClientOwner): ClientHost {
+  if (isEntityOwner(owner)) return clientHost(owner.hostContext);
   let host = hosts.get(owner);
   if (host === undefined) {
     host = new ClientHost(owner);
@@ -71,7 +87,10 @@ export class ClientHost implements Scheduler {
   /** The name of this process in its cluster, or undefined if the system is not in a cluster. */
   readonly process: string | undefined;
   readonly log: Logger;
-  private readonly owner: ClientOwner;
+  /** The disk of this process. */
+  readonly disk: Disk;
+  /** The system, or the actor that supervises the client's actors. */
+  readonly owner: System | Context;
   private readonly kernel: BareKernel;
   private readonly timers = new Set<Cancel>();
   private readonly endListeners = new Set<() => void>();
@@ -79,13 +98,15 @@ export class ClientHost implements Scheduler {
   private ended = false;
 
   /** @internal Use `clientHost`. */
-  constructor(owner: ClientOwner) {
+  constructor(owner: System | Context) {
     const kernel = owner instanceof System ? owner.kernel : (owner as Partial<Context> | undefined)?.cell?.kernel;
-    if (kernel === undefined) throw optionInvalid('the owner of a client', "a system or an actor's ctx", owner);
+    if (kernel === undefined)
+      throw optionInvalid('the owner of a client', 'a system, or the ctx of an actor or an entity', owner);
     this.owner = owner;
     this.kernel = kernel;
     this.node = kernel.name;
     this.process = kernel.nodes.remote?.process;
+    this.disk = kernel.host.disk ?? localDisk;
     this.log = owner instanceof System ? kernel.host.log : owner.log;
     this.runDetached = kernel.current.outside((body) => body());
     if (owner instanceof System) void owner.ended.then(() => this.end());
@@ -99,6 +120,11 @@ export class ClientHost implements Scheduler {
 
   now(): number {
     return this.kernel.timers.now();
+  }
+
+  /** Returns the time in milliseconds since the Unix epoch. It may jump. */
+  wall(): number {
+    return this.kernel.host.clock.wall();
   }
 
   after(delay: number, fire: () => void): Cancel {
@@ -127,6 +153,13 @@ export class ClientHost implements Scheduler {
   /** Returns a number in [0, 1). */
   random(): number {
     return this.choose('random', RANDOM_STEPS) / RANDOM_STEPS;
+  }
+
+  /** Returns 120 random bits as text. In a simulation, every draw may be 0. */
+  randomId(): string {
+    return Array.from({ length: 4 }, () => this.choose('random id', RANDOM_STEPS).toString(32).padStart(6, '0')).join(
+      '',
+    );
   }
 
   /**
@@ -218,15 +251,22 @@ export class ClientHost implements Scheduler {
   }
 
   /**
-   * Spawns an actor that the owner supervises.
+   * Spawns an actor that the owner supervises. When the system shuts down, it stops after the program's own actors.
    *
    * @throws (rejects) as `system.spawn` and `ctx.spawn` do
    */
-  spawn<A extends readonly [argument?: unknown], S, P>(
+  async spawn<A extends readonly [argument?: unknown], S, P>(
     definition: Definition<A, S, P>,
     ...args: SpawnArguments<A>
   ): Promise<OwnedRef<P>> {
-    return this.owner.spawn(definition, ...args);
+    const ref = await this.owner.spawn(definition, ...args);
+    this.kernel.use(Shutdown).stages.set(ref, STAGES.other);
+    return ref;
+  }
+
+  /** Makes an actor from `spawn` stop before other services, because it runs the program's code, which may call them. */
+  runsUserCode(ref: Ref<unknown>): void {
+    this.kernel.use(Shutdown).stages.set(ref, STAGES.runsUserCode);
   }
 
   /** Calls `listener` when the owner ends, or immediately if it has ended. */

@@ -1,7 +1,14 @@
 export { askMember, isUnsendable, type Outcome, unwrapRejection } from './ask-member.ts';
 export { cachedClient } from './client-cache.ts';
-export { type Cancel, type ClientHost, type ClientOwner, clientHost, type Scheduler } from './client-host.ts';
-export { REPLICATION_ERRORS } from './errors.ts';
+export {
+  type Cancel,
+  type ClientHost,
+  type ClientOwner,
+  clientHost,
+  type EntityOwner,
+  type Scheduler,
+} from './client-host.ts';
+export { SERVICE_ERRORS } from './errors.ts';
 export {
   findMembers,
   type GroupName,
@@ -23,10 +30,25 @@ export {
 } from './groups/placement.ts';
 export { type GroupPlan, type PreparedGroup, prepareGroup } from './groups/prepare-group.ts';
 export { listMember } from './groups/presence.ts';
+export { type MembersPlan, startMembers } from './groups/start-members.ts';
+export { Lifetime } from './lifetime.ts';
+export { limitedCall, memberStatuses } from './limited-call.ts';
+export {
+  createdOnFirstUse,
+  type LocalOptions,
+  mustBeBoolean,
+  mustBeInteger,
+  mustSpanCluster,
+  type NameOptions,
+  serviceName,
+} from './options.ts';
 export { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+export { attachService, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
+export { currentDisk } from './volumes/current-disk.ts';
+export { readText, removeDurably, writeDurably } from './volumes/durable-file.ts';
 export { locationOf, type OpenVolume, type StoreLocation } from './volumes/location.ts';
 export { writeOrigin } from './volumes/origin.ts';
 export { RecordLog, type RecordLogOptions } from './volumes/record-log.ts';
-export { lockStore } from './volumes/store-lock.ts';
+export { type DirectoryPlan, type PreparedDirectory, prepareDirectory } from './volumes/store-directory.ts';
 export { type VolumeRecords, volumeStorage } from './volumes/volume-storage.ts';
 export { type VolumeErrors, Volumes } from './volumes/volumes.ts';

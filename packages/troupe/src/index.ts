@@ -1,5 +1,12 @@
 export { move, share } from '@troupe/codec';
-export { type ClassCodec, type ErrorCode, isTroupeError, registerClass, TroupeError } from '@troupe/protocol';
+export {
+  type ClassCodec,
+  type ErrorCode,
+  type ErrorKind,
+  isTroupeError,
+  registerClass,
+  TroupeError,
+} from '@troupe/protocol';
 export type { NodeOptions } from '@troupe/threads';
 export { ThreadGate } from '@troupe/threads';
 export { type CreateOptions, createSystem } from './create-system.ts';

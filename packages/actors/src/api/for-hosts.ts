@@ -30,6 +30,7 @@ export type { Extension, KernelListener } from '../extension.ts';
 export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */
 export type { Kernel as BareKernel } from '../kernel.ts';
+export { Shutdown } from '../lifecycle/shutdown.ts';
 export { Held } from '../mailbox/held.ts';
 export { Names } from '../naming/names.ts';
 export type { RemoteOffers } from '../naming/receptionist.ts';

@@ -59,6 +59,7 @@ const outcome = record([
   ],
 ]);
 
+/** One node's part in shutting the system down. */
 export class Shutdown implements KernelListener {
   /** Whether the system is stopping. A worker node learns this from the first shutdown message. */
   hasBegun = false;
@@ -66,6 +67,8 @@ export class Shutdown implements KernelListener {
   readonly resources: ResourceSet;
   /** The nodes that exited or hung while they were stopping this node's children. */
   readonly lostNodes = new Set<number>();
+  /** The stages of the children that stop after their siblings, by ref. Higher stages stop later, and the default is 0. */
+  readonly stages = new WeakMap<object, number>();
   private readonly kernel: Kernel;
   private readonly channel: Channel<ShutdownMessage>;
   private readonly unfinished: Unfinished[] = [];

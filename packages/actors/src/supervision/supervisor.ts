@@ -256,7 +256,7 @@ export class Supervisor {
 
 /**
  * Stops an actor's children permanently, in reverse start order. When the system shuts down, independent children stop
- * concurrently.
+ * concurrently, and the actors of services stop last.
  */
 export function discardAll(parent: Cell, children: readonly Child[], steps: Steps, done: () => void): void {
   if (children.length === 0) return done();
@@ -265,7 +265,10 @@ export function discardAll(parent: Cell, children: readonly Child[], steps: Step
   if (!shutdown.hasBegun)
     return inOrder(children.toReversed(), (child, next) => child.discard(SHUTDOWN, next), done, resume);
   const { strategy } = parent.more?.supervisor?.state.policy ?? parent.type.supervision;
-  const waves = strategy === 'one-for-one' ? stopWaves(children) : children.map((child) => [child]).reverse();
+  const stages = [...Map.groupBy(children, ({ ref }) => shutdown.stages.get(ref) ?? 0)].sort(([a], [b]) => a - b);
+  const waves = stages.flatMap(([, stage]) =>
+    strategy === 'one-for-one' ? stopWaves(stage) : stage.map((child) => [child]).reverse(),
+  );
   inOrder(waves, (wave, next) => shutdown.stopTogether(wave, next), done, resume);
 }
 

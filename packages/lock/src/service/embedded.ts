@@ -106,12 +106,11 @@ function defaultNodes({ nodes }: System): readonly string[] {
 
 function open(owner: ClientOwner, group: LockGroup, settings: Required<LocksOptions>, onClose = (): void => {}): Locks {
   const host = clientHost(owner);
-  const { clock } = (owner instanceof System ? owner : owner.cell).kernel.host;
   const connection = {
     // A proposal times out first, so that its error becomes the cause of TROUPE_LOCK_UNAVAILABLE.
     backend: serverBackend(new RaftServer(group, settings.requestTimeout / 2)),
     scheduler: host,
-    wallClock: () => clock.wall(),
+    wallClock: () => host.wall(),
     async close(): Promise<void> {
       onClose();
       subscription[Symbol.dispose]();
@@ -130,5 +129,5 @@ function handleId(owner: ClientOwner): string {
   const count = (handleCounts.get(host) ?? 0) + 1;
   handleCounts.set(host, count);
   const numbers = [count, Math.floor(host.now()), host.choose('lock handle', 2 ** 30)];
-  return `${owner instanceof System ? '' : owner.self}${numbers.map((number) => `.${number.toString(36)}`).join('')}`;
+  return `${host.owner instanceof System ? '' : host.owner.self}${numbers.map((number) => `.${number.toString(36)}`).join('')}`;
 }

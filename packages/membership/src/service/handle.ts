@@ -165,7 +165,7 @@ export class Membership implements AsyncDisposable {
       // A handle that polls the leaving member must receive its last view before the member stops.
       if (this.view.serving) await this.until((view) => !view.serving || this.member(id)?.status === 'left');
     } finally {
-      await this.setup.owner.stop(ref);
+      await clientHost(this.setup.owner).owner.stop(ref);
       this.owned.delete(ref as OwnedMemberRef);
     }
   }

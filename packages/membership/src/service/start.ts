@@ -102,7 +102,7 @@ export async function attach(owner: ClientOwner, options: AttachOptions = {}): P
 
 async function open(owner: ClientOwner, cluster: string, member: string | undefined): Promise<Membership> {
   const host = clientHost(owner);
-  const refs = (await owner.find(groupOf(cluster))) as readonly MemberRef[];
+  const refs = (await host.find(groupOf(cluster))) as readonly MemberRef[];
   const settings = await Promise.any(refs.map((ref) => settingsOf(host, ref))).catch(() => {
     const message = `Cannot attach to cluster '${cluster}': no member is running. Call start() first, or check the name.`;
     throw membershipError('TROUPE_MEMBERSHIP_UNAVAILABLE', message, { cluster });

@@ -82,7 +82,14 @@ export async function start<Command, Query, Result, Answer>(
   const name = groupName(group.group);
   return await open(host, group, clientKeys, async (subscriber, owned) => {
     const { openVolume } = machine.settings;
-    const prepared = await prepareGroup(host, { ...name, placement, storage, volumes, openVolume, createStores });
+    const prepared = await prepareGroup(host, {
+      ...name,
+      placement,
+      storage,
+      volumes,
+      openVolume,
+      createStores: (locations, origin) => createStores(locations, origin),
+    });
     owned.push(prepared);
     const storeOf = (self: NodeId): StoreOptions | undefined => {
       const location = prepared.locate(self);

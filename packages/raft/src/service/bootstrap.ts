@@ -7,8 +7,8 @@ import { dirname } from 'node:path';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import {
+  currentDisk,
   locationOf,
-  lockStore,
   mustBeMembers,
   mustBeName,
   type OpenVolume,
@@ -157,7 +157,7 @@ export async function makeJoining(
   open: OpenVolume | undefined,
 ): Promise<void> {
   // Without the lock, a concurrent join could take over the store while it is being created.
-  const letGo = await lockStore(`${place.path}.new`);
+  const letGo = await currentDisk().lock(`${place.path}.new`);
   try {
     await makeStores([place], after, open);
   } catch (error) {

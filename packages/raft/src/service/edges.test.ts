@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { loggerOf, type OwnedRef, type System } from '@troupe/actors';
 import { nodeId, TroupeError, ticks } from '@troupe/protocol';
-import { locationOf, lockStore, type OpenVolume } from '@troupe/service-kit';
+import { currentDisk, locationOf, type OpenVolume } from '@troupe/service-kit';
 import { MemoryDisk, VOLUME_BOUNDS, type Volume } from '@troupe/storage';
 import { createSystem } from 'troupe';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -380,7 +380,7 @@ describe('a member’s disk that is locked', () => {
     const directory = await mkdtemp(join(tmpdir(), 'troupe-raft-'));
     await bootstrap({ cluster: 'c', nodes: ['a'], directory });
     const place = locationOf(directory, 'c', nodeId('a'));
-    const letGo = await lockStore(place.path);
+    const letGo = await currentDisk().lock(place.path);
     const storage = diskStorage(place, undefined);
     const refusal = await Promise.resolve(storage.load()).catch((error: unknown) => error);
     expect(refusal).toMatchObject({ code: 'TROUPE_STORAGE_LOCKED' });

@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { assertDefined } from '@troupe/protocol';
-import { lockStore } from '@troupe/service-kit';
+import { currentDisk } from '@troupe/service-kit';
 import { type LogStore, openVolume, type Volume, volumesIn } from '@troupe/storage';
 import { decodeWrite, encodeWrite, type SagaRecord } from '../index.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
@@ -40,7 +40,7 @@ export class DiskLog implements SagaLog {
   }
 
   async claim(): Promise<Claim> {
-    this.#unlock = await lockStore(this.#location.path);
+    this.#unlock = await currentDisk().lock(this.#location.path);
     const volume = (this.#volume = await openVolume(this.#location));
     const store = (this.#store = volume.open(STORE_NAME, { create: !volume.stores().includes(STORE_NAME) }));
     const sagas = new Map<string, SagaRecord>();

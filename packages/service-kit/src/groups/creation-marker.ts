@@ -2,12 +2,10 @@
  * The file `STORE.creating` exists from the decision to create a store until just before its member first runs. A store
  * with this marker holds no promises, so a start that finds the marker creates the store again.
  */
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import type { Disk } from '@troupe/actors';
 import { type NodeId, TroupeError } from '@troupe/protocol';
-import { syncDirectory } from '@troupe/storage';
+import { readText, removeDurably, writeDurably } from '../volumes/durable-file.ts';
 import type { StoreLocation } from '../volumes/location.ts';
-import { writeFailure } from '../volumes/origin.ts';
 
 /** The content of a marker. */
 export interface Creation {
@@ -21,42 +19,27 @@ const VERSION = 1;
 const fileOf = ({ path }: StoreLocation): string => `${path}.creating`;
 
 /** @throws (rejects) TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED */
-export async function writeMarker(location: StoreLocation, creation: Creation): Promise<void> {
-  const file = fileOf(location);
-  try {
-    const created = await mkdir(dirname(file), { recursive: true });
-    await writeFile(`${file}.part`, `${JSON.stringify({ version: VERSION, ...creation })}\n`, { flush: true });
-    await rename(`${file}.part`, file);
-    await syncDirectory(dirname(file));
-    if (created !== undefined) await syncDirectory(dirname(created));
-  } catch (error) {
-    throw writeFailure(file, error);
-  }
+export function writeMarker(disk: Disk, location: StoreLocation, creation: Creation): Promise<void> {
+  return writeDurably(disk, fileOf(location), `${JSON.stringify({ version: VERSION, ...creation })}\n`);
 }
 
 /** Returns undefined if there is no marker. @throws (rejects) TROUPE_STORAGE_FAILED */
-export async function readMarker(location: StoreLocation): Promise<Creation | undefined> {
+export async function readMarker(disk: Disk, location: StoreLocation): Promise<Creation | undefined> {
   const path = fileOf(location);
+  const text = await readText(disk, path);
+  if (text === undefined) return undefined;
   try {
-    const { version, group, members, origin } = JSON.parse(await readFile(path, 'utf8'));
+    const { version, group, members, origin } = JSON.parse(text);
     if (version === VERSION && typeof group === 'string' && typeof origin === 'string' && Array.isArray(members))
       return { group, members, origin };
     throw new Error(`it is not a creation marker of version ${VERSION}`);
-  } catch (error) {
-    const cause = error as NodeJS.ErrnoException;
-    if (cause.code === 'ENOENT' || cause.code === 'ENOTDIR') return undefined;
-    const message = `Cannot read ${path}: ${cause.message}. If the group has never run, remove the directory and start again.`;
+  } catch (cause) {
+    const message = `Cannot read ${path}: ${(cause as Error).message}. If the group has never run, remove the directory and start again.`;
     throw new TroupeError('TROUPE_STORAGE_FAILED', message, { data: { path }, cause });
   }
 }
 
 /** @throws (rejects) TROUPE_STORAGE_FAILED */
-export async function removeMarker(location: StoreLocation): Promise<void> {
-  const file = fileOf(location);
-  try {
-    await rm(file);
-    await syncDirectory(dirname(file));
-  } catch (error) {
-    throw writeFailure(file, error);
-  }
+export function removeMarker(disk: Disk, location: StoreLocation): Promise<void> {
+  return removeDurably(disk, fileOf(location));
 }

@@ -1,14 +1,11 @@
 /** The checks and the creation of stores that come before any member of a group is spawned. */
-import { existsSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
-import { resolve } from 'node:path';
 import { actorError, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
-import { volumesIn } from '@troupe/storage';
 import type { ClientHost } from '../client-host.ts';
-import { replicationError } from '../errors.ts';
+import { serviceError } from '../errors.ts';
 import { locationOf, type OpenVolume, type StoreLocation } from '../volumes/location.ts';
-import { newOrigin, readOrigin } from '../volumes/origin.ts';
+import { readOrigin } from '../volumes/origin.ts';
+import { logCreated, storesIn } from '../volumes/store-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { type Creation, readMarker, removeMarker, writeMarker } from './creation-marker.ts';
 import { haveSameMembers, nextFoundingStep } from './founding.ts';
@@ -23,8 +20,12 @@ export interface GroupPlan extends GroupName {
   readonly volumes: Volumes;
   /** A custom way to open volumes. It may give paths any meaning, so they are not inspected. */
   readonly openVolume?: OpenVolume | undefined;
-  /** Creates the stores of a new group with `volumes.createAll`. */
-  readonly createStores: (locations: readonly StoreLocation[], origin: string | undefined) => Promise<void>;
+  /** Creates the stores of a new group with `volumes.createAll`. These `volumes` are on the host's disk. */
+  readonly createStores: (
+    locations: readonly StoreLocation[],
+    origin: string | undefined,
+    volumes: Volumes,
+  ) => Promise<void>;
 }
 
 /** A group whose local members can be spawned. Dispose of it when they have stopped. */
@@ -51,7 +52,7 @@ const LOG_AFTER = 2_000;
  * `missing` and `foreign` codes of `volumes`, and TROUPE_STORAGE_…
  */
 export async function prepareGroup(host: ClientHost, plan: GroupPlan): Promise<PreparedGroup> {
-  const preparation = new Preparation(host, plan);
+  const preparation = new Preparation(host, { ...plan, volumes: plan.volumes.on(host.disk) });
   try {
     await (plan.placement.isClustered ? preparation.inCluster() : preparation.onThreads());
     return preparation;
@@ -78,7 +79,7 @@ class Preparation implements PreparedGroup {
     this.#mayCreate = storage === 'memory' || storage.create === true;
     // Resolve the path now, because the working directory may change before a member restarts or joins.
     if (storage === 'memory') this.#directory = null;
-    else this.#directory = openVolume === undefined ? resolve(storage.directory) : storage.directory;
+    else this.#directory = openVolume === undefined ? host.disk.resolve(storage.directory) : storage.directory;
   }
 
   locate(self: NodeId): StoreLocation | null {
@@ -108,11 +109,10 @@ class Preparation implements PreparedGroup {
     if (first === undefined || openVolume !== undefined) return;
     if (this.#mayCreate) {
       let creation = await this.#begun(first);
-      if (creation === undefined && volumesIn(this.#directory as string).length === 0) {
+      if (creation === undefined && (await storesIn(this.#host, this.#directory as string)).length === 0) {
         // An interrupted creation deletes these paths, so they must not hold other files.
-        const taken = locations.find(({ path }) => existsSync(path));
-        if (taken !== undefined) throw this.#taken(taken);
-        creation = await this.#begin(first, newOrigin());
+        for (const location of locations) if (await this.#host.disk.exists(location.path)) throw this.#taken(location);
+        creation = await this.#begin(first);
       }
       if (creation !== undefined) await this.#create(locations, creation.origin);
     }
@@ -124,6 +124,7 @@ class Preparation implements PreparedGroup {
     if (self === undefined) return;
     const location = this.locate(self);
     let own = await this.#stored(self, location);
+    if (own.phase === 'empty' && location !== null) await this.#mustHoldNoOtherStore(location);
     // The member reports its missing store when it starts.
     if (own.phase === 'empty' && !this.#mayCreate) return;
     this.#announcements.push(await announce(this.#host, () => own));
@@ -134,7 +135,7 @@ class Preparation implements PreparedGroup {
       if (step.kind === 'lost') throw this.#lost(self, step.running);
       if (step.kind === 'mismatch') throw this.#mismatch(`process '${step.other.self}'`, step.other.members);
       if (step.kind === 'become-ready') {
-        const origin = location === null ? undefined : (await this.#begin(location, newOrigin())).origin;
+        const origin = location === null ? undefined : (await this.#begin(location)).origin;
         own = this.#presence(self, 'ready', origin);
       } else if (step.kind === 'run') {
         if (location !== null) await this.#create([location], step.origin);
@@ -160,38 +161,53 @@ class Preparation implements PreparedGroup {
     if (this.#plan.openVolume !== undefined) return this.#presence(self, 'running', undefined);
     const creation = await this.#begun(location);
     if (creation !== undefined) return this.#presence(self, 'ready', creation.origin);
-    if (!existsSync(location.path)) return this.#presence(self, 'empty', undefined);
-    return this.#presence(self, 'running', await readOrigin(location));
+    if (!(await this.#host.disk.exists(location.path))) return this.#presence(self, 'empty', undefined);
+    return this.#presence(self, 'running', await readOrigin(location, this.#host.disk));
+  }
+
+  /** Processes on one machine may share a directory, so the stores of the other listed members are allowed. */
+  async #mustHoldNoOtherStore({ self, cluster }: StoreLocation): Promise<void> {
+    const { placement, volumes } = this.#plan;
+    const path = this.#directory as string;
+    const found = (await storesIn(this.#host, path)).filter((name) => !placement.members.includes(name as NodeId));
+    if (found.length === 0) return;
+    const message = `There is no store of ${self} in ${path}, but it holds the data of ${found.join(', ')}. If this process was renamed, start it under its former name. Otherwise give '${cluster}' a directory of its own.`;
+    throw new TroupeError(this.#mayCreate ? volumes.errors.foreign : volumes.errors.missing, message, {
+      data: { path, cluster, self, found },
+    });
   }
 
   /** Returns the creation that an earlier start has begun and not finished. */
   async #begun(location: StoreLocation): Promise<Creation | undefined> {
     const { group, placement } = this.#plan;
-    const creation = await readMarker(location);
+    const creation = await readMarker(this.#host.disk, location);
     if (creation === undefined || (creation.group === group && haveSameMembers(creation.members, placement.members)))
       return creation;
     throw this.#mismatch(`the unfinished creation of '${creation.group}' in ${this.#directory}`, creation.members);
   }
 
-  async #begin(location: StoreLocation, origin: string): Promise<Creation> {
+  async #begin(location: StoreLocation): Promise<Creation> {
+    const origin = this.#host.randomId();
     const creation = { group: this.#plan.group, members: this.#plan.placement.members, origin };
-    await writeMarker(location, creation);
+    await writeMarker(this.#host.disk, location, creation);
     return creation;
   }
 
   /** Creates the stores and removes the marker, which belongs to the first location. */
   async #create(locations: readonly StoreLocation[], origin: string | undefined): Promise<void> {
-    for (const location of locations.filter(({ path }) => existsSync(path))) {
+    for (const location of locations) {
+      if (!(await this.#host.disk.exists(location.path))) continue;
       // The store is left from an interrupted creation, unless a concurrent start holds it.
       await this.#plan.volumes
         .use(location, undefined, () => {})
         .catch((error: unknown) => {
           if (isTroupeError(error, 'TROUPE_STORAGE_LOCKED')) throw error;
         });
-      await rm(location.path, { recursive: true });
+      await this.#host.disk.remove(location.path);
     }
-    await this.#plan.createStores(locations, origin);
-    await removeMarker(locations[0] as StoreLocation);
+    await this.#plan.createStores(locations, origin, this.#plan.volumes);
+    await removeMarker(this.#host.disk, locations[0] as StoreLocation);
+    logCreated(this.#host, this.#plan, this.#directory as string);
   }
 
   /** Compares origins with the members that are reachable now. It waits for no other process. */
@@ -238,7 +254,7 @@ class Preparation implements PreparedGroup {
 
   #mismatch(source: string, theirs: readonly NodeId[]): Error {
     const { group, placement } = this.#plan;
-    return replicationError(
+    return serviceError(
       'TROUPE_GROUP_MISMATCH',
       `Cannot create the group '${group}' with the members ${placement.members.join(', ')}: ${source} has the members ${theirs.join(', ')}. Use the same list everywhere.`,
       { group, members: placement.members, theirs },
@@ -247,7 +263,7 @@ class Preparation implements PreparedGroup {
 }
 
 function incomplete(group: string, missing: readonly NodeId[]): Error {
-  return replicationError(
+  return serviceError(
     'TROUPE_GROUP_INCOMPLETE',
     `Cannot create the group '${group}': these processes did not start it within ${FOUNDING_TIMEOUT / 1_000} s: ${missing.join(', ')}. Start all listed processes. Only the first start needs all of them.`,
     { group, missing },

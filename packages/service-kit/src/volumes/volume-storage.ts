@@ -9,7 +9,6 @@ import type { CoreStorage } from '@troupe/actors';
 import { type CoreShape, isTroupeError, TroupeError } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
 import type { OpenVolume, StoreLocation } from './location.ts';
-import { lockStore } from './store-lock.ts';
 import type { Volumes } from './volumes.ts';
 
 /** The contents of a volume, as the records of a core. */
@@ -97,7 +96,7 @@ export function volumeStorage<S extends CoreShape>(
     async load() {
       try {
         // A custom `open` may give paths any meaning, so only the default one is locked.
-        if (open === undefined) await (lock = lockStore(location.path));
+        if (open === undefined) await (lock = volumes.disk.lock(location.path));
         const { records, volume } = await openRecords();
         try {
           return records.load();

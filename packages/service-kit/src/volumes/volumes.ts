@@ -1,10 +1,10 @@
 /** Opens the volumes of replicas, and reports a missing, existing or foreign store with the protocol's own error codes. */
-import { rm } from 'node:fs/promises';
+import type { Disk } from '@troupe/actors';
 import { type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
-import { openVolume, type Volume } from '@troupe/storage';
+import type { Volume } from '@troupe/storage';
+import { currentDisk } from './current-disk.ts';
 import type { OpenVolume, StoreLocation } from './location.ts';
 import { readOrigin, writeOrigin } from './origin.ts';
-import { lockStore } from './store-lock.ts';
 
 /** A protocol's error codes and advice for problems with a store. */
 export interface VolumeErrors {
@@ -23,9 +23,21 @@ export interface VolumeErrors {
 /** The volume operations of one protocol. */
 export class Volumes {
   readonly errors: VolumeErrors;
+  readonly #disk: Disk | undefined;
 
-  constructor(errors: VolumeErrors) {
+  constructor(errors: VolumeErrors, disk?: Disk) {
     this.errors = errors;
+    this.#disk = disk;
+  }
+
+  /** The disk that holds the volumes. */
+  get disk(): Disk {
+    return this.#disk ?? currentDisk();
+  }
+
+  /** Returns the same operations on a host's disk. */
+  on(disk: Disk | undefined): Volumes {
+    return new Volumes(this.errors, disk);
   }
 
   /**
@@ -33,7 +45,11 @@ export class Volumes {
    *
    * @throws (rejects) the `missing`, `exists` and `foreign` codes, and other TROUPE_STORAGE_… errors unchanged
    */
-  async open({ path, cluster, self }: StoreLocation, create: boolean, open: OpenVolume = openVolume): Promise<Volume> {
+  async open(
+    { path, cluster, self }: StoreLocation,
+    create: boolean,
+    open: OpenVolume = (options) => this.disk.openVolume(options),
+  ): Promise<Volume> {
     const { errors } = this;
     const owner = `${cluster}/${self}`;
     try {
@@ -54,7 +70,7 @@ export class Volumes {
       if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER'))
         throw new TroupeError(
           errors.foreign,
-          `The store at ${path} belongs to ${String(cause.data['owner'])}, not to ${self} of the cluster ${cluster}. To use that cluster, name it in the option 'cluster'. Otherwise give each cluster its own directory.`,
+          `The store at ${path} belongs to ${String(cause.data['owner'])}, not to ${self} of the cluster ${cluster}. To use that cluster, pass its name in the option 'name'. Otherwise give each cluster its own directory.`,
           { data: { path, expected: owner, got: cause.data['owner'] }, cause },
         );
       throw cause;
@@ -78,14 +94,14 @@ export class Volumes {
     try {
       for (const location of locations) created.push({ location, volume: await this.open(location, true, open) });
       for (const { location, volume } of created) {
-        if (origin !== undefined) await writeOrigin(location, origin);
+        if (origin !== undefined) await writeOrigin(location, origin, this.disk);
         await initialize(volume, location);
         await volume.sync();
       }
     } catch (error) {
       for (const { location, volume } of created) {
         await volume.close();
-        if (open === undefined) await rm(location.path, { recursive: true }).catch(() => {});
+        if (open === undefined) await this.disk.remove(location.path).catch(() => {});
       }
       throw error;
     }
@@ -102,7 +118,7 @@ export class Volumes {
     open: OpenVolume | undefined,
     work: (volume: Volume) => T | Promise<T>,
   ): Promise<T> {
-    const unlock = open === undefined ? await lockStore(location.path) : undefined;
+    const unlock = open === undefined ? await this.disk.lock(location.path) : undefined;
     try {
       const volume = await this.open(location, false, open);
       try {
@@ -123,7 +139,7 @@ export class Volumes {
   async commonOrigin(locations: readonly StoreLocation[]): Promise<string | undefined> {
     const members = new Map<string, string[]>();
     for (const location of locations) {
-      const origin = await readOrigin(location);
+      const origin = await readOrigin(location, this.disk);
       if (origin !== undefined) members.set(origin, [...(members.get(origin) ?? []), location.self]);
     }
     if (members.size <= 1) return [...members.keys()][0];

@@ -1,0 +1,59 @@
+import type { Scheduler } from './client-host.ts';
+import { serviceError } from './errors.ts';
+import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+
+/**
+ * Applies `timeout` and `signal` to a call without side effects, such as `status`. The work is not interrupted.
+ *
+ * @param what the name of the call, such as `handle.status`
+ * @param work receives the timeout in milliseconds
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_CANCELLED, TROUPE_SERVICE_TIMEOUT, and the errors of `work`
+ */
+export async function limitedCall<T>(
+  scheduler: Pick<Scheduler, 'after'>,
+  what: string,
+  options: RequestOptions,
+  work: (timeout: number) => Promise<T>,
+): Promise<T> {
+  checkRequestOptions(what, options);
+  const { timeout = TIMEOUT_DEFAULT, signal } = options;
+  const cancelled = (): Error =>
+    serviceError('TROUPE_SERVICE_CANCELLED', `${what} was cancelled by its signal.`, {}, signal?.reason);
+  if (signal?.aborted === true) throw cancelled();
+  const { promise: givenUp, reject } = Promise.withResolvers<never>();
+  const onAbort = (): void => reject(cancelled());
+  const onTimeout = (): void =>
+    reject(serviceError('TROUPE_SERVICE_TIMEOUT', `${what} did not finish within ${timeout} ms.`, { timeout }));
+  const cancelTimer = timeout === Infinity ? undefined : scheduler.after(timeout, onTimeout);
+  signal?.addEventListener('abort', onAbort);
+  try {
+    return await Promise.race([work(timeout), givenUp]);
+  } finally {
+    cancelTimer?.();
+    signal?.removeEventListener('abort', onAbort);
+  }
+}
+
+/** The longest wait for one member's status. @units milliseconds */
+const STATUS_MILLISECONDS = 1_000;
+
+/**
+ * Asks all members for their status. A member that does not answer within a second, or half of the timeout, has an error
+ * as its status.
+ *
+ * @throws (rejects) as `limitedCall` does
+ */
+export function memberStatuses<Id extends string, Status>(
+  scheduler: Pick<Scheduler, 'after'>,
+  ids: Iterable<Id>,
+  options: RequestOptions,
+  ask: (id: Id, timeout: number) => Promise<Status | Error>,
+): Promise<Map<Id, Status | Error>> {
+  return limitedCall(scheduler, 'handle.status', options, async (timeout) => {
+    const each = Math.max(1, Math.min(STATUS_MILLISECONDS, timeout / 2));
+    const entry = async (id: Id): Promise<[Id, Status | Error]> => [id, await ask(id, each).catch(asError)];
+    return new Map(await Promise.all([...ids].map(entry)));
+  });
+}
+
+const asError = (error: unknown): Error => (error instanceof Error ? error : new Error(String(error)));

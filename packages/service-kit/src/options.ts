@@ -1,0 +1,89 @@
+/** Validation of the options that services share. Every check covers the type as well as the range. */
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { ClientHost } from './client-host.ts';
+import { checkStorage, mustBeName, type PlacementOptions, type StorageOption } from './groups/placement.ts';
+
+/** The option that names a service. */
+export interface NameOptions {
+  /** The name of the service, in the system and in its stores. */
+  readonly name?: string;
+  /** @deprecated Use `name`. */
+  readonly cluster?: string;
+}
+
+/** The option that keeps a service private to one process of a cluster. */
+export interface LocalOptions {
+  /**
+   * In a cluster, runs the service for this process alone. It then excludes nothing that other processes do.
+   *
+   * @default false
+   */
+  readonly local?: boolean;
+}
+
+/**
+ * Rejects unknown options of the function named `caller`, and returns the name of the service.
+ *
+ * @param known the options besides `name`. List `cluster` to accept that spelling of the name too.
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function serviceName(
+  caller: string,
+  options: NameOptions,
+  known: readonly string[],
+  defaultName: string | undefined,
+): string {
+  mustHaveOnly(caller, options, ['name', ...known]);
+  const { cluster, name = cluster === undefined ? defaultName : cluster } = options;
+  mustBeName(options.name === undefined && cluster !== undefined ? 'cluster' : 'name', name);
+  if (cluster !== undefined && cluster !== name) throw optionInvalid('cluster', `absent or '${name}'`, cluster);
+  return name as string;
+}
+
+/**
+ * Validates a `StorageOption` of a service that creates its store on first use unless `create` is false.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function createdOnFirstUse(storage: StorageOption): StorageOption {
+  checkStorage(storage);
+  return storage === 'memory' ? storage : { directory: storage.directory, create: storage.create ?? true };
+}
+
+/**
+ * Keeps a service that promises exclusion from being private to one process of a cluster by accident.
+ *
+ * @param consequence what would go wrong, such as 'two processes could hold the same lock'
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function mustSpanCluster(
+  host: Pick<ClientHost, 'process'>,
+  { processes, local = false }: PlacementOptions & LocalOptions,
+  consequence: string,
+): void {
+  mustBeBoolean('local', local);
+  if (local && processes !== undefined) throw optionInvalid('local', "false when 'processes' is given", local);
+  if (host.process === undefined || local || processes !== undefined) return;
+  const expected = `the processes that run the service, because in a cluster ${consequence} (or set local: true)`;
+  throw optionInvalid('processes', expected, processes);
+}
+
+/**
+ * Validates an integer from `min` to `max`.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function mustBeInteger(option: string, value: unknown, min: number, max?: number): void {
+  if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= (max ?? Infinity)) return;
+  const atLeast = min === 1 ? 'a positive integer' : `an integer of at least ${min}`;
+  throw optionInvalid(option, max === undefined ? atLeast : `an integer from ${min} to ${max}`, value);
+}
+
+/**
+ * Validates a boolean.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function mustBeBoolean(option: string, value: unknown): void {
+  if (typeof value !== 'boolean') throw optionInvalid(option, 'true or false', value);
+}

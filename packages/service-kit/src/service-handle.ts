@@ -1,0 +1,111 @@
+/** The life cycle that every service shares: `start`, `attach`, `status` and `close`. */
+import { isRef, optionInvalid, type Ref, System } from '@troupe/actors';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
+import { cachedClient } from './client-cache.ts';
+import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
+import type { GroupName } from './groups/member-actors.ts';
+import { Lifetime } from './lifetime.ts';
+import type { RequestOptions } from './request-options.ts';
+
+/** The base of every handle that `start` and `attach` return. */
+export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable, Disposable {
+  /** The name of the service. */
+  readonly name: string;
+  readonly #lifetime: Lifetime;
+
+  constructor(lifetime: Lifetime) {
+    this.name = lifetime.name;
+    this.#lifetime = lifetime;
+  }
+
+  /** Reports the state of the service's members. It also answers while they have no quorum. */
+  abstract status(options?: RequestOptions): Promise<Status>;
+
+  /**
+   * Closes the handle, and stops the members that it started. A handle attached with an entity's `ctx` is shared by the
+   * entities of its node, and stays open.
+   */
+  async close(): Promise<void> {
+    if (!this.#lifetime.isShared) await this.#lifetime.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Begins to close the handle, without waiting. Use `await using` for a handle from `start`. */
+  [Symbol.dispose](): void {
+    this.close().catch((err: unknown) =>
+      this.#lifetime.host.log.warn({ name: this.name, err }, 'a handle failed to close'),
+    );
+  }
+}
+
+/**
+ * Runs the start of a service. If it fails, everything that `open` has added to the lifetime is released.
+ *
+ * @throws (rejects) the errors of `open`
+ */
+export async function startService<H>(
+  owner: ClientOwner,
+  { protocol, group }: GroupName,
+  open: (lifetime: Lifetime) => Promise<H>,
+): Promise<H> {
+  if (isEntityOwner(owner))
+    throw optionInvalid(`the owner of ${protocol}.start`, "a system or an actor's ctx", "an entity's ctx");
+  try {
+    return await opened(new Lifetime(clientHost(owner), group), open);
+  } catch (error) {
+    // A service's actors are named after it.
+    if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) throw error;
+    const message = `Cannot start '${group}': it already runs in this system. Use ${protocol}.attach, or choose another 'name'.`;
+    throw new TroupeError(error.code, message, { data: { ...error.data, cluster: group }, cause: error });
+  }
+}
+
+/**
+ * Opens a handle to a running service. A system gets a new handle from each call. An actor or an entity gets the same
+ * one until it closes, so it can attach in every handler and keeps no handle in its state.
+ *
+ * @param variant the definition and the options that distinguish handles to the same service, as JSON values
+ * @throws (rejects) the errors of `open`
+ */
+export async function attachService<H>(
+  owner: ClientOwner,
+  { protocol, group, variant }: GroupName & { readonly variant?: unknown },
+  open: (lifetime: Lifetime) => Promise<H>,
+): Promise<H> {
+  const host = clientHost(owner);
+  if (owner instanceof System) return await opened(new Lifetime(host, group), open);
+  return await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
+    const lifetime = new Lifetime(host, group, isEntityOwner(owner));
+    lifetime.onClose(forget);
+    return opened(lifetime, open);
+  });
+}
+
+async function opened<H>(lifetime: Lifetime, open: (lifetime: Lifetime) => Promise<H>): Promise<H> {
+  try {
+    return await open(lifetime);
+  } catch (error) {
+    await lifetime.close().catch(() => {});
+    throw error;
+  }
+}
+
+/**
+ * Checks that a service's actors run the caller's definition. Across processes, definitions are identified by name.
+ *
+ * @param option the option that holds the definition
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function mustRunDefinition(
+  host: Pick<ClientHost, 'isRemote'>,
+  actors: Iterable<Ref<unknown>>,
+  option: string,
+  { key, name }: { readonly key: string; readonly name: string },
+): void {
+  for (const ref of actors)
+    if (isRef(ref) && (host.isRemote(ref) ? ref.interface.name !== name : ref.interface.key !== key))
+      throw optionInvalid(option, `the definition that ${ref} runs, ${ref.interface.key}`, key);
+}

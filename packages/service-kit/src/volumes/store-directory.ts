@@ -1,0 +1,88 @@
+/**
+ * Decides whether a directory holds a service's store, or may get a new one. Stored data is never silently replaced by
+ * an empty store.
+ */
+import { join } from 'node:path';
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ClientHost } from '../client-host.ts';
+import type { GroupName } from '../groups/member-actors.ts';
+import { removeDurably, writeDurably } from './durable-file.ts';
+
+/** The argument of `prepareDirectory`. */
+export interface DirectoryPlan extends GroupName {
+  /** `create` defaults to true. */
+  readonly storage: { readonly directory: string; readonly create?: boolean };
+  /** The file or volume in the directory that is created last, so that its presence shows a complete store. */
+  readonly lastPart: string;
+  /** Whether another name in the directory forbids a new store. The stores of other services always do. */
+  readonly isForeign?: (name: string) => boolean;
+  /** The error code for a directory that holds other data. */
+  readonly foreign: ErrorCode;
+  /** The error code for a missing store that may not be created. @default 'TROUPE_STORAGE_MISSING' */
+  readonly missing?: ErrorCode;
+}
+
+/** A directory that holds a service's store, or is ready for one. */
+export interface PreparedDirectory {
+  /** The absolute path. */
+  readonly path: string;
+  /** Whether the caller must create the store. A killed start may have left parts of it, which the caller completes. */
+  readonly isNew: boolean;
+  /** Call it when the store is complete, and before it acknowledges a write. It does nothing for an existing store. */
+  created(): Promise<void>;
+}
+
+/** Exists while a store is being created, so that the next start recognizes the other files as its own. */
+const MARKER = '.troupe-creating';
+const MARKER_VERSION = 1;
+/** The files that identify a store whose volumes are in subdirectories. */
+const MANIFESTS: readonly string[] = ['store.json', 'transactions.json'];
+
+/**
+ * Checks the directory of a service that is not a single group. See `prepareGroup` for groups.
+ *
+ * @throws (rejects) the `foreign` and `missing` codes, TROUPE_STORAGE_FULL, TROUPE_STORAGE_FAILED
+ */
+export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): Promise<PreparedDirectory> {
+  const { disk } = host;
+  const { protocol, group, storage, lastPart, isForeign = () => false } = plan;
+  const path = disk.resolve(storage.directory);
+  const marker = join(path, MARKER);
+  const names = await disk.list(path);
+  if (names.includes(lastPart)) {
+    if (names.includes(MARKER)) await removeDurably(disk, marker);
+    return { path, isNew: false, created: async () => {} };
+  }
+  const begun = `${JSON.stringify({ version: MARKER_VERSION, protocol })}\n`;
+  const isResumed = names.includes(MARKER) && new TextDecoder().decode(await disk.readFile(marker)) === begun;
+  const stores = await storesIn(host, path);
+  const isOwn = (name: string): boolean => name.startsWith(MARKER) || name === 'lost+found';
+  const found = isResumed ? [] : names.filter((name) => stores.includes(name) || (!isOwn(name) && isForeign(name)));
+  if (found.length > 0) {
+    const message = `Cannot create the store of '${group}' in ${path}: it has no ${lastPart}, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.`;
+    throw new TroupeError(plan.foreign, message, { data: { path, found }, kind: 'invalid' });
+  }
+  if (storage.create === false) {
+    const message = `There is no store of '${group}' in ${path}, and storage.create is false. Check the path and the mount. To create a new store, start once with create: true.`;
+    throw new TroupeError(plan.missing ?? 'TROUPE_STORAGE_MISSING', message, { data: { path } });
+  }
+  await writeDurably(disk, marker, begun);
+  return {
+    path,
+    isNew: true,
+    async created() {
+      await removeDurably(disk, marker);
+      logCreated(host, plan, path);
+    },
+  };
+}
+
+/** Lists the volumes and manifests in a directory. */
+export async function storesIn({ disk }: Pick<ClientHost, 'disk'>, directory: string): Promise<string[]> {
+  const manifests = (await disk.list(directory)).filter((name) => MANIFESTS.includes(name));
+  return [...(await disk.volumesIn(directory)), ...manifests];
+}
+
+export function logCreated({ log }: Pick<ClientHost, 'log'>, { protocol, group }: GroupName, path: string): void {
+  log.info({ service: protocol, name: group, path }, 'created a new, empty store');
+}
