@@ -1,1 +1,9 @@
-export * from '@troupe/nats/testing';
+export {
+  hasNatsServer,
+  type LoopbackProxy,
+  type NatsBroker,
+  type NatsBrokerOptions,
+  type NatsServer,
+  startNats,
+  startProxy,
+} from '@troupe/nats/testing';

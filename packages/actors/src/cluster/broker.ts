@@ -51,7 +51,7 @@ export interface BrokerConnection {
   /** The limits and features of the server. */
   readonly info: BrokerInfo;
   /**
-   * Sends a message to the subscribers on other connections. The message is dropped without an error while the
+   * Sends a message to the subscribers on other connections. The message may be dropped without an error while the
    * connection is down or closed. The caller must not change `data` afterwards.
    *
    * @throws if the connection is up and `data` is larger than `info.maxPayload`

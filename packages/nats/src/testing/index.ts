@@ -1,2 +1,3 @@
 export { hasNatsServer, type NatsBroker, type NatsBrokerOptions, type NatsServer, startNats } from './broker.ts';
+export { BROKER_CASES, type BrokerCase, type BrokerFixture } from './broker-cases.ts';
 export { type LoopbackProxy, startProxy } from './proxy.ts';
