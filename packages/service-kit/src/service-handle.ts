@@ -68,15 +68,16 @@ export async function startService<H>(
  * one until it closes, so it can attach in every handler and keeps no handle in its state.
  *
  * @param variant the definition and the options that distinguish handles to the same service, as JSON values
+ * @param isCached gives a system the same handle too, for a released call whose handle needed no closing
  * @throws (rejects) the errors of `open`
  */
 export async function attachService<H>(
   owner: ClientOwner,
-  { protocol, group, variant }: GroupName & { readonly variant?: unknown },
+  { protocol, group, variant, isCached }: GroupName & { readonly variant?: unknown; readonly isCached?: boolean },
   open: (lifetime: Lifetime) => Promise<H>,
 ): Promise<H> {
   const host = clientHost(owner);
-  if (owner instanceof System) return await opened(new Lifetime(host, group), open);
+  if (owner instanceof System && isCached !== true) return await opened(new Lifetime(host, group), open);
   return await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
     const lifetime = new Lifetime(host, group, isEntityOwner(owner));
     lifetime.onClose(forget);
