@@ -1,4 +1,4 @@
-/** Data stored by release 0.1.0 opens whole. `record-release.ts` shows what each sample holds. */
+/** Raft stores, schedules and histories of every release open whole. `record/main.ts` shows what each sample holds. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -8,22 +8,11 @@ import { createSystem, type RefOf } from 'troupe';
 import * as raft from 'troupe/raft';
 import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import files from './0.1.0/files.json' with { type: 'json' };
 import { type Counter, Store } from './fixtures/definitions.ts';
+import { inThisCheckout } from './fixtures/installations.ts';
 import { troupe } from './fixtures/troupe.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
-const sample = (name: string) => fileURLToPath(new URL(`./0.1.0/${name}`, import.meta.url));
-let folder: string;
-
-beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'compatibility-'));
-  for (const [path, packed] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, path)), { recursive: true });
-    writeFileSync(join(folder, path), gunzipSync(Buffer.from(packed, 'base64')));
-  }
-});
-afterAll(() => rmSync(folder, { recursive: true }));
 
 async function expectRecordedKeys(cluster: string, directory: string) {
   await using system = await createSystem();
@@ -39,7 +28,19 @@ async function expectRecordedKeys(cluster: string, directory: string) {
   expect(await store.put('new', 1)).toBe(43);
 }
 
-describe('release 0.1.0', () => {
+describe.each(['7ebfb54d', '0565a5db'])('release %s', (release) => {
+  const sample = (name: string) => fileURLToPath(new URL(`./${release}/${name}`, import.meta.url));
+  let folder: string;
+
+  beforeAll(() => {
+    folder = mkdtempSync(join(tmpdir(), 'compatibility-'));
+    for (const [path, packed] of Object.entries<string>(JSON.parse(readFileSync(sample('files.json'), 'utf8')))) {
+      mkdirSync(dirname(join(folder, path)), { recursive: true });
+      writeFileSync(join(folder, path), gunzipSync(Buffer.from(packed, 'base64')));
+    }
+  });
+  afterAll(() => rmSync(folder, { recursive: true }));
+
   it.each(['store', 'crashed-store'])('opens a compacted three-member Raft %s', async (name) => {
     await expectRecordedKeys('Store', join(folder, name));
   });
@@ -51,9 +52,8 @@ describe('release 0.1.0', () => {
   });
 
   it('restores a system snapshot that names modules of Troupe which have moved', async () => {
-    const fixtures = new URL('./fixtures/', import.meta.url).href;
     const stored = decodeSnapshot(readFileSync(join(folder, 'system-snapshot')));
-    const restore = relocateSnapshot(stored, (url) => url.replace(/^file:\/\/\/app\/(?=definitions)/, fixtures));
+    const restore = relocateSnapshot(stored, inThisCheckout);
     await using system = await createSystem({ nodes: 3, restore });
     const counter = await system.whereis<RefOf<typeof Counter>>('counter');
     expect(await counter?.ask.add(1)).toBe(42);

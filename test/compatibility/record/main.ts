@@ -1,9 +1,19 @@
 /**
- * `node test/compatibility/record-release.ts FOLDER` records a release's public names and samples of its stored data.
+ * `node test/compatibility/record/main.ts FOLDER` records a release's public names and samples of its stored data.
  * Run it in a checkout of that release. Never regenerate a folder with later code: the tests would prove nothing.
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, globSync, mkdirSync, mkdtempDisposableSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempDisposableSync,
+  readFileSync,
+  realpathSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -12,12 +22,15 @@ import { HistoryRecorder, writeHistory } from 'troupe/check';
 import { MachineIds } from 'troupe/clocks';
 import * as raft from 'troupe/raft';
 import { encodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
-import { exportedNames } from './exported-names.ts';
-import { Counter, Store } from './fixtures/definitions.ts';
+import { exportedNames } from '../exported-names.ts';
+import { Counter, Store } from '../fixtures/definitions.ts';
+import { packSample } from '../fixtures/samples.ts';
+import { recordSnapshots } from './snapshots.ts';
 
 const [output] = process.argv.slice(2);
-if (output === undefined) throw new Error('Name the output folder: node record-release.ts FOLDER');
-mkdirSync(output, { recursive: true });
+if (output === undefined) throw new Error('Name the output folder: node main.ts FOLDER');
+const samples = join(output, 'samples');
+mkdirSync(samples, { recursive: true });
 using scratch = mkdtempDisposableSync(join(tmpdir(), 'release-'));
 const nodes = ['n1', 'n2', 'n3'];
 
@@ -82,6 +95,32 @@ function history(): string {
   return writeHistory(recorder.events);
 }
 
+const BOTH_ENDINGS = ['paxos', 'pbft', 'dht', 'transactions', 'commit', 'locks', 'saga-local', 'entities-embedded'];
+const SERVICE_SAMPLES = {
+  closed: [...BOTH_ENDINGS, 'entities-postgres', 'cluster'],
+  killed: [...BOTH_ENDINGS, 'raft-creation', 'saga-replicated', 'entities-raft'],
+};
+
+/** Keeps a sample that exists, so that samples can be added later. */
+async function recordSample(name: string, write: (directory: string) => unknown): Promise<void> {
+  if (existsSync(join(samples, `${name}.json`))) return;
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'sample-'));
+  await write(folder.path);
+  const localPaths = [folder.path, process.cwd(), realpathSync('packages')];
+  packSample(folder.path, join(samples, `${name}.json`), localPaths);
+}
+
+function recordService(service: string, ending: string, directory: string): void {
+  const args = [join(import.meta.dirname, 'sample.ts'), service, join(directory, 'data'), ending];
+  const { status, signal } = spawnSync(process.execPath, args, { stdio: 'inherit' });
+  if (ending === 'killed' ? signal !== 'SIGKILL' : status !== 0)
+    throw new Error(`Cannot record ${service}, ${ending}.`);
+}
+
+for (const [ending, services] of Object.entries(SERVICE_SAMPLES))
+  for (const service of services)
+    await recordSample(`${service}-${ending}`, (directory) => recordService(service, ending, directory));
+await recordSample('system-snapshots', recordSnapshots);
 await recordStore();
 await recordSystemSnapshot();
 const files = globSync('**', { cwd: scratch.path }).filter((path) => statSync(join(scratch.path, path)).isFile());

@@ -1,0 +1,124 @@
+/**
+ * `node sample.ts SERVICE DIRECTORY closed|killed` writes the data of one service. It then closes the service, or sends
+ * itself SIGKILL. `../services.test.ts` expects exactly these values.
+ */
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setImmediate, setTimeout } from 'node:timers/promises';
+import type { System } from 'troupe';
+import { startNats } from 'troupe/nats/testing';
+import * as paxos from 'troupe/paxos';
+import * as pbft from 'troupe/pbft';
+import { startPostgres } from '../../entity/postgres.fixture.ts';
+import { Account } from '../fixtures/service-definitions.ts';
+import * as services from '../fixtures/services.ts';
+
+const [service = '', directory = '', ending] = process.argv.slice(2);
+const { RICH_VALUE } = services;
+/** The killed key-value stores are compacted. The closed ones have the default settings, which stores record. */
+const isCompacted = ending === 'killed';
+await using owned = new AsyncDisposableStack();
+const system = owned.use(await services.quietSystem());
+
+/** Makes 24 changes. A log is compacted after 4 MiB. */
+async function writeKeys(
+  store: Record<'put', (key: string, value: never) => unknown> & { delete(key: string): unknown },
+) {
+  await store.put('before', RICH_VALUE as never);
+  await store.put('deleted', 1 as never);
+  for (let index = 0; index < 20; index++) await store.put('filler', 'x'.repeat(isCompacted ? 262_144 : 1) as never);
+  await store.put('filler', 'last' as never);
+  await store.delete('deleted');
+}
+
+async function writeSagas(isReplicated: boolean): Promise<void> {
+  const sagas = owned.use(await services.startSagas(system, directory, isReplicated, true));
+  await sagas.run({ item: 'tea', note: RICH_VALUE }, { id: 'completed' });
+  await sagas.run({ item: 'gold' }, { id: 'compensated' });
+  await sagas.begin({ item: 'coffee' }, { id: 'unfinished' });
+  while ((await sagas.get('unfinished'))?.steps[1]?.status !== 'running') await setTimeout(10);
+}
+
+async function writeAccounts(owner: System): Promise<void> {
+  await owner.entity(Account, 'änn').ask.deposit(500, { requestId: 'first' });
+  await owner.entity(Account, 'änn').ask.deposit(20);
+  await owner.entity(Account, 'änn').ask.annotate(RICH_VALUE);
+  await owner.entity(Account, 'bob').ask.depositLater({ cents: 7, delay: 30_000 });
+}
+
+const WRITERS: Record<string, () => Promise<unknown>> = {
+  /** Returns during the first start, when the marker exists and only some stores do. */
+  async 'raft-creation'() {
+    void services.startRaft(system, directory);
+    while (!existsSync(join(directory, 'n1'))) await setImmediate();
+    if (!existsSync(join(directory, 'n1.creating'))) throw new Error('The start finished too early. Record again.');
+  },
+  async paxos() {
+    await writeKeys(
+      owned.use(new paxos.KeyValueStore(owned.use(await services.startPaxos(system, directory, isCompacted, true)))),
+    );
+  },
+  async pbft() {
+    await pbft.writeKeys(join(directory, 'keys'), pbft.generateKeys({ nodes: Object.keys(services.replicas) }));
+    await writeKeys(
+      owned.use(new pbft.KeyValueStore(owned.use(await services.startPbft(system, directory, isCompacted, true)))),
+    );
+  },
+  async dht() {
+    const store = owned.use(await services.startDht(system, directory));
+    await writeKeys(store);
+    await store.put('strong:key', RICH_VALUE);
+  },
+  async transactions() {
+    const store = owned.use(await services.startTransactions(system, directory));
+    await store.put('deleted', 1);
+    await store.transaction(async (tx) => {
+      for (const [index, key] of [...'abcd'].entries()) tx.put(key, index);
+      tx.put('rich', RICH_VALUE);
+      tx.delete('deleted');
+    });
+  },
+  async commit() {
+    const coordinator = owned.use(await services.startCommit(system, directory));
+    const { id } = await coordinator.run({ payments: { cents: 500 } }, { timeout: 2_000 });
+    writeFileSync(join(directory, '..', 'transaction-id.json'), JSON.stringify(id));
+  },
+  async locks() {
+    const locks = owned.use(await services.startLocks(system, directory));
+    await locks.unlock(await locks.lock('released'));
+    await locks.lock('held', { owner: 'ann', ttl: 2 ** 31 - 1, autoRenew: false, metadata: { job: 7 } });
+  },
+  'saga-local': () => writeSagas(false),
+  'saga-replicated': () => writeSagas(true),
+  async 'entities-embedded'() {
+    await services.startAccounts(system, { directory });
+    await writeAccounts(system);
+  },
+  async 'entities-raft'() {
+    await services.startAccounts(system, { raft: { nodes: services.nodes, storage: { directory } } });
+    await writeAccounts(system);
+  },
+  async 'entities-postgres'() {
+    await using server = await startPostgres();
+    await using own = await services.quietSystem();
+    await services.startAccounts(own, { postgres: { connectionString: server.connectionString } });
+    await writeAccounts(own);
+    const dump = execFileSync('pg_dump', ['--inserts', '--no-owner', server.connectionString], { encoding: 'utf8' });
+    mkdirSync(directory);
+    // Keep the statements. Comments, psql commands and settings depend on the server's version.
+    writeFileSync(join(directory, 'dump.sql'), dump.replace(/^(--|\\|SET |SELECT pg_catalog|$).*\n/gm, ''));
+  },
+  async cluster() {
+    const broker = owned.use(await startNats());
+    const first = await services.startCluster(owned, broker.urls, directory);
+    await first.store.put('key', RICH_VALUE);
+    await first.table.put('key', RICH_VALUE);
+    await writeAccounts(first.system);
+  },
+};
+
+const write = WRITERS[service];
+if (write === undefined) throw new Error(`Expected one of ${Object.keys(WRITERS).join(', ')}, got '${service}'.`);
+await write();
+if (ending === 'killed') process.kill(process.pid, 'SIGKILL');

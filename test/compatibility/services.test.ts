@@ -1,0 +1,180 @@
+/** The stored data of every service of release 0565a5db opens whole. `record/sample.ts` shows what each sample holds. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import pg from 'pg';
+import type { System } from 'troupe';
+import type { TransactionId } from 'troupe/commit';
+import { hasNatsServer, startNats } from 'troupe/nats/testing';
+import * as paxos from 'troupe/paxos';
+import * as pbft from 'troupe/pbft';
+import * as raft from 'troupe/raft';
+import { describe, expect, it } from 'vitest';
+import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
+import { unpackSample } from './fixtures/samples.ts';
+import { Account, Ledger } from './fixtures/service-definitions.ts';
+import * as services from './fixtures/services.ts';
+
+const { RICH_VALUE, quietSystem } = services;
+const EVENTUALLY = { timeout: 120_000 };
+const FILLED = { before: RICH_VALUE, filler: 'last' };
+
+function unpack(name: string): Disposable & { readonly directory: string } {
+  const folder = unpackSample('0565a5db', name);
+  return { directory: join(folder.path, 'data'), [Symbol.dispose]: () => folder[Symbol.dispose]() };
+}
+
+async function expectKeys(store: paxos.KeyValueStore | pbft.KeyValueStore): Promise<void> {
+  const { entries } = await store.range();
+  expect(Object.fromEntries(entries.map(({ key, value }) => [key, value]))).toEqual(FILLED);
+  expect(await store.put('new', 1)).toBe(25);
+}
+
+async function expectSagas(name: string, isReplicated: boolean): Promise<void> {
+  using sample = unpack(name);
+  await using system = await quietSystem();
+  await using sagas = await services.startSagas(system, sample.directory, isReplicated, false);
+  expect(await sagas.get('completed')).toMatchObject({
+    status: 'completed',
+    data: { item: 'tea', note: RICH_VALUE },
+    results: { reserve: { item: 'tea', isOld: true }, pay: 'paid tea' },
+  });
+  expect(await sagas.get('compensated')).toMatchObject({
+    status: 'compensated',
+    failure: { message: 'card declined' },
+  });
+  // `isOld` shows that the first step was not run again.
+  expect((await sagas.wait('unfinished')).results).toEqual({
+    reserve: { item: 'coffee', isOld: true },
+    pay: 'paid coffee',
+  });
+  expect((await sagas.run({ item: 'milk' })).status).toBe('completed');
+}
+
+async function expectAccounts(system: System): Promise<void> {
+  const account = system.entity(Account, 'änn');
+  expect(await account.ask.deposit(500, { requestId: 'first', ...EVENTUALLY })).toBe(500);
+  expect(await account.ask.get()).toEqual({ cents: 520, note: RICH_VALUE });
+  expect(await account.ask.deposit(1)).toBe(521);
+  // The stored reminder is overdue.
+  await expect.poll(async () => (await system.entity(Account, 'bob').ask.get()).cents, EVENTUALLY).toBe(7);
+}
+
+describe.each(['closed', 'killed'])('release 0565a5db, %s', (ending) => {
+  it('opens a Paxos group', async () => {
+    using sample = unpack(`paxos-${ending}`);
+    await using system = await quietSystem();
+    await using handle = await services.startPaxos(system, sample.directory, ending === 'killed');
+    using store = new paxos.KeyValueStore(handle);
+    await expectKeys(store);
+  });
+
+  it('opens a PBFT group and its key files', async () => {
+    using sample = unpack(`pbft-${ending}`);
+    await using system = await quietSystem();
+    await using handle = await services.startPbft(system, sample.directory, ending === 'killed');
+    using store = new pbft.KeyValueStore(handle);
+    await expectKeys(store);
+  });
+
+  it('opens a DHT with a strong key', async () => {
+    using sample = unpack(`dht-${ending}`);
+    await using system = await quietSystem();
+    await using store = await services.startDht(system, sample.directory);
+    const entries = await Promise.all((await store.keys()).map(async (key) => [key, await store.get(key)]));
+    expect(Object.fromEntries(entries)).toEqual(FILLED);
+    expect(await store.get('strong:key')).toEqual(RICH_VALUE);
+    for (const key of ['filler', 'strong:key']) {
+      await store.put(key, 'new');
+      expect(await store.get(key)).toBe('new');
+    }
+  });
+
+  it('opens a transactional store', async () => {
+    using sample = unpack(`transactions-${ending}`);
+    await using system = await quietSystem();
+    await using store = await services.startTransactions(system, sample.directory);
+    const values = await Promise.all([...'abcd', 'rich', 'deleted'].map((key) => store.get(key)));
+    expect(values).toEqual([0, 1, 2, 3, RICH_VALUE, undefined]);
+    await store.transaction(async (tx) => {
+      for (const key of 'abcd') tx.put(key, ((await tx.get<number>(key)) as number) + 10);
+    });
+    expect(await Promise.all([...'abcd'].map((key) => store.get(key)))).toEqual([10, 11, 12, 13]);
+  });
+
+  it('finishes the commit that a participant log left open', async () => {
+    using sample = unpack(`commit-${ending}`);
+    const id: TransactionId = JSON.parse(readFileSync(join(sample.directory, '../transaction-id.json'), 'utf8'));
+    await using system = await quietSystem();
+    const ledger = await system.spawn(Ledger, undefined, { name: 'ledger' });
+    await using coordinator = await services.startCommit(system, sample.directory);
+    await expect.poll(() => ledger.ask.payments(), EVENTUALLY).toEqual([500]);
+    expect(await coordinator.outcome(id)).toBe('commit');
+    expect((await coordinator.run({ payments: { cents: 9 } })).id).toBeGreaterThan(id);
+    await expect.poll(() => ledger.ask.payments(), EVENTUALLY).toEqual([500, 9]);
+  });
+
+  it('opens a lock table, and continues its fencing tokens', async () => {
+    using sample = unpack(`locks-${ending}`);
+    await using system = await quietSystem();
+    await using locks = await services.startLocks(system, sample.directory);
+    // A clean close releases the locks of the handle.
+    const held = { token: 2, owner: 'ann', ttl: 2 ** 31 - 1, metadata: { job: 7 } };
+    expect(await locks.info('held')).toEqual(ending === 'killed' ? expect.objectContaining(held) : null);
+    expect((await locks.tryLock('released'))?.token).toBe(3);
+  });
+
+  it('opens a local saga log, and resumes its unfinished saga', () => expectSagas(`saga-local-${ending}`, false));
+
+  it('opens an embedded entity store', async () => {
+    using sample = unpack(`entities-embedded-${ending}`);
+    await using system = await quietSystem();
+    await services.startAccounts(system, { directory: sample.directory });
+    await expectAccounts(system);
+  });
+});
+
+describe('release 0565a5db', () => {
+  it('finishes the creation of a Raft group whose first start was killed', async () => {
+    using sample = unpack('raft-creation-killed');
+    const marker = join(sample.directory, 'n1.creating');
+    expect(existsSync(marker)).toBe(true);
+    await using system = await quietSystem();
+    await using handle = await services.startRaft(system, sample.directory);
+    using store = new raft.KeyValueStore(handle);
+    expect(await store.put('new', 1)).toBe(1);
+    expect(existsSync(marker)).toBe(false);
+  });
+
+  it('opens a replicated saga log, and resumes its unfinished saga', () => expectSagas('saga-replicated-killed', true));
+
+  it('opens a Raft entity store', async () => {
+    using sample = unpack('entities-raft-killed');
+    await using system = await quietSystem();
+    await services.startAccounts(system, { raft: { nodes: services.nodes, storage: { directory: sample.directory } } });
+    await expectAccounts(system);
+  });
+
+  it.skipIf(!hasPostgres)('opens PostgreSQL entity tables (needs PostgreSQL)', async () => {
+    using sample = unpack('entities-postgres-closed');
+    await using server = await startPostgres();
+    const postgres = { connectionString: server.connectionString };
+    const pool = new pg.Pool(postgres);
+    await pool.query(readFileSync(join(sample.directory, 'dump.sql'), 'utf8')).finally(() => pool.end());
+    await using system = await quietSystem();
+    await services.startAccounts(system, { postgres });
+    await expectAccounts(system);
+  });
+
+  it.skipIf(!hasNatsServer())('opens Raft, DHT and entity stores of three processes (needs nats-server)', async () => {
+    using sample = unpack('cluster-closed');
+    await using owned = new AsyncDisposableStack();
+    const broker = owned.use(await startNats());
+    const { system, store, table } = await services.startCluster(owned, broker.urls, sample.directory);
+    expect((await store.get('key'))?.value).toEqual(RICH_VALUE);
+    expect(await store.put('new', 1)).toBe(2);
+    expect(await table.get('key')).toEqual(RICH_VALUE);
+    await table.put('key', 'new');
+    expect(await table.get('key')).toBe('new');
+    await expectAccounts(system);
+  });
+});

@@ -1,0 +1,95 @@
+/**
+ * A system snapshot names each definition by its module URL, so moving one of Troupe's modules can break old snapshots.
+ * `record/snapshots.ts` shows what each snapshot holds. The release itself cannot read from a restored DHT or cache,
+ * and snapshots do not cover entities, so only their modules are checked.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createSystem, type System, type SystemSnapshot } from 'troupe';
+import * as commit from 'troupe/commit';
+import * as lock from 'troupe/lock';
+import * as membership from 'troupe/membership';
+import * as paxos from 'troupe/paxos';
+import * as pbft from 'troupe/pbft';
+import * as raft from 'troupe/raft';
+import * as saga from 'troupe/saga';
+import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
+import { afterAll, describe, expect, it } from 'vitest';
+import { Store } from './fixtures/definitions.ts';
+import { inThisCheckout } from './fixtures/installations.ts';
+import { unpackSample } from './fixtures/samples.ts';
+import { Checkout, PaxosStore, PbftStore } from './fixtures/service-definitions.ts';
+
+const sample = unpackSample('0565a5db', 'system-snapshots');
+afterAll(() => sample[Symbol.dispose]());
+
+const read = (file: string): SystemSnapshot =>
+  relocateSnapshot(decodeSnapshot(readFileSync(join(sample.path, file))), inThisCheckout);
+
+const restore = (service: string): Promise<System> =>
+  createSystem({ nodes: 'inline', logLevel: 'fatal', restore: read(`${service}.tarball`) });
+
+describe('a system snapshot of release 0565a5db', () => {
+  it.each(readdirSync(sample.path).filter((file) => file.includes('.')))(
+    '%s names modules that exist',
+    async (file) => {
+      const { definitions } = read(file);
+      expect(definitions).not.toEqual([]);
+      for (const { key } of definitions) {
+        const [url = '', name] = key.split('#');
+        expect(Object.values(await import(url)), url).toContainEqual(expect.objectContaining({ name }));
+      }
+    },
+  );
+
+  it.each([
+    ['raft', (system: System) => raft.attach(system, { machine: Store })],
+    ['paxos', (system: System) => paxos.attach(system, { machine: PaxosStore })],
+  ])('restores a %s group', async (service, attach) => {
+    await using system = await restore(service);
+    await using handle = await attach(system);
+    expect(await handle.read({ kind: 'get', key: 'a' })).toMatchObject({ entry: { value: 1 } });
+    expect(await handle.propose({ kind: 'put', key: 'b', value: 2 })).toMatchObject({ revision: 2 });
+  });
+
+  it('restores a pbft group', async () => {
+    await using system = await restore('pbft');
+    const keys = await pbft.readKeys(join(sample.path, 'keys'));
+    await using handle = await pbft.attach(system, { machine: PbftStore, keys });
+    expect(await handle.propose({ kind: 'put', key: 'b', value: 2 })).toMatchObject({ revision: 1 });
+  });
+
+  it('restores MachineIds', async () => {
+    await using system = await restore('machine-ids');
+    const { actors } = await system.snapshot();
+    expect(actors).toMatchObject([{ name: 'machine-ids', state: { free: [{ machine: 40 }, { machine: 41 }] } }]);
+  });
+
+  it('restores membership', async () => {
+    await using system = await restore('membership');
+    await using cluster = await membership.attach(system, { member: 'a' });
+    await cluster.until(() => cluster.holder('web')?.id === 'b');
+    expect(cluster.member('b')).toMatchObject({ role: 'web' });
+  });
+
+  it('restores locks', async () => {
+    await using system = await restore('locks');
+    await using locks = await lock.attach(system);
+    expect(await locks.info('a')).toMatchObject({ owner: 'ann', token: 1 });
+    expect((await locks.tryLock('b'))?.token).toBe(2);
+  });
+
+  it('restores a transactional store', async () => {
+    await using system = await restore('transactions');
+    await using store = await commit.attachStore(system);
+    expect(await store.get('a')).toBe(1);
+    await store.put('b', 2);
+    expect(await store.get('b')).toBe(2);
+  });
+
+  it('restores sagas', async () => {
+    await using system = await restore('saga');
+    const sagas = await saga.connect(system, { saga: Checkout });
+    expect(await sagas.get('a')).toMatchObject({ status: 'completed' });
+  });
+});
