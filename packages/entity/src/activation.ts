@@ -3,7 +3,7 @@
  * successful handler left. Handlers do not wait for saves: only their replies and sends do, in `outbox`.
  */
 
-import { actorError } from '@troupe/actors';
+import { actorError, type Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { CallContext } from './context.ts';
 import type { EntityType, Handler } from './define-entity.ts';
@@ -36,6 +36,7 @@ export interface Output {
 /** What an activation needs from its node. */
 export interface Surroundings {
   readonly kernel: BareKernel;
+  readonly context: Context | undefined;
   /** Called when the activation has added to its outbox. */
   onOutput(activation: Activation): void;
   /** Opens a stream, and returns its id. */
@@ -64,7 +65,7 @@ export class Activation {
   /** For each open stream, the function that wakes it after a save. */
   streams: Set<() => void> | undefined = undefined;
   usedAt = 0;
-  private readonly surroundings: Surroundings;
+  readonly surroundings: Surroundings;
   private state: unknown = undefined;
   private isWriting = false;
   /** The writes that wait for the running one. `next` is in reverse order, and `later` follows it. */

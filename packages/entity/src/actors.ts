@@ -5,11 +5,10 @@ import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
 import { type EntityType, findEntityType } from './define-entity.ts';
 import type { Member } from './placement.ts';
-import type { Answer, Call, HostShards, Lease } from './protocol.ts';
+import type { Answer, Call, Description, HostShards, Lease } from './protocol.ts';
 import { ShardHost } from './shard-host.ts';
 
-export interface HostSettings {
-  readonly definitions: readonly { readonly url: string; readonly name: string }[];
+export interface HostSettings extends Description {
   readonly activeMax: number;
   readonly handoffTimeout: number;
 }
@@ -59,6 +58,7 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
     on: {
       start: ({ definitions, activeMax }, _none: undefined, ctx) => {
         const [{ kernel }, host] = [ctx.cell, hostOf(ctx)];
+        host.context = ctx;
         return replyLater(ctx, async () =>
           host.configure(await Promise.all(definitions.map(({ url, name }) => loadType(kernel, url, name))), activeMax),
         );

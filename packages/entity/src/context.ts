@@ -1,7 +1,8 @@
 /** The `ctx` argument of an entity's handlers. */
 
-import { type EntitySource, mustHaveOnly, optionInvalid, type Topic } from '@troupe/actors';
+import { type Context, type EntitySource, mustHaveOnly, optionInvalid, type Topic } from '@troupe/actors';
 import { type ActorLogger, actorLogger, Topics } from '@troupe/actors/host';
+import type { EntityOwner } from '@troupe/service-kit';
 import type { Activation } from './activation.ts';
 import { entityError, nameOf } from './errors.ts';
 import type { OutputGate } from './output-gate.ts';
@@ -17,8 +18,8 @@ export interface ReminderOptions {
   readonly name?: string;
 }
 
-/** Gives an entity's handler access to its key, reminders, other entities and time. */
-export interface EntityContext<S = unknown> {
+/** Gives an entity's handler access to its key, reminders, other entities and time. Pass it to `attach` to use a service. */
+export interface EntityContext<S = unknown> extends EntityOwner {
   /** The entity's key. */
   readonly key: string;
   /** The name of the node that the entity is on. */
@@ -88,6 +89,10 @@ export class CallContext implements EntityContext {
 
   get key(): string {
     return this.#activation.key;
+  }
+
+  get hostContext(): Context {
+    return this.#activation.surroundings.context as Context;
   }
 
   get node(): string {

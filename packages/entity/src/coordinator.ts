@@ -13,7 +13,7 @@ import { stopped } from './errors.ts';
 import { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
 import { ALL_SHARDS, type Member, processOf } from './placement.ts';
-import type { Lease, RouteTable } from './protocol.ts';
+import type { Description, Lease, NodeLoad, RouteTable } from './protocol.ts';
 import { ReminderClock } from './reminder-clock.ts';
 import type { EntityChange, EntityStore } from './store/entity-store.ts';
 import { within } from './waiting.ts';
@@ -25,6 +25,9 @@ const RETRY = 200;
 const ROUND_PERIOD = 1_000;
 /** The time that a node or peer gets to answer, beyond its handoff. */
 const GRACE = 1_000;
+/** How long `start` waits for the quorum of a replicated store, and `close` for other processes to take the shards. */
+const QUORUM_WAIT = 2_000;
+const LEAVE_WAIT = 10_000;
 
 /** A shard that this process should own, with the process that owns it now. */
 interface Wanted {
@@ -36,7 +39,7 @@ export class Coordinator implements Coordinating, KernelListener {
   readonly store: EntityStore;
   readonly local: LocalShards;
   private readonly kernel: BareKernel;
-  private readonly handoffTimeout: number;
+  private readonly settings: HostSettings;
   private readonly peers: Peers | undefined;
   private readonly reminders: ReminderClock;
   private readonly parent = Promise.withResolvers<Context>();
@@ -48,11 +51,14 @@ export class Coordinator implements Coordinating, KernelListener {
   private failure: unknown = undefined;
   private phase: 'starting' | 'running' | 'leaving' | 'stopped' = 'starting';
   private leaving: Promise<void> | undefined = undefined;
+  private closingStore: Promise<void> | undefined = undefined;
+  /** Whether the store needs other processes, and has not answered yet. */
+  private awaitsQuorum = false;
 
   constructor(kernel: BareKernel, store: EntityStore, settings: HostSettings, peers: Peers | undefined) {
     this.kernel = kernel;
     this.store = store;
-    this.handoffTimeout = settings.handoffTimeout;
+    this.settings = settings;
     this.peers = peers;
     this.local = new LocalShards(kernel, settings);
     this.reminders = new ReminderClock(kernel, store, () => [...this.local.owned.keys()]);
@@ -62,21 +68,44 @@ export class Coordinator implements Coordinating, KernelListener {
     this.parent.resolve(ctx);
   }
 
-  /** Starts a host on every node and takes this process's first shards. @throws the errors of loading and of the store */
-  async start(): Promise<void> {
+  /**
+   * Starts a host on every node and takes this process's first shards.
+   *
+   * @param needsQuorum whether the store needs other processes, which may start much later
+   * @throws the errors of loading, and of a store that needs no quorum
+   */
+  async start(needsQuorum: boolean): Promise<void> {
+    this.awaitsQuorum = needsQuorum;
     const parent = await this.parent.promise;
     this.kernel.events.listen(this);
     await Promise.all([0, ...this.kernel.nodes.othersUp()].map((node) => this.local.addHost(parent, node)));
     await this.peers?.start(() => this.queueRound());
     this.phase = 'running';
-    await this.inTurn(() => this.round());
+    const round = this.inTurn(() => this.round());
+    if (needsQuorum) return await within(this.kernel, QUORUM_WAIT, round);
+    await round;
     if (this.failure !== undefined) throw this.failure;
   }
 
   /** Called when the hosts have stopped. */
   async stop(): Promise<void> {
     this.onStopping();
-    await this.store.close();
+    await (this.closingStore ??= this.store.close());
+  }
+
+  /** Hands the shards to other processes, and stops taking new ones. */
+  async beforeClose(): Promise<void> {
+    await this.beforeStop(0, LEAVE_WAIT);
+    this.onStopping();
+  }
+
+  describe(): Description | undefined {
+    const { name, definitions } = this.settings;
+    return this.closingStore === undefined ? { name, definitions } : undefined;
+  }
+
+  nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>> {
+    return this.local.load(timeout);
   }
 
   onStopping(): void {
@@ -179,6 +208,9 @@ export class Coordinator implements Coordinating, KernelListener {
     timers.cancel(this.timer);
     let delay = this.peers === undefined ? undefined : ROUND_PERIOD;
     try {
+      // A claim that waited for the quorum would take the shards of the processes that have just returned.
+      if (this.awaitsQuorum) await this.store.epochs([]);
+      this.awaitsQuorum = false;
       await this.peers?.refresh();
       const wanted = await this.wanted();
       await this.take(wanted.filter(({ owner }) => owner === undefined).map(({ shard }) => shard));
@@ -188,7 +220,10 @@ export class Coordinator implements Coordinating, KernelListener {
       await this.take(moved);
       if (moved.length > 0) this.queueRound();
     } catch (err) {
-      if (this.failure === undefined) host.log.error({ err }, 'entities cannot claim their shards');
+      if (this.failure === undefined && this.phase === 'running') {
+        if (this.awaitsQuorum) host.log.warn({ err }, 'entities are waiting for the other processes of their store');
+        else host.log.error({ err }, 'entities cannot claim their shards');
+      }
       this.failure = err;
       delay = RETRY;
     }
@@ -215,7 +250,7 @@ export class Coordinator implements Coordinating, KernelListener {
 
   /** Asks one peer after another for a few shards, and returns the first that are released. */
   private async requestFromPeer(wanted: readonly Wanted[]): Promise<readonly number[]> {
-    const timeout = 2 * this.handoffTimeout + 2 * GRACE;
+    const timeout = 2 * this.settings.handoffTimeout + 2 * GRACE;
     for (const { ref, status } of this.peers?.all ?? []) {
       const shards = wanted
         .flatMap(({ shard, owner }) => (owner === status.process ? [shard] : []))

@@ -1,10 +1,10 @@
 import { actorError } from '@troupe/actors';
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
 
 /** The error codes of entities, with their meanings and remedies. */
 export const ENTITY_ERRORS = {
   TROUPE_ENTITY_NOT_STARTED:
-    'Entities have not been started in this system, or this definition was not listed. Pass it to `startEntities` in every process.',
+    'Entities have not been started in this system, or this definition was not listed. Pass it to `entity.start` in every process.',
   TROUPE_ENTITY_OUTCOME_UNKNOWN:
     "The entity's node or process went down during the call, or the entity lost its shard. The change may or may not be saved. Read the state, or repeat the call with the same `requestId`.",
   TROUPE_ENTITY_TOO_LARGE:
@@ -30,10 +30,16 @@ export function entityError(
 
 export const stopped = (): Error => actorError('TROUPE_STOPPED', 'The entities have stopped.');
 
-export const notStarted = (): Error =>
+/** Marks the error of a call whose handler may have run. It keeps its code. */
+export function uncertain(error: unknown): unknown {
+  if (!isTroupeError(error)) return error;
+  return new TroupeError(error.code, error.message, { data: error.data, cause: error.cause, kind: 'outcome-unknown' });
+}
+
+export const notStarted = (name?: string): Error =>
   entityError(
     'TROUPE_ENTITY_NOT_STARTED',
-    'Entities have not been started. Call startEntities(system, options) first.',
+    `Entities ${name === undefined ? '' : `named '${name}' `}have not been started. Call entity.start(system, options) first.`,
   );
 
 /** Names an entity in a message, such as `Cart "user:1"`. */

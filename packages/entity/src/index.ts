@@ -7,8 +7,10 @@ export {
   type EntitySpec,
 } from './define-entity.ts';
 export { ENTITY_ERRORS } from './errors.ts';
+export type { Entities } from './handle.ts';
+export type { NodeLoad } from './protocol.ts';
 export type { EntityAsk, EntityAskOptions, EntityRef } from './ref.ts';
-export { type Entities, type EntitiesOptions, startEntities } from './start.ts';
+export { type AttachOptions, attach, type EntitiesOptions, type StartOptions, start, startEntities } from './start.ts';
 export type { DueEntity, EntityChange, EntityId, EntityStore } from './store/entity-store.ts';
 export { ENTITY_STORE_ERRORS } from './store/errors.ts';
 export { type EntityStoreOption, openStore as openEntityStore } from './store/open-store.ts';

@@ -4,7 +4,7 @@ import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
 import { EntityHost, type HostProtocol, type HostSettings } from './actors.ts';
 import { ALL_SHARDS, winnerOf } from './placement.ts';
-import type { HostMessage, HostRef, HostShards, Lease } from './protocol.ts';
+import type { HostMessage, HostRef, HostShards, Lease, NodeLoad } from './protocol.ts';
 
 type Host = HostRef & Ref<Pick<HostProtocol, 'start' | 'active'>>;
 
@@ -74,10 +74,13 @@ export class LocalShards {
   }
 
   /** Returns the number of active entities and of shards on each node. */
-  async load(): Promise<ReadonlyMap<string, { readonly active: number; readonly shards: number }>> {
+  async load(timeout = this.kernel.options.askTimeout): Promise<ReadonlyMap<string, NodeLoad | Error>> {
     const loads = [...this.hosts].map(async ([node, host]) => {
-      const active = await host.ask.active();
-      return [this.kernel.nodeName(node), { active, shards: this.on(node).length }] as const;
+      const load = await host.ask.active(undefined, { timeout }).then(
+        (active) => ({ active, shards: this.on(node).length }),
+        (error: Error) => error,
+      );
+      return [this.kernel.nodeName(node), load] as const;
     });
     return new Map(await Promise.all(loads));
   }

@@ -42,6 +42,9 @@ export interface RouteTable {
 
 /** From any node of a process to its main node. */
 export type CoordinatorMessage =
+  | { readonly op: 'entity-describe' }
+  | { readonly op: 'entity-status'; readonly timeout: number | undefined }
+  | { readonly op: 'entity-keys'; readonly type: string; readonly after: string | undefined; readonly limit: number }
   | { readonly op: 'entity-routes' }
   /** Answered with the records of the first ids, at least one. */
   | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
@@ -59,3 +62,17 @@ export type HostMessage =
   | { readonly op: 'entity-reroute' }
   /** The system is stopping, and must not wait for the streams that this node reads. */
   | { readonly op: 'entity-end-streams' };
+
+/** What the entity service of a process runs. */
+export interface Description {
+  readonly name: string;
+  readonly definitions: readonly { readonly url: string; readonly name: string }[];
+}
+
+/** The status of one node's entities. */
+export interface NodeLoad {
+  /** The number of entities in memory. */
+  readonly active: number;
+  /** The number of shards that the node serves. */
+  readonly shards: number;
+}

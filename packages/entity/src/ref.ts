@@ -1,6 +1,6 @@
 /** References to entities. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid, type Streams, type Tell } from '@troupe/actors';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid, type Streams, type Tell } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { Handler } from './define-entity.ts';
 import { currentGate } from './output-gate.ts';
@@ -12,6 +12,8 @@ import { StreamReader } from './stream-reader.ts';
 export interface EntityAskOptions {
   /** How long to wait for the reply, in milliseconds. @default the system's `askTimeout` */
   readonly timeout?: number;
+  /** Ends the wait. A call that was already sent may still take effect, and its error then has the kind `outcome-unknown`. */
+  readonly signal?: AbortSignal;
   /**
    * Makes the call safe to repeat. An entity saves the ids and replies of its last 64 such calls, and answers a repeated
    * one without running the handler. At most 128 characters. Beyond 256 KiB of replies, it keeps only the ids of the
@@ -52,8 +54,8 @@ export interface EntityRef<P> {
    * Sends a message, and resolves with the handler's return value once its changes are saved.
    *
    * @throws (rejects) The handler's error, after which nothing has changed.
-   * @throws (rejects) TROUPE_ASK_TIMEOUT, TROUPE_ENTITY_OUTCOME_UNKNOWN or TROUPE_ENTITY_STORE_UNAVAILABLE, after which
-   * the change may be saved.
+   * @throws (rejects) TROUPE_ASK_TIMEOUT, TROUPE_ASK_CANCELLED, TROUPE_ENTITY_OUTCOME_UNKNOWN or
+   * TROUPE_ENTITY_STORE_UNAVAILABLE. The kind is `outcome-unknown` if the change may be saved.
    */
   readonly ask: EntityAsk<P>;
   /**
@@ -155,7 +157,8 @@ function tell(target: Target, kind: string, payload: unknown): void {
 async function ask(target: Target, kind: string, payload: unknown, options?: EntityAskOptions): Promise<unknown> {
   if (options !== undefined) {
     mustBeObject('the options of an ask', options);
-    mustHaveOnly('an ask to an entity', options, ['timeout', 'requestId']);
+    mustHaveOnly('an ask to an entity', options, ['timeout', 'signal', 'requestId']);
+    mustBeSignal(options.signal);
   }
   const { timeout = target.kernel.options.askTimeout, requestId } = options ?? {};
   if (typeof timeout !== 'number' || !(timeout >= 0))
@@ -168,7 +171,7 @@ async function ask(target: Target, kind: string, payload: unknown, options?: Ent
   const request = { ...requestOf(target, kind, payload, timeout), requestId };
   const router = target.kernel.use(Router);
   router.mustHaveRoom(request);
-  return (await router.call(request)).value;
+  return (await router.call(request, options?.signal)).value;
 }
 
 function stream(

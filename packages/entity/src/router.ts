@@ -8,7 +8,7 @@
 import { actorError } from '@troupe/actors';
 import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
-import { entityError, nameOf, notStarted, stopped } from './errors.ts';
+import { entityError, nameOf, notStarted, stopped, uncertain } from './errors.ts';
 import { shardOf } from './placement.ts';
 import { type Answer, type CoordinatorMessage, type HostRef, Outcome, type RouteTable } from './protocol.ts';
 import { sleep, until } from './waiting.ts';
@@ -33,6 +33,7 @@ interface Pending {
   readonly request: Request;
   readonly serial: number;
   readonly deadline: number;
+  readonly signal: AbortSignal | undefined;
   readonly resolve: (reply: { readonly host: HostRef; readonly value: unknown }) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -88,18 +89,32 @@ export class Router implements KernelListener {
   }
 
   /** Resolves with the reply, and with the host that gave it. */
-  call(request: Request): Promise<{ readonly host: HostRef; readonly value: unknown }> {
+  call(request: Request, signal?: AbortSignal): Promise<{ readonly host: HostRef; readonly value: unknown }> {
+    if (signal?.aborted === true) return Promise.reject(cancelled(request, signal));
     if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
     const shard = shardOf(request.type, request.key);
     const lane = this.lanes.get(shard) ?? { shard, queue: [], inFlight: 0, used: undefined, bounced: undefined };
     this.lanes.set(shard, lane);
     this.pending++;
-    return new Promise((resolve, reject) => {
+    const answered = new Promise<{ readonly host: HostRef; readonly value: unknown }>((resolve, reject) => {
       const deadline = this.kernel.timers.now() + request.timeout;
-      lane.queue.push({ request, serial: this.serial++, deadline, resolve, reject });
+      lane.queue.push({ request, serial: this.serial++, deadline, signal, resolve, reject });
       // The sends must not belong to the calling actor, because they include other callers' messages.
       this.kernel.current.as(undefined, () => this.pump(lane));
     });
+    return signal === undefined ? answered : this.cancellable(lane, answered, signal);
+  }
+
+  /** Takes a call out of its queue when its signal aborts. The kernel cancels a call that has been sent. */
+  private cancellable<T>(lane: Lane, answered: Promise<T>, signal: AbortSignal): Promise<T> {
+    const cancel = (): void =>
+      this.failQueued(
+        lane,
+        (request) => cancelled(request, signal),
+        (pending) => pending.signal === signal,
+      );
+    signal.addEventListener('abort', cancel);
+    return answered.finally(() => signal.removeEventListener('abort', cancel));
   }
 
   /** Fetches the routes, and resolves when no call to a former owner is in flight. */
@@ -156,11 +171,17 @@ export class Router implements KernelListener {
     // Round the time left, because the kernel keeps one list of deadlines for each timeout value.
     const left = Math.ceil(Math.max(0, pending.deadline - this.kernel.timers.now()) / 100) * 100;
     const timeout = Math.min(pending.request.timeout, left);
+    const { signal } = pending;
     lane.inFlight++;
-    route.host.ask.call([route.epoch, type, key, kind, payload, requestId], { timeout }).then(
-      (answer) => this.onAnswer(lane, route, pending, answer),
-      (error: unknown) => this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
-    );
+    route.host.ask
+      .call(
+        [route.epoch, type, key, kind, payload, requestId],
+        signal === undefined ? { timeout } : { timeout, signal },
+      )
+      .then(
+        (answer) => this.onAnswer(lane, route, pending, answer),
+        (error: unknown) => this.onAnswer(lane, route, pending, this.answerOf(lane, route, pending.request, error)),
+      );
   }
 
   /** Interprets a failure to reach the host. */
@@ -169,8 +190,10 @@ export class Router implements KernelListener {
     if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) {
       // The owner may be hung, and may have been replaced.
       void this.fetch();
-      return [Outcome.Error, timedOut(request, error)];
+      return [Outcome.Error, uncertain(timedOut(request, error))];
     }
+    if (isTroupeError(error, 'TROUPE_ASK_CANCELLED') || isTroupeError(error, 'TROUPE_STOPPED'))
+      return [Outcome.Error, uncertain(error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
     this.invalidate(lane, route);
     const { type, key, kind } = request;
@@ -259,6 +282,11 @@ export class Router implements KernelListener {
 }
 
 function timedOut({ type, key, kind, timeout }: Request, cause?: unknown): Error {
-  const message = `${nameOf(type, key)} did not answer '${kind}' within ${timeout} ms. The call may still take effect.`;
+  const message = `${nameOf(type, key)} did not answer '${kind}' within ${timeout} ms. The call ${cause === undefined ? 'had no' : 'may still take'} effect.`;
   return actorError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause);
+}
+
+function cancelled({ type, key, kind }: Request, signal: AbortSignal): Error {
+  const message = `The call '${kind}' to ${nameOf(type, key)} was cancelled by its signal, and had no effect.`;
+  return actorError('TROUPE_ASK_CANCELLED', message, { type, key }, signal.reason);
 }

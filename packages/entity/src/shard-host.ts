@@ -1,11 +1,11 @@
 /** Serves one node's shards: it activates and passivates their entities, and hands shards back to the coordinator. */
 
-import { plainError } from '@troupe/actors';
+import { type Context, plainError } from '@troupe/actors';
 import type { BareKernel, DeferredReply, Timer } from '@troupe/actors/host';
 import { Activation, type Surroundings, type Work } from './activation.ts';
 import type { EntityType, Handler } from './define-entity.ts';
 import { EntityStreams } from './entity-streams.ts';
-import { entityError, nameOf } from './errors.ts';
+import { entityError, nameOf, uncertain } from './errors.ts';
 import { currentGate } from './output-gate.ts';
 import { shardOf } from './placement.ts';
 import { type Answer, type Call, type HostMessage, type Lease, Outcome } from './protocol.ts';
@@ -28,6 +28,8 @@ interface Shard {
 export class ShardHost implements Surroundings {
   readonly kernel: BareKernel;
   readonly streams: EntityStreams;
+  /** The context of this node's host actor, which owns the handles that entities attach. */
+  context: Context | undefined = undefined;
   private types: ReadonlyMap<string, EntityType> = new Map();
   private activeMax = 0;
   private readonly shards = new Map<number, Shard>();
@@ -66,6 +68,7 @@ export class ShardHost implements Surroundings {
   configure(types: readonly EntityType[], activeMax: number): void {
     this.types = new Map(types.map((type) => [type.name, type]));
     this.activeMax = this.trimAt = activeMax;
+    this.kernel.use(Router).readers ??= new Set();
   }
 
   /** Queues a call, which may come from another process. Its handler runs outside the turn of the receiving actor. */
@@ -75,7 +78,7 @@ export class ShardHost implements Surroundings {
     const type =
       isValid && (requestId === undefined || typeof requestId === 'string') ? this.types.get(name) : undefined;
     if (type === undefined) {
-      const message = `The entity type ${String(name).slice(0, 128)} was not passed to startEntities in the process that owns its shard.`;
+      const message = `The entity type ${String(name).slice(0, 128)} was not passed to entity.start in the process that owns its shard.`;
       return answer(reply, [Outcome.Error, entityError('TROUPE_ENTITY_NOT_STARTED', message)]);
     }
     const number = shardOf(name, key);
@@ -266,7 +269,8 @@ export class ShardHost implements Surroundings {
     this.closeShard(shard);
     for (const activation of shard.activations) {
       const started = [...this.saver.abandon(activation).map(({ work }) => work), ...activation.awaiting.splice(0)];
-      for (const work of started) work.answer([Outcome.Error, error ?? outcomeUnknown(activation, work)]);
+      for (const work of started)
+        work.answer([Outcome.Error, error === undefined ? outcomeUnknown(activation, work) : uncertain(error)]);
       this.remove(activation);
     }
     return this.shards.delete(lease[0]);

@@ -1,116 +1,170 @@
-/** Starts the entities of one process. */
+/** Starts the entities of one process, and attaches to them. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { optionInvalid, type System } from '@troupe/actors';
+import {
+  attachService,
+  type ClientOwner,
+  clientHost,
+  type Lifetime,
+  mustBeInteger,
+  PLACEMENT_OPTIONS,
+  type PlacementOptions,
+  pickPlacement,
+  type StorageOption,
+  serviceName,
+  startService,
+} from '@troupe/service-kit';
 import { EntityCoordinator, EntityHost } from './actors.ts';
 import { Coordinator } from './coordinator.ts';
 import { CoordinatorLink } from './coordinator-link.ts';
 import { type AnyEntityDefinition, findEntityType } from './define-entity.ts';
+import { notStarted } from './errors.ts';
+import { Entities } from './handle.ts';
 import { PEER_KEY, Peers } from './peers.ts';
-import { type EntityStoreOption, openStore } from './store/open-store.ts';
+import type { EntityStore } from './store/entity-store.ts';
+import { type EntityStoreOption, NAME_DEFAULT, openStore } from './store/open-store.ts';
+import type { PostgresStoreOptions } from './store/postgres-store.ts';
 
-/** Options of `startEntities`. */
-export interface EntitiesOptions {
+/** The options of `attach`. */
+export interface AttachOptions {
+  /** The name of the service. It also names the Raft group of a replicated store. @default 'entities' */
+  readonly name?: string;
+  /** Definitions that the service must run. */
+  readonly entities?: readonly AnyEntityDefinition[];
+}
+
+interface CommonOptions extends AttachOptions {
   /** The definitions whose entities this process may host. In a cluster, every process lists the same ones. */
   readonly entities: readonly AnyEntityDefinition[];
-  /** Where the entities are stored. */
-  readonly store: EntityStoreOption;
   /** The most entities that each node keeps in memory. Beyond it, the least recently used are passivated. @default 100000 */
   readonly activeMax?: number;
   /** How long a shard that is moving waits for its handlers, and again for its saves, in milliseconds. @default 1000 */
   readonly handoffTimeout?: number;
 }
 
-/** The running entities of a process. They stop with the system, after the actors that were spawned later. */
-export interface Entities {
-  /** Lists the keys that have a saved state, in the order of their UTF-16 code units. It activates no entity. */
-  keys(definition: AnyEntityDefinition): AsyncIterable<string>;
-  /** Resolves with the number of active entities and of shards on each node of this process, by node name. */
-  load(): Promise<ReadonlyMap<string, { readonly active: number; readonly shards: number }>>;
+/** The options of `start`. With `nodes` or `processes`, the store is a Raft group that has a member in each. */
+export interface StartOptions extends CommonOptions, PlacementOptions {
+  /** Where the entities are stored. A directory is created on first use, unless `create` is false. */
+  readonly storage: StorageOption | { readonly postgres: PostgresStoreOptions } | EntityStore;
 }
 
-const KEYS_PAGE = 1_000;
+/** @deprecated Use `StartOptions`. */
+export interface EntitiesOptions extends CommonOptions {
+  /** Where the entities are stored. */
+  readonly store: EntityStoreOption;
+}
+
+const OPTIONS = ['entities', 'storage', 'store', 'activeMax', 'handoffTimeout', ...PLACEMENT_OPTIONS];
 
 /**
  * Opens the store and starts hosting entities on the worker nodes, or on the main node if there are none. Call it once
- * in each process, before the first message to an entity.
+ * in each process, before the first message to an entity. Closing the handle stops the entities of this process.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_MODULE_LOAD, TROUPE_ENTITY_STORE_UNAVAILABLE, or a storage error.
  * @example
  * ```ts
- * const Visits = defineEntity(import.meta, 'Visits', { init: () => ({ count: 0 }), on: { add: (state) => ++state.count } });
- * await startEntities(system, { entities: [Visits], store: { directory: 'data/entities' } });
+ * import * as entity from 'troupe/entity';
+ *
+ * const Visits = entity.defineEntity(import.meta, 'Visits', { init: () => ({ count: 0 }), on: { add: (state) => ++state.count } });
+ * await using entities = await entity.start(system, { entities: [Visits], storage: { directory: 'data/entities' } });
  * console.log(await system.entity(Visits, 'home').ask.add());
  * ```
  */
-export async function startEntities(system: System, options: EntitiesOptions): Promise<Entities> {
-  validate(system, options);
-  const link = system.kernel.use(CoordinatorLink);
-  if (link.isUsed) throw optionInvalid('the number of calls of startEntities', '1 for each system', 2);
-  link.isUsed = true;
-  const { store, local } = await startCoordinator(system, options, link).catch((error: unknown) => {
-    link.isUsed = false;
+export async function start(system: System, options: StartOptions | EntitiesOptions): Promise<Entities> {
+  const name = serviceName('entity.start', options, OPTIONS, NAME_DEFAULT);
+  const { entities, activeMax = 100_000, handoffTimeout = 1_000 } = options;
+  mustBeDefinitions(entities);
+  mustBeInteger('activeMax', activeMax, 1);
+  if (!Number.isFinite(handoffTimeout) || handoffTimeout < 0)
+    throw optionInvalid('handoffTimeout', '0 ms or more', handoffTimeout);
+  const option = storeOf(options, name);
+  const raft = typeof option === 'object' && option !== null && 'raft' in option ? option.raft : undefined;
+  const isLocal = option === 'memory' || Object.hasOwn(option ?? {}, 'directory') || raft?.nodes !== undefined;
+  return await startService(system, { protocol: 'entity', group: name }, async (lifetime) => {
+    const { kernel, cluster } = system;
+    if (cluster !== undefined && isLocal)
+      throw optionInvalid(
+        'the entity store of a cluster',
+        "one that all processes share: use 'processes' or PostgreSQL",
+        option,
+      );
+    const link = kernel.use(CoordinatorLink);
+    if (link.isUsed)
+      throw optionInvalid('the number of running entity services', '1 for each system (use entity.attach)', 2);
+    link.isUsed = true;
+    lifetime.defer(() => void (link.isUsed = false));
+    await cluster?.allow(EntityHost, 'troupe.entity.Host');
+    await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
+    const store = await openStore(system, option);
+    const settings = { name, definitions: entities.map(({ url, name }) => ({ url, name })), activeMax, handoffTimeout };
+    const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster));
+    await run(lifetime, link, coordinator, raft?.processes !== undefined);
+    return new Entities(lifetime);
+  });
+}
+
+/** The same function as `start`, for a program that imports it by name. */
+export const startEntities: typeof start = start;
+
+async function run(
+  lifetime: Lifetime,
+  link: CoordinatorLink,
+  coordinator: Coordinator,
+  needsQuorum: boolean,
+): Promise<void> {
+  const { host } = lifetime;
+  // The coordinator's actor closes the store when it stops. This covers a spawn that fails.
+  lifetime.defer(() => coordinator.stop());
+  link.coordinator = coordinator;
+  try {
+    const options = { node: host.node, offer: PEER_KEY, restart: 'temporary' } as const;
+    host.runsUserCode(lifetime.own(await host.spawn(EntityCoordinator, undefined, options)));
+    await coordinator.start(needsQuorum);
+  } catch (error) {
+    await lifetime.close();
     link.coordinator = undefined;
     throw error;
-  });
-  return {
-    async *keys({ name }) {
-      let page = await store.keys(name, undefined, KEYS_PAGE);
-      for (; page.length > 0; page = await store.keys(name, page.at(-1), KEYS_PAGE)) yield* page;
-    },
-    load: () => local.load(),
-  };
+  }
+  lifetime.defer(() => (host.isEnded ? undefined : coordinator.beforeClose()));
 }
 
-async function startCoordinator(system: System, options: EntitiesOptions, link: CoordinatorLink): Promise<Coordinator> {
-  const { entities, activeMax = 100_000, handoffTimeout = 1_000 } = options;
-  const { kernel, cluster } = system;
-  await cluster?.allow(EntityHost, 'troupe.entity.Host');
-  await cluster?.allow(EntityCoordinator, 'troupe.entity.Coordinator');
-  const store = await openStore(system, options.store);
-  const settings = { definitions: entities.map(({ url, name }) => ({ url, name })), activeMax, handoffTimeout };
-  const coordinator = new Coordinator(kernel, store, settings, cluster && new Peers(system, cluster));
-  link.coordinator = coordinator;
-  const actor = await system
-    .spawn(EntityCoordinator, undefined, { node: kernel.name, offer: PEER_KEY, restart: 'temporary' })
-    .catch(async (error: unknown) => {
-      await store.close();
-      throw error;
-    });
-  await coordinator.start().catch(async (error: unknown) => {
-    await system.stop(actor);
-    throw error;
-  });
-  return coordinator;
+/**
+ * Opens another handle to the entities of this process. It is not needed for calls: use `system.entity` or `ctx.entity`.
+ *
+ * @throws (rejects) TROUPE_ENTITY_NOT_STARTED, or TROUPE_OPTION_INVALID if the service does not run one of `entities`
+ */
+export async function attach(owner: ClientOwner, options: AttachOptions = {}): Promise<Entities> {
+  const name = serviceName('entity.attach', options, ['entities'], NAME_DEFAULT);
+  if (options.entities !== undefined) mustBeDefinitions(options.entities);
+  const running = await Entities.describe(clientHost(owner));
+  if (running?.name !== name) throw notStarted(name);
+  for (const { url, name: type } of options.entities ?? [])
+    if (!running.definitions.some((each) => each.url === url && each.name === type))
+      throw optionInvalid('entities', `among the definitions that '${name}' runs`, `${url}#${type}`);
+  return await attachService(owner, { protocol: 'entity', group: name }, async (lifetime) => new Entities(lifetime));
 }
 
-function validate(system: System, options: EntitiesOptions): void {
-  mustBeObject('the options of startEntities', options);
-  mustHaveOnly('startEntities', options, ['entities', 'store', 'activeMax', 'handoffTimeout']);
-  const { entities, store, activeMax = 1, handoffTimeout = 0 } = options;
+/** Translates the common options to those of a store. */
+function storeOf(options: StartOptions | EntitiesOptions, name: string): EntityStoreOption {
+  const { store, storage } = options as Partial<StartOptions & EntitiesOptions>;
+  const placement = pickPlacement(options as PlacementOptions);
+  const isPlaced = Object.keys(placement).length > 0;
+  if (store !== undefined && (storage !== undefined || isPlaced))
+    throw optionInvalid('store', "absent when 'storage', 'nodes' or 'processes' is given", store);
+  const option = (isPlaced ? { raft: { ...placement, storage } } : (store ?? storage)) as EntityStoreOption;
+  const raft = (option as { readonly raft?: object } | undefined)?.raft;
+  return typeof raft === 'object' && raft !== null
+    ? ({ ...(option as object), raft: { cluster: name, ...raft } } as EntityStoreOption)
+    : option;
+}
+
+function mustBeDefinitions(entities: readonly AnyEntityDefinition[]): void {
   if (
     !Array.isArray(entities) ||
     entities.length === 0 ||
     !entities.every((each) => findEntityType(each?.url, each?.name))
   )
     throw optionInvalid('entities', 'a list of definitions made by defineEntity', entities);
-  if (new Set(entities.map(({ name }) => name)).size < entities.length)
-    throw optionInvalid(
-      'entities',
-      'definitions with different names',
-      entities.map(({ name }) => name),
-    );
-  if (!Number.isSafeInteger(activeMax) || activeMax < 1)
-    throw optionInvalid('activeMax', 'a positive integer', activeMax);
-  if (!Number.isFinite(handoffTimeout) || handoffTimeout < 0)
-    throw optionInvalid('handoffTimeout', '0 ms or more', handoffTimeout);
-  const isLocal =
-    store === 'memory' ||
-    Object.hasOwn(store ?? {}, 'directory') ||
-    (store as { raft?: { nodes?: unknown } })?.raft?.nodes !== undefined;
-  if (system.cluster !== undefined && isLocal)
-    throw optionInvalid(
-      'the entity store of a cluster',
-      'one that all processes share: { raft: { processes } } or { postgres }',
-      store,
-    );
+  const names = entities.map(({ name }) => name);
+  if (new Set(names).size < names.length) throw optionInvalid('entities', 'definitions with different names', names);
 }

@@ -47,6 +47,7 @@ export { attachService, mustRunDefinition, ServiceHandle, startService } from '.
 export { currentDisk } from './volumes/current-disk.ts';
 export { readText, removeDurably, writeDurably } from './volumes/durable-file.ts';
 export { locationOf, type OpenVolume, type StoreLocation } from './volumes/location.ts';
+export { type LockedTable, lockTable } from './volumes/locked-table.ts';
 export { writeOrigin } from './volumes/origin.ts';
 export { RecordLog, type RecordLogOptions } from './volumes/record-log.ts';
 export { type DirectoryPlan, type PreparedDirectory, prepareDirectory } from './volumes/store-directory.ts';

@@ -11,7 +11,8 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import { openTable, type Table, type TableChange, type TableOptions } from '@troupe/storage';
+import { type ClientHost, lockTable } from '@troupe/service-kit';
+import type { Table, TableChange } from '@troupe/storage';
 import { type DueEntity, type EntityChange, type EntityId, type EntityStore, SHARDS } from './entity-store.ts';
 import { available } from './errors.ts';
 import { textBytes, textOf } from './text-bytes.ts';
@@ -41,13 +42,22 @@ interface Batch {
 }
 
 /** @throws TROUPE_STORAGE_LOCKED, TROUPE_STORAGE_CORRUPT and the other errors of `openTable` */
-export async function embeddedStore(directory: string): Promise<EntityStore> {
-  const options = { path: directory, owner: 'entities 1' };
-  return new EmbeddedStore(options, await openTable(options));
+export async function embeddedStore(
+  host: ClientHost,
+  storage: { readonly directory: string; readonly create?: boolean },
+): Promise<EntityStore> {
+  const { table, reopen, unlock } = await lockTable(host, {
+    protocol: 'entity',
+    group: 'entities',
+    storage,
+    owner: 'entities 1',
+  });
+  return new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock);
 }
 
 class EmbeddedStore implements EntityStore {
-  private readonly options: TableOptions;
+  private readonly reopen: () => Promise<Table>;
+  private readonly unlock: () => void;
   /** Undefined after a disk failure, until the next operation reopens the table. */
   private table: Promise<Table> | undefined;
   /** The epochs as of the last commit. */
@@ -56,8 +66,9 @@ class EmbeddedStore implements EntityStore {
   private committing: Promise<void> | undefined = undefined;
   private isClosed = false;
 
-  constructor(options: TableOptions, table: Table) {
-    this.options = options;
+  constructor(table: Table, reopen: () => Promise<Table>, unlock: () => void) {
+    this.reopen = reopen;
+    this.unlock = unlock;
     this.table = Promise.resolve(table);
   }
 
@@ -117,12 +128,16 @@ class EmbeddedStore implements EntityStore {
   async close(): Promise<void> {
     while (this.committing !== undefined) await this.committing;
     this.isClosed = true;
-    await (await this.table?.catch(() => {}))?.close();
+    try {
+      await (await this.table?.catch(() => {}))?.close();
+    } finally {
+      this.unlock();
+    }
   }
 
   private open(): Promise<Table> {
     if (this.isClosed) return Promise.reject(new Error('It was closed.'));
-    return (this.table ??= openTable(this.options).catch((error: unknown) => {
+    return (this.table ??= this.reopen().catch((error: unknown) => {
       this.table = undefined;
       throw error;
     }));

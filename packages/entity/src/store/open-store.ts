@@ -1,46 +1,47 @@
 /** Opens the entity store that an option describes. */
 
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
-import { PLACEMENT_OPTIONS } from '@troupe/service-kit';
+import { checkStorage, clientHost, PLACEMENT_OPTIONS } from '@troupe/service-kit';
+import { embeddedStore } from './embedded-store.ts';
 import type { EntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
 import { memoryStore } from './memory-store.ts';
-import type { PostgresStoreOptions } from './postgres-store.ts';
-import type { RaftStoreOptions } from './raft-store.ts';
+import { type PostgresStoreOptions, postgresStore } from './postgres-store.ts';
+import { type RaftStoreOptions, raftStore } from './raft-store.ts';
 
 /** Where entities are stored. The processes of a cluster must share a Raft or PostgreSQL store. */
 export type EntityStoreOption =
   | 'memory'
-  | { readonly directory: string }
+  | { readonly directory: string; readonly create?: boolean }
   | { readonly raft: RaftStoreOptions }
   | { readonly postgres: PostgresStoreOptions }
   | EntityStore;
 
+export const NAME_DEFAULT = 'entities';
 const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntityStore";
 
 /**
- * Call it on the main node. It loads only the backend that the option names.
+ * Opens an entity store. Call it on the main node.
  *
  * @throws TROUPE_OPTION_INVALID, and the errors of the backend
  */
 export async function openStore(system: System, option: EntityStoreOption): Promise<EntityStore> {
   if (option === 'memory') return memoryStore();
   if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
-  if (typeof option !== 'object' || option === null || Object.keys(option).length !== 1)
-    throw optionInvalid('the entity store', EXPECTED, option);
+  if (typeof option !== 'object' || option === null) throw optionInvalid('the entity store', EXPECTED, option);
   if ('directory' in option) {
-    if (typeof option.directory !== 'string' || option.directory === '')
-      throw optionInvalid('the directory of the entity store', 'a path', option.directory);
-    return (await import('./embedded-store.ts')).embeddedStore(option.directory);
+    checkStorage(option);
+    return await embeddedStore(clientHost(system), option);
   }
+  if (Object.keys(option).length !== 1) throw optionInvalid('the entity store', EXPECTED, option);
   if ('raft' in option) {
     mustBeObject('the options of the Raft store', option.raft);
     mustHaveOnly('the Raft store', option.raft, [...PLACEMENT_OPTIONS, 'storage', 'cluster']);
-    return (await import('./raft-store.ts')).raftStore(system, option.raft);
+    return await raftStore(system, { cluster: NAME_DEFAULT, ...option.raft });
   }
   if (!('postgres' in option)) throw optionInvalid('the entity store', EXPECTED, option);
   mustBeObject('the options of the PostgreSQL store', option.postgres);
-  return (await import('./postgres-store.ts')).postgresStore(option.postgres);
+  return await postgresStore(option.postgres);
 }
 
 /** Wraps the application's own store, so that all its failures reach callers as TROUPE_ENTITY_STORE_UNAVAILABLE. */

@@ -2,7 +2,7 @@
 
 import type { System } from '@troupe/actors';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
-import { type PlacementOptions, pickPlacement, type StorageOption } from '@troupe/service-kit';
+import { createdOnFirstUse, type PlacementOptions, pickPlacement, type StorageOption } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
 import type { DueEntity, EntityChange, EntityId, EntityStore } from './entity-store.ts';
 import { type EntityData, EntityTables } from './entity-tables.ts';
@@ -10,7 +10,7 @@ import { available } from './errors.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
 export interface RaftStoreOptions extends PlacementOptions {
-  /** The members' storage. A directory is initialized on first use. */
+  /** The members' storage. A directory is created on first use, unless `create` is false. */
   readonly storage: StorageOption;
   /** The name of the Raft group. @default 'entities' */
   readonly cluster?: string;
@@ -64,13 +64,16 @@ export const EntityMachine: RaftDefinition<Command, Query, readonly number[], An
 );
 
 /** Starts this process's members of the group. @throws the errors of `raft.start` */
-export async function raftStore(system: System, options: RaftStoreOptions): Promise<EntityStore> {
-  const { storage, cluster = 'entities' } = options;
+export async function raftStore(
+  system: System,
+  options: RaftStoreOptions & { readonly cluster: string },
+): Promise<EntityStore> {
+  const { storage, cluster } = options;
   const group = await start(system, {
     machine: EntityMachine,
     cluster,
     ...pickPlacement(options),
-    storage: typeof storage === 'object' ? { ...storage, create: true } : storage,
+    storage: createdOnFirstUse(storage),
   });
   const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));

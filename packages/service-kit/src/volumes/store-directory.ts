@@ -62,10 +62,7 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
     const message = `Cannot create the store of '${group}' in ${path}: it has no ${lastPart}, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.`;
     throw new TroupeError(plan.foreign, message, { data: { path, found }, kind: 'invalid' });
   }
-  if (storage.create === false) {
-    const message = `There is no store of '${group}' in ${path}, and storage.create is false. Check the path and the mount. To create a new store, start once with create: true.`;
-    throw new TroupeError(plan.missing ?? 'TROUPE_STORAGE_MISSING', message, { data: { path } });
-  }
+  if (storage.create === false) throw mayNotCreate(group, path, plan.missing);
   await writeDurably(disk, marker, begun);
   return {
     path,
@@ -81,6 +78,11 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
 export async function storesIn({ disk }: Pick<ClientHost, 'disk'>, directory: string): Promise<string[]> {
   const manifests = (await disk.list(directory)).filter((name) => MANIFESTS.includes(name));
   return [...(await disk.volumesIn(directory)), ...manifests];
+}
+
+export function mayNotCreate(name: string, path: string, code: ErrorCode = 'TROUPE_STORAGE_MISSING'): Error {
+  const message = `There is no store of '${name}' in ${path}, and storage.create is false. Check the path and the mount. To create a new store, start once with create: true.`;
+  return new TroupeError(code, message, { data: { path } });
 }
 
 export function logCreated({ log }: Pick<ClientHost, 'log'>, { protocol, group }: GroupName, path: string): void {
