@@ -27,6 +27,11 @@ export interface KernelListener {
   /** Another node cancelled an ask after this node had replied to it. */
   onReplyCancelled?(node: number, correlation: number): void;
   /**
+   * On the main node: a drain is about to begin, or the system to stop its actors. That waits for the promise, before
+   * any `beforeStop` is called.
+   */
+  beforeShutdown?(phase: 'draining' | 'stopping'): Promise<void>;
+  /**
    * On the main node: a node is about to be removed, or the whole system to stop if `node` is 0. That waits for the
    * promise, which should settle within `timeout` milliseconds.
    */
@@ -50,6 +55,7 @@ export class KernelEvents {
     onActorStopped: [],
     onRemoteStopped: [],
     onReplyCancelled: [],
+    beforeShutdown: [],
     beforeStop: [],
     isBusy: [],
     onStopping: [],

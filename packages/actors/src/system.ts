@@ -468,6 +468,7 @@ export class System implements AsyncDisposable {
       const { events, timers } = this.kernel;
       const until = timers.now() + waiting;
       let left = waiting;
+      for (const listener of events.of('beforeShutdown')) await listener.beforeShutdown('draining');
       for (const listener of events.of('beforeStop')) {
         await listener.beforeStop(this.kernel.index, left);
         left = Math.max(0, until - timers.now());
@@ -520,6 +521,7 @@ export class System implements AsyncDisposable {
     this.isClosing = true;
     // Keep the process alive until the shutdown completes, even after `unref()`.
     this.host.setRef(true);
+    for (const listener of kernel.events.of('beforeShutdown')) await listener.beforeShutdown('stopping');
     for (const listener of kernel.events.of('beforeStop')) await listener.beforeStop(kernel.index, this.drainTimeout);
     const nodes = kernel.nodes.othersUp();
     if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);

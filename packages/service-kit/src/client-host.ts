@@ -20,6 +20,7 @@ import {
 } from '@troupe/actors';
 import { type BareKernel, Names, Receptionist, Shutdown, Topics } from '@troupe/actors/host';
 import { localDisk } from '@troupe/storage';
+import { ShutdownHooks, type ShutdownPhase } from './shutdown-hooks.ts';
 
 /** Cancels a timer or removes a listener. Calling it twice is harmless. */
 export type Cancel = () => void;
@@ -146,6 +147,11 @@ export class ClientHost implements Scheduler {
     this.kernel.host.turns.soon(() => this.runDetached(run));
   }
 
+  /** Resolves after the event loop has handled timers and I/O, so that long work does not block the thread. */
+  nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.kernel.host.turns.later(resolve));
+  }
+
   choose(label: string, n: number): number {
     return this.kernel.host.choose(label, n);
   }
@@ -267,6 +273,13 @@ export class ClientHost implements Scheduler {
   /** Makes an actor from `spawn` stop before other services, because it runs the program's code, which may call them. */
   runsUserCode(ref: Ref<unknown>): void {
     this.kernel.use(Shutdown).stages.set(ref, STAGES.runsUserCode);
+  }
+
+  /** On the main node, calls `hook` before each phase of the system's shutdown. The phase waits for it, so it must be brief. */
+  beforeShutdown(hook: (phase: ShutdownPhase) => Promise<unknown>): Cancel {
+    const { hooks } = this.kernel.use(ShutdownHooks);
+    hooks.add(hook);
+    return this.untilEnd(() => void hooks.delete(hook));
   }
 
   /** Calls `listener` when the owner ends, or immediately if it has ended. */

@@ -31,7 +31,7 @@ export {
 export { type GroupPlan, type PreparedGroup, prepareGroup } from './groups/prepare-group.ts';
 export { listMember } from './groups/presence.ts';
 export { type MembersPlan, startMembers } from './groups/start-members.ts';
-export { Lifetime } from './lifetime.ts';
+export { Lifetime, type LifetimeHost } from './lifetime.ts';
 export { limitedCall, memberStatuses } from './limited-call.ts';
 export {
   createdOnFirstUse,
@@ -44,6 +44,7 @@ export {
 } from './options.ts';
 export { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 export { attachService, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
+export type { ShutdownPhase } from './shutdown-hooks.ts';
 export { currentDisk } from './volumes/current-disk.ts';
 export { readText, removeDurably, writeDurably } from './volumes/durable-file.ts';
 export { locationOf, type OpenVolume, type StoreLocation } from './volumes/location.ts';

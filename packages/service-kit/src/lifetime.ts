@@ -1,12 +1,18 @@
+import { type Logger, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import type { Cancel, ClientHost } from './client-host.ts';
+
+/** The part of a host that a lifetime needs. A client of an external server has one without a system. */
+export interface LifetimeHost extends Pick<ClientHost, 'isEnded' | 'onEnd'> {
+  readonly log: Pick<Logger, 'warn'>;
+}
 
 /**
  * The resources of one handle, from `start` or `attach` until it closes. It closes when the start fails, when the handle
  * is closed, or when the handle's owner ends.
  */
-export class Lifetime {
-  readonly host: ClientHost;
+export class Lifetime<Host extends LifetimeHost = ClientHost> {
+  readonly host: Host;
   /** The name of the service. */
   readonly name: string;
   /** Whether several entities share the handle. Its `close` then does nothing. */
@@ -17,7 +23,7 @@ export class Lifetime {
   #closing: Promise<void> | undefined;
 
   /** @internal Use `startService` or `attachService`. */
-  constructor(host: ClientHost, name: string, isShared = false) {
+  constructor(host: Host, name: string, isShared = false) {
     this.host = host;
     this.name = name;
     this.isShared = isShared;
@@ -47,6 +53,11 @@ export class Lifetime {
       }
     });
     return part;
+  }
+
+  /** Like `own`, for the result of an inner `attach`. An actor's handles share that result, so it closes with the actor. */
+  ownAttached<T extends AsyncDisposable>(this: Lifetime, handle: T): T {
+    return this.host.owner instanceof System ? this.own(handle) : handle;
   }
 
   /** Calls `listener` as soon as closing begins, before any resource is released. */

@@ -4,16 +4,16 @@ import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { cachedClient } from './client-cache.ts';
 import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
 import type { GroupName } from './groups/member-actors.ts';
-import { Lifetime } from './lifetime.ts';
+import { Lifetime, type LifetimeHost } from './lifetime.ts';
 import type { RequestOptions } from './request-options.ts';
 
 /** The base of every handle that `start` and `attach` return. */
 export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable, Disposable {
   /** The name of the service. */
   readonly name: string;
-  readonly #lifetime: Lifetime;
+  readonly #lifetime: Lifetime<LifetimeHost>;
 
-  constructor(lifetime: Lifetime) {
+  constructor(lifetime: Lifetime<LifetimeHost>) {
     this.name = lifetime.name;
     this.#lifetime = lifetime;
   }
