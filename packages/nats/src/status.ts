@@ -1,7 +1,7 @@
 /** The status of a cluster: each process reports its protocol groups, and a client collects the reports. */
 
 import type { ClusterMember, GroupAnnouncement, GroupStatus, Kernel } from '@troupe/actors';
-import { Receptionist } from '@troupe/actors/host';
+import { currentProcess, Receptionist } from '@troupe/actors/host';
 import { compareIds, isTroupeError } from '@troupe/protocol';
 import { connectOptionsOf } from './broker/connect-options.ts';
 import { decodeRecord, isFields, memberOf } from './broker/records.ts';
@@ -62,7 +62,8 @@ const REPORT_TIMEOUT = 1_500;
  */
 export async function clusterStatus(options: NatsConnectionOptions): Promise<ClusterStatus> {
   const settings = settingsOf({ ...options, process: 'status' });
-  const connection = await natsBroker(settings).connect(connectOptionsOf(settings, 'status'));
+  const broker = currentProcess()?.host.broker ?? natsBroker(settings);
+  const connection = await broker.connect(connectOptionsOf(settings, 'status'));
   const readView = new ViewLog(connection, settings, REPORT_TIMEOUT).read().then(
     ({ view }) => view,
     (error) => (isTroupeError(error) ? error : undefined),

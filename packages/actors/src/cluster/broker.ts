@@ -58,11 +58,13 @@ export interface BrokerConnection {
    */
   publish(subject: string, data: Uint8Array): void;
   /**
-   * Receives the messages for a subject, also after a reconnect. To answer a request, publish to `replyTo`.
+   * Receives the messages for a subject, also after a reconnect.
    *
    * @param subject An exact subject, without wildcards.
    */
-  subscribe(subject: string, receive: (data: Uint8Array, replyTo: string | undefined) => void): void;
+  subscribe(subject: string, receive: (data: Uint8Array) => void): void;
+  /** Receives the requests for a subject, also after a reconnect. `reply` behaves like `publish`. */
+  serve(subject: string, handle: (reply: (data: Uint8Array) => void) => void): void;
   /**
    * Sends an empty request, and resolves with the replies once there are `max` of them or `timeout` has passed. It
    * resolves early if no other connection subscribes to the subject.

@@ -31,9 +31,15 @@ export class ClientConnection implements BrokerConnection {
     }
   }
 
-  subscribe(subject: string, receive: (data: Uint8Array, replyTo: string | undefined) => void): void {
+  subscribe(subject: string, receive: (data: Uint8Array) => void): void {
+    this.connection.subscribe(subject, { callback: (error, message) => void (error ?? receive(message.data)) });
+  }
+
+  serve(subject: string, handle: (reply: (data: Uint8Array) => void) => void): void {
     this.connection.subscribe(subject, {
-      callback: (error, message) => void (error ?? receive(message.data, message.reply || undefined)),
+      callback: (error, { reply }) => {
+        if (error === null && reply) handle((data) => this.publish(reply, data));
+      },
     });
   }
 

@@ -65,7 +65,7 @@ export async function connectMain(
 /** The server reports immediately if no process has the name, so a restart does not wait for an eviction. */
 async function claimName(connection: actors.BrokerConnection, settings: Settings): Promise<void> {
   const subject = subjectsOf(settings.name).name(settings.process);
-  connection.subscribe(subject, (_, replyTo) => replyTo !== undefined && connection.publish(replyTo, new Uint8Array()));
+  connection.serve(subject, (reply) => reply(new Uint8Array()));
   if ((await connection.request(subject, NAME_TIMEOUT, 1)).length > 0) throw nameTaken(settings);
 }
 
@@ -169,11 +169,10 @@ class MainNetwork implements actors.ClusterConnection {
     const nodesUp = (): string[] => [kernel.index, ...kernel.nodes.othersUp()].map((index) => kernel.nodeName(index));
     const report = async (): Promise<Uint8Array> =>
       encodeRecord(settings.name, { ...member, nodes: nodesUp(), groups: await groupsOf(kernel, this.groups) });
-    connection.subscribe(subjectsOf(settings.name).status, (_, replyTo) => {
-      if (replyTo === undefined) return;
-      // A report that fails is missing from the status, which shows the process as unresponsive.
+    // A report that fails is missing from the status, which shows the process as unresponsive.
+    connection.serve(subjectsOf(settings.name).status, (reply) => {
       report()
-        .then((bytes) => connection.publish(replyTo, bytes))
+        .then(reply)
         .catch(() => {});
     });
     await membership.join();

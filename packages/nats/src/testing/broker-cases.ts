@@ -59,7 +59,7 @@ export const BROKER_CASES: readonly BrokerCase[] = [
     async run(fixture) {
       const [a, b, c] = [await open(fixture), await open(fixture), await open(fixture)];
       for (const [name, connection] of Object.entries({ a, b, c }))
-        connection.subscribe('who', (_, replyTo) => connection.publish(replyTo as string, bytes(name)));
+        connection.serve('who', (reply) => reply(bytes(name)));
       await listen(b, 'unanswered');
       await settle(a, b, c);
       assert.deepEqual((await a.request('who', 2 ** 30, 2)).map(text).sort(), ['b', 'c']);

@@ -78,6 +78,12 @@ export class SimConnection implements BrokerConnection {
     this.sendSubscription(subject);
   }
 
+  serve(subject: string, handle: (reply: (data: Uint8Array) => void) => void): void {
+    this.subscribe(subject, (_, replyTo) => {
+      if (replyTo !== undefined) handle((data) => this.publish(replyTo, data));
+    });
+  }
+
   async request(subject: string, timeout: number, max: number): Promise<Uint8Array[]> {
     const inbox = `inbox.${this.host.newId(8)}`;
     const replies: Uint8Array[] = [];
