@@ -52,8 +52,8 @@ describe('error codes', () => {
   it('are rendered in order, with bars escaped', () => {
     const table = renderErrorDocs([listed('TROUPE_B', 'a | b.'), listed('TROUPE_A')]);
     expect(table.split('\n').slice(-3)).toEqual([
-      '| `TROUPE_A` | `@troupe/a` | It went wrong. Fix it. |',
-      '| `TROUPE_B` | `@troupe/a` | a \\| b. |',
+      '| `TROUPE_A` | `failed` | `@troupe/a` | It went wrong. Fix it. |',
+      '| `TROUPE_B` | `failed` | `@troupe/a` | a \\| b. |',
       '',
     ]);
   });

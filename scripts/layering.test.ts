@@ -59,8 +59,8 @@ describe('layering', () => {
   });
 
   it('rejects an import within a layer, even of a type', () => {
-    const raft = pack('raft', { 'raft.ts': "import type { Lock } from '@troupe/lock';" }, on('@troupe/lock'));
-    expect(check([raft, pack('lock', {})])).toEqual([expect.stringContaining('raft is on L3, lock on L3')]);
+    const saga = pack('saga', { 'saga.ts': "import type { Lock } from '@troupe/lock';" }, on('@troupe/lock'));
+    expect(check([saga, pack('lock', {})])).toEqual([expect.stringContaining('saga is on L8, lock on L8')]);
   });
 
   it('applies the layers to tests', () => {
@@ -74,15 +74,50 @@ describe('layering', () => {
 
   it('rejects a pure package that imports an impure one, even from a lower layer', () => {
     const raft = pack('raft', { 'raft.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
-    expect(check([raft, pack('actors', {})])).toEqual([expect.stringContaining('L3 is pure, and actors is not')]);
+    expect(check([raft, pack('actors', {})])).toEqual([
+      expect.stringContaining('a core is pure, and packages/actors/src/index.ts is not'),
+    ]);
   });
 
   it('rejects a host that imports a protocol, and check importing the protocols it checks', () => {
     const threads = pack('threads', { 'a.ts': "import '@troupe/raft';" }, on('@troupe/raft'));
     const checker = pack('check', { 'a.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
     expect(check([threads, checker, pack('raft', {}), pack('actors', {})])).toEqual([
-      expect.stringContaining('a host imports no concrete protocol'),
+      expect.stringContaining('imports go down only: threads'),
       expect.stringContaining('check sees histories'),
+    ]);
+  });
+
+  it('keeps core/ pure, and lets service/ and sim/ use their host', () => {
+    const text = "import 'node:path'; export const now = async () => Date.now();";
+    expect(check([pack('raft', { 'core/a.ts': '', 'service/a.ts': text, 'sim/a.ts': text })])).toEqual([]);
+    expect(check([pack('raft', { 'core/a.ts': text })])).toHaveLength(3);
+  });
+
+  it.each([
+    ['core/a.ts', '../service/b.ts', 'a core is pure'],
+    ['index.ts', './service/b.ts', 'a core is pure'],
+    ['service/a.ts', '../sim/b.ts', 'only sim/ may import'],
+  ])('rejects %s importing %s', (path, target, problem) => {
+    expect(check([pack('raft', { [path]: `import '${target}';` })])).toEqual([expect.stringContaining(problem)]);
+  });
+
+  it('lets a core import another core but not its service, and only sim/ import the simulator', () => {
+    const raft = pack('raft', {}, { exports: { ...EXPORTS, './service': './src/service/index.ts' } });
+    const text = "import '@troupe/raft'; import '@troupe/raft/service'; import '@troupe/sim';";
+    const found = (path: string) =>
+      check([pack('lock', { [path]: text }, on('@troupe/raft', '@troupe/sim')), raft, pack('sim', {})]);
+    expect(found('core/a.ts')).toEqual([
+      expect.stringContaining('raft/service: a core is pure'),
+      expect.stringContaining('sim: a core is pure'),
+    ]);
+    expect(found('service/a.ts')).toEqual([expect.stringContaining('only sim/ may import')]);
+    expect(found('sim/a.ts')).toEqual([]);
+  });
+
+  it('rejects a module of a protocol outside the three folders', () => {
+    expect(check([pack('raft', { 'core/a.ts': '', 'b.ts': '' })])).toEqual([
+      expect.stringContaining('move it to core/'),
     ]);
   });
 
@@ -133,14 +168,17 @@ describe('layering', () => {
     ]);
   });
 
-  it.each(['Date.now()', 'Math.random()', 'performance.now()', 'setTimeout(a, 1)'])('keeps %s off L0 to L3', (text) => {
-    for (const id of ['protocol', 'codec', 'actors', 'broadcast']) {
-      expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
-        expect.stringMatching(/a\.ts:1 {2}L\d takes time and randomness from its host/),
-      ]);
-    }
-    expect(check([pack('threads', { 'a.ts': text })])).toEqual([]);
-  });
+  it.each(['Date.now()', 'Math.random()', 'performance.now()', 'setTimeout(a, 1)'])(
+    'keeps %s out of cores and the kernel',
+    (text) => {
+      for (const id of ['protocol', 'codec', 'actors', 'broadcast']) {
+        expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
+          expect.stringMatching(/a\.ts:1 {2}L\d takes time and randomness from its host/),
+        ]);
+      }
+      expect(check([pack('threads', { 'a.ts': text })])).toEqual([]);
+    },
+  );
 
   it('keeps the timers of node: off the kernel', () => {
     const text =

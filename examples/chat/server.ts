@@ -20,7 +20,7 @@ const FILES = new Map([
 /** Runs the chat on loopback until SIGTERM or SIGINT. */
 export async function serve(port: number, directory: string): Promise<void> {
   await using system = await createSystem({ nodes: 2, handleSigterm: false });
-  await startEntities(system, { entities: [Room], store: { directory } });
+  await startEntities(system, { entities: [Room], storage: { directory } });
 
   const server = createServer((request, response) => {
     const found = FILES.get(request.url?.split('?')[0] ?? '');

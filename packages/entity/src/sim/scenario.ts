@@ -84,7 +84,7 @@ async function run(system: System, world: ActorWorld<EntityObserved>, { below, a
   const store = faultyStore(below?.(memory) ?? memory, world, observed);
   const activeMax = 1 + world.choose('active entities', KEYS.length);
   const witness = await system.spawn(Witness, undefined, { node: 'main' });
-  await startEntities(system, { entities: [Journal], store: above?.(store) ?? store, activeMax });
+  await startEntities(system, { entities: [Journal], storage: above?.(store) ?? store, activeMax });
   observed.isFaulty = true;
   const healed = world.sleep(SAFETY_TICKS).then(() => (observed.isFaulty = false));
   const clients = new Clients(system, world, observed, witness);
