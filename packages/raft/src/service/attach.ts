@@ -1,20 +1,22 @@
 /** Opens a handle to a cluster that is already running, from the main program or from any actor. */
 
-import { isRef, memberName, optionInvalid, System } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { memberName } from '@troupe/actors';
+import { type NodeId, TroupeError } from '@troupe/protocol';
 import {
+  attachService,
   type ClientHost,
   type ClientOwner,
-  cachedClient,
+  checkStorage,
   clientHost,
   findMembers,
+  mustRunDefinition,
+  PLACEMENT_OPTIONS,
   placementOf,
 } from '@troupe/service-kit';
 import type { MemberRef } from './client/members.ts';
-import { raftError } from './errors.ts';
 import type { RaftHandle } from './handle.ts';
-import { groupName } from './roster.ts';
-import { createHandle, type Plan, planOf, type StartOptions } from './start.ts';
+import { groupName, Launcher } from './launcher.ts';
+import { checkedName, createHandle, type StartOptions } from './start.ts';
 
 /**
  * The options of `attach`. Only `machine` is required. With `nodes`, every listed member must be running. `handle.join` needs
@@ -26,12 +28,9 @@ export type AttachOptions<Command, Query, Result, Answer> = Partial<StartOptions
 /**
  * Returns a handle to a cluster that is already running in the system, or in any processes of its NATS cluster. Closing the handle leaves the cluster running.
  *
- * In an actor, pass its `ctx`. The handle closes when the actor stops or restarts. Until then, further calls for the same
- * definition and cluster return the same handle, so call `attach` in each handler. Do not keep the handle in the actor's state,
- * because it cannot be saved in a snapshot. Requests do not inherit the deadline of the message being handled: pass
- * `{ signal: ctx.signal }` to end them with it.
+ * An actor or an entity gets the same handle from every call, so call `attach` in each handler.
  *
- * @param owner the system, or an actor's `ctx`
+ * @param owner the system, or the `ctx` of an actor or an entity
  * @throws (rejects) TROUPE_OPTION_INVALID, also if the cluster runs another definition; TROUPE_RAFT_MEMBER_UNKNOWN if the
  * cluster, or a member listed in `nodes`, is not running
  * @example
@@ -52,59 +51,43 @@ export async function attach<Command, Query, Result, Answer>(
   options: AttachOptions<Command, Query, Result, Answer>,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
   const host = clientHost(owner);
-  const plan = planOf(host, 'raft.attach', options);
+  const name = checkedName('raft.attach', options);
+  const { machine, storage, acceptMachine = false } = options;
+  if (storage !== undefined) checkStorage(storage);
   // A joining member's store is checked against those of the listed members.
-  if (plan.storage !== undefined) placementOf(host, options);
-  if (owner instanceof System) return await open(host, plan);
-  return await cachedClient(host, `raft\0${plan.machine.core.key}\0${plan.cluster}`, async (forget) => {
-    const handle = await open(host, plan);
-    handle.onClose(forget);
+  const isPlaced = storage !== undefined || PLACEMENT_OPTIONS.some((option) => options[option] !== undefined);
+  const placement = isPlaced ? placementOf(host, options) : undefined;
+  return await attachService(owner, { ...groupName(name), variant: [machine.core.key, storage] }, async (lifetime) => {
+    const members = await (placement?.isClustered === false
+      ? findNamed(host, name, placement.members)
+      : findAll(host, name));
+    mustRunDefinition(host, members.values(), 'machine', machine.core);
+    const plan = placement && storage && { machine, placement, storage, acceptMachine };
+    const handle = await createHandle(lifetime, machine, plan && (await Launcher.prepare(lifetime, plan, false)));
+    for (const [id, ref] of members) handle.roster.adopt(id, ref);
     return handle;
   });
 }
 
-async function open<Command, Query, Result, Answer>(
-  host: ClientHost,
-  plan: Plan<Command, Query, Result, Answer>,
-): Promise<RaftHandle<Command, Query, Result, Answer>> {
-  const { cluster, placement, machine } = plan;
-  const members = await (placement === undefined || placement.isClustered
-    ? findAll(host, cluster)
-    : findNamed(host, cluster, placement.members));
-  const { key, name } = machine.core;
-  // Across processes, definitions are identified by name.
-  for (const ref of members.values())
-    if (isRef(ref) && (host.isRemote(ref) ? ref.interface.name !== name : ref.interface.key !== key))
-      throw optionInvalid('machine', `the definition that ${ref} runs, ${ref.interface.key}`, key);
-  const handle = await createHandle(host, plan, false);
-  for (const [id, ref] of members) handle.roster.adopt(id, ref);
-  return handle;
-}
-
 /** Finds the running members through the receptionist. The handle discovers others when they lead or the configuration changes. */
-async function findAll(host: ClientHost, cluster: string): Promise<ReadonlyMap<NodeId, MemberRef>> {
-  const members = await findMembers<MemberRef>(host, groupName(cluster));
-  if (members.size === 0)
-    throw raftError(
-      'TROUPE_RAFT_MEMBER_UNKNOWN',
-      `No member of a cluster '${cluster}' is running in this system. Start it with raft.start, or list its members in 'nodes'.`,
-      { cluster },
-    );
-  return members;
+async function findAll(host: ClientHost, name: string): Promise<ReadonlyMap<NodeId, MemberRef>> {
+  const members = await findMembers<MemberRef>(host, groupName(name));
+  if (members.size > 0) return members;
+  throw notRunning(name, 'none of its members is running', { cluster: name });
 }
 
 async function findNamed(
   host: ClientHost,
-  cluster: string,
+  name: string,
   ids: readonly NodeId[],
 ): Promise<ReadonlyMap<NodeId, MemberRef>> {
-  const found = await Promise.all(ids.map((id) => host.whereis<MemberRef>(memberName(cluster, id))));
+  const found = await Promise.all(ids.map((id) => host.whereis<MemberRef>(memberName(name, id))));
   const missing = ids.filter((_, at) => found[at] === undefined);
-  if (missing.length > 0)
-    throw raftError(
-      'TROUPE_RAFT_MEMBER_UNKNOWN',
-      `Cannot attach to the cluster '${cluster}': these members are not running in this system: ${missing.join(', ')}. Start the cluster with raft.start.`,
-      { id: missing[0] },
-    );
-  return new Map(ids.map((id, at) => [id, found[at] as MemberRef]));
+  if (missing.length === 0) return new Map(ids.map((id, at) => [id, found[at] as MemberRef]));
+  throw notRunning(name, `these members are not running in this system: ${missing.join(', ')}`, { id: missing[0] });
+}
+
+function notRunning(name: string, why: string, data: Record<string, unknown>): Error {
+  const message = `Cannot attach to '${name}': ${why}. Start it with raft.start, or check the option 'name'.`;
+  return new TroupeError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { data, kind: 'not-running' });
 }

@@ -21,7 +21,7 @@ export type Backup = BackupOf<typeof BACKUP_FORMAT.name>;
  */
 export async function restore(file: string, options: BootstrapOptions): Promise<void> {
   const backup = await readBackup(file);
-  mustBeAnother('cluster', options?.cluster, backup.cluster);
+  mustBeAnother('name', options?.name ?? options?.cluster, backup.cluster);
   await bootstrapFrom(backup, options);
 }
 

@@ -4,17 +4,19 @@
  */
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type Disk, optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import {
   currentDisk,
   locationOf,
+  mustBeInteger,
   mustBeMembers,
   mustBeName,
+  type NameOptions,
   type OpenVolume,
   type StoreLocation,
+  serviceName,
 } from '@troupe/service-kit';
-import { volumesIn } from '@troupe/storage';
 import {
   configurationOf,
   JOINED_TERM_MAX,
@@ -30,9 +32,7 @@ import { volumes } from './store/locations.ts';
 import { isUnused, RaftStore, STORE_NAME } from './store/raft-store.ts';
 
 /** The options of `bootstrap` and `restore`. */
-export interface BootstrapOptions {
-  /** The cluster's name. */
-  readonly cluster: string;
+export interface BootstrapOptions extends NameOptions {
   /** The initial voters. */
   readonly nodes: readonly string[];
   /** The directory in which each member gets a volume. */
@@ -40,13 +40,6 @@ export interface BootstrapOptions {
   /** The same as in the settings of `defineRaft`. */
   readonly openVolume?: OpenVolume;
 }
-
-const OPTIONS: { readonly [K in keyof Required<BootstrapOptions>]: true } = {
-  cluster: true,
-  nodes: true,
-  directory: true,
-  openVolume: true,
-};
 
 /** The options of `bootstrap`. */
 export interface MemberBootstrapOptions extends BootstrapOptions {
@@ -66,11 +59,10 @@ export interface MemberBootstrapOptions extends BootstrapOptions {
 export async function bootstrap(options: MemberBootstrapOptions): Promise<void> {
   const { voters, places } = checked('bootstrap', options, ['joinedAfter']);
   const { joinedAfter, openVolume } = options;
-  if (
-    joinedAfter !== undefined &&
-    !(joinedAfter?.index >= 0 && joinedAfter.term >= 0 && joinedAfter.term <= JOINED_TERM_MAX)
-  )
-    throw optionInvalid('joinedAfter', 'the index and the term of an entry', joinedAfter);
+  if (joinedAfter !== undefined) {
+    mustBeInteger('joinedAfter.index', joinedAfter?.index, 0);
+    mustBeInteger('joinedAfter.term', joinedAfter.term, 0, JOINED_TERM_MAX);
+  }
   await makeStores(places, joinedAfter ?? voters, openVolume);
 }
 
@@ -97,13 +89,13 @@ const FIRST_TERM = 1 as Term;
 
 /** Validates the options for all members before anything is created. */
 function checked(what: string, options: BootstrapOptions, more: readonly string[] = []) {
-  mustBeObject(`what ${what} is given`, options);
-  mustHaveOnly(what, options, [...Object.keys(OPTIONS), ...more]);
-  const { cluster, nodes, directory } = options;
-  mustBeName('cluster', cluster);
+  const name = serviceName(what, options, ['nodes', 'directory', 'openVolume', 'cluster', ...more], undefined);
+  const { nodes, directory, openVolume } = options;
+  if (openVolume !== undefined && typeof openVolume !== 'function')
+    throw optionInvalid('openVolume', 'a function', openVolume);
   mustBeName('directory', directory);
   const voters = mustBeMembers('nodes', nodes);
-  return { voters, places: voters.map((self) => locationOf(directory, cluster, self)) };
+  return { voters, places: voters.map((self) => locationOf(directory, name, self)) };
 }
 
 /**
@@ -126,20 +118,25 @@ export async function makeStores(
 ): Promise<void> {
   // A custom `open` may give paths any meaning, so it gets no origin file.
   const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomUUID() : undefined;
-  if (origin !== undefined) for (const { path } of places) mustBeFirst(dirname(path));
-  await createStores(places, begins, open, origin, records, machine);
+  if (origin !== undefined) await mustBeFirst(dirname((places[0] as StoreLocation).path));
+  await createStores(places, begins, { disk: currentDisk(), open, origin, records, machine });
+}
+
+interface NewStores {
+  readonly disk: Disk;
+  readonly open?: OpenVolume | undefined;
+  readonly origin?: string | undefined;
+  readonly records?: readonly RaftRecord[];
+  readonly machine?: string | undefined;
 }
 
 /** Like `makeStores`, with a given origin, in a directory that may hold the stores of other members. */
 export async function createStores(
   places: readonly StoreLocation[],
   begins: Beginning,
-  open: OpenVolume | undefined,
-  origin: string | undefined,
-  records: readonly RaftRecord[] = [],
-  machine?: string,
+  { disk, open, origin, records = [], machine }: NewStores,
 ): Promise<void> {
-  await volumes.createAll(places, open, origin, async (volume, place) => {
+  await volumes.on(disk).createAll(places, open, origin, async (volume, place) => {
     const store = new RaftStore(volume.open(STORE_NAME, { create: true }));
     if (machine !== undefined) store.runs({ version: machine, isAccepted: false });
     await writeFirst(store, place, begins, records);
@@ -155,22 +152,29 @@ export async function makeJoining(
   place: StoreLocation,
   after: LogPosition,
   open: OpenVolume | undefined,
+  disk: Disk = currentDisk(),
 ): Promise<void> {
   // Without the lock, a concurrent join could take over the store while it is being created.
-  const letGo = await currentDisk().lock(`${place.path}.new`);
+  const unlock = await disk.lock(`${place.path}.new`);
   try {
-    await makeStores([place], after, open);
+    await createStores([place], after, { disk, open });
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_EXISTS')) throw error;
     // An unreadable store counts as used.
-    if (!(await volumes.use(place, open, isUnused).catch(() => false))) throw error;
-    await volumes.use(place, open, async (volume) => {
+    if (
+      !(await volumes
+        .on(disk)
+        .use(place, open, isUnused)
+        .catch(() => false))
+    )
+      throw error;
+    await volumes.on(disk).use(place, open, async (volume) => {
       if (volume.stores().includes(STORE_NAME)) volume.drop(STORE_NAME);
       await writeFirst(new RaftStore(volume.open(STORE_NAME, { create: true })), place, after, []);
       await volume.sync();
     });
   } finally {
-    letGo();
+    unlock();
   }
 }
 
@@ -180,8 +184,8 @@ export async function makeJoining(
  *
  * @throws TROUPE_RAFT_STORE_EXISTS
  */
-function mustBeFirst(directory: string): void {
-  const found = volumesIn(directory);
+async function mustBeFirst(directory: string): Promise<void> {
+  const found = await currentDisk().volumesIn(directory);
   if (found.length === 0) return;
   throw raftError(
     'TROUPE_RAFT_STORE_EXISTS',

@@ -99,8 +99,8 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     tickMilliseconds,
     startsAlone: true,
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
-    storage: ({ options: { place, machine } }) =>
-      place === null ? undefined : diskStorage(place, openVolume, machine),
+    storage: ({ options: { place, machine } }, { disk }) =>
+      place === null ? undefined : diskStorage(place, openVolume, machine, disk),
     machine: {
       create: () => machineOf(replicated),
       snapshot: (run: RunningMachine) => run.copy(),

@@ -1,12 +1,12 @@
 /** The client of a running cluster. */
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
-import { answerOf, BackupFile, type FollowOptions } from '@troupe/replication';
+import { answerOf, BackupFile, type FollowOptions, GroupHandle } from '@troupe/replication';
 import {
-  type Cancel,
   checkRequestOptions,
+  memberStatuses,
+  mustBeBoolean,
   type RequestOptions,
-  type Scheduler,
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import {
@@ -24,14 +24,13 @@ import { BACKUP_FORMAT } from './backup.ts';
 import { AdminRequests } from './client/admin-requests.ts';
 import { copyFrom } from './client/backup-source.ts';
 import { follow } from './client/follow-query.ts';
-import { handlesByListener, type RaftEvent } from './client/listener.ts';
+import type { RaftEvent } from './client/listener.ts';
 import { Members } from './client/members.ts';
 import type { RaftProposer, RaftReader } from './client/raft-group.ts';
 import { clientErrors } from './client/rejections.ts';
 import { type ChangeOptions, type JoinOptions, Membership } from './membership.ts';
-import { type Cluster, Roster } from './roster.ts';
+import { type HandleParts, Roster } from './roster.ts';
 
-const STATUS_MILLISECONDS = 1_000;
 const CONSISTENCIES: readonly ReadConsistency[] = ['read-index', 'lease', 'stale'];
 
 /** The options of `handle.read`. */
@@ -51,11 +50,8 @@ export interface ReadOptions extends RequestOptions {
  * are answered or time out. Each command is applied once, however often it is resent. Closing the handle stops the
  * members that it started.
  */
-export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposable {
-  /** The cluster's name. */
-  readonly cluster: string;
-  private readonly parts: Cluster;
-  private readonly closing = new AbortController();
+export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<RaftStatus> {
+  private readonly parts: HandleParts;
   private readonly members: Members;
   /** @internal */
   readonly roster: Roster;
@@ -63,28 +59,29 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   private readonly proposer: RaftProposer;
   private readonly admin: AdminRequests;
   private readonly readers = new Map<ReadConsistency, RaftReader>();
-  private readonly watchers = new Set<(event: RaftEvent) => void>();
-  private readonly closeListeners = new Set<() => void>();
-  private readonly stopWatchingHost: Cancel | undefined;
-  private ending: Promise<void> | undefined;
 
   /** @internal */
-  constructor(parts: Cluster) {
+  constructor(parts: HandleParts) {
+    super(parts.lifetime);
+    const { lifetime, events } = parts;
+    const closing = new AbortController();
     this.parts = parts;
-    this.cluster = parts.name;
-    this.members = new Members(parts.host, this.closing.signal);
+    this.members = new Members(lifetime.host, closing.signal);
     this.members.probesSlowLeader = parts.probesSlowLeader;
     this.admin = new AdminRequests(this.members);
     this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);
     this.membership = new Membership(this.roster, this.members, this.admin);
-    handlesByListener.set(parts.listener, (event) => this.deliver(event));
-    this.stopWatchingHost = parts.host.onEnd(() => void this.close().catch(() => {}));
-  }
-
-  /** @internal The clock and timers of the system that the handle runs in. */
-  get scheduler(): Scheduler {
-    return this.parts.host;
+    events.watch(({ indication }) => {
+      if (indication.kind === 'leader-changed') this.members.reportLeader(indication.leader, indication.term as Term);
+      if (indication.kind === 'configuration-changed') this.roster.discover(membersOf(indication.configuration));
+    });
+    lifetime.onClose(() => {
+      closing.abort(clientErrors.closed());
+      for (const reader of this.readers.values()) reader.close(closing.signal.reason);
+    });
+    lifetime.defer(() => this.roster.end());
+    lifetime.defer(() => lifetime.untilDone((done) => this.proposer.close(closing.signal.reason, done)));
   }
 
   /** The length of one tick of log time. */
@@ -98,7 +95,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   [Symbol.for('nodejs.util.inspect.custom')](): string {
-    return `RaftHandle<${this.cluster}: ${this.nodes.join(', ')}>`;
+    return `RaftHandle<${this.name}: ${this.nodes.join(', ')}>`;
   }
 
   /** The leader, as far as this handle knows. */
@@ -159,17 +156,10 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   /**
    * Returns each member's status, or the error from asking it. Members that were removed and have stopped are omitted.
    */
-  async status(): Promise<ReadonlyMap<NodeId, RaftStatus | Error>> {
+  async status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, RaftStatus | Error>> {
     const refs = new Map(this.members.ids.map((id) => [id, this.members.find(id)]));
-    const all = [...refs.keys()].map(async (id): Promise<[NodeId, RaftStatus | Error]> => {
-      const outcome = await this.members.ask(id, { kind: 'status' }, STATUS_MILLISECONDS);
-      if (outcome.kind !== 'replied') return [id, asError(outcome.error)];
-      const { reply } = outcome;
-      if (reply.kind !== 'status') return [id, new Error(`${id} answered a status request with '${reply.kind}'.`)];
-      this.members.reportLeader(reply.status.leader, reply.status.term);
-      return [id, reply.status];
-    });
-    const statuses = new Map(await Promise.all(all));
+    const ask = (id: NodeId, timeout: number) => this.members.statusOf(id, timeout);
+    const statuses = await memberStatuses(this.scheduler, refs.keys(), options, ask);
     for (const id of goneFrom(statuses, this.leader)) {
       statuses.delete(id);
       // It may have rejoined in the meantime.
@@ -185,12 +175,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    * @throws TROUPE_OPTION_INVALID
    */
   watch(tell: (event: RaftEvent) => void): Subscription {
-    if (typeof tell !== 'function') throw optionInvalid('the argument of handle.watch', 'a function', tell);
-    this.watchers.add(tell);
-    const end = (): void => {
-      this.watchers.delete(tell);
-    };
-    return Object.assign(end, { [Symbol.dispose]: end });
+    return this.parts.events.watch(tell);
   }
 
   /**
@@ -204,6 +189,7 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = {}): Promise<Configuration> {
     checkRequestOptions('handle.changeMembership', options, ['force']);
+    if (options.force !== undefined) mustBeBoolean('force', options.force);
     return await this.membership.change(change, options, false);
   }
 
@@ -291,64 +277,21 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     checkRequestOptions('handle.backup', options);
     this.members.mustBeOpen();
     await using written = await BackupFile.create(BACKUP_FORMAT, file);
-    const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), await this.status(), options);
-    const { name: cluster, machineVersion: machine } = this.parts;
-    await written.write({ cluster, machine, index, time, data: new Uint8Array(data) });
+    const statuses = await this.status();
+    const { index, time, data } = await copyFrom(this.members, this.reader('read-index'), statuses, options);
+    await written.write({
+      cluster: this.name,
+      machine: this.parts.machineVersion,
+      index,
+      time,
+      data: new Uint8Array(data),
+    });
     return index;
   }
 
-  /** Closes the session and stops the members that this handle started. Pending requests fail. */
-  async close(): Promise<void> {
-    this.ending ??= this.end();
-    await this.ending;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
-  }
-
-  /** @internal Calls `listener` when the handle begins to close, or immediately if it has. */
-  onClose(listener: () => void): Disposable {
-    if (this.members.isOpen) this.closeListeners.add(listener);
-    else listener();
-    return { [Symbol.dispose]: () => void this.closeListeners.delete(listener) };
-  }
-
-  /** @internal Passes a member's event to the watchers, and returns the errors that they threw. */
-  deliver(event: RaftEvent): readonly unknown[] {
-    const { indication } = event;
-    if (indication.kind === 'leader-changed') this.members.reportLeader(indication.leader, indication.term as Term);
-    if (indication.kind === 'configuration-changed') this.roster.discover(membersOf(indication.configuration));
-    const thrown: unknown[] = [];
-    for (const tell of this.watchers) {
-      try {
-        tell(event);
-      } catch (error) {
-        thrown.push(error);
-      }
-    }
-    return thrown;
-  }
-
-  /** @internal Returns a member's first status, or the reason why it did not start. */
-  async firstStatus(id: NodeId): Promise<{ readonly status: RaftStatus } | { readonly error: unknown }> {
-    const outcome = await this.members.ask(id, { kind: 'status' }, TIMEOUT_DEFAULT);
-    if (outcome.kind !== 'replied') return outcome;
-    const { reply } = outcome;
-    return reply.kind === 'status' ? { status: reply.status } : { error: new Error(`a status, got '${reply.kind}'`) };
-  }
-
-  /**
-   * @internal Logs a warning if the started members differ from the configuration, as when `start` is given an outdated
-   * list.
-   */
-  warnIfMisnamed(statuses: readonly RaftStatus[]): void {
-    const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
-    const members = membersOf(newest.configuration);
-    const missing = members.filter((id) => this.members.find(id) === undefined);
-    const idle = this.members.ids.filter((id) => !members.includes(id));
-    if (missing.length + idle.length === 0) return;
-    this.parts.listener.tell.misnamed({ missing, idle });
+  /** @internal Passes an event to the watchers, as if a member had reported it. */
+  deliver(event: RaftEvent): void {
+    this.parts.events.deliver(event);
   }
 
   private reader(consistency: ReadConsistency): RaftReader {
@@ -358,25 +301,6 @@ export class RaftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     const reader = this.members.reader(consistency);
     this.readers.set(consistency, reader);
     return reader;
-  }
-
-  private async end(): Promise<void> {
-    const { host, listener } = this.parts;
-    const error = clientErrors.closed();
-    this.stopWatchingHost?.();
-    this.closing.abort(error);
-    for (const notify of this.closeListeners) notify();
-    for (const reader of this.readers.values()) reader.close(error);
-    await new Promise<void>((resolve) => {
-      // Once the owner has ended no timer fires, so the attempt to close the session could never time out.
-      const removeListener = host.onEnd(resolve);
-      this.proposer.close(error, () => {
-        removeListener();
-        resolve();
-      });
-    });
-    handlesByListener.delete(listener);
-    await this.roster.end();
   }
 }
 
@@ -390,8 +314,4 @@ function goneFrom(statuses: ReadonlyMap<NodeId, RaftStatus | Error>, leader: Nod
   return [...statuses].flatMap(([id, status]) =>
     isTroupeError(status, 'TROUPE_DEAD_REF') && !members.includes(id) ? [id] : [],
   );
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }

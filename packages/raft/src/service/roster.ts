@@ -1,55 +1,37 @@
 /** The member actors of a handle: those that it started and will stop, and those that it found running. */
-import { memberName, type OwnedRef, type RefOf } from '@troupe/actors';
+import { memberName, type OwnedRef } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import type { ProposerOptions } from '@troupe/replication';
-import { type Cancel, type ClientHost, type GroupName, watchMembers } from '@troupe/service-kit';
+import type { GroupEvents, ProposerOptions } from '@troupe/replication';
+import { type Cancel, type ClientHost, type Lifetime, watchMembers } from '@troupe/service-kit';
 import type { LogPosition } from '../index.ts';
-import type { RaftListener } from './client/listener.ts';
+import type { RaftEvent } from './client/listener.ts';
 import type { MemberRef, Members } from './client/members.ts';
-
-/** Creates and starts members. Only a handle that knows the cluster's storage has one. */
-export interface Launcher {
-  /** Creates the empty store of a joining member. Does nothing for a cluster in memory. */
-  readonly makeStore: (id: NodeId, joinedAfter: LogPosition) => Promise<void>;
-  readonly startMember: (
-    id: NodeId,
-    systemNode: string,
-    listener: Cluster['listener'],
-    joinedAfter?: LogPosition,
-  ) => Promise<OwnedRef<never>>;
-  /** Returns the node for a joining member that specifies none. */
-  readonly nodeOf: (id: NodeId) => string;
-  /** @throws TROUPE_OPTION_INVALID if the member belongs in another process */
-  readonly mustBeLocal: (id: NodeId) => void;
-  readonly close: () => Promise<void>;
-  /** How far a follower outside the thrifty quorum may lag. */
-  readonly thriftyMilliseconds: number;
-}
+import { groupName, type Launcher } from './launcher.ts';
 
 /** Everything that a handle is created with. */
-export interface Cluster extends ProposerOptions {
-  readonly host: ClientHost;
-  readonly name: string;
+export interface HandleParts extends ProposerOptions {
+  readonly lifetime: Lifetime;
   readonly machineVersion: string;
   readonly tickMilliseconds: number;
   readonly probesSlowLeader: boolean;
-  readonly listener: RefOf<typeof RaftListener> & AsyncDisposable;
+  readonly events: GroupEvents<RaftEvent>;
   readonly launcher: Launcher | undefined;
 }
 
-export const groupName = (cluster: string): GroupName => ({ protocol: 'raft', group: cluster });
-
 export class Roster {
-  private readonly cluster: Cluster;
-  private readonly members: Members;
+  private readonly parts: HandleParts;
+  private readonly host: ClientHost;
+  readonly members: Members;
   /** The members that stop when the handle closes. */
   private readonly owned = new Map<NodeId, OwnedRef<never>>();
   /** The members that are registered with the receptionist now. */
   private listed: ReadonlyMap<NodeId, MemberRef> = new Map();
   private readonly subscriptions: readonly Cancel[];
 
-  constructor(cluster: Cluster, members: Members) {
-    this.cluster = cluster;
+  constructor(parts: HandleParts, members: Members) {
+    const { host, name } = parts.lifetime;
+    this.parts = parts;
+    this.host = host;
     this.members = members;
     // A member whose node restarts remembers only the listener that it was spawned with. Only the main node gets node-up
     // events. Other nodes learn of the restart when the member registers again.
@@ -57,7 +39,6 @@ export class Roster {
       for (const id of members.ids)
         if (this.owned.get(id) !== members.find(id) && !this.isGone(id)) this.subscribeTo(id);
     };
-    const { host, name } = cluster;
     this.subscriptions = [
       host.onNodeUp(resubscribe),
       watchMembers<MemberRef>(host, groupName(name), (found) => {
@@ -74,20 +55,20 @@ export class Roster {
 
   /** Undefined if this handle cannot start members. */
   get launcher(): Launcher | undefined {
-    return this.cluster.launcher;
+    return this.parts.launcher;
   }
 
   /** Starts a new member with an empty store. */
   async startJoining(id: NodeId, systemNode: string, joinedAfter: LogPosition): Promise<void> {
-    await (this.cluster.launcher as Launcher).makeStore(id, joinedAfter);
+    await (this.parts.launcher as Launcher).makeStore(id, joinedAfter);
     await this.start(id, systemNode, joinedAfter);
   }
 
   async start(id: NodeId, systemNode: string, joinedAfter?: LogPosition): Promise<void> {
-    const ref = await (this.cluster.launcher as Launcher).startMember(
+    const ref = await (this.parts.launcher as Launcher).startMember(
       id,
       systemNode,
-      this.cluster.listener,
+      this.parts.events.listener,
       joinedAfter,
     );
     this.owned.set(id, ref);
@@ -117,17 +98,16 @@ export class Roster {
 
   /** Looks a member up by name. Another handle may have started or stopped it. */
   running(id: NodeId): Promise<MemberRef | undefined> {
-    return this.cluster.host.whereis<MemberRef>(memberName(this.cluster.name, id));
+    return this.host.whereis<MemberRef>(memberName(this.parts.lifetime.name, id));
   }
 
   /** Whether a member of another process has stopped or is out of reach. */
   private isGone(id: NodeId): boolean {
-    return this.cluster.host.isRemote(this.members.ref(id)) && !this.listed.has(id);
+    return this.host.isRemote(this.members.ref(id)) && !this.listed.has(id);
   }
 
   private subscribeTo(id: NodeId): void {
-    const { host, listener } = this.cluster;
-    host.detached(() => this.members.ref(id).tell.subscribe(listener as never));
+    this.parts.events.subscribeTo(this.members.ref(id));
   }
 
   async stop(id: NodeId): Promise<void> {
@@ -135,7 +115,7 @@ export class Roster {
     const ref = (this.members.find(id) ?? (await this.running(id))) as OwnedRef<unknown> | undefined;
     this.owned.delete(id);
     // A member in another process stops when that process closes its handle.
-    if (ref !== undefined && !this.cluster.host.isRemote(ref)) await ref[Symbol.asyncDispose]();
+    if (ref !== undefined && !this.host.isRemote(ref)) await ref[Symbol.asyncDispose]();
     // Forget it only now. Earlier, a follower could still name it as leader, and `discover` would adopt it again.
     this.members.delete(id);
   }
@@ -146,16 +126,15 @@ export class Roster {
     this.members.delete(id);
   }
 
-  /** Stops the listener and the members that this handle started. */
+  /** Stops the members that this handle started. */
   async end(): Promise<void> {
     for (const cancel of this.subscriptions) cancel();
-    const { host, launcher, listener } = this.cluster;
+    const { host, launcher } = this;
     // They are the owner's children, and have stopped with it.
     if (host.isEnded) return;
     // Let lagging followers receive and write the last entries, so that any one store is enough for `recover`.
     const lag = launcher?.thriftyMilliseconds ?? 0;
     if (this.owned.size > 0 && lag > 0) await host.sleep(2 * lag).catch(() => {});
-    await Promise.all([...this.owned.values(), listener].map((ref) => ref[Symbol.asyncDispose]()));
-    await launcher?.close();
+    await Promise.all([...this.owned.values()].map((ref) => ref[Symbol.asyncDispose]()));
   }
 }

@@ -1,41 +1,40 @@
 /** Starts the members of a Raft group, on the nodes of a system or one in each of several processes. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid, type Ref, type System } from '@troupe/actors';
+import { optionInvalid, System } from '@troupe/actors';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import { GroupEvents } from '@troupe/replication';
 import {
-  type ClientHost,
+  type ClientOwner,
   checkStorage,
   clientHost,
-  mustBeName,
+  type Lifetime,
+  mustBeBoolean,
+  type NameOptions,
   PLACEMENT_OPTIONS,
-  type Placement,
   type PlacementOptions,
   placementOf,
-  prepareGroup,
   type StorageOption,
-  spawnMember,
-  spawnReachable,
-  writeOrigin,
+  serviceName,
+  startService,
 } from '@troupe/service-kit';
-import { RAFT_DEFAULTS } from '../index.ts';
-import { createStores, makeJoining } from './bootstrap.ts';
-import { RaftListener } from './client/listener.ts';
+import { membersOf, type RaftStatus } from '../index.ts';
+import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
-import { groupName, type Launcher } from './roster.ts';
-import { volumes } from './store/locations.ts';
+import { groupName, Launcher } from './launcher.ts';
+import type { Roster } from './roster.ts';
 
 /** The options of `start`. */
-export interface StartOptions<Command, Query, Result, Answer> extends PlacementOptions {
+export interface StartOptions<Command, Query, Result, Answer> extends PlacementOptions, NameOptions {
   /** The definition returned by `defineRaft`. */
   readonly machine: RaftDefinition<Command, Query, Result, Answer>;
   readonly storage: StorageOption;
   /**
-   * The name of the cluster, in the system and in its stores.
+   * The name of the group, in the system and in its stores.
    *
    * @default the definition's name
    */
-  readonly cluster?: string;
+  readonly name?: string;
   /**
    * Lets a different machine version, or different limits, take over existing stores. The new machine reapplies the log from each
    * member's last log snapshot. Have every member take a snapshot first, and write nothing after that.
@@ -45,14 +44,8 @@ export interface StartOptions<Command, Query, Result, Answer> extends PlacementO
   readonly acceptMachine?: boolean;
 }
 
-/** Validated options. The placement and the storage are optional for `attach`. */
-export interface Plan<Command, Query, Result, Answer> {
-  readonly machine: RaftDefinition<Command, Query, Result, Answer>;
-  readonly cluster: string;
-  readonly placement: Placement | undefined;
-  readonly storage: StorageOption | undefined;
-  readonly acceptMachine: boolean;
-}
+/** How long a member may take to load its store. @units milliseconds */
+const LOAD_MILLISECONDS = 60_000;
 
 /**
  * Starts a cluster and returns a handle to it. Closing the handle stops the members. A cluster in memory starts empty. A cluster
@@ -71,148 +64,94 @@ export interface Plan<Command, Query, Result, Answer> {
  * ```
  */
 export async function start<Command, Query, Result, Answer>(
-  system: System,
+  owner: ClientOwner,
   options: StartOptions<Command, Query, Result, Answer>,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
-  const host = clientHost(system);
-  const plan = planOf(host, 'raft.start', options);
-  const { local, isClustered } = plan.placement ?? placementOf(host, options);
-  checkStorage(options.storage);
-  const members = [...local.keys()];
-  const handle = await createHandle(host, plan, true);
-  try {
-    // Wait for all spawns. One still in progress when another fails would be left running.
-    const spawned = await Promise.allSettled([...local].map(([self, node]) => handle.roster.start(self, node)));
-    for (const outcome of spawned)
-      if (outcome.status === 'rejected') throw explainNameTaken(outcome.reason, plan.cluster);
-    const first = await Promise.all(members.map((self) => handle.firstStatus(self)));
-    const statuses = first.flatMap((one) => ('status' in one ? [one.status] : []));
-    const failed = first.findIndex((one) => 'error' in one);
-    if (failed !== -1)
-      throw explainLostStore(
-        (first[failed] as { readonly error: unknown }).error,
-        members[failed] as NodeId,
-        statuses.map(({ self }) => self),
-      );
-    if (!isClustered) handle.warnIfMisnamed(statuses);
-    return handle;
-  } catch (error) {
-    await handle.close();
-    throw error;
-  }
-}
-
-/** Validates the options of the function named `by`. @throws TROUPE_OPTION_INVALID */
-export function planOf<Command, Query, Result, Answer>(
-  host: ClientHost,
-  by: string,
-  options: Partial<StartOptions<Command, Query, Result, Answer>>,
-): Plan<Command, Query, Result, Answer> {
-  mustBeObject(`the options of ${by}`, options);
-  mustHaveOnly(by, options, ['machine', ...PLACEMENT_OPTIONS, 'storage', 'cluster', 'acceptMachine']);
+  const host = clientHost(owner);
+  const name = checkedName('raft.start', options);
   const { machine, storage, acceptMachine = false } = options;
-  if (machine?.core === undefined) throw optionInvalid('machine', 'a definition returned by defineRaft', machine);
-  const { cluster = machine.name } = options;
-  mustBeName('cluster', cluster);
-  if (storage !== undefined) checkStorage(storage);
-  if (typeof acceptMachine !== 'boolean') throw optionInvalid('acceptMachine', 'true or false', acceptMachine);
-  const isPlaced = PLACEMENT_OPTIONS.some((name) => options[name] !== undefined);
-  return { machine, cluster, placement: isPlaced ? placementOf(host, options) : undefined, storage, acceptMachine };
+  const placement = placementOf(host, options);
+  checkStorage(storage);
+  return await startService(owner, groupName(name), async (lifetime) => {
+    const launcher = await Launcher.prepare(lifetime, { machine, placement, storage, acceptMachine }, true);
+    const handle = await createHandle(lifetime, machine, launcher);
+    const statuses = await startLocalMembers(handle, placement.local);
+    if (!placement.isClustered) warnIfMisnamed(lifetime, statuses);
+    return handle;
+  });
 }
 
 /**
- * Creates a handle that knows no members yet.
+ * Validates the options of `start` or `attach`, except for the placement and the storage, and returns the group's name.
  *
- * @param isStarting whether the caller will start this process's members
+ * @throws TROUPE_OPTION_INVALID
  */
+export function checkedName<Command, Query, Result, Answer>(
+  caller: string,
+  options: Partial<StartOptions<Command, Query, Result, Answer>>,
+): string {
+  const known = ['machine', ...PLACEMENT_OPTIONS, 'storage', 'acceptMachine', 'cluster'];
+  const name = serviceName(caller, options, known, options?.machine?.name ?? 'raft');
+  const { machine, acceptMachine = false } = options;
+  if (machine?.sessionLifetime === undefined)
+    throw optionInvalid('machine', 'a definition returned by defineRaft', machine);
+  mustBeBoolean('acceptMachine', acceptMachine);
+  return name;
+}
+
+/** Creates a handle that knows no members yet. */
 export async function createHandle<Command, Query, Result, Answer>(
-  host: ClientHost,
-  plan: Plan<Command, Query, Result, Answer>,
-  isStarting: boolean,
+  lifetime: Lifetime,
+  machine: RaftDefinition<Command, Query, Result, Answer>,
+  launcher: Launcher | undefined,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
-  const { machine, cluster, placement, storage } = plan;
-  const launcher = placement && storage && (await prepareLauncher(host, plan, placement, storage, isStarting));
-  const listener = await spawnReachable(host, RaftListener, 0).catch(async (error: unknown) => {
-    await launcher?.close();
-    throw error;
-  });
+  const { host } = lifetime;
+  const { version, commandBytesMax, sessionLifetime, settings } = machine;
+  // An actor's listener stops before its `stopped` hook runs, and a stopping owner gets none.
+  const events: GroupEvents<RaftEvent> = await GroupEvents.open(lifetime, RaftListener, 0);
+  const mayMissEvents = host.process !== undefined || !(host.owner instanceof System) || events.listener === undefined;
   return new RaftHandle({
-    host,
-    name: cluster,
-    machineVersion: machine.version,
-    commandBytesMax: machine.commandBytesMax,
-    sessionLifetime: machine.sessionLifetime,
-    tickMilliseconds: machine.settings.tickMilliseconds,
-    probesSlowLeader: (machine.settings.raft?.quiesceTicks ?? 0) > 0 || host.process !== undefined,
-    listener,
+    lifetime,
+    machineVersion: version,
+    commandBytesMax,
+    sessionLifetime,
+    tickMilliseconds: settings.tickMilliseconds,
+    probesSlowLeader: mayMissEvents || (settings.raft?.quiesceTicks ?? 0) > 0,
+    events,
     launcher,
   });
 }
 
-/** Creates or checks the stores before any actor is spawned. */
-async function prepareLauncher<Command, Query, Result, Answer>(
-  host: ClientHost,
-  { machine, cluster, acceptMachine }: Plan<Command, Query, Result, Answer>,
-  placement: Placement,
-  storage: StorageOption,
-  isStarting: boolean,
-): Promise<Launcher> {
-  const { members, local, isClustered } = placement;
-  const { openVolume, tickMilliseconds } = machine.settings;
-  // Thrifty replication pays only when the members share CPU cores and a disk.
-  const sharesDisk = storage !== 'memory' && !isClustered;
-  const { thriftyTicks = sharesDisk ? machine.thriftyTicksOnDisk : RAFT_DEFAULTS.thriftyTicks } =
-    machine.settings.raft ?? {};
-  const prepared = await prepareGroup(host, {
-    ...groupName(cluster),
-    placement: isStarting ? placement : { ...placement, local: new Map() },
-    storage: isStarting || storage === 'memory' ? storage : { directory: storage.directory },
-    volumes,
-    openVolume,
-    createStores: (locations, origin) => createStores(locations, members, undefined, origin),
-  });
-  return {
-    thriftyMilliseconds: thriftyTicks * tickMilliseconds,
-    nodeOf: (self) => (isClustered ? (local.get(self) ?? host.node) : self),
-    mustBeLocal(self) {
-      if (isClustered && self !== host.process)
-        throw optionInvalid(
-          'the member to join',
-          `'${host.process}', because each process starts its own member`,
-          self,
-        );
-    },
-    async makeStore(self, joinedAfter) {
-      const location = prepared.locate(self);
-      if (location !== null) {
-        await makeJoining(location, joinedAfter, openVolume);
-        const origin = await prepared.originForJoin();
-        if (origin !== undefined) await writeOrigin(location, origin);
-      }
-      await prepared.joined(self);
-    },
-    async startMember(self, node, listener, joinedAfter) {
-      const options = {
-        ...machine.settings.raft,
-        thriftyTicks,
-        self,
-        ...(joinedAfter === undefined ? { nodes: members } : { nodes: [], joinedAfter }),
-        cluster,
-        place: prepared.locate(self),
-        machine: { version: machine.version, isAccepted: acceptMachine },
-      };
-      const argument = { group: cluster, options, subscriber: listener as unknown as Ref<never> };
-      return (await spawnMember(host, machine.core, argument, { ...groupName(cluster), node, isClustered })) as never;
-    },
-    close: async () => await prepared[Symbol.asyncDispose](),
-  };
+/** Starts members, and returns their statuses once they have loaded their stores. */
+async function startLocalMembers(
+  { roster }: { readonly roster: Roster },
+  local: ReadonlyMap<NodeId, string>,
+): Promise<RaftStatus[]> {
+  const spawns = [...local].map(([self, node]) => roster.start(self, node));
+  // A member that is still spawning when another fails would be left running.
+  await Promise.allSettled(spawns);
+  await Promise.all(spawns);
+  const ids = [...local.keys()];
+  const loads = await Promise.allSettled(ids.map((self) => roster.members.statusOf(self, LOAD_MILLISECONDS)));
+  const statuses = loads.flatMap((load) => (load.status === 'fulfilled' ? [load.value] : []));
+  const others = statuses.map(({ self }) => self);
+  for (const [at, load] of loads.entries())
+    if (load.status === 'rejected') throw explainLostStore(load.reason, ids[at] as NodeId, others);
+  return statuses;
 }
 
-/** Member actors are named after their cluster, so a taken name means that the cluster is already running. */
-function explainNameTaken(error: unknown, cluster: string): unknown {
-  if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) return error;
-  const advice = `A cluster '${cluster}' already runs in this system. Use raft.attach, or choose another name with the option 'cluster'.`;
-  return new TroupeError(error.code, `${error.message} ${advice}`, { data: { ...error.data, cluster }, cause: error });
+/** Logs a warning if the started members differ from the configuration, as when `start` is given an outdated list. */
+function warnIfMisnamed({ host, name }: Lifetime, statuses: readonly RaftStatus[]): void {
+  const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
+  const members = membersOf(newest.configuration);
+  const started = statuses.map(({ self }) => self);
+  const missing = members.filter((id) => !started.includes(id));
+  const idle = started.filter((id) => !members.includes(id));
+  if (missing.length + idle.length === 0) return;
+  host.log.warn(
+    { name, missing, idle },
+    "the members that Raft was started with differ from the cluster's configuration: missing members are not running",
+  );
 }
 
 /** Errors that mean a store is permanently lost, unlike a locked store or a full disk. */

@@ -2,7 +2,7 @@
 import type { CoreProtocol, Ref } from '@troupe/actors';
 import type { NodeId, TroupeError } from '@troupe/protocol';
 import { askMember, type ClientHost, type Scheduler } from '@troupe/service-kit';
-import type { RaftRequest } from '../../index.ts';
+import type { RaftRequest, RaftStatus } from '../../index.ts';
 import { raftError } from '../errors.ts';
 import type { RaftMember } from '../member.ts';
 import { type Outcome, RaftGroup } from './raft-group.ts';
@@ -80,6 +80,16 @@ export class Members extends RaftGroup {
     const outcome = await askMember(this.host, ref, request, signal === undefined ? { timeout } : { timeout, signal });
     if (outcome.kind === 'replied' || signal?.aborted !== true) return outcome;
     return { kind: 'unknown', error: this.errors.cancelled(signal) };
+  }
+
+  /** Returns a member's status. @throws (rejects) the error of the ask, or the reason why the member did not start */
+  async statusOf(id: NodeId, timeout: number): Promise<RaftStatus> {
+    const outcome = await this.ask(id, { kind: 'status' }, timeout);
+    if (outcome.kind !== 'replied') throw outcome.error;
+    const { reply } = outcome;
+    if (reply.kind !== 'status') throw new Error(`${id} answered a status request with '${reply.kind}'.`);
+    this.reportLeader(reply.status.leader, reply.status.term);
+    return reply.status;
   }
 
   /** Like `ask`, but also ends when the handle closes. The members may outlive the handle. */

@@ -1,5 +1,5 @@
 /** The storage of one Raft member on disk. */
-import type { CoreStorage } from '@troupe/actors';
+import type { CoreStorage, Disk } from '@troupe/actors';
 import { type OpenVolume, type StoreLocation, volumeStorage } from '@troupe/service-kit';
 import { raftError } from '../errors.ts';
 import type { MachineMark, RaftMember } from '../member.ts';
@@ -11,9 +11,10 @@ export function diskStorage(
   place: StoreLocation,
   open: OpenVolume | undefined,
   machine?: MachineMark,
+  disk?: Disk,
 ): CoreStorage<RaftMember> {
   let isLoaded = false;
-  return volumeStorage(volumes, place, open, (volume) => {
+  return volumeStorage(volumes.on(disk), place, open, (volume) => {
     const records = new RaftStore(memberStore(volume));
     // After a reopen, the version that `load` wrote may have been lost with the failed sync.
     if (isLoaded && machine !== undefined) records.runs(machine);

@@ -1,0 +1,60 @@
+/** What the handles of Raft, Paxos and PBFT share. */
+import type { NodeId } from '@troupe/protocol';
+import {
+  type ClientHost,
+  checkRequestOptions,
+  type Lifetime,
+  type RequestOptions,
+  type Scheduler,
+  ServiceHandle,
+} from '@troupe/service-kit';
+import { plainToBytes } from '@troupe/state-machine';
+import type { FollowOptions } from './key-value-store.ts';
+
+/** The base of a handle to a group that replicates a state machine. */
+export abstract class GroupHandle<Status> extends ServiceHandle<ReadonlyMap<NodeId, Status | Error>> {
+  /** @deprecated Use `name`. */
+  readonly cluster: string;
+  /** @internal The clock and timers of the system that the handle runs in. */
+  readonly scheduler: Scheduler;
+  readonly #lifetime: Lifetime;
+
+  constructor(lifetime: Lifetime) {
+    super(lifetime);
+    this.cluster = lifetime.name;
+    this.scheduler = lifetime.host;
+    this.#lifetime = lifetime;
+  }
+
+  /** @internal Calls `listener` when the handle begins to close, or immediately if it has. */
+  onClose(listener: () => void): Disposable {
+    return { [Symbol.dispose]: this.#lifetime.onClose(listener) };
+  }
+}
+
+/**
+ * Implements `follow` by polling. It yields each answer that differs from the previous one, until the signal aborts.
+ *
+ * @param interval the pause between two reads, in milliseconds
+ * @throws (rejects) TROUPE_OPTION_INVALID, and the errors of `read`
+ */
+export async function* pollAnswers<Answer>(
+  host: Pick<ClientHost, 'sleep'>,
+  interval: number,
+  read: (options: RequestOptions) => Promise<Answer>,
+  options: FollowOptions<Answer>,
+): AsyncGenerator<Answer, void> {
+  checkRequestOptions('handle.follow', options, ['hasMore']);
+  const { hasMore, ...request } = options;
+  try {
+    for (let last: Uint8Array = new Uint8Array(); ; ) {
+      const answer = await read(request);
+      const bytes = plainToBytes(answer);
+      if (Buffer.compare(bytes, last) !== 0) yield answer;
+      last = bytes;
+      if (hasMore?.(answer) !== true) await host.sleep(interval);
+    }
+  } catch (error) {
+    if (request.signal?.aborted !== true) throw error;
+  }
+}
