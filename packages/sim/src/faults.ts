@@ -53,6 +53,12 @@ export interface ProcessFaults {
    */
   readonly crashesInWrites?: boolean | undefined;
   /**
+   * Whether several nodes may lose power together. Their disks stop syncing while they keep running, and then they crash
+   * and lose every unsynced record. This exposes a message or reply that does not wait for its record. It needs
+   * `recovery` and `disks.loseUnsynced`, and `crashes` limits the number of nodes.
+   */
+  readonly powerLoss?: boolean | undefined;
+  /**
    * Whether a node may pause and then process its backlog. Any number of nodes may be paused together, as when their
    * machine sleeps.
    */
@@ -120,12 +126,28 @@ export const FAULTS: FaultBounds = {
     recovery: true,
     downTicksMax: undefined,
     crashesInWrites: undefined,
+    powerLoss: undefined,
     pauses: true,
     slow: true,
     omission: true,
   },
   disks: { delayMax: 5 as Ticks, loseUnsynced: true, failurePerMille: 0, full: false },
   clocks: { driftPerMillion: 500, offsetMax: 1_000 as Ticks, jumpMax: 0 as Ticks },
+};
+
+/**
+ * The fault limits for a core that persists records. They add power losses, crashes during writes, failed writes and
+ * full disks to `FAULTS`. All nodes may be down together, and a majority is up in the fault-free phase.
+ */
+export const DURABILITY_FAULTS: Pick<FaultBounds, 'processes' | 'disks'> = {
+  processes: {
+    ...FAULTS.processes,
+    crashes: (nodes) => nodes,
+    staysDown: minority,
+    crashesInWrites: true,
+    powerLoss: true,
+  },
+  disks: { ...FAULTS.disks, failurePerMille: 50, full: true },
 };
 
 /** Fault limits that disable all faults. Every message takes one tick. */

@@ -46,6 +46,7 @@ export type { StepWords, TraceStep } from './explore/state-space.ts';
 export {
   type ClockFaults,
   type DiskFaults,
+  DURABILITY_FAULTS,
   FAULTS,
   type FaultBounds,
   type LinkFaults,

@@ -129,5 +129,6 @@ function drawProcessFaults(bounds: ProcessFaults, isOn: (label: string, allowed?
     pauses: isOn('pauses', bounds.pauses),
     slow: isOn('slow', bounds.slow),
     omission: isOn('omission', bounds.omission),
+    powerLoss: isOn('power loss', bounds.powerLoss === true),
   };
 }

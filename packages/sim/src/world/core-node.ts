@@ -80,6 +80,8 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   /** Unacknowledged records, oldest first. */
   #unsynced: { readonly sequence: number; readonly record: S['Record'] }[] = [];
   #diskFreeAt = 0;
+  /** While set, no new write completes. It ends with a crash. */
+  #isStalled = false;
   #isHeld = false;
   /** Events that arrived while the node was paused or busy, oldest first. */
   #backlog: WorldEvent[] = [];
@@ -160,14 +162,24 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     for (const event of this.#backlog) event.isCancelled = true;
     this.#backlog = [];
     if (this.#unsynced.length > 0) {
-      const lost = this.#disk.loseUnsynced
-        ? this.world.choose(`records of ${this.id} that are lost`, this.#unsynced.length + 1)
-        : 0;
+      const lost = this.#countLost();
       this.lostRecords += lost;
       this.#keep(this.#unsynced.length - lost);
       this.#unsynced = [];
     }
+    this.#isStalled = false;
     this.#setup.observe({ kind: 'crash', node: this.id });
+  }
+
+  /** Keeps all further writes unsynced until the next crash, which loses them. */
+  stallDisk(): void {
+    this.#isStalled = true;
+  }
+
+  #countLost(): number {
+    const { length } = this.#unsynced;
+    if (this.#isStalled) return length;
+    return this.#disk.loseUnsynced ? this.world.choose(`records of ${this.id} that are lost`, length + 1) : 0;
   }
 
   /** Ends disk faults and slowness. */
@@ -293,6 +305,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     const { world } = this;
     // Copy the record, as encoding would. Otherwise later in-memory changes would become durable without being written.
     this.#unsynced.push({ sequence, record: clonePlain(record) });
+    if (this.#isStalled) return;
     const delay = delayMax === 0 ? 0 : world.choose(this.#diskLabel, delayMax + 1);
     this.#diskFreeAt = Math.max(this.#diskFreeAt, world.now) + 1 + delay;
     const fails = failurePerMille > 0 && world.choose(`disk of ${this.id} fails`, 1_000) >= 1_000 - failurePerMille;

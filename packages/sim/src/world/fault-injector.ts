@@ -1,7 +1,7 @@
 /**
- * Injects faults during the safety phase: crashes and restarts, pauses, slow nodes, omissions, partitions, full disks
- * and clock jumps. The enabled kinds are fixed at the start of the run. The time, target and duration of each fault are
- * chosen as the run proceeds. The number of faulty nodes never exceeds the limit.
+ * Injects faults during the safety phase: crashes and restarts, power losses, pauses, slow nodes, omissions,
+ * partitions, full disks and clock jumps. The enabled kinds are fixed at the start of the run. The time, target and
+ * duration of each fault are chosen as the run proceeds. The number of faulty nodes never exceeds the limit.
  *
  * Timing faults (partitions, pauses, slow nodes) stop at the global stabilization time, if the model has one. Process
  * failures (crashes, omissions, disk faults) may also occur after it.
@@ -29,6 +29,7 @@ const IN_WRITE_MAX = 3;
 export type FaultKind =
   | 'crash'
   | 'crash in a write'
+  | 'power loss'
   | 'pause'
   | 'slow'
   | 'omission'
@@ -84,6 +85,7 @@ export class FaultInjector<S extends CoreShape> {
       ['partition', faults.links.partitions && nodes.length > 1],
       ['disk full', disks.full],
       ['clock jump', clocks.jumpMax > 0],
+      ['power loss', processes.powerLoss === true && processes.recovery && disks.loseUnsynced && this.#faultyMax > 0],
     ];
     this.#kinds = may.filter(([, isOn]) => isOn).map(([kind]) => kind);
   }
@@ -158,6 +160,10 @@ export class FaultInjector<S extends CoreShape> {
       this.#partition();
       return;
     }
+    if (kind === 'power loss') {
+      this.#world.at(this.#world.now, new FaultAct('disks stop syncing', undefined, () => this.#losePower()));
+      return;
+    }
     const candidates = this.#nodes.filter((node) => this.#canInject(kind, node));
     if (candidates.length === 0) return;
     const node = candidates[this.#world.choose('fault node', candidates.length)] as CoreNode<S>;
@@ -171,7 +177,7 @@ export class FaultInjector<S extends CoreShape> {
     return kind !== 'pause' || !node.isHeld;
   }
 
-  #inject(kind: Exclude<FaultKind, 'partition'>, node: CoreNode<S>): void {
+  #inject(kind: Exclude<FaultKind, 'partition' | 'power loss'>, node: CoreNode<S>): void {
     if (!this.#canInject(kind, node)) return;
     if (kind !== 'crash in a write') this.#count(kind);
     switch (kind) {
@@ -224,6 +230,27 @@ export class FaultInjector<S extends CoreShape> {
     this.#faulty.add(node);
     node.crash();
     if (recovery) this.#later('restart', node, () => this.#restart(node), downTicksMax);
+  }
+
+  /**
+   * A sync takes a few ticks, so a random crash rarely falls between an early acknowledgement and its sync, and a quorum
+   * hides the loss on one node. Stalling the disks of many nodes first exposes every write of that period.
+   */
+  #losePower(): void {
+    const nodes = this.#nodes.filter((node) => this.#canInject('crash', node));
+    const most = Math.min(nodes.length, this.#faultyMax - this.#faulty.size);
+    if (most <= 0) return;
+    const isPartial = this.#world.choose('power loss is partial', 2) === 1;
+    const count = isPartial ? 1 + this.#world.choose('nodes that lose power', most) : most;
+    while (nodes.length > count) nodes.splice(this.#world.choose('node that keeps power', nodes.length), 1);
+    for (const node of nodes) {
+      this.#faulty.add(node);
+      node.stallDisk();
+    }
+    this.#schedule('power loss', undefined, () => {
+      this.#count('power loss');
+      for (const node of nodes) this.#crash(node);
+    });
   }
 
   #fill(node: CoreNode<S>, isFull: boolean): void {
