@@ -7,6 +7,21 @@ export const SERVICE_ERRORS = {
   TROUPE_GROUP_MISMATCH:
     'The list of members differs from that of another process, of an interrupted first start, or of the stored group. Nothing was started. Use the same list everywhere, and change the members of a running group through its handle.',
   TROUPE_SERVICE_CANCELLED: 'The call’s signal aborted. The call had no effect.',
+  TROUPE_SERVICE_CLOSED:
+    'The handle is closed, and the call had no effect. Start the service again, or attach a new handle.',
+  TROUPE_SERVICE_FAILED:
+    'A read-only request failed, because the member’s core or machine threw, or its reply is not data. See the cause.',
+  TROUPE_SERVICE_FOREIGN_STORE:
+    'The path holds other files, or a store of another service, version or format. Use the original definition and name, or another directory.',
+  TROUPE_SERVICE_NOT_RUNNING:
+    'No member of a service with that name is running. Start it first, or check the `name` option.',
+  TROUPE_SERVICE_OUTCOME_UNKNOWN:
+    'A request was sent but not answered. It may have taken effect, or may still. Read the state before you repeat it.',
+  TROUPE_SERVICE_OVERLOADED:
+    'The members had too many open requests until the timeout. The request had no effect. Send fewer requests concurrently.',
+  TROUPE_SERVICE_STORE_MISSING:
+    'A member’s store does not exist, and `storage.create` is false or the service has run before. Check the path and the mount.',
+  TROUPE_SERVICE_UNAVAILABLE: 'No member could answer in time. The request had no effect. Check `handle.status()`.',
   TROUPE_SERVICE_TIMEOUT: 'The call’s timeout expired. The call had no effect.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 

@@ -8,6 +8,16 @@ export {
   type EntityOwner,
   type Scheduler,
 } from './client-host.ts';
+export type { CoreHandle, CoreRequestOptions } from './define/core-handle.ts';
+export {
+  defineService,
+  type Service,
+  type ServiceAttachOptions,
+  type ServiceSettings,
+  type ServiceStartOptions,
+} from './define/define-service.ts';
+export type { MemberStatus } from './define/members.ts';
+export type { IndicationListener, Subscription } from './define/subscription.ts';
 export { SERVICE_ERRORS } from './errors.ts';
 export {
   findMembers,

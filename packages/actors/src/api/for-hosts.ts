@@ -15,6 +15,7 @@ export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
 export { membersAmong } from '../core/peer-table.ts';
+export { isTooDeep, REQUEST_DEPTH_MAX } from '../core/request-depth.ts';
 export type { Disk } from '../disk/disk.ts';
 export type { Table, TableChange, TableOptions } from '../disk/table.ts';
 export type {

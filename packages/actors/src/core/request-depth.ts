@@ -10,6 +10,7 @@ import { isRef } from '../ref.ts';
 /** The maximum nesting depth. The 50 spare levels are several times what the tallest protocol stack in Troupe needs. */
 export const REQUEST_DEPTH_MAX: number = DEPTH_MAX - 50;
 
+/** Returns whether a request is nested more than `REQUEST_DEPTH_MAX` levels deep. */
 export function isTooDeep(request: unknown): boolean {
   // Fast path: most requests contain fewer containers in total than the depth limit.
   return without(request, REQUEST_DEPTH_MAX) === 0 && isDeeperThan(REQUEST_DEPTH_MAX, request, new Set());

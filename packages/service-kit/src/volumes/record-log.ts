@@ -23,6 +23,8 @@ export interface RecordLogOptions {
   readonly foreign: ErrorCode;
   /** How much more space the groups may take than the base before the log is compacted. @default 4 MiB */
   readonly slackBytes?: number;
+  /** Encodes each base and each group as one binary, for user values that MessagePack would not return unchanged. */
+  readonly values?: { encode(value: unknown): Uint8Array; decode(bytes: Uint8Array): unknown };
 }
 
 /** Stores the records of any core that has a `fold`. */
@@ -31,10 +33,12 @@ export class RecordLog<S extends CoreShape> {
   private readonly store: LogStore;
   private readonly slackBytes: number;
   private readonly foreign: ErrorCode;
+  private readonly values: RecordLogOptions['values'];
   private baseBytes = 0;
   private groupBytes = 0;
 
-  constructor(core: Core<S>, store: LogStore, { foreign, slackBytes = SLACK_BYTES }: RecordLogOptions) {
+  constructor(core: Core<S>, store: LogStore, { foreign, slackBytes = SLACK_BYTES, values }: RecordLogOptions) {
+    this.values = values;
     this.foreign = foreign;
     this.core = core;
     this.store = store;
@@ -58,7 +62,7 @@ export class RecordLog<S extends CoreShape> {
         const item = packr.unpack(bytes) as Item<S>;
         if ('base' in item) this.baseBytes = bytes.length;
         else this.groupBytes += bytes.length;
-        durable = 'base' in item ? item.base : this.fold(durable, item.records);
+        durable = 'base' in item ? this.decode(item.base) : this.fold(durable, this.decode(item.records));
       }
     }
     return durable;
@@ -68,15 +72,23 @@ export class RecordLog<S extends CoreShape> {
   append(records: readonly S['Record'][]): void {
     const from = this.store.lastIndex + 1;
     if (this.groupBytes <= this.baseBytes + this.slackBytes) {
-      const bytes = packr.pack({ records });
+      const bytes = packr.pack({ records: this.encode(records) });
       this.store.write({ append: { from, entries: entriesOf(bytes) } });
       this.groupBytes += bytes.length;
       return;
     }
-    const bytes = packr.pack({ base: this.fold(this.load(), records) });
+    const bytes = packr.pack({ base: this.encode(this.fold(this.load(), records)) });
     this.store.write({ compact: from, append: { from, entries: entriesOf(bytes) } });
     this.baseBytes = bytes.length;
     this.groupBytes = 0;
+  }
+
+  private encode(value: unknown): unknown {
+    return this.values === undefined ? value : this.values.encode(value);
+  }
+
+  private decode<T>(stored: T): T {
+    return this.values === undefined ? stored : (this.values.decode(stored as Uint8Array) as T);
   }
 
   private fold(durable: S['Durable'] | undefined, records: readonly S['Record'][]): S['Durable'] | undefined {

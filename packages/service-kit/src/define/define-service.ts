@@ -1,0 +1,195 @@
+/** Gives a user's core the life cycle of Troupe's own services. */
+import {
+  type CoreDefinition,
+  type CoreSettings,
+  defineCore,
+  type GroupShape,
+  type Machine,
+  mustBeObject,
+  mustHaveOnly,
+  optionInvalid,
+} from '@troupe/actors';
+import { mustBeFunction } from '@troupe/actors/host';
+import { type AnyShape, type Core, isTroupeError, type NodeId } from '@troupe/protocol';
+import { type ClientOwner, clientHost } from '../client-host.ts';
+import { serviceError } from '../errors.ts';
+import { findMembers } from '../groups/member-actors.ts';
+import {
+  mustBeName,
+  PLACEMENT_OPTIONS,
+  type PlacementOptions,
+  placementOf,
+  type StorageOption,
+} from '../groups/placement.ts';
+import { startMembers } from '../groups/start-members.ts';
+import { createdOnFirstUse, serviceName } from '../options.ts';
+import { attachService, mustRunDefinition, startService } from '../service-handle.ts';
+import { CoreHandle, type RepeatSettings } from './core-handle.ts';
+import { isStatusReply, type Member, type MemberRef, memberCore } from './member-core.ts';
+import { memberStorage, volumes, writeIdentity } from './member-storage.ts';
+import { Members, PROTOCOL } from './members.ts';
+
+/** The settings of `defineService`. */
+export interface ServiceSettings<S extends GroupShape, Details = undefined>
+  extends Partial<Pick<CoreSettings<S>, 'tickMilliseconds' | 'machine' | 'memberEnded' | 'unheard'>>,
+    RepeatSettings<S['Request']> {
+  /**
+   * Identifies the layout of the core's records and durable state. A store opens only with the version that created it.
+   *
+   * @default '1'
+   */
+  readonly version?: string;
+  /** Returns the `details` of a member in `handle.status()`, as data. It must not change the state. */
+  readonly status?: (state: S['State']) => Details;
+}
+
+/** The options of a service's `attach`. */
+export interface ServiceAttachOptions {
+  /** The name of the service, in the system and in its stores. @default the name given to `defineService` */
+  readonly name?: string;
+}
+
+type OwnOptions<S extends GroupShape> = Omit<S['Options'], 'self' | 'nodes'>;
+
+/** The options of a service's `start`. `options` holds the core's options, without `self` and `nodes`. */
+export type ServiceStartOptions<S extends GroupShape> = ServiceAttachOptions &
+  PlacementOptions & {
+    /** `'memory'`, or the directory that holds the stores. They are created on first use unless `create` is false. */
+    readonly storage: StorageOption;
+  } & (object extends OwnOptions<S> ? { readonly options?: OwnOptions<S> } : { readonly options: OwnOptions<S> });
+
+/** The result of `defineService`. */
+export interface Service<S extends GroupShape, Details = undefined> {
+  /** The name given to `defineService`. */
+  readonly name: string;
+  /**
+   * Starts the members that belong to this process, and returns a handle. Closing the handle stops them. Across
+   * processes, only the very first start waits for the other listed processes.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NAME_TAKEN, TROUPE_SERVICE_STORE_MISSING,
+   * TROUPE_SERVICE_FOREIGN_STORE, TROUPE_GROUP_…, TROUPE_STORAGE_…, and the errors of the core's `init`
+   */
+  start(owner: ClientOwner, options: ServiceStartOptions<S>): Promise<CoreHandle<S, Details>>;
+  /**
+   * Opens a handle to the running service, from a system, an actor or an entity in any process.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_NOT_RUNNING
+   */
+  attach(owner: ClientOwner, options?: ServiceAttachOptions): Promise<CoreHandle<S, Details>>;
+}
+
+const FUNCTIONS = ['isReadOnly', 'isIdempotent', 'status', 'memberEnded', 'unheard'] as const;
+
+/**
+ * Defines a service that runs a core (a sans-I/O protocol state machine) on threads or across processes, in memory or
+ * on disk. Call it at the top level of a module and export the result.
+ *
+ * A member starts without waiting for the others, and messages to a member that is down are lost. The core must
+ * therefore retransmit.
+ *
+ * @param meta The module's `import.meta`.
+ * @param name Identifies the definition in its stores and across processes, so keep it when the module moves.
+ * @throws TROUPE_OPTION_INVALID, TROUPE_DEFINITION_INVALID, TROUPE_DEFINITION_DUPLICATE
+ * @example
+ * ```ts
+ * import { defineService } from 'troupe/service';
+ *
+ * export const Register = defineService(import.meta, 'Register', abd, { version: '1' });
+ * ```
+ */
+export function defineService<S extends GroupShape, Details = undefined>(
+  meta: Pick<ImportMeta, 'url'>,
+  name: string,
+  core: Core<S> & Parameters<typeof defineCore<S>>[2],
+  settings: ServiceSettings<S, Details> = {},
+): Service<S, Details> {
+  checkDefinition(core as Core<AnyShape>, settings as ServiceSettings<AnyShape, unknown>);
+  const { version = '1' } = settings;
+  const definition = defineMember(meta, name, core as Core<AnyShape>, { ...(settings as object), version });
+  return {
+    name,
+    async start(owner, given) {
+      const group = serviceName(`${name}.start`, given, [...PLACEMENT_OPTIONS, 'storage', 'options'], name);
+      const placement = placementOf(clientHost(owner), given);
+      const storage = createdOnFirstUse(given.storage);
+      const { options = {} } = given;
+      mustBeObject('options', options);
+      const nodes = placement.members.toSorted();
+      // Invalid options must not leave a store behind.
+      for (const self of placement.local.keys()) core.init({ ...options, self, nodes }, undefined);
+      return await startService(owner, { protocol: name, group }, async (lifetime) => {
+        const running = await findMembers(lifetime.host, { protocol: PROTOCOL, group });
+        const elsewhere = [...running.values()].filter((ref) => placement.isClustered && lifetime.host.isRemote(ref));
+        mustRunDefinition(lifetime.host, elsewhere, 'the service', definition);
+        const refs = await startMembers<Member>(lifetime, {
+          protocol: PROTOCOL,
+          group,
+          placement,
+          storage,
+          volumes,
+          definition,
+          createStores: (locations, origin, onDisk) =>
+            onDisk.createAll(locations, undefined, origin, (volume) =>
+              writeIdentity(volume, { service: name, version, members: nodes }),
+            ),
+          optionsOf: (self: NodeId, storeLocation) => ({ ...options, self, nodes, storeLocation }),
+          whenLoaded: (member, limit) => member.ask.request({ kind: 'status' }, limit).catch(throwFailure),
+        });
+        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs, nodes), settings);
+      });
+    },
+    async attach(owner, given = {}) {
+      const group = serviceName(`${name}.attach`, given, [], name);
+      return await attachService(owner, { protocol: PROTOCOL, group, variant: definition.key }, async (lifetime) => {
+        const refs = await findMembers<MemberRef>(lifetime.host, { protocol: PROTOCOL, group });
+        if (refs.size === 0) {
+          const message = `No member of '${group}' is running. Call ${name}.start first, or check the option 'name'.`;
+          throw serviceError('TROUPE_SERVICE_NOT_RUNNING', message, { name: group });
+        }
+        return new CoreHandle<S, Details>(lifetime, new Members(lifetime, definition, refs), settings);
+      });
+    },
+  };
+}
+
+function checkDefinition(core: Core<AnyShape>, settings: ServiceSettings<AnyShape, unknown>): void {
+  if (typeof core?.init !== 'function' || typeof core.step !== 'function')
+    throw optionInvalid('the core', 'an object with init and step', core);
+  if (core.fold !== undefined) mustBeFunction('core.fold', core.fold);
+  mustBeObject('the settings of defineService', settings);
+  mustHaveOnly('defineService', settings, ['version', 'tickMilliseconds', 'machine', ...FUNCTIONS]);
+  if (settings.version !== undefined) mustBeName('version', settings.version);
+  for (const key of FUNCTIONS) if (settings[key] !== undefined) mustBeFunction(key, settings[key]);
+  if (settings.machine === undefined) return;
+  for (const key of ['create', 'apply'] as const) mustBeFunction(`machine.${key}`, settings.machine?.[key]);
+}
+
+function defineMember(
+  meta: Pick<ImportMeta, 'url'>,
+  name: string,
+  core: Core<AnyShape>,
+  settings: ServiceSettings<AnyShape, unknown> & { readonly version: string },
+): CoreDefinition<Member> {
+  const { version, status, tickMilliseconds = 1, machine, memberEnded, unheard } = settings;
+  const member = memberCore(core, status);
+  const wrap = (request: unknown): Member['Request'] => ({ kind: 'request', request });
+  return defineCore<Member>(meta, name, member, {
+    startsAlone: true,
+    tickMilliseconds,
+    storage: ({ options: { storeLocation, nodes } }, { disk }) =>
+      storeLocation === null
+        ? undefined
+        : memberStorage(member, storeLocation, { service: name, version, members: nodes }, volumes.on(disk)),
+    ...(machine && { machine: machine as Machine<Member> }),
+    ...(memberEnded && { memberEnded: (id) => wrap(memberEnded(id)) }),
+    unheard(reply) {
+      const request = isStatusReply(reply) ? undefined : unheard?.(reply);
+      return request === undefined ? undefined : wrap(request);
+    },
+  });
+}
+
+/** A core that throws while it starts fails the pending ask. Its own error says more than that one. */
+function throwFailure(error: unknown): never {
+  throw isTroupeError(error, 'TROUPE_ASK_LOST') ? (error.cause ?? error) : error;
+}

@@ -1,0 +1,85 @@
+/** A member's records on disk: one volume with one `RecordLog`, and the identity of the service that owns it. */
+import type { CoreStorage } from '@troupe/actors';
+import type { Core, NodeId } from '@troupe/protocol';
+import type { Volume } from '@troupe/storage';
+import { serviceError } from '../errors.ts';
+import { haveSameMembers } from '../groups/founding.ts';
+import type { StoreLocation } from '../volumes/location.ts';
+import { RecordLog } from '../volumes/record-log.ts';
+import { volumeStorage } from '../volumes/volume-storage.ts';
+import { Volumes } from '../volumes/volumes.ts';
+import { type Member, NO_RECORDS } from './member-core.ts';
+import { decodeValue, encodeValue } from './values.ts';
+
+/** A store opens only for the identity that it was created with. */
+export interface Identity {
+  readonly service: string;
+  readonly version: string;
+  readonly members: readonly NodeId[];
+}
+
+const FORMAT = 1;
+const LOG = 'service';
+const foreign = 'TROUPE_SERVICE_FOREIGN_STORE';
+const values = { encode: encodeValue, decode: decodeValue };
+
+export const volumes: Volumes = new Volumes({
+  missing: 'TROUPE_SERVICE_STORE_MISSING',
+  missingAdvice: 'A new service needs a directory without stores, and storage.create must not be false.',
+  exists: foreign,
+  foreign,
+  closed: 'TROUPE_SERVICE_CLOSED',
+  final: ['TROUPE_GROUP_MISMATCH'],
+});
+
+export function writeIdentity(volume: Volume, identity: Identity): void {
+  const text = JSON.stringify({ format: FORMAT, ...identity });
+  volume.open(LOG, { create: true }).write({ values: { identity: Buffer.from(text) } });
+}
+
+export function memberStorage(
+  core: Core<Member>,
+  location: StoreLocation,
+  identity: Identity,
+  onDisk: Volumes,
+): CoreStorage<Member> {
+  return volumeStorage<Member>(onDisk, location, undefined, (volume) => {
+    mustHaveIdentity(volume, location.path, identity);
+    const store = volume.open(LOG);
+    const log = new RecordLog(core, store, { foreign, values });
+    return {
+      async load() {
+        if (store.get('started') !== undefined) {
+          const durable = log.load();
+          return durable === undefined ? NO_RECORDS : durable;
+        }
+        store.write({ values: { started: Uint8Array.of(1) } });
+        await volume.sync();
+        return undefined;
+      },
+      writeAll: (records) => void log.append(records),
+    };
+  });
+}
+
+function mustHaveIdentity(volume: Volume, path: string, expected: Identity): void {
+  const bytes = volume.stores().includes(LOG) ? volume.open(LOG).get('identity') : undefined;
+  if (bytes === undefined) {
+    const message = `The store at ${path} was not created by defineService. Give ${expected.service} a directory of its own.`;
+    throw serviceError(foreign, message, { path });
+  }
+  const { format, ...got } = JSON.parse(new TextDecoder().decode(bytes)) as Identity & { readonly format: number };
+  const data = { path, expected, got };
+  if (format !== FORMAT) {
+    const message = `The store at ${path} has format ${format}, and this release reads format ${FORMAT}. Upgrade Troupe.`;
+    throw serviceError(foreign, message, data);
+  }
+  if (got.service !== expected.service || got.version !== expected.version) {
+    const message = `The store at ${path} belongs to ${got.service} version ${got.version}, not to ${expected.service} version ${expected.version}. Start it with that definition, or use another directory.`;
+    throw serviceError(foreign, message, data);
+  }
+  // A quorum of other members might not intersect the quorums that wrote the records.
+  if (haveSameMembers(got.members, expected.members)) return;
+  const message = `The store at ${path} has the members ${got.members.join(', ')}, not ${expected.members.join(', ')}. Start it with its original members.`;
+  throw serviceError('TROUPE_GROUP_MISMATCH', message, data);
+}

@@ -1,0 +1,29 @@
+/**
+ * Encodes a user's records with `@troupe/codec`, so that a value is read back equal or is rejected. msgpackr would
+ * silently change some values, such as -0, lone surrogates and class instances.
+ */
+import * as util from 'node:util';
+import { optionInvalid } from '@troupe/actors';
+import { Decoder, Encoder, valueInspector } from '@troupe/codec';
+
+/** The limit for a member's whole durable state, which is encoded as one value. */
+const BYTES_MAX = 2 ** 30;
+
+const encoder = new Encoder({ inspector: valueInspector(util), maxBytes: BYTES_MAX });
+
+/**
+ * Returns one self-contained frame.
+ *
+ * @throws TROUPE_VALUE_REFUSED, TROUPE_OPTION_INVALID
+ */
+export function encodeValue(value: unknown): Uint8Array {
+  encoder.assertIdle();
+  encoder.reset();
+  const bytes = encoder.encode(value);
+  if (encoder.transfers.length > 0) throw optionInvalid('the value', 'free of moved or shared memory', value);
+  return bytes;
+}
+
+export function decodeValue(bytes: Uint8Array): unknown {
+  return new Decoder().decode(bytes, 0, bytes.length);
+}
