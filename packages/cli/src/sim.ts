@@ -201,7 +201,7 @@ async function list(json: boolean): Promise<number> {
       const { simulation, bugs } = await loadAnySimulation(name);
       return {
         name,
-        explorable: simulation.exploration !== undefined,
+        explorable: 'exploration' in simulation && simulation.exploration !== undefined,
         bugs: bugs.map(({ id, what }) => ({ id, what })),
       };
     }),

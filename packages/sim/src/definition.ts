@@ -131,7 +131,7 @@ export function checkExploration<S extends CoreShape, O>(
 }
 
 /** Rejects unknown keys. A typo would otherwise silently disable a fault or a property. */
-function checkNames(whole: string, given: object, known: object): void {
+export function checkNames(whole: string, given: object, known: object): void {
   for (const part of Object.keys(given))
     demand(Object.hasOwn(known, part), `every key of ${whole} to be one of ${Object.keys(known).join(', ')}`, part);
 }
@@ -165,7 +165,7 @@ function checkNodes(nodes: number | readonly [least: number, most: number]): rea
   return [least as number, most as number];
 }
 
-function checkProperties(part: string, properties: unknown): void {
+export function checkProperties(part: string, properties: unknown): void {
   if (properties === undefined) return;
   demand(
     typeof properties === 'object' && properties !== null,
@@ -176,7 +176,7 @@ function checkProperties(part: string, properties: unknown): void {
     demand(typeof property === 'function', `${part} '${name}' to be a function of the view`, property);
 }
 
-function checkFaultNames(faults: object = {}, known: object): void {
+export function checkFaultNames(faults: object = {}, known: object): void {
   checkNames('faults', faults, known);
   const given = new Map(Object.entries(faults));
   for (const [part, names] of Object.entries(known)) checkNames(`faults.${part}`, given.get(part) ?? {}, names);
@@ -194,7 +194,7 @@ function checkFaults<S extends CoreShape, O>({ faults, model = asynchronous }: S
   }
 }
 
-function demand(condition: boolean, expected: string, got: unknown): void {
+export function demand(condition: boolean, expected: string, got: unknown): void {
   if (condition) return;
   const shown = typeof got === 'string' ? `'${got}'` : ((JSON.stringify(got) as string | undefined) ?? String(got));
   throw simError(

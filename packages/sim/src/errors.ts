@@ -16,6 +16,10 @@ export const SIM_ERRORS = {
     'Simulated code used the real network. Model the remote service as an actor or a node, and simulate that instead.',
   TROUPE_SIM_ESCAPE:
     'Simulated code ran outside virtual time: an actor awaited real I/O or started a thread, or a core deferred work with a promise, microtask or process.nextTick(). Replace real I/O with a simulated actor, and make a core finish all work within its step.',
+  TROUPE_SIM_NOT_DELIVERED:
+    'A simulated client called a process that was down or still starting, so the request did not run. Retry it, or call another process.',
+  TROUPE_SIM_OUTCOME_UNKNOWN:
+    'A simulated process exited during a call, or did not answer in time. The request may or may not take effect. Record it as indeterminate in the history.',
   TROUPE_SIM_UNHANDLED:
     'A promise was rejected during a simulation and had no handler. On a real thread this would crash the node. Await the promise or catch its error.',
   TROUPE_SIM_MUTATED:

@@ -54,8 +54,23 @@ export {
   type ProcessFaults,
 } from './faults.ts';
 export type { BrokenPromise, RunOutcome, Violation as RunViolation } from './outcome.ts';
+export { PROCESS_FAULTS, type ProcessSimulationFaults, type WholeProcessFaults } from './processes/fault-limits.ts';
+export { type ProcessRunOutcome, runProcesses } from './processes/process-run.ts';
+export {
+  defineProcessSimulation,
+  type ProcessCallOptions,
+  type ProcessExit,
+  type ProcessMain,
+  type ProcessProperties,
+  type ProcessSimulation,
+  type ProcessStatus,
+  type ProcessView,
+  type ProcessWorld,
+  type SimulatedBroker,
+  type SimulatedProcess,
+} from './processes/process-simulation.ts';
 export { EXPLORE_SANDBOX_DEFAULTS, exploreInSandbox } from './run/explore-in-sandbox.ts';
-export { actorRunnable, coreRunnable, type ExploreWatch, type Runnable } from './run/runnable.ts';
+export { actorRunnable, coreRunnable, type ExploreWatch, processRunnable, type Runnable } from './run/runnable.ts';
 export { SANDBOX_DEFAULTS, type SandboxOptions } from './run/sandbox-options.ts';
 export type { Found, Tally } from './run/seeds.ts';
 export { replayInSandbox, type SimulateOptions, type SimulateReport, simulate, WORKERS_MAX } from './run/simulate.ts';

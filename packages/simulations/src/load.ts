@@ -110,6 +110,8 @@ function checked(value: unknown, from: string): AnySimulation | AnyActorSimulati
   }
   const { name, core, options, nodes } = simulation;
   if (typeof name !== 'string' || name === '') throw wrong(`a name in the simulation of ${from}`, String(name));
+  if ('processes' in simulation && !('run' in simulation))
+    throw wrong(`a run function in the simulation of ${from}`, 'none');
   if (typeof (value as Partial<AnyActorSimulation>).run === 'function') return value as AnyActorSimulation;
   if (typeof core?.init !== 'function' || typeof core.step !== 'function') {
     throw wrong(`a core with init and step in the simulation of ${from}`, typeof core);

@@ -1,12 +1,12 @@
 /** The built-in simulations by name. Each is loaded on demand. */
 import type { AnyShape } from '@troupe/protocol';
-import type { ActorSimulation, Simulation } from '@troupe/sim';
+import type { ActorSimulation, ProcessSimulation, Simulation } from '@troupe/sim';
 
 /** The simulation of a core whose types are known only at run time. */
 export type AnySimulation = Simulation<AnyShape, unknown>;
 
-/** The simulation of any system of actors. */
-export type AnyActorSimulation = ActorSimulation<unknown>;
+/** The simulation of any system of actors, in one process or in several. */
+export type AnyActorSimulation = ActorSimulation<unknown> | ProcessSimulation<Record<string, unknown>, unknown>;
 
 interface SimulationModule {
   readonly default: unknown;

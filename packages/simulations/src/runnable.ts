@@ -1,5 +1,5 @@
 /** Loads a simulation in the worker thread that runs it. */
-import { actorRunnable, coreRunnable, type Runnable } from '@troupe/sim';
+import { actorRunnable, coreRunnable, processRunnable, type Runnable } from '@troupe/sim';
 import { injectBug, isOfActors, loadAnySimulation } from './load.ts';
 
 /** Identifies a built-in simulation or a module, and optionally a bug to inject. */
@@ -12,6 +12,7 @@ export interface SimulationName {
 export async function load(argument: unknown): Promise<Runnable> {
   const { simulation, bug } = argument as SimulationName;
   const loaded = await loadAnySimulation(simulation);
-  if (isOfActors(loaded)) return actorRunnable(bug === undefined ? loaded.simulation : injectBug(loaded, bug));
-  return coreRunnable(bug === undefined ? loaded.simulation : injectBug(loaded, bug));
+  if (!isOfActors(loaded)) return coreRunnable(bug === undefined ? loaded.simulation : injectBug(loaded, bug));
+  const ofActors = bug === undefined ? loaded.simulation : injectBug(loaded, bug);
+  return 'processes' in ofActors ? processRunnable(ofActors) : actorRunnable(ofActors);
 }

@@ -77,7 +77,11 @@ const NODE_DEFAULTS = {
 /** The worker nodes of a system: either a count, or a list with a name or options for each node. */
 export type NodesOption = number | readonly (string | NodeOptions)[];
 
-/** @throws TROUPE_OPTION_INVALID */
+/**
+ * Validates the `nodes` option, and returns the options of each worker node with their defaults.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
 export function nodeOptions(nodes: NodesOption): NodePolicy[] {
   if (typeof nodes === 'number') {
     if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)

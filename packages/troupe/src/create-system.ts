@@ -1,8 +1,9 @@
-/** Creates a system on the calling thread or on worker threads. */
+/** Creates a system on the calling thread, on worker threads, or in the simulated process that calls it. */
 
 import {
   type CausalityOptions,
   type Cluster,
+  type ClusterConnection,
   type ClusterDefinitions,
   type ClusterOption,
   type KernelOptions,
@@ -15,6 +16,7 @@ import {
   type SystemOptions,
   type SystemSnapshot,
 } from '@troupe/actors';
+import { currentProcess, type Host, type SystemLauncher } from '@troupe/actors/host';
 import {
   type ComputePoolOptions,
   drainOnSigterm,
@@ -25,6 +27,7 @@ import {
   mustBeSupported,
   mustNotBeNode,
   type NodesOption,
+  nodeOptions,
   ringBytesOption,
   threadedSystem,
 } from '@troupe/threads';
@@ -126,7 +129,8 @@ export function createSystem(
   options: CreateOptions & { readonly cluster: ClusterOption },
 ): Promise<System & { readonly cluster: Cluster }>;
 /**
- * Creates an actor system. The system runs, and keeps the process alive, until it is disposed or drained.
+ * Creates an actor system. The system runs, and keeps the process alive, until it is disposed or drained. In a simulated
+ * process (see `defineProcessSimulation`), its nodes, disk and broker are simulated.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_NODE_START, TROUPE_NODE_VERSION, TROUPE_SYSTEM_IN_NODE
  * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED,
@@ -149,13 +153,47 @@ export async function createSystem(options: CreateOptions = {}): Promise<System>
   mustBeSupported();
   mustNotBeNode();
   checkOptions(options);
+  const hosted = currentProcess();
+  if (hosted?.launcher === undefined) return await start(options, realRuntime(options));
+  return await hosted.launcher.keepAlive(start(options, simulatedRuntime(options, hosted.host, hosted.launcher)));
+}
+
+/** The steps of `createSystem` that differ between a real process and a simulated one. */
+interface Runtime {
+  connect(cluster: ClusterOption): Promise<ClusterConnection>;
+  startSystem(network: ClusterConnection | undefined): System | Promise<System>;
+  drainOnSigterm(system: System): void;
+}
+
+function realRuntime(options: CreateOptions): Runtime {
   const log = options.logger ?? jsonLogger(options.logLevel ?? 'warn', stderrWriter());
   const { nodes = 'inline' } = options;
-  const network = options.cluster && (await options.cluster.connect(options.definitions, loadModule));
+  return {
+    connect: (cluster) => cluster.connect(options.definitions, loadModule),
+    startSystem: (network) =>
+      nodes === 'inline'
+        ? inlineSystem({ ...options, network }, log)
+        : threadedSystem({ ...options, network, nodes }, log),
+    drainOnSigterm,
+  };
+}
+
+function simulatedRuntime(options: CreateOptions, host: Host, launcher: SystemLauncher): Runtime {
+  const nodes = (options.nodes ?? 'inline') === 'inline' ? [] : nodeOptions(options.nodes as NodesOption);
+  const load = (url: string): Promise<unknown> => launcher.load(() => loadModule(url));
+  return {
+    connect: (cluster) => cluster.connect(options.definitions, load, host.broker),
+    startSystem: (network) =>
+      launcher.startSystem({ ...options, nodes, network, ringBytes: ringBytesOption(options.ringBytes) }),
+    drainOnSigterm: (system) => launcher.drainOnSigterm(system),
+  };
+}
+
+async function start(options: CreateOptions, runtime: Runtime): Promise<System> {
+  const network = options.cluster && (await runtime.connect(options.cluster));
   let system: System | undefined;
   try {
-    const setup = { ...options, network };
-    system = nodes === 'inline' ? inlineSystem(setup, log) : await threadedSystem({ ...setup, nodes }, log);
+    system = await runtime.startSystem(network);
     if (options.restore !== undefined) await system.restore(options.restore);
     if (network !== undefined) await network.join();
   } catch (error) {
@@ -163,7 +201,7 @@ export async function createSystem(options: CreateOptions = {}): Promise<System>
     await network?.abort();
     throw error;
   }
-  if (options.handleSigterm !== false) drainOnSigterm(system);
+  if (options.handleSigterm !== false) runtime.drainOnSigterm(system);
   return system;
 }
 

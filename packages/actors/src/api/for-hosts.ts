@@ -9,6 +9,7 @@ export {
   type HostedProcess,
   type HostedSystemOptions,
   hostProcesses,
+  type SystemLauncher,
 } from '../cluster/hosted-process.ts';
 export type { ComputePool } from '../compute/compute.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '../compute/work.ts';

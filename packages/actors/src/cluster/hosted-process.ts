@@ -32,8 +32,14 @@ export interface HostedSystemOptions extends SystemOptions, CausalityOptions, Pa
 
 /** One incarnation of a simulated process, as `createSystem` and the services see it. */
 export interface HostedProcess {
-  /** The host of the process's main thread, with its clock, randomness, disk and broker. */
+  /** The host of the thread that is running, with its clock, randomness, disk and broker. */
   readonly host: Host;
+  /** Absent in a simulation of actors, whose only system the simulator creates. */
+  readonly launcher?: SystemLauncher;
+}
+
+/** Starts and stops the systems of a hosted process, for `createSystem`. */
+export interface SystemLauncher {
   /** Runs a real module import while virtual time stands still. */
   load(importModule: () => Promise<unknown>): Promise<unknown>;
   /** Starts a system of simulated nodes. */

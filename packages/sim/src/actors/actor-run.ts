@@ -3,6 +3,7 @@
  * heals the nodes and requires progress. The run depends only on its chooser.
  */
 import { type CausalityOptions, type KernelOptions, NODE_BACKOFF, REDELIVERIES, System } from '@troupe/actors';
+import { hostProcesses } from '@troupe/actors/host';
 import type { Chooser } from '../choices/chooser.ts';
 import { checkActorDefinition } from '../definition.ts';
 import { SimDisk } from '../disk/sim-disk.ts';
@@ -21,12 +22,13 @@ import { GuardedLoop, serialized } from './loop/guarded-loop.ts';
 import { Cluster, type LogEntry, PROGRAM } from './nodes/cluster.ts';
 import { NodeFaults } from './nodes/node-faults.ts';
 import { NodeSupervision } from './nodes/node-supervision.ts';
+import type { SimHost } from './nodes/sim-host.ts';
 
 /** The default phase lengths, in ticks. The fault-free phase is long because programs may wait for ask timeouts. */
 const SAFETY_TICKS = 1_000;
 const LIVENESS_TICKS = 10_000;
 /** The same defaults as for a system on threads. */
-const SYSTEM_DEFAULTS = {
+export const SYSTEM_DEFAULTS = {
   restarts: 5,
   restartPeriod: 10_000,
   backoff: NODE_BACKOFF,
@@ -144,6 +146,8 @@ class ActorRun<O> {
 
   async run(): Promise<ActorRunOutcome> {
     let violation: Violation | undefined;
+    const { loop } = this;
+    hostProcesses(() => (loop.isRunning ? { host: loop.current as SimHost } : undefined));
     try {
       await this.loop.run({
         step: () => this.step(),
@@ -157,6 +161,7 @@ class ActorRun<O> {
       violation = this.violation(error);
     } finally {
       this.supervision.end();
+      hostProcesses(undefined);
     }
     return {
       violation,

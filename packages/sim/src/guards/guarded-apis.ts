@@ -88,6 +88,35 @@ export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
   ['DiffieHellmanGroup', () => crypto.DiffieHellmanGroup.prototype, RANDOM, ['generateKeys']],
 ];
 
+const NETWORK = 'TROUPE_SIM_NETWORK';
+const ESCAPE = 'TROUPE_SIM_ESCAPE';
+const FILE_CHANGES =
+  'appendFile copyFile cp link mkdir mkdtemp rename rm rmdir symlink truncate unlink writeFile'.split(' ');
+const FILE_READS = 'access open opendir readdir readFile realpath stat'.split(' ');
+
+/**
+ * Sockets, child processes and files. They are guarded in simulations of processes, whose start-up code would otherwise
+ * reach real servers and real data. Synchronous reads stay allowed, for configuration files.
+ */
+export const GUARDED_IO: readonly GuardedFunctions[] = [
+  ['net.Socket', () => process.getBuiltinModule('node:net').Socket.prototype, NETWORK, ['connect']],
+  ['net.Server', () => process.getBuiltinModule('node:net').Server.prototype, NETWORK, ['listen']],
+  ['dgram', builtin('node:dgram'), NETWORK, ['createSocket']],
+  [
+    'child_process',
+    builtin('node:child_process'),
+    ESCAPE,
+    ['exec', 'execFile', 'execFileSync', 'execSync', 'fork', 'spawn', 'spawnSync'],
+  ],
+  ['fs/promises', builtin('node:fs/promises'), ESCAPE, [...FILE_CHANGES, ...FILE_READS]],
+  [
+    'fs',
+    builtin('node:fs'),
+    ESCAPE,
+    [...FILE_CHANGES, ...FILE_CHANGES.map((name) => `${name}Sync`), ...FILE_READS, 'createWriteStream'],
+  ],
+];
+
 /** Properties that expose the real clock. */
 export const GUARDED_GETTERS: readonly (readonly [where: string, holder: () => object, names: readonly string[]])[] = [
   ['event', () => Event.prototype, ['timeStamp']],

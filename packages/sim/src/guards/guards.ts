@@ -5,7 +5,7 @@
 import module from 'node:module';
 import { simError } from '../errors.ts';
 import { mustRunOnNode } from '../runtime.ts';
-import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, hasNoDate } from './guarded-apis.ts';
+import { type Condition, GUARDED_FUNCTIONS, GUARDED_GETTERS, GUARDED_IO, hasNoDate } from './guarded-apis.ts';
 
 export type GuardCode =
   | 'TROUPE_SIM_TIME'
@@ -19,6 +19,8 @@ export type AnyFunction = (...args: unknown[]) => unknown;
 export interface Guarded {
   /** Whether simulated code is running now, as opposed to the simulator or the rest of the process. */
   readonly isRunning: boolean;
+  /** Whether real sockets, child processes and files are rejected too. */
+  readonly guardsIo?: boolean;
   /**
    * Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. `entry` is the guard's stack
    * frame.
@@ -104,7 +106,9 @@ function replaceAll(): () => void {
     Object.defineProperty(holder, name, { ...own, get: make(own.get) });
     undo.push(() => Object.defineProperty(holder, name, own));
   };
-  for (const [where, holder, code, names, condition] of GUARDED_FUNCTIONS) {
+  const isIoGuarded: Condition = () => guarding?.guarded.guardsIo === true;
+  const io = GUARDED_IO.map(([where, holder, code, names]) => [where, holder, code, names, isIoGuarded] as const);
+  for (const [where, holder, code, names, condition] of [...GUARDED_FUNCTIONS, ...io]) {
     const at = holder() ?? {};
     for (const name of names) {
       const what = where === '' ? name : `${where}.${name}`;

@@ -1,4 +1,4 @@
-/** A common interface for simulations of cores and of actors. */
+/** A common interface for simulations of cores, of actors and of processes. */
 
 import { assertOption, type CoreShape } from '@troupe/protocol';
 import { runActors } from '../actors/actor-run.ts';
@@ -6,15 +6,19 @@ import type { ActorSimulation } from '../actors/actor-simulation.ts';
 import { type ActorExplorationReport, type ActorExploreProgress, exploreActors } from '../actors/explore-actors.ts';
 import type { Chooser } from '../choices/chooser.ts';
 import { checkDefinition } from '../definition.ts';
+import { simError } from '../errors.ts';
 import { explore } from '../explore/explore.ts';
 import type { ExplorationReport, ExploreOptions, ExploreProgress } from '../explore/report.ts';
 import { coreCode } from '../guards/core-code.ts';
 import type { RunOutcome } from '../outcome.ts';
+import { checkProcessDefinition } from '../processes/check-definition.ts';
+import { runProcesses } from '../processes/process-run.ts';
+import type { ProcessSimulation } from '../processes/process-simulation.ts';
 import type { Simulation } from '../simulation.ts';
 import type { Tracer } from '../trace.ts';
 import { CoreRun } from '../world/core-run.ts';
 
-/** A simulation that is ready to run or explore. Create one with `coreRunnable` or `actorRunnable`. */
+/** A simulation that is ready to run or explore. Create one with `coreRunnable`, `actorRunnable` or `processRunnable`. */
 export interface Runnable {
   /** The name of the simulation. */
   readonly name: string;
@@ -88,6 +92,24 @@ export function actorRunnable<O>(simulation: ActorSimulation<O>): Runnable {
         ...(maxStates === undefined ? {} : { maxRuns: maxStates }),
         ...(maxDepth === undefined ? {} : { maxChoices: maxDepth }),
       });
+    },
+  };
+}
+
+/**
+ * Validates a simulation of processes and wraps it as a `Runnable`.
+ *
+ * @throws TROUPE_SIM_DEFINITION if the definition is invalid.
+ */
+export function processRunnable<P, O>(simulation: ProcessSimulation<P, O>): Runnable {
+  checkProcessDefinition(simulation as never);
+  return {
+    name: simulation.name,
+    sometimes: Object.keys(simulation.sometimes ?? {}),
+    run: (chooser, tracer) => runProcesses(simulation, chooser, tracer),
+    explore() {
+      const message = `Cannot explore '${simulation.name}': a simulation of processes has too many states. Run it with troupe sim.`;
+      throw simError('TROUPE_SIM_DEFINITION', message);
     },
   };
 }

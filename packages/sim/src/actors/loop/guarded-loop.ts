@@ -21,8 +21,8 @@ const INSTEAD: Readonly<Record<GuardCode, string>> = {
 export interface GuardedSteps extends Steps {
   /** Returns whether simulated code is still waiting after the last event, possibly for real I/O. */
   isWaiting(): boolean;
-  /** Returns whether the current async context belongs to code whose rejections do not fail the run. */
-  isIgnored?(): boolean;
+  /** Returns whether an unhandled rejection does not fail the run. Called in the promise's async context. */
+  isIgnored?(error: unknown): boolean;
 }
 
 let last: Promise<unknown> = Promise.resolve();
@@ -35,6 +35,7 @@ export function serialized<T>(run: () => Promise<T>): Promise<T> {
 }
 
 export class GuardedLoop extends EventLoop {
+  guardsIo = false;
   /** An error that fails the run when the current event finishes. */
   private failure: { readonly error: unknown } | undefined = undefined;
 
@@ -56,7 +57,7 @@ export class GuardedLoop extends EventLoop {
   override async run(steps: GuardedSteps): Promise<void> {
     const uninstall = installGuards(this, INSTEAD, (error) => this.fail(error));
     const unhandled = (error: unknown): void => {
-      if (steps.isIgnored?.() !== true) this.fail(unhandledRejection(error));
+      if (steps.isIgnored?.(error) !== true) this.fail(unhandledRejection(error));
     };
     const rested = (): void => {
       this.throwFailure();

@@ -35,6 +35,8 @@ export interface ClusterOptions {
   readonly isOrdered: boolean;
   /** The process that the nodes are threads of, in a simulation of several processes. */
   readonly process?: ClusterProcess;
+  /** Shared by all processes. By default, the cluster has its own. */
+  readonly buggify?: Buggify;
   /** The disk that the nodes share, if there is no `process` to provide one. */
   readonly disk?: SimDisk;
 }
@@ -166,7 +168,7 @@ export class Cluster {
 
   constructor(world: World, loop: EventLoop, options: ClusterOptions) {
     this.world = world;
-    this.buggify = new Buggify(world);
+    this.buggify = options.buggify ?? new Buggify(world);
     this.loop = loop;
     this.options = options;
     this.names = [...options.names];
@@ -227,7 +229,8 @@ export class Cluster {
   /** Holds or reschedules the event if its node cannot run it now. Returns whether it did. */
   defers(event: PlannedEvent): boolean {
     const { host } = event;
-    if (!host.isAlive) return false;
+    // Released schedules of actor simulations contain the events of dead nodes.
+    if (!host.isAlive) return this.options.process !== undefined;
     if (this.options.process?.defers(event)) return true;
     // The main thread runs code before it has a kernel.
     if ((!host.isStarted && host.index !== 0) || this.isPaused(host)) {

@@ -91,7 +91,7 @@ export class NodeSupervision implements NodeThreads {
     home.observers.add((event) => main.observe(event));
     for (const node of this.nodes) {
       const host = this.newLife(node);
-      this.startKernel(node, host, [], cluster.names, undefined);
+      this.startKernel(node, host, [], cluster.names, network?.workerInThread(host.life));
       node.record.up();
     }
     const hosts = [main, ...this.nodes.map(({ life }) => life as SimHost)];
@@ -394,7 +394,7 @@ export class NodeSupervision implements NodeThreads {
     const host = this.newLife(node);
     const orphanedLanes = this.orphanedLanes(node, host);
     main.connect(host);
-    const network = undefined;
+    const network = this.options.network?.workerInThread(host.life);
     const known = [main, ...others.map(({ life }) => life as SimHost)];
     const gone = main.kernel.nodes.gone();
     const names = [...main.kernel.nodes.all];

@@ -9,6 +9,7 @@ import {
   type Alarm,
   type AsyncScope,
   asyncScope,
+  type Broker,
   type Cell,
   type Choose,
   type Clock,
@@ -81,6 +82,8 @@ export class SimHost implements Host {
   transport: Transport;
   /** Set by the cluster or its process, right after construction. */
   disk!: DiskView;
+  /** Set by the process, in a simulation of several processes. */
+  declare broker: Broker;
   /** `false` once the node has crashed. */
   isAlive = true;
   /**

@@ -1,0 +1,50 @@
+/**
+ * Redirects `process.exit` and the listeners for signals and exits to the simulated process whose code calls them.
+ * Otherwise they would end the simulator's thread, or stay registered for later runs.
+ */
+import type { EventEmitter } from 'node:events';
+import type { AnyFunction } from './guards.ts';
+
+/** The simulated counterpart of `process`. */
+export interface ProcessObject {
+  readonly events: EventEmitter;
+  exit(reason: 'completed' | 'failed', error?: unknown): void;
+}
+
+/** Thrown by `process.exit` to unwind the code of a process that has exited. */
+export class ProcessExited extends Error {}
+
+const LISTENING = [
+  'on',
+  'once',
+  'addListener',
+  'prependListener',
+  'prependOnceListener',
+  'off',
+  'removeListener',
+] as const;
+const OWN_EVENTS = /^(SIG[A-Z0-9]+|exit|beforeExit|uncaughtException|unhandledRejection)$/;
+
+/** @returns a function that restores the originals. */
+export function redirectProcessObject(find: () => ProcessObject | undefined): () => void {
+  const real = process as unknown as Record<string, AnyFunction>;
+  const originals = [...LISTENING, 'exit'].map((name) => [name, real[name] as AnyFunction] as const);
+  for (const [name, original] of originals)
+    real[name] = (...args) => {
+      const simulated = find();
+      if (simulated !== undefined && name === 'exit') return exit(simulated, Number(args[0] ?? 0));
+      if (simulated === undefined || !OWN_EVENTS.test(String(args[0]))) return original.apply(process, args);
+      (simulated.events[name as 'on'] as AnyFunction)(...args);
+      return process;
+    };
+  return () => {
+    for (const [name, original] of originals) real[name] = original;
+  };
+}
+
+function exit(simulated: ProcessObject, code: number): never {
+  const exited = new ProcessExited(`The process called process.exit(${code}).`);
+  if (code === 0) simulated.exit('completed');
+  else simulated.exit('failed', exited);
+  throw exited;
+}

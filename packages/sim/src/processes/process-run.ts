@@ -1,0 +1,266 @@
+/**
+ * One run of a simulation of processes. A safety phase injects random faults. A fault-free phase then restarts the
+ * processes and requires progress. The run depends only on its chooser.
+ */
+import { hostProcesses } from '@troupe/actors/host';
+import type { Ticks } from '@troupe/protocol';
+import type { ActorRunOutcome } from '../actors/actor-run.ts';
+import { actorStates, fingerprint, statesText } from '../actors/actor-states.ts';
+import { GuardedLoop, serialized } from '../actors/loop/guarded-loop.ts';
+import type { SimHost } from '../actors/nodes/sim-host.ts';
+import { SimBroker } from '../broker/sim-broker.ts';
+import type { Chooser } from '../choices/chooser.ts';
+import { SimDisk } from '../disk/sim-disk.ts';
+import { NO_FAULTS } from '../faults.ts';
+import { ProcessExited, redirectProcessObject } from '../guards/process-object.ts';
+import { PropertyViolation, threw, type Violation, violationOf } from '../outcome.ts';
+import { PropertyChecker } from '../property-checker.ts';
+import { drawFaults } from '../swarm.ts';
+import type { Tracer } from '../trace.ts';
+import { Buggify } from '../world/buggify.ts';
+import { checkChoiceCount } from '../world/choice-count.ts';
+import { World } from '../world/world.ts';
+import { checkProcessDefinition } from './check-definition.ts';
+import { type Environment, newThreads } from './environment.ts';
+import { faultLimits } from './fault-limits.ts';
+import { runningIncarnation } from './incarnation.ts';
+import { Partitions } from './partitions.ts';
+import type { ProcessExit, ProcessSimulation, ProcessView } from './process-simulation.ts';
+import { RandomFaults } from './random-faults.ts';
+import { scenarioWorld } from './scenario-world.ts';
+import { exitText, SimProcess } from './sim-process.ts';
+
+/** The default phase lengths, in ticks. They outlast the default timeouts of a cluster. */
+const SAFETY_TICKS = 15_000;
+const LIVENESS_TICKS = 60_000;
+
+type AnySimulation = ProcessSimulation<Record<string, unknown>, unknown>;
+
+/** The result of one run of a simulation of processes. */
+export interface ProcessRunOutcome extends ActorRunOutcome {
+  /** The exits of all processes, oldest first. */
+  readonly exits: readonly ProcessExit[];
+  /** The number of calls of `world.completed()`. */
+  readonly operations: number;
+}
+
+/**
+ * Performs one run of a simulation of processes on the current thread. Concurrent calls run one after another. A
+ * property violation is returned in the outcome, not thrown.
+ *
+ * @param chooser Makes all nondeterministic decisions.
+ * @param tracer Records the events of the run, if given.
+ * @throws (rejects) TROUPE_SIM_DEFINITION if the definition is invalid.
+ * @example
+ * ```ts
+ * const { violation, exits } = await runProcesses(simulation, new RandomChooser(7));
+ * if (violation !== undefined) console.log(violation.message, exits);
+ * ```
+ */
+export function runProcesses<P, O>(
+  simulation: ProcessSimulation<P, O>,
+  chooser: Chooser,
+  tracer?: Tracer,
+): Promise<ProcessRunOutcome> {
+  return serialized(() => new ProcessRun(simulation as unknown as AnySimulation, chooser, tracer).run());
+}
+
+class ProcessRun {
+  private readonly simulation: AnySimulation;
+  private readonly world: World;
+  private readonly loop = new GuardedLoop();
+  private readonly environment: Environment;
+  private readonly processes: readonly SimProcess[];
+  private readonly clients: SimHost;
+  private readonly faults: RandomFaults;
+  private readonly checker: PropertyChecker<ProcessView<unknown>>;
+  private hasStarted = false;
+  private hasScenarioEnded = false;
+  private hasProgressed = false;
+  /** The time at which the current phase ends. */
+  private until: number;
+  /** The event count when the fault-free phase began. */
+  private eventsUnderFaults: number | undefined = undefined;
+  private operations = 0;
+
+  constructor(simulation: AnySimulation, chooser: Chooser, tracer: Tracer | undefined) {
+    checkProcessDefinition(simulation);
+    this.simulation = simulation;
+    this.until = simulation.safetyTicks ?? SAFETY_TICKS;
+    const world = (this.world = new World(chooser, tracer));
+    const choose = (label: string, n: number): number => {
+      checkChoiceCount(n);
+      return world.choose(label, n);
+    };
+    const limits = faultLimits(simulation.faults);
+    const links = { ...NO_FAULTS.links, delayMax: limits.threads.delayMax as Ticks };
+    const broker = new SimBroker(world, limits.broker);
+    const environment: Environment = {
+      world,
+      loop: this.loop,
+      broker,
+      partitions: new Partitions(broker),
+      buggify: new Buggify(world),
+      timing: drawFaults({ ...NO_FAULTS, links, clocks: limits.clocks }, choose),
+      watch: chooser.within === undefined ? undefined : (handling) => chooser.within?.(handling),
+      observed: simulation.observed?.(choose),
+      logs: [],
+      exits: [],
+      isHealed: false,
+    };
+    this.environment = environment;
+    this.processes = Object.entries(simulation.processes).map(
+      ([name, main]) => new SimProcess(environment, name, main, new SimDisk(world, name, limits.disk)),
+    );
+    this.clients = newThreads(environment, { names: ['clients'] }).newHost(0, 1);
+    this.clients.cluster.onThrown = (_host, error) => this.loop.fail(threw('the scenario', error));
+    this.faults = new RandomFaults(environment, this.processes, limits, simulation.upgrades ?? {});
+    const print = tracer && (() => fingerprint(environment.observed, this.nodes));
+    this.checker = new PropertyChecker(this.view(), simulation, print);
+  }
+
+  async run(): Promise<ProcessRunOutcome> {
+    const { world, environment, loop } = this;
+    const running = () => runningIncarnation(loop);
+    let violation: Violation | undefined;
+    const restoreProcessObject = redirectProcessObject(running);
+    hostProcesses(running);
+    loop.guardsIo = true;
+    try {
+      await loop.run({
+        step: () => this.step(),
+        rested: () => this.rested(),
+        isWaiting: () => !this.hasProgressed,
+        isIgnored: (error) => error instanceof ProcessExited || running()?.exitedInOwnEvent === true,
+      });
+      if (!this.hasProgressed) this.demandProgress();
+      this.checker.close();
+    } catch (error) {
+      violation = this.violation(error);
+    } finally {
+      for (const { current } of this.processes) current?.end();
+      this.clients.crash();
+      hostProcesses(undefined);
+      restoreProcessObject();
+    }
+    const faults = { ...this.faults.counts };
+    for (const { counts } of [environment.broker, ...this.processes.map(({ disk }) => disk)])
+      for (const [kind, count] of Object.entries(counts)) faults[kind] = (faults[kind] ?? 0) + count;
+    return {
+      violation,
+      events: world.events,
+      calmEvents: world.events - (this.eventsUnderFaults ?? world.events),
+      ticks: world.now,
+      hash: world.hash,
+      operations: this.operations,
+      reached: this.checker.reached,
+      faults,
+      logs: environment.logs,
+      exits: environment.exits,
+    };
+  }
+
+  private get nodes(): SimHost[] {
+    return this.processes.flatMap(({ current }) => current?.nodes ?? []);
+  }
+
+  private step(): boolean {
+    const { world } = this;
+    this.loop.current = undefined;
+    if (!this.hasStarted) {
+      this.hasStarted = true;
+      this.clients.cluster.enter(this.clients, () => this.start());
+      return true;
+    }
+    if (this.hasProgressed) return false;
+    if (world.step(this.until)) return true;
+    if (this.environment.isHealed) return false;
+    world.now = Math.max(world.now, this.until);
+    this.heal();
+    return true;
+  }
+
+  private rested(): void {
+    this.checker.checkEvent();
+    if (!this.environment.isHealed || !this.hasScenarioEnded) return;
+    this.hasProgressed = this.checker.awaitProgress() && this.processes.every(({ isSettled }) => isSettled);
+  }
+
+  private start(): void {
+    const { environment, processes, clients } = this;
+    const heal = (): void => this.heal();
+    const completed = (): void => void this.operations++;
+    const scenario = this.simulation.run(scenarioWorld({ environment, processes, clients, heal, completed }));
+    // The scenario runs first, so that it can keep a process from starting.
+    for (const process of processes) process.start();
+    this.faults.start();
+    if (!(scenario instanceof Promise)) {
+      this.hasScenarioEnded = true;
+      return;
+    }
+    const onEnd = (): void => {
+      clients.cluster.mustBeWithin(clients);
+      this.hasScenarioEnded = true;
+      heal();
+    };
+    scenario.then(onEnd, (error) => this.loop.fail(error));
+  }
+
+  private heal(): void {
+    const { world, environment } = this;
+    if (environment.isHealed) return;
+    environment.isHealed = true;
+    this.until = world.now + (this.simulation.livenessTicks ?? LIVENESS_TICKS);
+    this.eventsUnderFaults = world.events;
+    world.tracer?.open(world.now, { node: undefined, kind: 'fault', text: 'faults end' });
+    world.calm();
+    environment.buggify.calm();
+    this.faults.heal();
+    environment.broker.calm();
+    // Partitions that the scenario requested continue.
+    environment.partitions.apply();
+    for (const { disk } of this.processes) disk.heal();
+    for (const { cluster, index } of this.nodes) if (index === 0) cluster.heal();
+  }
+
+  /** Reports the most basic lack of progress first, because it usually causes the others. */
+  private demandProgress(): void {
+    const { livenessTicks = LIVENESS_TICKS } = this.simulation;
+    const late = `within ${livenessTicks} ticks after faults stopped`;
+    const unsettled = this.processes.filter(({ isSettled }) => !isSettled);
+    if (unsettled.length > 0) {
+      const lines = unsettled.map(({ name, status, lastExit }) => {
+        const last = lastExit === undefined ? '' : `; last ${exitText(lastExit)}`;
+        return `process '${name}' is ${status}, and was not up ${late}${last}`;
+      });
+      throw new PropertyViolation('eventually', 'every process is up', lines.join('\n'));
+    }
+    if (!this.hasScenarioEnded)
+      throw new PropertyViolation('eventually', 'the scenario ends', `it did not finish ${late}`);
+    this.checker.demandProgress(livenessTicks);
+  }
+
+  private view(): ProcessView<unknown> {
+    const { world, processes, environment } = this;
+    return {
+      get now() {
+        return world.now;
+      },
+      get processes() {
+        return processes.map(({ name, status, incarnations }) => ({ name, status, incarnation: incarnations }));
+      },
+      observed: environment.observed,
+      exits: environment.exits,
+      actors: (definition) => actorStates(this.nodes, definition),
+    };
+  }
+
+  private violation(error: unknown): Violation {
+    const states = this.processes.map(({ name, current, lastExit }) => ({
+      node: name,
+      isUp: current !== undefined,
+      state: current === undefined && lastExit !== undefined ? exitText(lastExit) : statesText(current?.nodes ?? []),
+    }));
+    return violationOf(error, { at: this.world.now, events: this.world.events, states });
+  }
+}

@@ -1,0 +1,19 @@
+/** Actors and state machines for the simulations of processes. */
+import { defineActor } from 'troupe';
+import { defineRaft, keyValue } from 'troupe/raft';
+
+export const Store = defineRaft(import.meta, 'Store', keyValue());
+
+export const Worker = defineActor(import.meta, 'Worker', {
+  init: () => ({ done: 0 }),
+  on: {
+    async work(state, ticks: number, ctx) {
+      await ctx.sleep(ticks);
+      return ++state.done;
+    },
+    now: (_state, _payload: undefined, ctx) => ctx.now(),
+    fail(): void {
+      throw new Error('told to fail');
+    },
+  },
+});
