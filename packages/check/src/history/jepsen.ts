@@ -4,6 +4,7 @@ import { EdnReader } from './edn.ts';
 import { canonical, EdnMap, EdnName } from './edn-values.ts';
 import type { History } from './history.ts';
 import { historyOfJepsen, type JepsenEvent, type JepsenOptions } from './jepsen-events.ts';
+import { jsonObjects } from './json-objects.ts';
 import { parseJsonObject } from './jsonl.ts';
 import { LINE_END, malformed } from './malformed.ts';
 
@@ -73,27 +74,7 @@ export function readJepsenText(text: string, options: JepsenOptions): History {
 
 /** Parses Jepsen events as JSON objects, either in an array or one after another. @throws TROUPE_HISTORY_MALFORMED */
 export function readJepsenJson(text: string, options: JepsenOptions): History {
-  const events: JepsenEvent[] = [];
-  // Split the text into top-level objects, so that each event has a line number.
-  const outside: string[] = [];
-  let line = 1;
-  let depth = 0;
-  let start = { at: 0, line };
-  for (const { 0: token, index } of text.matchAll(/"[^"\\\r\n]*(?:\\.[^"\\\r\n]*)*"|\r\n?|\n|\S/g)) {
-    if (LINE_END.test(token)) line++;
-    else if (token === '{') {
-      if (depth++ === 0) start = { at: index, line };
-    } else if (depth === 0) {
-      const isExpected = token === '[' ? outside.length + events.length === 0 : outside.at(-1) === '[';
-      if (!isExpected || !'[,]'.includes(token)) throw malformed(line, 'a JSON object', token);
-      if (token !== ',') outside.push(token);
-    } else if (token === '}' && --depth === 0) {
-      events.push(eventOf(parseJsonObject(text.slice(start.at, index + 1), start.line), start.line));
-    }
-  }
-  if (depth > 0) throw malformed(start.line, 'a } for this {', 'the end');
-  if (outside.at(-1) === '[') throw malformed(line, 'a ] after the last event', 'the end');
-  if (outside.length + events.length === 0) throw malformed(1, 'events', 'an empty file');
+  const events = Array.from(jsonObjects(text), ({ content, line }) => eventOf(parseJsonObject(content, line), line));
   return historyOfJepsen(events, options);
 }
 

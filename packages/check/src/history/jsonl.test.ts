@@ -52,10 +52,20 @@ test('keeps distinct integers above 2^53 distinct', () => {
   expect(again?.input).toEqual([1_234_567_890_123_456, -9_223_372_036_854_775_807n, '9007199254740993']);
 });
 
-test('rejects its events in an array, asking for one object per line', () => {
-  expect(() => readHistory(`[\n${HEADER},\n{"type":"invoke","process":1,"input":0}\n]`)).toThrow(
-    'Line 1: expected a JSON object, got [.',
-  );
+const EVENTS: HistoryEvent[] = [
+  { type: 'invoke', process: 'a', input: { f: 'write', value: '}],[{"' } },
+  { type: 'ok', process: 'a', output: null },
+  { type: 'invoke', process: 2, input: { f: 'read' } },
+  { type: 'info', process: 2 },
+];
+
+test.each([
+  ['on one line', JSON.stringify(EVENTS)],
+  ['indented', JSON.stringify(EVENTS, null, 2)],
+  ['with a header', JSON.stringify([JSON.parse(HEADER), ...EVENTS])],
+])('reads events in one JSON array, %s', (_form, text) => {
+  expect(readHistory(text)).toEqual(historyOf(EVENTS));
+  expect(readHistory(text, { format: 'jsonl' })).toEqual(historyOf(EVENTS));
 });
 
 test('treats a missing output as unknown', () => {
@@ -71,6 +81,12 @@ test.each([
   ],
   ['{"format":"troupe-history","version":2}', 'Line 1: expected version 1 of the format, got version 2.'],
   [`${HEADER}\n{"type":"invoke"`, 'Line 2: expected a JSON object, got {"type":"invoke".'],
+  ['[{"format":"troupe-history","version":2}]', 'Line 1: expected version 1 of the format, got version 2.'],
+  ['[\n{"type":"invoke","process":1,"input":0}', 'Line 2: expected a ] after the last event, got the end.'],
+  [
+    '[\n\n{"type":"ok","process":1,"ouput":3}]',
+    'Line 3: expected fields type, process, output for ok, got field ouput.',
+  ],
   [`${HEADER}\n\n[]`, 'Line 3: expected a JSON object, got [].'],
   [`${HEADER}\n{"type":"call","process":1}`, 'Line 2: expected type to be one of invoke, ok, fail, info, got "call".'],
   [`${HEADER}\n{"type":"ok","process":1.5}`, 'Line 2: expected process to be an integer or a string, got 1.5.'],

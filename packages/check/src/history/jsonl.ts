@@ -8,10 +8,13 @@
  * `type` is invoke, ok, fail or info. `process` is an integer or a string. `input` and `output` are any JSON that the
  * model accepts, and `output` is omitted if it is unknown. The fields `time`, `error` and `note` are allowed and
  * ignored. Other fields are rejected, because a misspelled `output` would silently be treated as unknown.
+ *
+ * The same events may be one JSON array instead, as from `JSON.stringify(recorder.events)`. Its header is optional.
  */
 import { TroupeError } from '@troupe/protocol';
 import { toJson } from '../show/json.ts';
 import type { History, HistoryEvent } from './history.ts';
+import { jsonObjects } from './json-objects.ts';
 import { LINE_END, malformed, recordLine } from './malformed.ts';
 import { HistoryRecorder } from './recorder.ts';
 
@@ -43,11 +46,12 @@ export function writeHistory(events: Iterable<HistoryEvent>): string {
 }
 
 /**
- * Parses a history in Troupe's JSON Lines format, as written by `writeHistory`.
+ * Parses a history in Troupe's JSON Lines format, as written by `writeHistory`, or the same events as one JSON array.
  *
  * @throws TROUPE_HISTORY_MALFORMED with the line number in `data.line`.
  */
 export function readJsonl(text: string): History {
+  if (text.trimStart().startsWith('[')) return readArray(text);
   const recorder = new HistoryRecorder();
   let isHeaderDue = true;
   for (const [index, content] of text.split(LINE_END).entries()) {
@@ -59,6 +63,18 @@ export function readJsonl(text: string): History {
     isHeaderDue = false;
   }
   if (isHeaderDue) throw malformed(1, `the header ${HEADER}`, 'an empty file');
+  return recorder.history();
+}
+
+function readArray(text: string): History {
+  const recorder = new HistoryRecorder();
+  let isFirst = true;
+  for (const { content, line } of jsonObjects(text)) {
+    const value = parseJsonObject(content, line);
+    if (isFirst && 'format' in value) readHeader(value, content, line);
+    else recordLine(recorder, readEvent(value, content, line), line);
+    isFirst = false;
+  }
   return recorder.history();
 }
 

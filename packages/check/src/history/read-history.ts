@@ -8,7 +8,7 @@ import { LINE_END, malformed } from './malformed.ts';
 /**
  * The formats that `readHistory` supports.
  *
- * - `jsonl`: Troupe's own format, as written by `writeHistory`.
+ * - `jsonl`: Troupe's own format, as written by `writeHistory`, or its events as one JSON array.
  * - `edn`: Jepsen's `history.edn`.
  * - `jepsen-log`: Jepsen's `jepsen.log`.
  * - `jepsen-txt`: Jepsen's `history.txt`.
@@ -57,7 +57,7 @@ export function readHistory(given: string, options: ReadOptions = {}): History {
 function detect(text: string): HistoryFormat {
   const begin = text.trimStart();
   if (/^\[?\s*\{\s*"/.test(begin)) {
-    // The first known field decides. Troupe's events without their header also go to its reader, which explains that.
+    // The first known field decides. Troupe's events go to its reader even without their header.
     const field = /"(format|input|f|value)"\s*:/.exec(begin)?.[1];
     return field === 'f' || field === 'value' ? 'jepsen-json' : 'jsonl';
   }
