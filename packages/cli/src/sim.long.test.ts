@@ -272,8 +272,72 @@ describe('troupe sim', () => {
   });
 });
 
-test('stops at --seconds and exits 0', async () => {
+test('stops at --seconds, and exits with 0 only if a seed has finished', async () => {
   const { code, stdout } = await troupe(['sim', 'commit', '--seconds', '1', '--json']);
-  expect(JSON.parse(stdout)).toMatchObject({ simulation: 'commit', violations: 0 });
-  expect(code).toBe(0);
+  const report = JSON.parse(stdout);
+  expect(report).toMatchObject({ simulation: 'commit', violations: 0 });
+  expect(code).toBe(report.seeds > 0 ? 0 : 1);
+});
+
+describe('a run without a violation', () => {
+  const json = async (...args: string[]) => {
+    const { code, stdout } = await sim(...args, '--workers', '1', '--json');
+    return { code, ...JSON.parse(stdout) };
+  };
+
+  test('fails if --seconds ends before any seed', async () => {
+    const path = await module(
+      'slow.mjs',
+      'await new Promise((go) => setTimeout(go, 1_100)); export default simulation;',
+    );
+    expect(await json(path, '--seconds', '1')).toMatchObject({ code: 1, seeds: 0, inconclusive: 'no-seed-finished' });
+    const { code, stdout } = await sim(path, '--seconds', '1', '--workers', '1');
+    expect([code, stdout]).toEqual([1, expect.stringContaining('No seed finished, so nothing was tested.')]);
+    expect(stdout).not.toContain('No violation');
+  });
+
+  test('fails with --strict only if a condition was never reached', async () => {
+    const counting = (n: number) =>
+      module(
+        `${n}.mjs`,
+        `export default { ...simulation, always: {}, sometimes: { n: (v) => v.nodes[0].state.n >= ${n} } };`,
+      );
+    const [reached, never] = [await counting(1), await counting(999)];
+    expect(await json(reached, '--seeds', '3', '--strict')).toMatchObject({ code: 0, coverage: { neverReached: [] } });
+    const report = { violations: 0, coverage: { neverReached: ['n'] } };
+    expect(await json(never, '--seeds', '3')).toMatchObject({ code: 0, ...report, operationsPerSeed: null });
+    expect(await json(never, '--seeds', '3', '--strict')).toMatchObject({
+      code: 1,
+      ...report,
+      inconclusive: 'never-reached',
+    });
+  });
+
+  test('reports the operations that the clients of cores or actors complete', async () => {
+    const cores = await module(
+      'cores.mjs',
+      'export default { ...simulation, always: {}, clients(world) { world.completed(); world.completed(); } };',
+    );
+    const { stdout } = await sim(cores, '--seeds', '3', '--workers', '1');
+    expect(stdout).toContain('Completed client operations per seed: median 2, min 2, max 2.');
+    const actors = await module(
+      'actors.mjs',
+      "export default { name: 'a', nodes: 1, run: (_, world) => world.completed() };",
+    );
+    expect((await json(actors, '--seeds', '3')).operationsPerSeed).toEqual({
+      counted: 'operations',
+      median: 1,
+      min: 1,
+      max: 1,
+    });
+  });
+
+  test('reports replies if the clients of cores count no operations', async () => {
+    const path = await module(
+      'replies.mjs',
+      `const step = (_, event, out) => { if (event.kind === 'request') out.reply(event.id, null); };
+       export default { ...simulation, core: { ...core, step }, clients: (world) => void world.request(world.nodes[0], null) };`,
+    );
+    expect((await json(path, '--seeds', '3')).operationsPerSeed).toMatchObject({ counted: 'replies', max: 1 });
+  });
 });

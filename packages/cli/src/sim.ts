@@ -5,6 +5,7 @@ import { isTroupeError } from '@troupe/protocol';
 import {
   type BrokenPromise,
   drawAsHtml,
+  operationsPerSeed,
   readSchedule,
   replayInSandbox,
   SANDBOX_DEFAULTS,
@@ -13,6 +14,7 @@ import {
   STRATEGIES,
   type Strategy,
   simulate,
+  type Tally,
   type TerminalOptions,
   WORKERS_MAX,
   writeSchedule,
@@ -52,6 +54,11 @@ const USAGE_CODES: ReadonlySet<string> = new Set([
   'TROUPE_SIM_RUNTIME',
 ]);
 
+const INCONCLUSIVE = {
+  'no-seed-finished': 'Failed: the time limit ended first. Raise --seconds, or use --seeds.',
+  'never-reached': "Failed: --strict requires every 'sometimes' condition. Run more seeds, or change the workload.",
+} as const;
+
 const HELP = `Usage: troupe sim PROTOCOL|MODULE [--seeds N | --seed N | --replay FILE] [OPTION …]
        troupe sim --list [--json]
 
@@ -60,6 +67,7 @@ to a minute and prints it, with a command that replays it. Logs from the simulat
 
   --seeds N       The number of seeds to run. Default: ${SEEDS_DEFAULT}, or ${BUG_SEEDS_DEFAULT} with --bug.
   --seconds S     Stops after this time, even if seeds remain. Without --seeds, it runs seeds until then.
+  --strict        Also fails if a 'sometimes' condition was never reached.
   --from N        The first seed. Default: 0.
   --seed N        Runs only this seed.
   --bug ID        Injects a known bug. Bugs for the built-in protocols are available only in Troupe's repository.
@@ -76,7 +84,7 @@ to a minute and prints it, with a command that replays it. Logs from the simulat
 
 Exit codes:
   0         No violation was found.
-  1         A property was violated.
+  1         A property was violated, no seed finished within --seconds, or --strict found a condition never reached.
   2         Usage error, or the simulation's own code (such as a property or a client) threw.
   130, 143  Interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
@@ -101,6 +109,7 @@ export const sim: Command = {
 interface Arguments extends SimulationName {
   readonly list: boolean;
   readonly json: boolean;
+  readonly strict: boolean;
   readonly from: number;
   readonly seeds: number;
   readonly seconds: number | undefined;
@@ -142,11 +151,27 @@ async function runSeeds(parsed: Arguments): Promise<number> {
   const seconds = elapsed();
   writeFiles(parsed, report);
   const ended = report.isCut ? endedBy(signal) : undefined;
+  const inconclusive = whyInconclusive(parsed, report);
   if (parsed.json)
-    process.stdout.write(`${JSON.stringify({ ...reportJson(parsed, report, seconds), endedBy: ended })}\n`);
-  else process.stdout.write(reportText(parsed, report, searched ?? seconds, terminal()));
-  return ended === undefined ? exitCode(report.found?.violation) : exitCodeOf(ended);
+    process.stdout.write(
+      `${JSON.stringify({ ...reportJson(parsed, report, seconds), inconclusive, endedBy: ended })}\n`,
+    );
+  else {
+    process.stdout.write(reportText(parsed, report, searched ?? seconds, terminal()));
+    if (inconclusive !== undefined) process.stdout.write(`${INCONCLUSIVE[inconclusive]}\n`);
+  }
+  if (ended !== undefined) return exitCodeOf(ended);
+  return inconclusive === undefined ? exitCode(report.found?.violation) : 1;
 }
+
+/** Returns the reason why a finished search fails although it found no violation. */
+function whyInconclusive(parsed: Arguments, report: SimulateReport): keyof typeof INCONCLUSIVE | undefined {
+  if (report.found !== undefined || report.isCut) return undefined;
+  if (report.tally.seeds === 0) return 'no-seed-finished';
+  return parsed.strict && neverReached(report.tally).length > 0 ? 'never-reached' : undefined;
+}
+
+const neverReached = ({ sometimes }: Tally): string[] => Object.keys(sometimes).filter((name) => sometimes[name] === 0);
 
 async function replay(parsed: Arguments, file: string): Promise<number> {
   const schedule = readSchedule(read(file));
@@ -224,7 +249,8 @@ function reportJson(parsed: Arguments, { name, tally, found, shrunk }: SimulateR
     events: tally.events,
     simulatedSeconds: simulatedSeconds(tally),
     seconds,
-    coverage: { sometimes: tally.sometimes, faults: tally.faults },
+    coverage: { sometimes: tally.sometimes, faults: tally.faults, neverReached: neverReached(tally) },
+    operationsPerSeed: operationsPerSeed(tally) ?? null,
     ...(found === undefined
       ? {}
       : {
@@ -274,6 +300,7 @@ function parse(args: readonly string[]): Arguments {
       workers: text,
       stall: text,
       memory: text,
+      strict: flag,
       list: flag,
       json: flag,
     },
@@ -287,7 +314,7 @@ function parse(args: readonly string[]): Arguments {
     );
   if (values.seed !== undefined && (values.seeds !== undefined || values.from !== undefined))
     throw new UsageError('sim', 'Expected --seed, or --seeds with --from, got both.');
-  const forSeeds = (['seed', 'seeds', 'seconds', 'from', 'strategy', 'schedule'] as const).filter(
+  const forSeeds = (['seed', 'seeds', 'seconds', 'from', 'strategy', 'schedule', 'strict'] as const).filter(
     (name) => values[name] !== undefined,
   );
   if (values.replay !== undefined && forSeeds.length > 0)
@@ -309,6 +336,7 @@ function parse(args: readonly string[]): Arguments {
     bug: values.bug,
     list: isList,
     json: values.json === true,
+    strict: values.strict === true,
     from: seed ?? count('from', 0) ?? 0,
     seeds: seed === undefined ? (count('seeds', 1) ?? (seconds === undefined ? seedsDefault : COUNT_MAX)) : 1,
     seconds,

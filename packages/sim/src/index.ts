@@ -72,7 +72,7 @@ export {
 export { EXPLORE_SANDBOX_DEFAULTS, exploreInSandbox } from './run/explore-in-sandbox.ts';
 export { actorRunnable, coreRunnable, type ExploreWatch, processRunnable, type Runnable } from './run/runnable.ts';
 export { SANDBOX_DEFAULTS, type SandboxOptions } from './run/sandbox-options.ts';
-export type { Found, Tally } from './run/seeds.ts';
+export { type Found, type OperationsPerSeed, operationsPerSeed, type Tally } from './run/seeds.ts';
 export { replayInSandbox, type SimulateOptions, type SimulateReport, simulate, WORKERS_MAX } from './run/simulate.ts';
 export { STRATEGIES, type Strategy } from './run/strategy.ts';
 export type { Loader, ShrunkRun } from './run/worker.ts';

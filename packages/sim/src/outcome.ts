@@ -39,6 +39,10 @@ export interface RunOutcome {
   readonly ticks: number;
   /** A digest of the run's choices and events. Identical runs have the same hash. */
   readonly hash: string;
+  /** The number of calls of `world.completed()`. */
+  readonly operations?: number;
+  /** The number of replies that cores sent to clients, including rejections and replies to retries. */
+  readonly replies?: number;
   /** The names of the `sometimes` conditions that held. */
   readonly reached: readonly string[];
   /** How often each kind of fault occurred. */

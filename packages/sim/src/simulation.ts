@@ -92,6 +92,8 @@ export interface ClientWorld<S extends CoreShape> {
    * @returns The id of the request, or `undefined` if the node is down.
    */
   request(node: NodeId, request: S['Request'], onReply?: (reply: S['Reply']) => void): RequestId | undefined;
+  /** Counts one client operation that has succeeded. `troupe sim` reports the median count per seed. */
+  completed(): void;
   /** Returns an integer from 0 to `n - 1`. Make 0 the simplest case, because shrinking moves choices toward 0. */
   choose(label: string, n: number): number;
 }

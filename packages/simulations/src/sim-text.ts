@@ -3,6 +3,7 @@ import type { TroupeError } from '@troupe/protocol';
 import {
   type BrokenPromise,
   drawForTerminal,
+  operationsPerSeed,
   SANDBOX_DEFAULTS,
   type ShrunkRun,
   type SimulateReport,
@@ -26,6 +27,7 @@ export function reportText(
   terminal: TerminalOptions = {},
 ): string {
   const head = tallyText(name, tally, seconds);
+  if (found === undefined && tally.seeds === 0 && !isCut) return `${head}No seed finished, so nothing was tested.\n`;
   if (found === undefined) return `${head}${isCut ? 'Interrupted. No violation was found so far.' : 'No violation.'}\n`;
   if (shrunk === undefined)
     return `${head}\nSeed ${found.seed} ${failureText(found.violation)}\nReplay: ${commandAgain(asked, `--seed ${found.seed}`)}\n`;
@@ -97,6 +99,11 @@ function tallyText(name: string, tally: Tally, seconds: number | undefined): str
   const lines = [
     `${name}: ${seeds} seeds, ${number.format(events)} events${rate}; ${number.format(simulatedSeconds(tally))} simulated seconds.`,
   ];
+  const perSeed = operationsPerSeed(tally);
+  if (perSeed !== undefined) {
+    const what = perSeed.counted === 'operations' ? 'Completed client operations' : 'Replies to clients';
+    lines.push(`${what} per seed: median ${perSeed.median}, min ${perSeed.min}, max ${perSeed.max}.`);
+  } else if (seeds > 0) lines.push('No client operations were counted.');
   const reached = Object.entries(sometimes);
   if (reached.length > 0) lines.push('Sometimes:', ...reached.map(([what, times]) => `  ${countText(times)} ${what}`));
   const met = Object.entries(faults).sort(([, a], [, b]) => b - a);

@@ -72,6 +72,7 @@ export class Session {
     this.#client.submit(operation, (result) => {
       const logged = { client: this.#id, operation, result, began, ended: workload.events++, replaces: known.writes };
       log.push(logged);
+      if (result.kind !== 'failed') workload.remote.world.completed();
       if (result.kind === 'read') {
         const seen = result.values.map((value) => Number(value.slice(1)));
         const value = (result.values[0] as string | undefined) ?? null;

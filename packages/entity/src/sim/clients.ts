@@ -74,6 +74,7 @@ export class Clients {
     try {
       const state = await this.#system.entity(Journal, key).ask.read();
       history.ok(process, state.ids.join(''));
+      this.#world.completed();
       return state;
     } catch (error) {
       this.#mustBeUnknown(error);
@@ -98,7 +99,8 @@ export class Clients {
     for (;;) {
       try {
         const options = repeatable.has(id) ? { requestId: id } : {};
-        return history.ok(process, await this.#system.entity(Journal, key).ask.append(append, options));
+        history.ok(process, await this.#system.entity(Journal, key).ask.append(append, options));
+        return world.completed();
       } catch (error) {
         if ((error as Error).message === HANDLER_FAILED) return history.fail(process);
         this.#mustBeUnknown(error);

@@ -163,6 +163,7 @@ class Client {
       else observed.reached.add('a paused holder is overtaken');
     }
     holdings.add(holding);
+    world.completed();
     observed.reached.add(`${observed.backend} grants a lock`);
     const last = keys.get(claim.key) as { token: number; grants: number };
     if (token <= last.token) this.#violate(PROPERTIES.tokens, `${claim.id} got ${token} after ${last.token}`);

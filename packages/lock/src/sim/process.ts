@@ -54,6 +54,10 @@ export class Process implements ClientWorld<AnyShape> {
     return this.#world.isUp(node);
   }
 
+  completed(): void {
+    this.#world.completed();
+  }
+
   choose(label: string, n: number): number {
     return this.#world.choose(label, n);
   }

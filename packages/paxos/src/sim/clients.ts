@@ -91,6 +91,7 @@ function runClient(world: World, client: number, endsAt: number, history: Transa
     history.push({ process, outcome: 'info', operations: [operation], invokedAt });
     const end = (outcome: Transaction['outcome'], completed = operation): void => {
       history[process] = { process, outcome, operations: [completed], invokedAt, returnedAt: 2 * world.now + 1 };
+      if (outcome === 'ok') world.completed();
       if (isFinal && outcome === 'ok') finalSteps++;
       world.after(1 + world.choose('pause', 80), next);
     };

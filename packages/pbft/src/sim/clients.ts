@@ -139,6 +139,7 @@ class Workload {
       if (outcome.kind === 'result') {
         const result = decodeNumber(outcome.result);
         this.#highest = Math.max(this.#highest, result);
+        this.#world.completed();
         this.#report({ kind: 'completed', operation, result, atLeast });
       } else {
         this.#report(outcome);

@@ -102,6 +102,7 @@ class Client {
       if (kind !== RESULT_KINDS[command.kind])
         throw new Error(`The ${command.kind} ${named.name} got a '${kind}' result.`);
       if (command.kind === 'put') this.#saw.set(command.key, command.value);
+      this.#world.completed();
       done(true);
     };
     this.#proposer.submit(named, { timeout }, onResult, (error) => {
@@ -122,6 +123,7 @@ class Client {
         if (this.#notApplied.has(value))
           throw new Error(`${value} was read, but its write was reported as not applied.`);
         this.#saw.set(key, value);
+        this.#world.completed();
         done();
       },
       done,

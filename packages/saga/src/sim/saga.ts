@@ -149,6 +149,7 @@ function clients(world: ClientWorld<Deployment>): void {
       if (isStored) return;
       for (const node of orchestrators)
         world.request(node, { kind: 'start', id, data: new Uint8Array() }, ({ kind }) => {
+          if (kind === 'stored' && !isStored) world.completed();
           isStored ||= kind === 'stored';
         });
       world.after(RETRY_TICKS, start);

@@ -169,6 +169,7 @@ class ActorRun<O> {
       calmEvents: this.world.events - (this.eventsUnderFaults ?? this.world.events),
       ticks: this.world.now,
       hash: this.world.hash,
+      operations: this.world.operations,
       reached: this.checker.reached,
       faults: { ...this.faults.counts, ...this.disk.counts },
       logs: this.cluster.logs,
@@ -283,6 +284,7 @@ class ActorRun<O> {
         checkChoiceCount(n);
         return world.choose(label, n);
       },
+      completed: () => void world.operations++,
       ready: () => this.chooser.ready?.(),
       crash: (node) => supervision.crash(supervision.indexOf(node), 'a fault of the program'),
       pause: (node, ticks) => supervision.pause(supervision.indexOf(node), ticks),

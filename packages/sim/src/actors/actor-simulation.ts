@@ -156,6 +156,8 @@ export interface ActorWorld<O = undefined> {
   sleep(ticks: number): Promise<void>;
   /** Returns an integer from 0 to `n - 1`. Make 0 the simplest case, because shrinking moves choices toward 0. */
   choose(label: string, n: number): number;
+  /** Counts one client operation that has succeeded. `troupe sim` reports the median count per seed. */
+  completed(): void;
   /** Marks the end of the setup. The explorer varies only what follows. Has no effect in seeded runs. */
   ready(): void;
   /** Crashes a node immediately. It restarts if its restart limit allows. */

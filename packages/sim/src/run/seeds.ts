@@ -1,6 +1,7 @@
 /** Runs a range of seeds in order. */
 import type { RunOutcome, Violation } from '../outcome.ts';
 import { checkAgain } from './determinism.ts';
+import { addHistogram, type Histogram, summarize } from './histogram.ts';
 import type { Runnable } from './runnable.ts';
 import { chooserOf, type Strategy } from './strategy.ts';
 
@@ -16,6 +17,10 @@ export interface Tally {
   readonly sometimes: Record<string, number>;
   /** The number of runs in which each kind of fault occurred. */
   readonly faults: Record<string, number>;
+  /** Maps a number of completed client operations to the number of runs that had it. */
+  operations?: Histogram;
+  /** Maps a number of replies to clients to the number of runs that had it. */
+  replies?: Histogram;
 }
 
 /** A failing seed. */
@@ -53,18 +58,41 @@ export async function runSeeds(
   return { tally, found: undefined };
 }
 
+/** The work that clients got done in each seed. */
+export interface OperationsPerSeed {
+  /** `operations` if the simulation calls `world.completed()`, or else `replies` of cores to clients. */
+  readonly counted: 'operations' | 'replies';
+  /** With an even number of seeds, the lower of the two middle values. */
+  readonly median: number;
+  readonly min: number;
+  readonly max: number;
+}
+
+/** Summarizes the completed client operations per seed. Returns `undefined` if no seed had an operation or a reply. */
+export function operationsPerSeed(tally: Tally): OperationsPerSeed | undefined {
+  for (const counted of ['operations', 'replies'] as const) {
+    const summary = summarize(tally[counted] ?? {});
+    if (summary !== undefined && summary.max > 0) return { counted, ...summary };
+  }
+  return undefined;
+}
+
 export function addTally(sum: Tally, more: Tally): void {
   sum.seeds += more.seeds;
   sum.events += more.events;
   sum.ticks += more.ticks;
+  addHistogram((sum.operations ??= {}), more.operations ?? {});
+  addHistogram((sum.replies ??= {}), more.replies ?? {});
   for (const [name, seeds] of Object.entries(more.sometimes)) sum.sometimes[name] = (sum.sometimes[name] ?? 0) + seeds;
   for (const [name, seeds] of Object.entries(more.faults)) sum.faults[name] = (sum.faults[name] ?? 0) + seeds;
 }
 
-function count(tally: Tally, { events, ticks, reached, faults }: RunOutcome): void {
+function count(tally: Tally, { events, ticks, reached, faults, operations = 0, replies = 0 }: RunOutcome): void {
   tally.seeds++;
   tally.events += events;
   tally.ticks += ticks;
+  addHistogram((tally.operations ??= {}), { [operations]: 1 });
+  addHistogram((tally.replies ??= {}), { [replies]: 1 });
   for (const name of reached) tally.sometimes[name] = (tally.sometimes[name] ?? 0) + 1;
   for (const name of Object.keys(faults)) tally.faults[name] = (tally.faults[name] ?? 0) + 1;
 }

@@ -38,6 +38,12 @@ describe('seeds in worker threads', () => {
     expect(done.at(-1)).toBe(7);
   });
 
+  it('counts the first seed as soon as it finishes, if the run can be aborted', async () => {
+    const controller = new AbortController();
+    const abortable = { seeds: 100, workers: 1, signal: controller.signal, onProgress: () => controller.abort() };
+    expect(await simulate(options('right', abortable))).toMatchObject({ isCut: true, tally: { seeds: 1 } });
+  });
+
   it('terminates a handler that hangs, and names the event', async () => {
     const { found, shrunk } = await simulate(options('endless', { stallMilliseconds: 500, workers: 1 }));
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_ENDLESS' });

@@ -93,9 +93,12 @@ export async function simulate(options: SimulateOptions): Promise<SimulateReport
   const cut = aborted(signal);
   const work = async (begun: Sandbox): Promise<void> => {
     let sandbox = begun;
+    // An abort discards the running batch, so batches start small. Otherwise slow seeds might never be counted.
+    let size = signal === undefined ? batch : 1;
     while (next < (found?.seed ?? end) && signal?.aborted !== true) {
       const from = next;
-      next = Math.min(end, from + batch);
+      next = Math.min(end, from + size);
+      size = Math.min(batch, 2 * size);
       const to = next;
       const running = sandbox
         .call((worker) => worker.run(from, to))

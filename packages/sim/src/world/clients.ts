@@ -45,6 +45,8 @@ class ClientAct extends WorldEvent {
 }
 
 export class Clients<S extends CoreShape> {
+  /** The number of replies that nodes have sent to clients. */
+  replies = 0;
   readonly #world: World;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode<S>>;
   readonly #replies = new Map<RequestId, { readonly line: string; readonly onReply: (reply: S['Reply']) => void }>();
@@ -70,6 +72,7 @@ export class Clients<S extends CoreShape> {
 
   /** A reply takes one tick, so that a client that sends its next request immediately cannot stall virtual time. */
   reply(id: RequestId, reply: S['Reply']): void {
+    this.replies++;
     const waiting = this.#replies.get(id);
     if (waiting === undefined) return;
     this.#replies.delete(id);
@@ -98,6 +101,7 @@ export class Clients<S extends CoreShape> {
         node.ask(requestId, request);
         return requestId;
       },
+      completed: () => void world.operations++,
       choose: (label, n) => {
         checkChoiceCount(n);
         return world.choose(label, n);

@@ -94,6 +94,8 @@ export class CoreRun<S extends CoreShape, O> {
       calmEvents: this.#world.events - (this.#eventsUnderFaults ?? this.#world.events),
       ticks: this.#world.now,
       hash: this.#world.hash,
+      operations: this.#world.operations,
+      replies: this.#clients.replies,
       reached: this.#checker.reached,
       faults: { ...Object.fromEntries(this.#injector.counts), ...this.#chanceFaults() },
     };

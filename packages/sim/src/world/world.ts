@@ -17,6 +17,8 @@ export class World {
   now = 0;
   /** The number of events that have happened. */
   events = 0;
+  /** The number of client operations that the simulation has reported as completed. */
+  operations = 0;
   /** Until this time the model allows unbounded delays, so a chooser may postpone node events. */
   lateUntil = 0;
   /** The index of the current span: the number of events begun, including skipped ones. */

@@ -56,6 +56,7 @@ function attempt(
   history.push({ process, outcome: 'info', operations, invokedAt });
   const end = (outcome: Transaction['outcome']): void => {
     history[process] = { process, outcome, operations, invokedAt, returnedAt: 2 * world.now + 1 };
+    if (outcome === 'ok') world.completed();
     done(outcome);
   };
 
