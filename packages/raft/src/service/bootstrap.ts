@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
 import { type Disk, optionInvalid } from '@troupe/actors';
+import { currentProcess } from '@troupe/actors/host';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import {
   currentDisk,
@@ -117,9 +118,17 @@ export async function makeStores(
   machine?: string,
 ): Promise<void> {
   // A custom `open` may give paths any meaning, so it gets no origin file.
-  const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomUUID() : undefined;
+  const origin = open === undefined && !('index' in begins) && begins.length > 0 ? newOrigin() : undefined;
   if (origin !== undefined) await mustBeFirst(dirname((places[0] as StoreLocation).path));
   await createStores(places, begins, { disk: currentDisk(), open, origin, records, machine });
+}
+
+function newOrigin(): string {
+  return (
+    currentHost()
+      ?.choose('origin', 2 ** 30)
+      .toString(32) ?? randomUUID()
+  );
 }
 
 interface NewStores {
