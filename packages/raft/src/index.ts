@@ -16,10 +16,13 @@ export {
   type KeyValueLimits,
   type KeyValueState,
   keyValue,
+  type MachineCopy,
+  machineOf,
   plainCopy,
   plainFromBytes,
   plainSize,
   plainToBytes,
+  type RunningMachine,
   SESSION_DEFAULTS,
   type SessionCommand,
   type SessionOptions,
@@ -45,7 +48,6 @@ export type {
   Term,
 } from './core/log/entry.ts';
 export type { CommittedCommand, RaftCommand, RaftResult } from './core/machine/machine.ts';
-export { type MachineCopy, machineOf, type RunningMachine } from './core/machine/machine-of.ts';
 export {
   type ChangedConfiguration,
   changeConfiguration,

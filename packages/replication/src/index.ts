@@ -8,6 +8,7 @@ export { PendingCall } from './client/pending-call.ts';
 export { type ProposalProtocol, type ProposedEntry, Proposer, type ProposerOptions } from './client/proposer.ts';
 export { answerOf, Reader, type ReadProtocol } from './client/reader.ts';
 export { type Attempt, ReplicaGroup, UNRESPONSIVE_MILLISECONDS } from './client/replica-group.ts';
+export { checkDefinition, type LogMachine, logMachine, type SettingType } from './definition.ts';
 export { forwardEvent, GroupEvents } from './group-events.ts';
 export { GroupHandle, pollAnswers } from './group-handle.ts';
 export {

@@ -52,7 +52,7 @@ export interface PutOptions extends RequestOptions {
 }
 
 /** The options of `watch`. */
-export interface WatchOptions extends KeyRange {
+export interface WatchOptions extends KeyRange, RequestOptions {
   /**
    * Yields the changes after this revision. To miss none, pass the revision of a change, or of the first page of a
    * `range`.
@@ -60,7 +60,6 @@ export interface WatchOptions extends KeyRange {
    * @default the store's revision when the loop starts
    */
   readonly after?: number;
-  readonly signal?: AbortSignal;
 }
 
 const RANGE = ['prefix', 'from', 'to'];
@@ -145,16 +144,17 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
 
   /**
    * Yields every committed change to a range of keys, in order. The watch survives leader changes and member failures.
-   * It ends when its signal aborts or the loop exits.
+   * It ends when its signal aborts or the loop exits. `timeout` limits how long the group may be unreachable.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, or the protocol's `compacted` code if changes to the range have been
    * dropped
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
-    mustHaveOnly('KeyValueStore.watch', options, [...RANGE, 'after', 'signal']);
-    const { after, signal } = options;
+    checkRequestOptions('KeyValueStore.watch', options, [...RANGE, 'after']);
+    const { after, signal, timeout } = options;
+    if (after !== undefined && typeof after !== 'number') throw optionInvalid('after', 'a revision', after);
     const { from, to } = bounds(options);
-    const ending = signal === undefined ? {} : { signal };
+    const ending = { ...(signal && { signal }), ...(timeout !== undefined && { timeout }) };
     let seen = after ?? 0;
     if (after !== 0) {
       try {
@@ -188,6 +188,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
 
   /** Grants a lease that ends after `milliseconds` unless it is renewed, and returns its id. */
   async grantLease(milliseconds: number, options?: RequestOptions): Promise<number> {
+    if (typeof milliseconds !== 'number') throw optionInvalid('the time of a lease', 'milliseconds', milliseconds);
     const ticks = Math.ceil(milliseconds / this.handle.tickMilliseconds) as Ticks;
     return (await this.write({ kind: 'grant-lease', ticks }, 'lease-granted', options)).lease;
   }

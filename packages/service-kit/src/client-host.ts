@@ -20,6 +20,7 @@ import {
 } from '@troupe/actors';
 import { type BareKernel, Names, Receptionist, Shutdown, Topics } from '@troupe/actors/host';
 import { localDisk } from '@troupe/storage';
+import { randomSecret } from './secret.ts';
 import { ShutdownHooks, type ShutdownPhase } from './shutdown-hooks.ts';
 
 /** Cancels a timer or removes a listener. Calling it twice is harmless. */
@@ -166,6 +167,11 @@ export class ClientHost implements Scheduler {
     return Array.from({ length: 4 }, () => this.choose('random id', RANDOM_STEPS).toString(32).padStart(6, '0')).join(
       '',
     );
+  }
+
+  /** Returns random text that is fit to derive keys from. See `randomSecret`. */
+  secret(): string {
+    return randomSecret(this.kernel.host);
   }
 
   /**

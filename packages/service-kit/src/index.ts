@@ -53,6 +53,7 @@ export {
   serviceName,
 } from './options.ts';
 export { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
+export { randomSecret } from './secret.ts';
 export { attachService, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
 export type { ShutdownPhase } from './shutdown-hooks.ts';
 export { currentDisk } from './volumes/current-disk.ts';

@@ -12,6 +12,8 @@ export type {
   KeyValueRefusal,
   KeyValueResult,
 } from './key-value/key-value-types.ts';
+export type { CommittedCommand, MachineCommand, MachineResult } from './machine-commands.ts';
+export { type MachineCopy, machineOf, type RunningMachine } from './machine-of.ts';
 export { answerCopy } from './plain/answer-copy.ts';
 export { plainFromBytes, plainToBytes } from './plain/plain-bytes.ts';
 export { plainCopy, plainSize } from './plain/plain-data.ts';

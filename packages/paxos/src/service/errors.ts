@@ -18,7 +18,7 @@ export const PAXOS_ERRORS = {
   TROUPE_PAXOS_REFUSED: 'The key-value machine rejected a command or query, and nothing changed. See `data.reason`.',
   TROUPE_PAXOS_COMPACTED:
     'A watch fell behind the history that the key-value machine keeps. Read the range again, and watch from its revision.',
-  TROUPE_PAXOS_NOT_RUNNING: 'No member of that group is running. Start it first, or check the `cluster` option.',
+  TROUPE_PAXOS_NOT_RUNNING: 'No member of that group is running. Start it first, or check the `name` option.',
   TROUPE_PAXOS_STORE_MISSING:
     "A member's store does not exist. For a new group, set `storage.create`. Otherwise check the path and the mount.",
   TROUPE_PAXOS_FOREIGN_STORE:

@@ -3,8 +3,10 @@ import type { NodeId } from '@troupe/protocol';
 import {
   answerOf,
   type FollowOptions,
+  GroupHandle,
   type Proposer,
   type ProposerOptions,
+  pollAnswers,
   type Reader,
   KeyValueStore as SharedKeyValueStore,
 } from '@troupe/replication';
@@ -12,18 +14,13 @@ import {
   askMember,
   type ClientHost,
   checkRequestOptions,
+  type Lifetime,
+  memberStatuses,
   type Outcome,
   type RequestOptions,
-  type Scheduler,
   watchMembers,
 } from '@troupe/service-kit';
-import {
-  type KeyValueAnswer,
-  type KeyValueCommand,
-  type KeyValueQuery,
-  type KeyValueResult,
-  plainToBytes,
-} from '@troupe/state-machine';
+import type { KeyValueAnswer, KeyValueCommand, KeyValueQuery, KeyValueResult } from '@troupe/state-machine';
 import type { PaxosReply, PaxosRequest, PaxosStatus } from '../index.ts';
 import { clientErrors } from './errors.ts';
 import type { MemberRef } from './member-storage.ts';
@@ -35,7 +32,6 @@ export interface ReadOptions extends RequestOptions {
   readonly consistency?: 'linearizable' | 'stale';
 }
 
-const STATUS_MILLISECONDS = 1_000;
 const FOLLOW_MILLISECONDS = 20;
 const NOT_FOUND = { kind: 'unreached', error: { reason: 'no member was found' } } as const;
 
@@ -76,44 +72,33 @@ class Members extends PaxosGroup {
  * A handle to a running Paxos group, returned by `start` and `attach`. It finds the leader, and retries each request
  * until it is answered or times out.
  */
-export class PaxosHandle<Command, Query, Result, Answer> implements AsyncDisposable {
-  /** The name of the group. */
-  readonly cluster: string;
+export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<PaxosStatus> {
   /** The length of one tick of log time. */
   readonly tickMilliseconds = 1;
   readonly #host: ClientHost;
   readonly #members: Members;
   readonly #proposer: Proposer<PaxosRequest, PaxosReply>;
   readonly #readers: ReadonlyMap<string, Reader<PaxosRequest, PaxosReply>>;
-  readonly #owned: AsyncDisposableStack;
-  #closing: Promise<void> | undefined;
 
-  /** @internal The handle disposes of `owned` when it closes. */
-  constructor(
-    host: ClientHost,
-    cluster: string,
-    refs: Map<NodeId, MemberRef>,
-    client: ProposerOptions,
-    owned: AsyncDisposableStack,
-  ) {
+  /** @internal */
+  constructor(lifetime: Lifetime, refs: Map<NodeId, MemberRef>, client: ProposerOptions) {
+    super(lifetime);
+    const { host, name: group } = lifetime;
     const members = new Members(host, refs);
-    this.cluster = cluster;
     this.#host = host;
     this.#members = members;
     this.#proposer = members.proposer(client);
     this.#readers = new Map((['linearizable', 'stale'] as const).map((level) => [level, members.reader(level)]));
-    this.#owned = owned;
-    owned.defer(
-      watchMembers<MemberRef>(host, { protocol: 'paxos', group: cluster }, (found) => {
+    lifetime.defer(
+      watchMembers<MemberRef>(host, { protocol: 'paxos', group }, (found) => {
         for (const [id, ref] of found) refs.set(id, ref);
       }),
     );
-    owned.defer(host.onEnd(() => void this.close().catch(() => {})));
-  }
-
-  /** @internal */
-  get scheduler(): Scheduler {
-    return this.#host;
+    lifetime.defer(() => {
+      const error = clientErrors.closed();
+      for (const reader of this.#readers.values()) reader.close(error);
+      return lifetime.untilDone((done) => this.#proposer.close(error, done));
+    });
   }
 
   /** The members that this handle has started or found. */
@@ -156,54 +141,19 @@ export class PaxosHandle<Command, Query, Result, Answer> implements AsyncDisposa
    *
    * @throws (rejects) the errors of `read`
    */
-  async *follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
-    checkRequestOptions('handle.follow', options, ['hasMore']);
-    const { hasMore, ...request } = options;
-    try {
-      for (let last: Uint8Array = new Uint8Array(); ; ) {
-        const answer = await this.read(query(), request);
-        const bytes = plainToBytes(answer);
-        if (Buffer.compare(bytes, last) !== 0) yield answer;
-        last = bytes;
-        if (hasMore?.(answer) !== true) await this.#host.sleep(FOLLOW_MILLISECONDS);
-      }
-    } catch (error) {
-      if (request.signal?.aborted !== true) throw error;
-    }
+  follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
+    return pollAnswers(this.#host, FOLLOW_MILLISECONDS, (request) => this.read(query(), request), options);
   }
 
   /** Returns each member's status, or the error from asking it. */
-  async status(): Promise<ReadonlyMap<NodeId, PaxosStatus | Error>> {
-    const ask = async (id: NodeId): Promise<[NodeId, PaxosStatus | Error]> => {
-      const outcome = await this.#members.ask(id, { kind: 'status' }, STATUS_MILLISECONDS);
-      if (outcome.kind !== 'replied') return [id, outcome.error as Error];
+  status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, PaxosStatus | Error>> {
+    return memberStatuses(this.#host, this.nodes, options, async (id, timeout) => {
+      const outcome = await this.#members.ask(id, { kind: 'status' }, timeout);
+      if (outcome.kind !== 'replied') throw outcome.error;
       const { status } = outcome.reply as Extract<PaxosReply, { kind: 'status' }>;
       if (status.role === 'leader') this.#members.reportLeader(id, status.ballot);
-      return [id, status];
-    };
-    return new Map(await Promise.all(this.nodes.map(ask)));
-  }
-
-  /** Closes the session and stops the members that this handle started. Pending requests fail. */
-  close(): Promise<void> {
-    this.#closing ??= this.#end();
-    return this.#closing;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
-
-  async #end(): Promise<void> {
-    const error = clientErrors.closed();
-    for (const reader of this.#readers.values()) reader.close(error);
-    const { promise, resolve } = Promise.withResolvers<void>();
-    // After the owner has ended no timer fires, so closing the session could never time out.
-    const stopListening = this.#host.onEnd(resolve);
-    this.#proposer.close(error, resolve);
-    await promise;
-    stopListening();
-    await this.#owned.disposeAsync();
+      return status;
+    });
   }
 }
 

@@ -1,5 +1,5 @@
 /** A member's records on disk: one volume with one `RecordLog`. */
-import type { CoreProtocol, CoreStorage, Ref } from '@troupe/actors';
+import type { CoreProtocol, CoreStorage, Disk, Ref } from '@troupe/actors';
 import type { Shape } from '@troupe/protocol';
 import { RecordLog, type StoreLocation, Volumes, volumeStorage } from '@troupe/service-kit';
 import { type MultiPaxos, multiPaxos, type PaxosDurable, type PaxosOptions, paxosSettings } from '../index.ts';
@@ -29,6 +29,7 @@ const identityOf = (options: PaxosOptions, version: string): string =>
   `${paxosSettings(options).configuration}; machine ${version}`;
 
 export function createStores(
+  volumes: Volumes,
   locations: readonly StoreLocation[],
   origin: string | undefined,
   options: Omit<PaxosOptions, 'self'>,
@@ -40,10 +41,14 @@ export function createStores(
   });
 }
 
-export function memberStorage(options: PaxosMember['Options'], version: string): CoreStorage<PaxosMember> | undefined {
+export function memberStorage(
+  options: PaxosMember['Options'],
+  version: string,
+  disk: Disk | undefined,
+): CoreStorage<PaxosMember> | undefined {
   const { location } = options;
   if (location === null) return undefined;
-  return volumeStorage<PaxosMember>(volumes, location, undefined, (volume) => {
+  return volumeStorage<PaxosMember>(volumes.on(disk), location, undefined, (volume) => {
     const { path } = location;
     if (!volume.stores().includes(LOG))
       throw paxosError(foreign, `The store at ${path} is not a Paxos store.`, { path });

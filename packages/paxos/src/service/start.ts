@@ -1,20 +1,22 @@
 /** Starts the members of a group, or opens a handle to a group that is running. */
-import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
+import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import {
-  askMember,
+  attachService,
   type ClientOwner,
-  cachedClient,
   checkStorage,
   clientHost,
   findMembers,
-  mustBeName,
+  type GroupName,
+  mustRunDefinition,
+  type NameOptions,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   placementOf,
-  prepareGroup,
   type StorageOption,
-  spawnMember,
+  serviceName,
+  startMembers,
+  startService,
 } from '@troupe/service-kit';
 import { type PaxosOptions, paxosSettings } from '../index.ts';
 import type { PaxosDefinition } from './define-paxos.ts';
@@ -23,11 +25,11 @@ import { PaxosHandle } from './handle.ts';
 import { createStores, type MemberRef, volumes } from './member-storage.ts';
 
 /** The options of `attach`. */
-export interface AttachOptions<Command, Query, Result, Answer> {
+export interface AttachOptions<Command, Query, Result, Answer> extends NameOptions {
   /** The result of `definePaxos`. */
   readonly machine: PaxosDefinition<Command, Query, Result, Answer>;
   /** The name of the group, in the system and in its stores. @default the name given to `definePaxos` */
-  readonly cluster?: string;
+  readonly name?: string;
 }
 
 /** The options of `start`. */
@@ -44,8 +46,6 @@ export interface StartOptions<Command, Query, Result, Answer>
 }
 
 const ROLE_OPTIONS = ['acceptors', 'proposers', 'phase1Quorum', 'phase2Quorum'] as const;
-/** How long a member may take to load its store. @units milliseconds */
-const LOAD_MILLISECONDS = 60_000;
 
 /**
  * Starts a Multi-Paxos group and returns a handle to it. Closing the handle stops the members. If one member cannot
@@ -65,77 +65,61 @@ export async function start<Command, Query, Result, Answer>(
   options: StartOptions<Command, Query, Result, Answer>,
 ): Promise<PaxosHandle<Command, Query, Result, Answer>> {
   const host = clientHost(owner);
-  const group = groupOf('paxos.start', options, [...PLACEMENT_OPTIONS, ...ROLE_OPTIONS, 'storage']);
+  const name = nameOf('paxos.start', options, [...PLACEMENT_OPTIONS, ...ROLE_OPTIONS, 'storage']);
   const { machine, storage } = options;
   const placement = placementOf(host, options);
-  const { members: nodes, local, isClustered } = placement;
+  const nodes = placement.members;
   checkStorage(storage);
-  const roles = Object.fromEntries(ROLE_OPTIONS.map((name) => [name, options[name]]));
+  const roles = Object.fromEntries(ROLE_OPTIONS.map((role) => [role, options[role]]));
   const shared = { ...machine.limits, ...roles, nodes };
   paxosSettings({ ...shared, self: nodes[0] as NodeId });
-  await using owned = new AsyncDisposableStack();
-  const own = (part: AsyncDisposable): void =>
-    owned.defer(() => (host.isEnded ? undefined : part[Symbol.asyncDispose]()));
-  const prepared = await prepareGroup(host, {
-    protocol: 'paxos',
-    group,
-    placement,
-    storage,
-    volumes,
-    openVolume: undefined,
-    createStores: (locations, origin) => createStores(locations, origin, shared, machine.version),
+  return await startService(owner, name, async (lifetime) => {
+    const refs = await startMembers(lifetime, {
+      ...name,
+      placement,
+      storage,
+      volumes,
+      createStores: (locations, origin, onDisk) => createStores(onDisk, locations, origin, shared, machine.version),
+      definition: machine.core,
+      optionsOf: (self, location) => ({ ...shared, self, location }),
+      whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
+    });
+    return new PaxosHandle<Command, Query, Result, Answer>(lifetime, refs, machine.client);
   });
-  own(prepared);
-  const starting = [...local].map(async ([self, node]): Promise<[NodeId, MemberRef]> => {
-    const argument = { group, options: { ...shared, self, location: prepared.locate(self) } };
-    const ref = await spawnMember(host, machine.core, argument, { protocol: 'paxos', node, isClustered });
-    own(ref);
-    const loaded = await askMember(host, ref, { kind: 'status' }, { timeout: LOAD_MILLISECONDS });
-    if (loaded.kind !== 'replied') throw loaded.error;
-    return [self, ref];
-  });
-  // A member that is still spawning when another fails would be left running.
-  await Promise.allSettled(starting);
-  return new PaxosHandle(host, group, new Map(await Promise.all(starting)), machine.client, owned.move());
 }
 
 /**
- * Opens another handle to a running group, from the program or from an actor in any process. Closing it leaves the group
- * running. In an actor, pass `ctx` in each handler: the calls share one handle, which closes when the actor stops or
- * restarts.
+ * Opens another handle to a running group, in any process. Closing it leaves the group running. An actor or an entity
+ * gets the same handle from every call, so call `attach` in each handler.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PAXOS_NOT_RUNNING
+ * @param owner the system, or the `ctx` of an actor or an entity
+ * @throws (rejects) TROUPE_OPTION_INVALID, also if the group runs another definition; TROUPE_PAXOS_NOT_RUNNING
  */
 export async function attach<Command, Query, Result, Answer>(
   owner: ClientOwner,
   options: AttachOptions<Command, Query, Result, Answer>,
 ): Promise<PaxosHandle<Command, Query, Result, Answer>> {
-  const host = clientHost(owner);
-  const group = groupOf('paxos.attach', options, []);
-  const open = async (onClose: () => void): Promise<PaxosHandle<Command, Query, Result, Answer>> => {
-    const refs = await findMembers<MemberRef>(host, { protocol: 'paxos', group });
+  const name = nameOf('paxos.attach', options, []);
+  const { core, client } = options.machine;
+  return await attachService(owner, { ...name, variant: core.key }, async (lifetime) => {
+    const refs = await findMembers<MemberRef>(lifetime.host, name);
     if (refs.size === 0)
-      throw paxosError('TROUPE_PAXOS_NOT_RUNNING', `No member of '${group}' is running. Call paxos.start first.`, {
-        cluster: group,
+      throw paxosError('TROUPE_PAXOS_NOT_RUNNING', `No member of '${name.group}' is running. Call paxos.start first.`, {
+        cluster: name.group,
       });
-    const owned = new AsyncDisposableStack();
-    owned.defer(onClose);
-    return new PaxosHandle(host, group, refs, options.machine.client, owned);
-  };
-  return await (owner instanceof System ? open(() => {}) : cachedClient(host, `paxos ${group}`, open));
+    mustRunDefinition(lifetime.host, refs.values(), 'machine', core);
+    return new PaxosHandle<Command, Query, Result, Answer>(lifetime, refs, client);
+  });
 }
 
 /** Validates the options that `start` and `attach` share, and returns the name of the group. */
-function groupOf(
+function nameOf<Command, Query, Result, Answer>(
   caller: string,
-  options: { readonly machine: { readonly name: string; readonly client: unknown }; readonly cluster?: string },
+  options: AttachOptions<Command, Query, Result, Answer>,
   others: readonly string[],
-): string {
-  mustBeObject(`the options of ${caller}`, options);
-  mustHaveOnly(caller, options, ['machine', 'cluster', ...others]);
+): GroupName {
+  const group = serviceName(caller, options, ['machine', ...others, 'cluster'], options?.machine?.name ?? 'paxos');
   const { machine } = options;
   if (machine?.client === undefined) throw optionInvalid('machine', 'the result of definePaxos', machine);
-  const { cluster = machine.name } = options;
-  mustBeName('cluster', cluster);
-  return cluster;
+  return { protocol: 'paxos', group };
 }

@@ -4,10 +4,10 @@
  */
 
 import type { NodeId, Ticks } from '@troupe/protocol';
-import { machineOf } from '@troupe/raft';
 import { memberMachine } from '@troupe/replication';
 import { isStrictlySerializable } from '@troupe/replication/sim';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
+import { machineOf } from '@troupe/state-machine';
 import { type MultiPaxos, multiPaxos, type PaxosOptions, type Slot } from '../index.ts';
 import { appender, type FinalRequest, runClients } from './clients.ts';
 

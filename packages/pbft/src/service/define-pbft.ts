@@ -1,5 +1,6 @@
-import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type CoreDefinition, defineCore } from '@troupe/actors';
 import type { Core } from '@troupe/protocol';
+import { checkDefinition } from '@troupe/replication';
 import type { OpenVolume } from '@troupe/service-kit';
 import type { StateMachine } from '@troupe/state-machine';
 import { type Cryptography, type Pbft, type PbftOptions, type PbftSettings, pbft } from '../index.ts';
@@ -37,6 +38,12 @@ export interface PbftDefinitionSettings {
   readonly core?: (cryptographyOf: (settings: PbftSettings) => Cryptography) => Core<Pbft>;
 }
 
+const SETTING_TYPES = {
+  pbft: Object.fromEntries(TUNING.map((name) => [name, 0])),
+  openVolume: 'function',
+  core: 'function',
+} as const;
+
 declare const types: unique symbol;
 
 /** A state machine that `start` can replicate with PBFT. */
@@ -71,12 +78,7 @@ export function definePbft<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   settings: PbftDefinitionSettings = {},
 ): PbftDefinition<Command, Query, Result, Answer> {
-  mustBeObject('the machine of definePbft', machine);
-  for (const method of ['create', 'apply', 'query', 'snapshot', 'restore'] as const)
-    if (typeof machine[method] !== 'function') throw optionInvalid(`machine.${method}`, 'a function', machine[method]);
-  mustBeObject('the settings of definePbft', settings);
-  mustHaveOnly('definePbft', settings, ['pbft', 'openVolume', 'core']);
-  mustHaveOnly('definePbft.pbft', settings.pbft ?? {}, TUNING);
+  checkDefinition('definePbft', machine, settings, SETTING_TYPES);
   const inner = (settings.core ?? pbft)(({ keys }) => cryptographyOf(keys as KeySet));
   const replica: Core<Replica> = {
     ...inner,
@@ -85,8 +87,8 @@ export function definePbft<State, Command, Query, Result, Answer>(
   const core = defineCore(meta, name, replica, {
     startsAlone: true,
     machine: replicaMachine(machine),
-    storage: ({ options: { store, ...options } }) =>
-      store && replicaStorage(inner, options, store, settings.openVolume),
+    storage: ({ options: { store, ...options } }, { disk }) =>
+      store && replicaStorage(inner, options, store, settings.openVolume, disk),
   });
   return { name, core, settings, version: `${name}: ${machine.version ?? 'no version'}` };
 }

@@ -26,7 +26,7 @@ export const PBFT_SERVICE_ERRORS = {
     'The key-value machine rejected a command or query, and nothing changed. `data.reason` names the limit or the unknown lease.',
   TROUPE_PBFT_COMPACTED:
     'A watch asked for changes that the key-value machine no longer has. Read the range again, and watch from its revision.',
-  TROUPE_PBFT_NOT_RUNNING: 'No group of that name runs in this system. Start it first, or check the `cluster` option.',
+  TROUPE_PBFT_NOT_RUNNING: 'No group of that name runs in this system. Start it first, or check the `name` option.',
   TROUPE_PBFT_STORE_MISSING:
     "A replica's store does not exist. Bootstrap a new group once. For an existing group, check the path and the mount.",
   TROUPE_PBFT_STORE_EXISTS: 'Bootstrapping found an existing store. Start the group, or choose another directory.',

@@ -1,8 +1,7 @@
-import { optionInvalid, type Subscription } from '@troupe/actors';
+import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import type { FollowOptions } from '@troupe/replication';
-import { type ClientHost, checkRequestOptions, type RequestOptions, type Scheduler } from '@troupe/service-kit';
-import { plainToBytes } from '@troupe/state-machine';
+import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
+import { type Lifetime, memberStatuses, type RequestOptions, watchMembers } from '@troupe/service-kit';
 import type { EquivocationProof, PbftReply, PbftSettings, PbftStatus } from '../index.ts';
 import { verifyEquivocation } from '../index.ts';
 import { Batcher } from './batcher.ts';
@@ -13,7 +12,6 @@ import type { KeySet } from './keys.ts';
 import type { PbftEvent } from './listener.ts';
 import type { ReplicaRef } from './replica.ts';
 
-const STATUS_MILLISECONDS = 1_000;
 const FOLLOW_MILLISECONDS = 50;
 
 /** @internal */
@@ -24,45 +22,38 @@ export type GroupSettings = Pick<
 
 /** @internal What `start` and `attach` build a handle from. */
 export interface HandleParts {
-  readonly host: ClientHost;
+  readonly lifetime: Lifetime;
   readonly group: GroupSettings;
   /** With the client's private keys only. */
   readonly keys: KeySet;
-  readonly replicas: ReadonlyMap<NodeId, ReplicaRef>;
-  /** Stops the actors that belong to this handle. */
-  release(): Promise<void>;
+  /** The handle keeps the refs of replicas in other processes current. */
+  readonly replicas: Map<NodeId, ReplicaRef>;
+  readonly events: GroupEvents<PbftEvent>;
 }
 
 /**
  * A client of a PBFT group. It trusts no single replica: every result is confirmed by enough replicas that at least one
  * of them is correct.
  */
-export class PbftHandle<Command, Query, Result, Answer> implements AsyncDisposable {
-  /** The name of the group. */
-  readonly cluster: string;
+export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<PbftStatus> {
   /** The names of the replicas. */
   readonly nodes: readonly NodeId[];
   /** The length of one tick of log time. */
   readonly tickMilliseconds: number = 1;
-  /** @internal */
-  readonly scheduler: Scheduler;
   readonly #parts: HandleParts;
   readonly #connection: Connection;
   readonly #commands: Batcher;
   readonly #queries: Batcher;
-  readonly #watchers = new Set<(event: PbftEvent) => void>();
   /** The latest view that each replica has reported. */
   readonly #views = new Map<NodeId, number>();
-  readonly #removeEndListener: () => void;
-  #closed: Promise<void> | undefined;
 
   /** @internal */
   constructor(parts: HandleParts) {
-    const { host, group, keys, replicas } = parts;
+    super(parts.lifetime);
+    const { lifetime, group, keys, replicas, events } = parts;
+    const { host } = lifetime;
     this.#parts = parts;
-    this.cluster = group.group;
     this.nodes = group.nodes;
-    this.scheduler = host;
     const client = keys.privateKeys[0]?.name as string;
     const connection = new Connection(host, replicas, { ...group, client }, cryptographyOf(keys), (rejecting) => {
       // At least one correct replica is among them, and all correct replicas have the same keys.
@@ -77,7 +68,11 @@ export class PbftHandle<Command, Query, Result, Answer> implements AsyncDisposab
     this.#connection = connection;
     this.#commands = batcher('command');
     this.#queries = batcher('query');
-    this.#removeEndListener = host.onEnd(() => void this.close());
+    events.watch(({ node, indication }) => {
+      if (indication.kind === 'view-changed') this.#views.set(node, indication.view);
+    });
+    if (host.process !== undefined) followProcesses(parts);
+    lifetime.onClose(() => this.#fail(CLIENT_ERRORS.closed(), false));
   }
 
   /** The primary of the latest view that f+1 replicas have reported to this handle. */
@@ -112,29 +107,15 @@ export class PbftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    *
    * @throws (rejects) the errors of `read`
    */
-  async *follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
-    checkRequestOptions('handle.follow', options, ['hasMore']);
-    const { hasMore, ...request } = options;
-    let previous: Uint8Array = new Uint8Array(0);
-    for (;;) {
-      let answer: Answer;
-      try {
-        answer = await this.read(query(), request);
-      } catch (error) {
-        if (request.signal?.aborted === true) return;
-        throw error;
-      }
-      const bytes = plainToBytes(answer);
-      if (Buffer.compare(bytes, previous) !== 0) yield answer;
-      previous = bytes;
-      if (hasMore?.(answer) !== true) await this.#parts.host.sleep(FOLLOW_MILLISECONDS);
-    }
+  follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
+    const { host } = this.#parts.lifetime;
+    return pollAnswers(host, FOLLOW_MILLISECONDS, (request) => this.read(query(), request), options);
   }
 
   /** Returns each replica's own, unverified report of its state, or the error if it does not answer within a second. */
-  async status(): Promise<ReadonlyMap<NodeId, PbftStatus | Error>> {
+  async status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, PbftStatus | Error>> {
     const statuses = new Map<NodeId, PbftStatus | Error>();
-    for (const [id, reply] of await this.#askAll('status')) {
+    for (const [id, reply] of await this.#askAll('status', options)) {
       if (!(reply instanceof Error) && reply.status.mode !== 'view-change') this.#views.set(id, reply.status.view);
       statuses.set(id, reply instanceof Error ? reply : reply.status);
     }
@@ -142,11 +123,11 @@ export class PbftHandle<Command, Query, Result, Answer> implements AsyncDisposab
   }
 
   /** Collects proofs of equivocation from the replicas. Returns one per guilty replica, after verifying its signatures. */
-  async proofs(): Promise<EquivocationProof[]> {
+  async proofs(options: RequestOptions = {}): Promise<EquivocationProof[]> {
     const { group, keys } = this.#parts;
     const verifier = verifierOf(keys);
     const proven = new Map<NodeId, EquivocationProof>();
-    for (const [, reply] of await this.#askAll('proofs')) {
+    for (const [, reply] of await this.#askAll('proofs', options)) {
       try {
         for (const proof of reply instanceof Error ? [] : reply.proofs) {
           verifyEquivocation(proof, group, verifier);
@@ -166,35 +147,7 @@ export class PbftHandle<Command, Query, Result, Answer> implements AsyncDisposab
    * @throws TROUPE_OPTION_INVALID
    */
   watch(listener: (event: PbftEvent) => void): Subscription {
-    if (typeof listener !== 'function') throw optionInvalid('the argument of handle.watch', 'a function', listener);
-    this.#watchers.add(listener);
-    const remove = (): void => void this.#watchers.delete(listener);
-    return Object.assign(remove, { [Symbol.dispose]: remove });
-  }
-
-  /** Rejects pending calls. If this handle started the group, it also stops the replicas. */
-  close(): Promise<void> {
-    this.#fail(CLIENT_ERRORS.closed(), false);
-    this.#closed ??= this.#parts.release();
-    this.#removeEndListener?.();
-    return this.#closed;
-  }
-
-  /** Calls `close`. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
-
-  /** @internal */
-  notify(event: PbftEvent): void {
-    if (event.indication.kind === 'view-changed') this.#views.set(event.node, event.indication.view);
-    for (const listener of this.#watchers) {
-      try {
-        listener(event);
-      } catch (error) {
-        this.#parts.host.log.error({ err: error }, 'a listener of handle.watch threw');
-      }
-    }
+    return this.#parts.events.watch(listener);
   }
 
   #fail(error: Error, isUnapplied: boolean): void {
@@ -205,14 +158,27 @@ export class PbftHandle<Command, Query, Result, Answer> implements AsyncDisposab
 
   #askAll<Kind extends 'status' | 'proofs'>(
     kind: Kind,
-  ): Promise<[NodeId, Extract<PbftReply, { kind: Kind }> | Error][]> {
-    const { host, replicas } = this.#parts;
-    const asks = [...replicas].map(async ([id, ref]): Promise<[NodeId, Extract<PbftReply, { kind: Kind }> | Error]> => {
-      const asked = host.detached(() => ref.ask.request({ kind }, { timeout: STATUS_MILLISECONDS }));
-      return [id, (await asked.catch((error: Error) => error)) as Extract<PbftReply, { kind: Kind }> | Error];
+    options: RequestOptions,
+  ): Promise<Map<NodeId, Extract<PbftReply, { kind: Kind }> | Error>> {
+    const { replicas, lifetime } = this.#parts;
+    return memberStatuses(this.scheduler, replicas.keys(), options, async (id, timeout) => {
+      const ask = () => (replicas.get(id) as ReplicaRef).ask.request({ kind }, { timeout });
+      return (await lifetime.host.detached(ask)) as Extract<PbftReply, { kind: Kind }>;
     });
-    return Promise.all(asks);
   }
+}
+
+/** Keeps the refs of the replicas in other processes current, and subscribes to each. */
+function followProcesses({ lifetime, group: { group, nodes }, replicas, events }: HandleParts): void {
+  const { host } = lifetime;
+  const cancel = watchMembers<ReplicaRef>(host, { protocol: 'pbft', group }, (found) => {
+    for (const [id, ref] of found) {
+      if (!nodes.includes(id) || !host.isRemote(ref)) continue;
+      replicas.set(id, ref);
+      events.subscribeTo(ref);
+    }
+  });
+  lifetime.onClose(cancel);
 }
 
 function foreignKeys(client: string, { group, authentication }: GroupSettings): Error {

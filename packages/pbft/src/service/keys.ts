@@ -2,8 +2,9 @@
  * Key sets. Each replica and client has an Ed25519 key for signatures and an X25519 key from which it derives one MAC
  * key per peer. Keys are plain data (raw keys in base64url), so they can be stored as JSON and sent between threads.
  */
-import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { createPrivateKey, createPublicKey, hash, type KeyObject } from 'node:crypto';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { randomSecret } from '@troupe/service-kit';
 import { serviceError } from './errors.ts';
 
 /** The public or the private keys of one replica or client. */
@@ -32,6 +33,11 @@ export interface GenerateKeysOptions {
 
 const CURVES = { signing: 'Ed25519', agreement: 'X25519' } as const;
 type Use = keyof typeof CURVES;
+/** The DER bytes that precede a raw private key (RFC 8410), in hexadecimal. */
+const PKCS8_HEADERS = {
+  signing: '302e020100300506032b657004220420',
+  agreement: '302e020100300506032b656e04220420',
+} as const;
 
 /** Names are also file names, so they are limited to characters that every file system accepts. */
 const NAME = /^\w[\w.-]{0,99}$/;
@@ -44,6 +50,11 @@ const RAW_KEY = /^[\w-]{43}$/;
  * @throws TROUPE_OPTION_INVALID
  */
 export function generateKeys(options: GenerateKeysOptions): KeySet {
+  return deriveKeys(options, randomSecret());
+}
+
+/** Like `generateKeys`, but derives every private key from a secret. @throws TROUPE_OPTION_INVALID */
+export function deriveKeys(options: GenerateKeysOptions, secret: string): KeySet {
   mustBeObject('the options of generateKeys', options);
   mustHaveOnly('generateKeys', options, ['nodes', 'clients']);
   const { nodes, clients = ['client'] } = options;
@@ -55,12 +66,18 @@ export function generateKeys(options: GenerateKeysOptions): KeySet {
     throw optionInvalid('nodes and clients', 'distinct names', [...nodes, ...clients].join(', '));
   const privateKeys: NamedKeys[] = [];
   const generate = (name: string): NamedKeys => {
-    const signing = generateKeyPairSync('ed25519').privateKey.export({ format: 'jwk' });
-    const agreement = generateKeyPairSync('x25519').privateKey.export({ format: 'jwk' });
+    const signing = deriveKey(secret, name, 'signing').export({ format: 'jwk' });
+    const agreement = deriveKey(secret, name, 'agreement').export({ format: 'jwk' });
     privateKeys.push({ name, signing: signing.d as string, agreement: agreement.d as string });
     return { name, signing: signing.x as string, agreement: agreement.x as string };
   };
   return { replicas: nodes.map(generate), clients: clients.map(generate), privateKeys };
+}
+
+/** On both curves, any 32 random bytes are a private key. */
+function deriveKey(secret: string, name: string, use: Use): KeyObject {
+  const key = Buffer.from(PKCS8_HEADERS[use] + hash('sha256', `${secret} ${use} ${name}`), 'hex');
+  return createPrivateKey({ format: 'der', type: 'pkcs8', key });
 }
 
 /**

@@ -1,11 +1,14 @@
 /** Creates and opens the stores of replicas. Each replica has a volume of its own, with one log. */
-import { type CoreStorage, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type CoreStorage, type Disk, optionInvalid } from '@troupe/actors';
 import type { Core, NodeId } from '@troupe/protocol';
 import {
   locationOf,
+  mustBeName,
+  type NameOptions,
   type OpenVolume,
   RecordLog,
   type StoreLocation,
+  serviceName,
   Volumes,
   volumeStorage,
 } from '@troupe/service-kit';
@@ -16,11 +19,11 @@ import { isName } from './keys.ts';
 import type { Replica, StoreOptions } from './replica.ts';
 
 /** The options of `bootstrap`. */
-export interface BootstrapOptions {
+export interface BootstrapOptions extends NameOptions {
   /** The directory that will hold one subdirectory per replica. */
   readonly directory: string;
   /** The name of the group. By default, `start` uses the name given to `definePbft`. */
-  readonly cluster: string;
+  readonly name?: string;
   /** The replicas whose stores to create: all of them for a new group, or one whose disk was lost. */
   readonly nodes: readonly string[];
   /** Creates a volume. @default `openVolume` of `@troupe/storage` */
@@ -45,20 +48,21 @@ export const volumes = new Volumes({
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PBFT_STORE_EXISTS, TROUPE_STORAGE_…
  */
 export async function bootstrap(options: BootstrapOptions): Promise<void> {
-  mustBeObject('the options of pbft.bootstrap', options);
-  mustHaveOnly('pbft.bootstrap', options, ['directory', 'cluster', 'nodes', 'openVolume']);
-  const { directory, cluster, nodes, openVolume } = options;
-  for (const [name, value] of Object.entries({ directory, cluster }))
-    if (typeof value !== 'string' || value === '') throw optionInvalid(name, 'a non-empty string', value);
+  const name = serviceName('pbft.bootstrap', options, ['directory', 'nodes', 'openVolume', 'cluster'], undefined);
+  const { directory, nodes, openVolume } = options;
+  mustBeName('directory', directory);
+  if (openVolume !== undefined && typeof openVolume !== 'function')
+    throw optionInvalid('openVolume', 'a function', openVolume);
   if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isName))
     throw optionInvalid('nodes', 'a list of names made of letters, digits, "_", "." and "-"', nodes);
-  const locations = nodes.map((self) => locationOf(directory, cluster, self as NodeId));
-  await createStores(locations, undefined, openVolume);
+  const locations = nodes.map((self) => locationOf(directory, name, self as NodeId));
+  await createStores(locations, undefined, volumes, openVolume);
 }
 
 export async function createStores(
   locations: readonly StoreLocation[],
   origin: string | undefined,
+  volumes: Volumes,
   openVolume?: OpenVolume,
 ): Promise<void> {
   await volumes.createAll(locations, openVolume, origin, (volume) => void volume.open(LOG, { create: true }));
@@ -69,8 +73,9 @@ export function replicaStorage(
   coreOptions: PbftOptions,
   options: StoreOptions,
   open: OpenVolume | undefined,
+  disk: Disk | undefined,
 ): CoreStorage<Replica> {
-  return volumeStorage<Replica>(volumes, options.location, open, (volume) => {
+  return volumeStorage<Replica>(volumes.on(disk), options.location, open, (volume) => {
     if (!volume.stores().includes(LOG))
       throw serviceError(
         'TROUPE_PBFT_STORE_MISSING',

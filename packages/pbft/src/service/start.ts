@@ -1,23 +1,23 @@
 import { hash } from 'node:crypto';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { optionInvalid } from '@troupe/actors';
+import { GroupEvents } from '@troupe/replication';
 import {
   type ClientOwner,
   checkStorage,
   clientHost,
+  mustBeBoolean,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   placementOf,
-  prepareGroup,
   type StorageOption,
-  spawnMember,
-  unwrapRejection,
+  startMembers,
+  startService,
 } from '@troupe/service-kit';
-import { ATTACH_OPTIONS, type AttachOptions, groupName, open, prepare } from './attach.ts';
+import { type AttachOptions, nameOf, prepare } from './attach.ts';
 import { serviceError } from './errors.ts';
-import type { PbftHandle } from './handle.ts';
-import { generateKeys, type KeySet, keysFor } from './keys.ts';
-import type { ReplicaOptions, ReplicaRef, StoreOptions } from './replica.ts';
+import { PbftHandle } from './handle.ts';
+import { deriveKeys, type KeySet, keysFor } from './keys.ts';
+import { type PbftEvent, PbftListener } from './listener.ts';
 import { createStores, volumes } from './replica-storage.ts';
 
 /** The options of `start`. */
@@ -58,8 +58,7 @@ export async function start<Command, Query, Result, Answer>(
   options: StartOptions<Command, Query, Result, Answer>,
 ): Promise<PbftHandle<Command, Query, Result, Answer>> {
   const host = clientHost(owner);
-  mustBeObject('the options of pbft.start', options);
-  mustHaveOnly('pbft.start', options, [...ATTACH_OPTIONS, ...PLACEMENT_OPTIONS, 'storage', 'acceptMachine']);
+  const name = nameOf('pbft.start', options, [...PLACEMENT_OPTIONS, 'storage', 'acceptMachine']);
   const placement = placementOf(host, options);
   const { members, local, isClustered } = placement;
   const { machine, storage, acceptMachine = false } = options;
@@ -69,9 +68,9 @@ export async function start<Command, Query, Result, Answer>(
       'TROUPE_PBFT_KEYS_MISSING',
       `A group ${isClustered ? 'across processes needs the same keys in every process' : 'on disk needs the same keys at every start'}. Run \`npx troupe pbft keygen\`, and pass \`keys: await readKeys(directory)\`.`,
     );
-  const { keys = generateKeys({ nodes: members }) } = options;
-  if (typeof acceptMachine !== 'boolean') throw optionInvalid('acceptMachine', 'true or false', acceptMachine);
-  const { shared, group, clientKeys } = prepare({ ...options, keys });
+  const { keys = deriveKeys({ nodes: members }, host.secret()) } = options;
+  mustBeBoolean('acceptMachine', acceptMachine);
+  const { shared, group, clientKeys } = prepare(name, { ...options, keys });
   for (const self of local.keys()) keysFor(keys, 'replicas', self);
   if (members.length !== group.nodes.length || !members.every((self) => group.nodes.includes(self)))
     throw optionInvalid(
@@ -79,40 +78,27 @@ export async function start<Command, Query, Result, Answer>(
       `the replicas of the key set (${group.nodes.join(', ')})`,
       members.join(', '),
     );
-  const name = groupName(group.group);
-  return await open(host, group, clientKeys, async (subscriber, owned) => {
-    const { openVolume } = machine.settings;
-    const prepared = await prepareGroup(host, {
+  const keysHash = hash('sha256', keys.replicas.map(({ signing }) => signing).join(), 'base64url');
+  return await startService(owner, name, async (lifetime) => {
+    const events: GroupEvents<PbftEvent> = await GroupEvents.open(lifetime, PbftListener, '');
+    const replicas = await startMembers(lifetime, {
       ...name,
       placement,
       storage,
       volumes,
-      openVolume,
-      createStores: (locations, origin) => createStores(locations, origin),
+      openVolume: machine.settings.openVolume,
+      createStores,
+      definition: machine.core,
+      optionsOf: (self, location) => ({
+        ...shared,
+        self,
+        keys: keysFor(keys, 'replicas', self),
+        store: location === null ? undefined : { location, keys: keysHash, machine: machine.version, acceptMachine },
+        persistence: location !== null,
+      }),
+      subscriber: events.listener,
+      whenLoaded: (replica, load) => replica.ask.request({ kind: 'status' }, load),
     });
-    owned.push(prepared);
-    const storeOf = (self: NodeId): StoreOptions | undefined => {
-      const location = prepared.locate(self);
-      if (location === null) return undefined;
-      const keysHash = hash('sha256', keys.replicas.map(({ signing }) => signing).join(), 'base64url');
-      return { location, keys: keysHash, machine: machine.version, acceptMachine };
-    };
-    const spawning = group.nodes.flatMap((self) => (local.has(self) ? [spawn(self, local.get(self) as string)] : []));
-    // Wait for all, or a replica that is still spawning when another fails would be left running.
-    await Promise.allSettled(spawning);
-    return new Map(await Promise.all(spawning));
-
-    async function spawn(self: NodeId, node: string): Promise<[NodeId, ReplicaRef]> {
-      const own = { self, keys: keysFor(keys, 'replicas', self), store: storeOf(self) };
-      const replica: ReplicaOptions = { ...shared, ...own, persistence: storage !== 'memory' };
-      const argument = { group: group.group, options: replica, subscriber };
-      const ref = await spawnMember(host, machine.core, argument, { ...name, node, isClustered });
-      owned.push(ref);
-      // The first reply comes after the store is loaded.
-      await ref.ask
-        .request({ kind: 'status' }, { timeout: 60_000 })
-        .catch((error: unknown) => Promise.reject(unwrapRejection(error)));
-      return [self, ref];
-    }
+    return new PbftHandle<Command, Query, Result, Answer>({ lifetime, group, keys: clientKeys, replicas, events });
   });
 }

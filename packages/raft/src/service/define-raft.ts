@@ -1,17 +1,12 @@
 /** Wraps a state machine in a definition that every thread can load. */
-import { type CoreDefinition, defineCore, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type CoreDefinition, defineCore } from '@troupe/actors';
 import { assertOption, isTroupeError, type Ticks } from '@troupe/protocol';
-import { answerWithinLimit, memberMachine, resultSender } from '@troupe/replication';
+import { checkDefinition, logMachine } from '@troupe/replication';
 import type { OpenVolume } from '@troupe/service-kit';
 import {
-  type MachineCopy,
-  machineOf,
   RAFT_DEFAULTS,
-  type RaftCommand,
   type RaftOptions,
   type RaftRequest,
-  type RaftResult,
-  type RunningMachine,
   SESSION_DEFAULTS,
   type SessionOptions,
   type StateMachine,
@@ -43,6 +38,13 @@ export interface RaftSettings {
 
 /** The default `thriftyTicks` on disk. The members of one process share CPU cores, and usually a disk. */
 const THRIFTY_MILLISECONDS = 10;
+
+const SETTING_TYPES = {
+  tickMilliseconds: 'number',
+  raft: RAFT_DEFAULTS,
+  sessions: SESSION_DEFAULTS,
+  openVolume: 'function',
+} as const;
 
 declare const types: unique symbol;
 
@@ -77,15 +79,8 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   settings: Partial<RaftSettings> = {},
 ): RaftDefinition<Command, Query, Result, Answer> {
-  mustBeObject('the machine of defineRaft', machine);
-  // Check now, because some methods are first called only when the log is long.
-  for (const method of ['create', 'apply', 'query', 'snapshot', 'restore'] as const)
-    if (typeof machine[method] !== 'function') throw optionInvalid(`machine.${method}`, 'a function', machine[method]);
-  mustBeObject('the settings of defineRaft', settings);
-  mustHaveOnly('defineRaft', settings, ['tickMilliseconds', 'raft', 'sessions', 'openVolume']);
+  checkDefinition('defineRaft', machine, settings, SETTING_TYPES);
   const { tickMilliseconds = 1, raft = {}, sessions = {}, openVolume } = settings;
-  mustHaveOnly('defineRaft.raft', raft, Object.keys(RAFT_DEFAULTS));
-  mustHaveOnly('defineRaft.sessions', sessions, Object.keys(SESSION_DEFAULTS));
   const { commandBytesMax = RAFT_DEFAULTS.commandBytesMax, heartbeatTicks = RAFT_DEFAULTS.heartbeatTicks } = raft;
   // Every member would retry a command that is too large for its disk forever.
   assertOption(
@@ -93,26 +88,15 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     `settings.raft.commandBytesMax to be at most ${COMMAND_BYTES_MAX}`,
     commandBytesMax,
   );
-  const replicated = memberMachine(machine, sessions);
-  const sent = resultSender();
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk }) =>
       place === null ? undefined : diskStorage(place, openVolume, machine, disk),
-    machine: {
-      create: () => machineOf(replicated),
-      snapshot: (run: RunningMachine) => run.copy(),
-      restore: (copy: MachineCopy) => machineOf(replicated, copy),
-      apply(run: RunningMachine, command, isAwaited): RaftResult {
-        if (command.kind === 'query') return answerQueries(run, command.queries);
-        const result = command.kind === 'apply' ? applyCommands(run, command) : run(command);
-        return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(sent) } : result;
-      },
-      applyInTurns: (run: RunningMachine, command) =>
-        command.kind === 'restore' ? run.restore(command.data) : undefined,
-    },
+    machine: logMachine(machine, sessions, (message, cause) =>
+      isTroupeError(cause, 'TROUPE_REFUSED') ? cause : raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, cause),
+    ),
   });
   const all = { ...SESSION_DEFAULTS, ...sessions };
   return {
@@ -124,21 +108,4 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     sessionLifetime: all.lifetimeTicks * tickMilliseconds,
     thriftyTicksOnDisk: Math.min(Math.floor(THRIFTY_MILLISECONDS / tickMilliseconds), heartbeatTicks) as Ticks,
   };
-}
-
-/** The state may be half changed after a throw, so the member must crash. The code tells clients that a retry will not help. */
-function applyCommands(run: RunningMachine, command: RaftCommand): RaftResult {
-  try {
-    return run(command);
-  } catch (error) {
-    if (isTroupeError(error, 'TROUPE_REFUSED')) throw error;
-    const message = `The machine's apply threw: ${error instanceof Error ? error.message : String(error)}. The command is in the log, so members crash on it until apply is fixed. Report a failed command in its result instead.`;
-    throw raftError('TROUPE_RAFT_APPLY_FAILED', message, {}, error);
-  }
-}
-
-function answerQueries(run: RunningMachine, queries: readonly unknown[]): RaftResult {
-  const answerOne = (query: unknown): unknown =>
-    (run({ kind: 'query', queries: [query] }) as Extract<RaftResult, { kind: 'answered' }>).answers[0];
-  return { kind: 'answered', answers: answerWithinLimit(queries, answerOne) };
 }

@@ -32,10 +32,16 @@ export async function startMembers<S extends GroupShape>(
   const { host } = lifetime;
   const { protocol, group, placement, definition, subscriber } = plan;
   const prepared = lifetime.own(await prepareGroup(host, plan));
+  const spawned: AsyncDisposable[] = [];
+  // Members stop concurrently. Otherwise the remaining ones would elect a new leader.
+  lifetime.own({
+    [Symbol.asyncDispose]: async () => void (await Promise.all(spawned.map((ref) => ref[Symbol.asyncDispose]()))),
+  });
   const starting = [...placement.local].map(async ([self, node]) => {
     const start = { group, options: plan.optionsOf(self, prepared.locate(self)), ...(subscriber && { subscriber }) };
     const where = { protocol, node, isClustered: placement.isClustered };
-    const ref = lifetime.own(await spawnMember(host, definition, start, where));
+    const ref = await spawnMember(host, definition, start, where);
+    spawned.push(ref);
     await host
       .detached(() => plan.whenLoaded(ref, LOAD))
       .catch((error: unknown) => Promise.reject(unwrapRejection(error)));

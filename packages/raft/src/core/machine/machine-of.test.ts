@@ -1,8 +1,7 @@
 import { ticks } from '@troupe/protocol';
-import { keyValue, snapshotsAround } from '@troupe/state-machine';
+import { keyValue, machineOf, snapshotsAround } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../log/entry.ts';
-import { machineOf } from './machine-of.ts';
 
 const put = (index: number, key: string) => ({
   index: index as LogIndex,

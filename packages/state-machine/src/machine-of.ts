@@ -1,14 +1,15 @@
 /** Runs a user's state machine for a member. It executes the core's `apply` effect on every host. */
 import { assertDefined, unreachable } from '@troupe/protocol';
-import type { StateMachine } from '@troupe/state-machine';
-import { answerCopy, atOnce, join, restoreInTurns, snapshotInTurns } from '@troupe/state-machine';
-import type { RaftCommand, RaftResult } from './machine.ts';
+import { atOnce, join, restoreInTurns, snapshotInTurns } from './incremental-snapshots.ts';
+import type { MachineCommand, MachineResult } from './machine-commands.ts';
+import { answerCopy } from './plain/answer-copy.ts';
+import type { StateMachine } from './state-machine.ts';
 
 /** A state machine with its state. Call it with a command from the core. */
 export interface RunningMachine {
-  (command: RaftCommand): RaftResult;
+  (command: MachineCommand): MachineResult;
   /** Executes a `restore` incrementally. No other command may be given until it ends. */
-  restore(data: Uint8Array): Generator<void, RaftResult, void>;
+  restore(data: Uint8Array): Generator<void, MachineResult, void>;
   /** Returns a copy from which `machineOf` can create an equal machine. */
   copy(): MachineCopy;
 }
@@ -41,14 +42,14 @@ export function machineOf<State, Command, Query, Result, Answer>(
     return yield* join(yield* snapshotInTurns(machine, state));
   }
 
-  function* restore(data: Uint8Array): Generator<void, RaftResult, void> {
+  function* restore(data: Uint8Array): Generator<void, MachineResult, void> {
     // The core no longer wants the snapshot in progress.
     taking = undefined;
     state = yield* restoreInTurns(machine, data);
     return { kind: 'restored' };
   }
 
-  const run = (command: RaftCommand): RaftResult => {
+  const run = (command: MachineCommand): MachineResult => {
     switch (command.kind) {
       case 'apply': {
         const results = command.commands.map(({ index, time, data }) =>

@@ -1,0 +1,104 @@
+/** What `defineRaft`, `definePaxos` and `definePbft` share. */
+import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { assertOption } from '@troupe/protocol';
+import {
+  type MachineCommand,
+  type MachineCopy,
+  type MachineResult,
+  machineOf,
+  type RunningMachine,
+  type SessionOptions,
+  type StateMachine,
+} from '@troupe/state-machine';
+import { answerWithinLimit, memberMachine } from './member-machine.ts';
+import { resultSender } from './result-blocks.ts';
+
+/** The type of a setting, or the defaults of a group of settings, which show their types. */
+export type SettingType = 'number' | 'function' | object;
+
+/**
+ * Validates a machine, and the names and types of a definition's settings. Each core checks its own ranges.
+ *
+ * @param caller the name of the function, for error messages
+ * @throws TROUPE_OPTION_INVALID, or TROUPE_CORE_OPTIONS for a value in a group of settings
+ */
+export function checkDefinition(
+  caller: string,
+  machine: object,
+  settings: object,
+  known: Readonly<Record<string, SettingType>>,
+): void {
+  mustBeObject(`the machine of ${caller}`, machine);
+  // Check now, because some methods are first called only when the log is long.
+  for (const name of ['create', 'apply', 'query', 'snapshot', 'restore']) {
+    const method: unknown = Reflect.get(machine, name);
+    if (typeof method !== 'function') throw optionInvalid(`machine.${name}`, 'a function', method);
+  }
+  mustBeObject(`the settings of ${caller}`, settings);
+  mustHaveOnly(caller, settings, Object.keys(known));
+  for (const [name, value] of Object.entries(settings)) {
+    const type = known[name] as SettingType;
+    if (value === undefined) continue;
+    if (typeof type === 'object') checkGroup(`${caller}.${name}`, value, type);
+    else if (typeof value !== type) throw optionInvalid(name, `a ${type}`, value);
+  }
+}
+
+function checkGroup(group: string, values: object, defaults: object): void {
+  mustHaveOnly(group, values, Object.keys(defaults));
+  for (const [name, value] of Object.entries(values)) {
+    const type = typeof Reflect.get(defaults, name);
+    const isValid = type === 'number' ? Number.isSafeInteger(value) : typeof value === type;
+    const expected = { number: 'an integer', boolean: 'true or false' }[type as string] ?? 'an object or null';
+    assertOption(value === undefined || isValid, `${group}.${name} to be ${expected}`, value);
+  }
+}
+
+/** The `machine` of `defineCore` for a core that keeps a log of commands, such as Raft or Multi-Paxos. */
+export interface LogMachine {
+  create(): RunningMachine;
+  snapshot(run: RunningMachine): MachineCopy;
+  restore(copy: MachineCopy): RunningMachine;
+  apply(run: RunningMachine, command: MachineCommand, isAwaited: boolean): MachineResult;
+  applyInTurns(run: RunningMachine, command: MachineCommand): Generator<void, MachineResult, void> | undefined;
+}
+
+/**
+ * Runs a user's machine, inside client sessions, on the commands of a log. The state may be half changed after `apply`
+ * has thrown, so the member then crashes.
+ *
+ * @param failure returns the error to crash with. Its code tells clients that a retry will not help.
+ */
+export function logMachine<State, Command, Query, Result, Answer>(
+  machine: StateMachine<State, Command, Query, Result, Answer>,
+  sessions: Partial<SessionOptions>,
+  failure: (message: string, cause: unknown) => unknown,
+): LogMachine {
+  const replicated = memberMachine(machine, sessions);
+  const encode = resultSender();
+  const applyCommands = (run: RunningMachine, command: MachineCommand): MachineResult => {
+    try {
+      return run(command);
+    } catch (error) {
+      const message = `The machine's apply threw: ${error instanceof Error ? error.message : String(error)}. The command is in the log, so members crash on it until apply is fixed. Report a failed command in its result instead.`;
+      throw failure(message, error);
+    }
+  };
+  return {
+    create: () => machineOf(replicated),
+    snapshot: (run) => run.copy(),
+    restore: (copy) => machineOf(replicated, copy),
+    apply(run, command, isAwaited) {
+      if (command.kind === 'query') return answerQueries(run, command.queries);
+      const result = command.kind === 'apply' ? applyCommands(run, command) : run(command);
+      return isAwaited && result.kind === 'applied' ? { ...result, results: result.results.map(encode) } : result;
+    },
+    applyInTurns: (run, command) => (command.kind === 'restore' ? run.restore(command.data) : undefined),
+  };
+}
+
+function answerQueries(run: RunningMachine, queries: readonly unknown[]): MachineResult {
+  const answerOne = (query: unknown): unknown =>
+    (run({ kind: 'query', queries: [query] }) as Extract<MachineResult, { kind: 'answered' }>).answers[0];
+  return { kind: 'answered', answers: answerWithinLimit(queries, answerOne) };
+}
