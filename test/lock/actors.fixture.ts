@@ -1,4 +1,5 @@
 import { defineActor, type RefOf } from 'troupe';
+import { defineEntity } from 'troupe/entity';
 import * as lock from 'troupe/lock';
 
 /** A resource that records the writes that its guard accepts. */
@@ -24,6 +25,18 @@ export const Worker = defineActor(import.meta, 'Worker', {
     },
     take: async (_state, { key, ttl }: { key: string; ttl: number }, ctx) =>
       (await (await lock.attach(ctx)).lock(key, { ttl })).fence,
+    give: async (_state, fence: lock.Fence, ctx) => await (await lock.attach(ctx)).unlock(fence),
+  },
+});
+
+/** Tries to take a lock from inside an entity, and keeps it. */
+export const Tenant = defineEntity(import.meta, 'Tenant', {
+  init: () => ({}),
+  on: {
+    async take(_state, key: string, ctx) {
+      await using locks = await lock.attach(ctx);
+      return (await locks.tryLock(key, { ttl: 3_600_000 }))?.fence ?? null;
+    },
     give: async (_state, fence: lock.Fence, ctx) => await (await lock.attach(ctx)).unlock(fence),
   },
 });

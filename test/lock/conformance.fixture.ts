@@ -33,6 +33,27 @@ export async function lossOf(held: HeldLock): Promise<unknown> {
 export function conformance(backend: Backend): void {
   const pair = () => Promise.all([openFor(backend, { owner: 'a' }), openFor(backend, { owner: 'b' })]);
 
+  it('reports its status, and lets an aborted signal change nothing', async () => {
+    const locks = await openFor(backend);
+    const held = await locks.lock('signals');
+    const hasAnswered = (status: unknown): boolean => !(status instanceof Error);
+    await until(async () => {
+      const statuses = [...(await locks.status()).values()];
+      return statuses.length > 0 && statuses.every(hasAnswered);
+    }, 'all servers to answer');
+    const options = { signal: AbortSignal.abort() };
+    const calls = [
+      () => held.unlock(options),
+      () => locks.renew(held, options),
+      () => locks.info('signals', options),
+      () => locks.status(options),
+    ];
+    for (const call of calls) await expect(call()).rejects.toMatchObject({ kind: 'cancelled' });
+    expect(await locks.isLocked('signals', { timeout: 60_000 })).toBe(true);
+    await locks.close();
+    await expect(locks.status()).rejects.toMatchObject({ ...code('CLOSED'), kind: 'closed' });
+  });
+
   it('grants a lock to one owner at a time, with growing tokens', async () => {
     const [a, b] = await pair();
     const first = await a.lock('basic');

@@ -1,9 +1,11 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
 
 /** The error codes of locks, with their meanings and remedies. */
 export const LOCK_ERRORS = {
-  TROUPE_LOCK_TIMEOUT: 'The lock was not granted within the timeout. The caller has left the queue. Try again later.',
-  TROUPE_LOCK_CANCELLED: 'The signal aborted before the lock was granted. The caller has left the queue.',
+  TROUPE_LOCK_TIMEOUT:
+    'The timeout expired. A caller that waited for a lock has left the queue. A release or renewal may still take effect.',
+  TROUPE_LOCK_CANCELLED:
+    'The signal aborted. A caller that waited for a lock has left the queue. A release or renewal that was sent may still take effect.',
   TROUPE_LOCK_UNAVAILABLE:
     'The backend did not answer within requestTimeout. The cause is its last error. A lock that could not be released expires after its TTL. Check that the server, or a quorum of servers, is running.',
   TROUPE_LOCK_LOST:
@@ -25,13 +27,16 @@ export function lockError(
   message: string,
   data: Readonly<Record<string, unknown>> = {},
   cause?: unknown,
+  kind?: ErrorKind,
 ): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
+  return new TroupeError(code, message, { data, ...(cause !== undefined && { cause }), ...(kind && { kind }) });
 }
 
 /** Reports that the backend did not answer a request to `action` a lock. */
 export function unavailable(action: string, key: string, cause: unknown): TroupeError {
   const why = cause instanceof Error ? ` (${cause.message})` : '';
   const message = `Cannot ${action} the lock '${key}': the backend did not answer in time${why}. Check that it is running.`;
-  return lockError('TROUPE_LOCK_UNAVAILABLE', message, { key }, cause);
+  // An unanswered request for a lock has no lasting effect, because its claim is removed or expires.
+  const mayHaveEffect = action === 'renew' || action === 'release';
+  return lockError('TROUPE_LOCK_UNAVAILABLE', message, { key }, cause, mayHaveEffect ? 'outcome-unknown' : undefined);
 }

@@ -3,6 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
+import { Lifetime, memberStatuses, type RequestOptions } from '@troupe/service-kit';
+import type { LockBackend } from '../index.ts';
 import { openEtcd } from './etcd.ts';
 import type { ExternalBackend, ExternalSettings } from './external.ts';
 import { Locks } from './locks.ts';
@@ -30,6 +32,13 @@ export interface ConnectOptions extends LocksOptions {
   readonly clientOptions?: Readonly<Record<string, unknown>>;
 }
 
+/** The status of an external server that has answered a request. */
+export interface ServerStatus {
+  readonly backend: ConnectOptions['backend'];
+  /** The duration of that request, in milliseconds. */
+  readonly latency: number;
+}
+
 interface BackendType {
   readonly prefix: string;
   open(settings: ExternalSettings, ttl: number): ExternalBackend | Promise<ExternalBackend>;
@@ -46,7 +55,8 @@ const BACKENDS: Readonly<Record<ConnectOptions['backend'], BackendType>> = {
 
 /**
  * Connects to a lock server, and resolves once it has answered. The handle reconnects by itself. It needs no actor
- * system, and must be closed.
+ * system, and must be closed. Its `name` is the prefix. Its `status` has an entry for each Redis server, and one for a
+ * whole ZooKeeper or etcd cluster.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_LOCK_CLIENT_MISSING, TROUPE_LOCK_UNAVAILABLE
  * @example
@@ -55,7 +65,7 @@ const BACKENDS: Readonly<Record<ConnectOptions['backend'], BackendType>> = {
  * await using held = await locks.lock('nightly-report', { timeout: 5_000 });
  * ```
  */
-export async function connect(options: ConnectOptions): Promise<Locks> {
+export async function connect(options: ConnectOptions): Promise<Locks<ServerStatus>> {
   mustHaveOnly('lock.connect', options, [...HANDLE_OPTIONS, 'backend', 'servers', 'prefix', 'clientOptions']);
   if (!Object.hasOwn(BACKENDS, options.backend))
     throw optionInvalid('backend', `one of ${Object.keys(BACKENDS).join(', ')}`, options.backend);
@@ -79,11 +89,21 @@ export async function connect(options: ConnectOptions): Promise<Locks> {
     const message = `The ${options.backend} client rejected its settings: ${String(error)}. Check 'servers' and 'clientOptions'.`;
     throw new TroupeError('TROUPE_OPTION_INVALID', message, { cause: error });
   }
-  const close = (): Promise<void> | void => {
+  const lifetime = new Lifetime(scheduler, prefix);
+  lifetime.defer(() => {
     scheduler.close();
     return backend.close();
-  };
-  const locks = new Locks({ backend, scheduler, wallClock: () => Date.now(), close }, settings, handleId);
+  });
+  const names = external.addresses.map(withoutCredentials);
+  const servers = new Map(
+    backend.servers?.map((server, at) => [names[at] as string, server]) ?? [[names.join(','), backend]],
+  );
+  const status = (limits: RequestOptions) =>
+    memberStatuses(scheduler, servers.keys(), limits, async (name, timeout) => ({
+      backend: options.backend,
+      latency: await probe(scheduler, servers.get(name) as LockBackend, timeout),
+    }));
+  const locks = new Locks(lifetime, { backend, scheduler, wallClock: () => Date.now(), status }, settings, handleId);
   try {
     await locks.isLocked('connect');
     return locks;
@@ -95,6 +115,22 @@ export async function connect(options: ConnectOptions): Promise<Locks> {
     throw new TroupeError(code, message, { cause, data: { backend: options.backend } });
   }
 }
+
+/** Resolves with the duration of one request. */
+function probe(scheduler: RealTime, server: LockBackend, timeout: number): Promise<number> {
+  const begin = scheduler.now();
+  return new Promise((resolve, reject) => {
+    const cancel = scheduler.after(timeout, () => reject(new Error(`The server did not answer within ${timeout} ms.`)));
+    server.info('status', (result) => {
+      cancel();
+      if (result.kind === 'failed') reject(result.error);
+      else resolve(scheduler.now() - begin);
+    });
+  });
+}
+
+/** A URL can have a password before the host, or in its query. */
+const withoutCredentials = (address: string): string => address.replace(/^(\w+:\/\/)?.*@/, '$1').replace(/\?.*/, '');
 
 function addressesOf({ servers }: ConnectOptions): readonly string[] {
   const addresses = typeof servers === 'string' ? [servers] : servers;

@@ -1,18 +1,25 @@
 /** The default backend: a lock table in a Raft group that runs on the system's own threads or processes. */
-import { mustHaveOnly, System } from '@troupe/actors';
+import { System } from '@troupe/actors';
+import type { RaftStatus } from '@troupe/raft';
 import { attach as attachGroup, start as startGroup } from '@troupe/raft/service';
 import {
+  attachService,
   type ClientHost,
   type ClientOwner,
-  cachedClient,
   clientHost,
+  createdOnFirstUse,
+  type Lifetime,
+  type LocalOptions,
+  mustSpanCluster,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
   pickPlacement,
   type StorageOption,
+  serviceName,
+  startService,
 } from '@troupe/service-kit';
 import { serverBackend } from '../index.ts';
-import { Locks } from './locks.ts';
+import { type Connection, Locks } from './locks.ts';
 import { LockTable } from './machine.ts';
 import { checkText, HANDLE_OPTIONS, type LocksOptions, settingsOf } from './options.ts';
 import { type LockGroup, RaftServer } from './raft-server.ts';
@@ -20,7 +27,7 @@ import { type LockGroup, RaftServer } from './raft-server.ts';
 /** The options of `attach`. */
 export interface AttachOptions extends LocksOptions {
   /**
-   * The name of the Raft group that stores the locks.
+   * The name of the service, in the system and in its stores.
    *
    * @default 'locks'
    */
@@ -28,7 +35,7 @@ export interface AttachOptions extends LocksOptions {
 }
 
 /** The options of `start`. Without `nodes` or `processes`, the members run on the first three worker nodes. */
-export interface StartOptions extends AttachOptions, PlacementOptions {
+export interface StartOptions extends AttachOptions, PlacementOptions, LocalOptions {
   /**
    * Where the members keep their logs. A directory is initialized on first use, and keeps locks and tokens across
    * restarts.
@@ -44,7 +51,8 @@ const DEFAULT_MEMBERS = 3;
 const handleCounts = new WeakMap<ClientHost, number>();
 
 /**
- * Starts embedded locks and returns a handle to them. Closing the handle stops the members that it started.
+ * Starts embedded locks and returns a handle to them. Closing the handle stops the members that it started. In a cluster,
+ * `processes` or `local` is required.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, and the errors of `raft.start`
  * @example
@@ -54,25 +62,23 @@ const handleCounts = new WeakMap<ClientHost, number>();
  * await using held = await locks.lock('user:7');
  * ```
  */
-export async function start(system: System, options: StartOptions = {}): Promise<Locks> {
-  mustHaveOnly('lock.start', options, [...HANDLE_OPTIONS, ...PLACEMENT_OPTIONS, 'name', 'storage']);
-  const { name, settings } = planOf(clientHost(system), options);
+export async function start(system: System, options: StartOptions = {}): Promise<Locks<RaftStatus>> {
+  const host = clientHost(system);
+  const { name, settings } = planOf(host, 'lock.start', options, [...PLACEMENT_OPTIONS, 'storage', 'local']);
+  mustSpanCluster(host, options, 'two processes could otherwise hold the same lock');
   const { storage = 'memory' } = options;
   const isPlaced = options.nodes !== undefined || options.processes !== undefined;
-  const group = await startGroup(system, {
-    machine: LockTable,
-    cluster: name,
-    ...(isPlaced ? {} : { nodes: defaultNodes(system) }),
-    ...pickPlacement(options),
-    storage: typeof storage === 'object' && storage !== null ? { create: true, ...storage } : storage,
-  });
-  return open(system, group, settings);
+  const placement = { ...(!isPlaced && { nodes: defaultNodes(system) }), ...pickPlacement(options) };
+  const group = { machine: LockTable, name, ...placement, storage: createdOnFirstUse(storage) };
+  return await startService(system, { protocol: 'lock', group: name }, async (lifetime) =>
+    open(lifetime, lifetime.own(await startGroup(system, group)), settings),
+  );
 }
 
 /**
  * Returns a handle to embedded locks that are already running.
  *
- * In an actor, pass its `ctx`, and call `attach` in each handler: the same options return the same handle. The handle
+ * In an actor or an entity, pass its `ctx`, and call `attach` in each handler: the same options return the same handle. The handle
  * closes when the actor stops or restarts, and locks that it still holds then expire after their TTL.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_MEMBER_UNKNOWN if the locks have not been started
@@ -82,19 +88,20 @@ export async function start(system: System, options: StartOptions = {}): Promise
  * await using held = await locks.lock(`user:${userId}`, { signal: ctx.signal });
  * ```
  */
-export async function attach(owner: ClientOwner, options: AttachOptions = {}): Promise<Locks> {
-  mustHaveOnly('lock.attach', options, [...HANDLE_OPTIONS, 'name']);
-  const host = clientHost(owner);
-  const plan = planOf(host, options);
-  const openHandle = async (onClose?: () => void): Promise<Locks> =>
-    open(owner, await attachGroup(owner, { machine: LockTable, cluster: plan.name }), plan.settings, onClose);
-  return await (owner instanceof System
-    ? openHandle()
-    : cachedClient(host, `lock ${JSON.stringify(plan)}`, openHandle));
+export async function attach(owner: ClientOwner, options: AttachOptions = {}): Promise<Locks<RaftStatus>> {
+  const { name, settings } = planOf(clientHost(owner), 'lock.attach', options, []);
+  return await attachService(owner, { protocol: 'lock', group: name, variant: settings }, async (lifetime) =>
+    open(lifetime, lifetime.ownAttached(await attachGroup(owner, { machine: LockTable, name })), settings),
+  );
 }
 
-function planOf(host: ClientHost, options: AttachOptions): { name: string; settings: Required<LocksOptions> } {
-  const { name = 'locks' } = options;
+function planOf(
+  host: ClientHost,
+  caller: string,
+  options: AttachOptions,
+  others: readonly string[],
+): { name: string; settings: Required<LocksOptions> } {
+  const name = serviceName(caller, options, [...HANDLE_OPTIONS, ...others], 'locks');
   checkText('name', name);
   return { name, settings: settingsOf(options, [host.process, host.node].filter(Boolean).join('/')) };
 }
@@ -104,30 +111,23 @@ function defaultNodes({ nodes }: System): readonly string[] {
   return nodes.length > DEFAULT_MEMBERS ? nodes.slice(1, 1 + DEFAULT_MEMBERS) : nodes.slice(0, 1);
 }
 
-function open(owner: ClientOwner, group: LockGroup, settings: Required<LocksOptions>, onClose = (): void => {}): Locks {
-  const host = clientHost(owner);
-  const connection = {
+function open(lifetime: Lifetime, group: LockGroup, settings: Required<LocksOptions>): Locks<RaftStatus> {
+  const { host } = lifetime;
+  const connection: Connection<RaftStatus> = {
     // A proposal times out first, so that its error becomes the cause of TROUPE_LOCK_UNAVAILABLE.
     backend: serverBackend(new RaftServer(group, settings.requestTimeout / 2)),
     scheduler: host,
     wallClock: () => host.wall(),
-    async close(): Promise<void> {
-      onClose();
-      subscription[Symbol.dispose]();
-      // The handles of an actor share one Raft handle, which closes with the actor.
-      if (owner instanceof System) await group.close();
-    },
+    status: (options) => group.status(options),
   };
-  const locks = new Locks(connection, settings, handleId(owner));
-  const subscription = group.onClose(() => locks.stop());
-  return locks;
+  return new Locks(lifetime, connection, settings, handleId(host));
 }
 
-/** The random part separates processes. The other parts keep ids unique in a simulation, where draws may all be 0. */
-function handleId(owner: ClientOwner): string {
-  const host = clientHost(owner);
+/** The random part separates restarts. The other parts keep ids unique in a simulation, where draws may all be 0. */
+function handleId(host: ClientHost): string {
   const count = (handleCounts.get(host) ?? 0) + 1;
   handleCounts.set(host, count);
   const numbers = [count, Math.floor(host.now()), host.choose('lock handle', 2 ** 30)];
-  return `${host.owner instanceof System ? '' : host.owner.self}${numbers.map((number) => `.${number.toString(36)}`).join('')}`;
+  const actor = host.owner instanceof System ? '' : host.owner.self;
+  return `${host.process ?? ''}${actor}.${numbers.map((number) => number.toString(36)).join('.')}`;
 }

@@ -5,6 +5,8 @@ import { type Done, type LockBackend, type LockScheduler, lockError, type Ticket
 
 /** A backend on a server outside this process. */
 export interface ExternalBackend extends LockBackend {
+  /** The server at each address, if they are independent of each other. */
+  readonly servers?: readonly LockBackend[];
   close(): Promise<void> | void;
 }
 

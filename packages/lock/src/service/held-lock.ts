@@ -1,10 +1,9 @@
 /** A granted lock, as the caller sees it. */
 
 import type { TroupeError } from '@troupe/protocol';
-import type { Completion, Fence, Lease } from '../index.ts';
-
-/** Runs a request of a lease, and settles the promise even if the handle's timers have stopped. */
-export type Track = (send: (done: Completion) => void) => Promise<void>;
+import { checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
+import type { Fence, Lease } from '../index.ts';
+import type { Calls } from './calls.ts';
 
 /**
  * A lock that this process holds. `await using` releases it at the end of the block.
@@ -20,16 +19,16 @@ export class HeldLock implements Fence, AsyncDisposable {
   /** The fencing token. Every later grant of this key has a higher one. */
   readonly token: number;
   readonly #lease: Lease;
-  readonly #track: Track;
+  readonly #calls: Calls;
   #controller: AbortController | undefined;
   #unlocking: Promise<void> | undefined;
 
   /** @internal */
-  constructor(lease: Lease, track: Track) {
+  constructor(lease: Lease, calls: Calls) {
     this.key = lease.claim.key;
     this.token = lease.token;
     this.#lease = lease;
-    this.#track = track;
+    this.#calls = calls;
   }
 
   /** The key and the token as plain data, for messages and `FencingGuard`. */
@@ -58,18 +57,22 @@ export class HeldLock implements Fence, AsyncDisposable {
    * @throws (rejects) TROUPE_LOCK_LOST, TROUPE_LOCK_UNAVAILABLE, TROUPE_LOCK_CLOSED, or TROUPE_LOCK_NOT_OWNER after
    * `unlock`
    */
-  renew(): Promise<void> {
-    return this.#track((done) => this.#lease.renew(done));
+  async renew(options: RequestOptions = {}): Promise<void> {
+    checkRequestOptions('renew', options);
+    await this.#calls.limit('renew', this.key, options, () =>
+      this.#calls.track('renew', (done) => this.#lease.renew(done)),
+    );
   }
 
   /**
-   * Releases the lock. Further calls return the same promise.
+   * Releases the lock. Further calls wait for the same request.
    *
    * @throws (rejects) TROUPE_LOCK_LOST if the lock was lost before this call, TROUPE_LOCK_UNAVAILABLE,
    * TROUPE_LOCK_CLOSED
    */
-  unlock(): Promise<void> {
-    this.#unlocking ??= this.#track((done) => this.#lease.release(done));
+  unlock(options?: RequestOptions): Promise<void> {
+    if (options !== undefined) return this.#unlockWithin(options);
+    this.#unlocking ??= this.#calls.track('release', (done) => this.#lease.release(done));
     return this.#unlocking;
   }
 
@@ -82,5 +85,10 @@ export class HeldLock implements Fence, AsyncDisposable {
   reportLoss(error: TroupeError): void {
     this.#controller ??= new AbortController();
     this.#controller.abort(error);
+  }
+
+  async #unlockWithin(options: RequestOptions): Promise<void> {
+    checkRequestOptions('unlock', options);
+    await this.#calls.limit('release', this.key, options, () => this.unlock());
   }
 }

@@ -1,6 +1,12 @@
 /** The promise-based interface that all backends share. */
 import { mustBeObject } from '@troupe/actors';
-import type { TroupeError } from '@troupe/protocol';
+import {
+  checkRequestOptions,
+  type Lifetime,
+  type LifetimeHost,
+  type RequestOptions,
+  ServiceHandle,
+} from '@troupe/service-kit';
 import {
   type Absent,
   type Completion,
@@ -10,13 +16,13 @@ import {
   type LeaseHost,
   type LockBackend,
   type LockScheduler,
-  lockError,
   notOwner,
   retry,
   timedOut,
   unavailable,
 } from '../index.ts';
-import { HeldLock, type Track } from './held-lock.ts';
+import { Calls, cancelled, closed } from './calls.ts';
+import { HeldLock } from './held-lock.ts';
 import {
   checkLockOptions,
   checkText,
@@ -41,64 +47,68 @@ export interface LockInfo extends Fence {
 }
 
 /** An open backend. */
-export interface Connection {
+export interface Connection<Status> {
   readonly backend: LockBackend;
   readonly scheduler: LockScheduler;
   /** Returns milliseconds since 1970. Only `info` uses it. */
   readonly wallClock: () => number;
-  readonly close: () => Promise<void> | void;
+  readonly status: (options: RequestOptions) => Promise<ReadonlyMap<string, Status | Error>>;
 }
 
 /**
  * A handle to a store of locks, returned by `start`, `attach` and `connect`. Locks are not re-entrant: a second call
- * for a held key waits, even on the same handle. Every method may also reject with TROUPE_OPTION_INVALID,
- * TROUPE_LOCK_UNAVAILABLE and TROUPE_LOCK_CLOSED.
+ * for a held key waits, even on the same handle. Closing the handle rejects its waiting calls, releases its locks and
+ * aborts their signals. Every method may also reject with TROUPE_OPTION_INVALID, TROUPE_LOCK_TIMEOUT,
+ * TROUPE_LOCK_CANCELLED, TROUPE_LOCK_UNAVAILABLE and TROUPE_LOCK_CLOSED.
  */
-export class Locks implements AsyncDisposable {
-  readonly #connection: Connection;
+export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, Status | Error>> {
+  readonly #lifetime: Lifetime<LifetimeHost>;
+  readonly #connection: Connection<Status>;
   readonly #settings: Required<LocksOptions>;
   readonly #host: LeaseHost;
   readonly #id: string;
   readonly #defaultDetails: string;
   /** The leases that may still send requests, and the lock of each that has been granted. */
   readonly #leases = new Map<Lease, HeldLock | undefined>();
-  readonly #pending = new Set<Completion>();
+  readonly #calls: Calls;
   #claims = 0;
-  #closing: Promise<void> | undefined;
-  #isClosed = false;
-  #isStopped = false;
   #onDrained: (() => void) | undefined;
 
   /** @internal `id` must be unique among all clients of the backend. */
-  constructor(connection: Connection, settings: Required<LocksOptions>, id: string) {
+  constructor(
+    lifetime: Lifetime<LifetimeHost>,
+    connection: Connection<Status>,
+    settings: Required<LocksOptions>,
+    id: string,
+  ) {
+    super(lifetime);
     const { backend, scheduler } = connection;
+    this.#lifetime = lifetime;
     this.#connection = connection;
+    this.#calls = new Calls(scheduler);
     this.#settings = settings;
     this.#host = { backend, scheduler, requestTimeout: settings.requestTimeout };
     this.#id = id;
     this.#defaultDetails = encodeDetails(settings.owner, Math.ceil(settings.ttl));
+    lifetime.defer(async () => {
+      for (const lease of this.#leases.keys()) lease.abort(closed());
+      if (this.#leases.size > 0) await lifetime.untilDone((done) => (this.#onDrained = done));
+      this.#calls.close();
+    });
   }
 
-  /**
-   * Waits for a lock and returns it.
-   *
-   * @throws (rejects) TROUPE_LOCK_TIMEOUT, TROUPE_LOCK_CANCELLED
-   */
+  /** Waits for a lock and returns it. */
   async lock(key: string, options: LockOptions = {}): Promise<HeldLock> {
     checkLockOptions('lock', options);
-    const held = await this.#acquire(key, options, options.timeout ?? Number.POSITIVE_INFINITY);
+    const held = await this.#acquire(key, options, options.timeout !== 0);
     if (held === null) throw timedOut(key, 0);
     return held;
   }
 
-  /**
-   * Returns the lock, or null if another claim holds it or waits for it.
-   *
-   * @throws (rejects) TROUPE_LOCK_CANCELLED
-   */
+  /** Returns the lock, or null if another claim holds it or waits for it. */
   async tryLock(key: string, options: TryLockOptions = {}): Promise<HeldLock | null> {
     checkLockOptions('tryLock', options);
-    return await this.#acquire(key, options, 0);
+    return await this.#acquire(key, options, false);
   }
 
   /**
@@ -106,8 +116,8 @@ export class Locks implements AsyncDisposable {
    *
    * @throws (rejects) TROUPE_LOCK_NOT_OWNER, and the errors of `HeldLock.unlock`
    */
-  async unlock(lock: Fence): Promise<void> {
-    await this.#find(lock).unlock();
+  async unlock(lock: Fence, options?: RequestOptions): Promise<void> {
+    await this.#find(lock).unlock(options);
   }
 
   /**
@@ -115,18 +125,18 @@ export class Locks implements AsyncDisposable {
    *
    * @throws (rejects) TROUPE_LOCK_NOT_OWNER, and the errors of `HeldLock.renew`
    */
-  async renew(lock: Fence): Promise<void> {
-    await this.#find(lock).renew();
+  async renew(lock: Fence, options?: RequestOptions): Promise<void> {
+    await this.#find(lock).renew(options);
   }
 
   /** Returns whether any owner holds the lock. The answer may be out of date by the time it arrives. */
-  async isLocked(key: string): Promise<boolean> {
-    return (await this.#holder(key)) !== null;
+  async isLocked(key: string, options: RequestOptions = {}): Promise<boolean> {
+    return (await this.#holder('isLocked', key, options)) !== null;
   }
 
   /** Describes the holder of a lock, or returns null if the lock is free. */
-  async info(key: string): Promise<LockInfo | null> {
-    const holder = await this.#holder(key);
+  async info(key: string, options: RequestOptions = {}): Promise<LockInfo | null> {
+    const holder = await this.#holder('info', key, options);
     if (holder === null) return null;
     const { owner, ttl, metadata } = JSON.parse(holder.details) as Details;
     const now = this.#connection.wallClock();
@@ -134,55 +144,30 @@ export class Locks implements AsyncDisposable {
     return { key, token: holder.token, owner, acquiredAt, expiresAt, ttl, metadata };
   }
 
-  /** Rejects waiting calls, releases this handle's locks and aborts their signals, and closes the backend. */
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
+  /** Returns the status of each Raft member or external server, or the error from asking it. */
+  async status(options: RequestOptions = {}): Promise<ReadonlyMap<string, Status | Error>> {
+    if (this.#lifetime.isClosed) throw closed();
+    const statuses = this.#connection.status(options);
+    await this.#calls.track('read', (done) => void statuses.then(() => done(null), done));
+    return await statuses;
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
-
-  /** @internal Fails all calls without waiting for the backend. Used when no timer or request can finish any more. */
-  stop(): void {
-    this.#abortAll();
-    this.#isStopped = true;
-    for (const complete of this.#pending) complete(closed());
-    this.#onDrained?.();
-  }
-
-  async #close(): Promise<void> {
-    this.#abortAll();
-    if (this.#leases.size > 0 && !this.#isStopped)
-      await new Promise<void>((resolve) => {
-        this.#onDrained = resolve;
-      });
-    this.stop();
-    await this.#connection.close();
-  }
-
-  #abortAll(): void {
-    this.#isClosed = true;
-    for (const lease of this.#leases.keys()) lease.abort(closed());
-  }
-
-  #acquire(key: string, options: TryLockOptions, timeout: number): Promise<HeldLock | null> {
+  #acquire(key: string, options: TryLockOptions, waits: boolean): Promise<HeldLock | null> {
     checkText('the key of a lock', key);
-    const { owner, metadata, autoRenew = true, signal } = options;
+    const { owner, metadata, autoRenew = true, timeout, signal } = options;
     const ttl = Math.ceil(options.ttl ?? this.#settings.ttl);
     const isDefault = owner === undefined && metadata === undefined && options.ttl === undefined;
     const details = isDefault ? this.#defaultDetails : encodeDetails(owner ?? this.#settings.owner, ttl, metadata);
-    if (this.#isClosed) throw closed();
+    if (this.#lifetime.isClosed) throw closed();
     if (signal?.aborted === true) throw cancelled(key, signal);
-    const claim = { key, id: `${this.#id}-${++this.#claims}`, ttl, details, waits: timeout > 0 };
+    const claim = { key, id: `${this.#id}-${++this.#claims}`, ttl, details, waits };
     return new Promise((resolve, reject) => {
       const cancel = (): void => lease.abort(cancelled(key, signal));
       let held: HeldLock | undefined;
       const lease: Lease = new Lease(this.#host, claim, autoRenew, {
         granted: () => {
           signal?.removeEventListener('abort', cancel);
-          held = new HeldLock(lease, this.#track);
+          held = new HeldLock(lease, this.#calls);
           this.#leases.set(lease, held);
           resolve(held);
         },
@@ -199,17 +184,19 @@ export class Locks implements AsyncDisposable {
       });
       this.#leases.set(lease, undefined);
       signal?.addEventListener('abort', cancel, { once: true });
-      lease.start(claim.waits ? timeout : Number.POSITIVE_INFINITY);
+      // With a timeout of 0, the lock is requested once.
+      lease.start(timeout || Number.POSITIVE_INFINITY);
     });
   }
 
-  async #holder(key: string): Promise<Holder | null> {
+  async #holder(method: string, key: string, options: RequestOptions): Promise<Holder | null> {
+    checkRequestOptions(method, options);
     checkText('the key of a lock', key);
-    if (this.#isClosed) throw closed();
+    if (this.#lifetime.isClosed) throw closed();
     const { backend, scheduler, requestTimeout } = this.#host;
     let holder: Holder | null = null;
     let cancel = (): void => {};
-    await this.#track((complete) => {
+    const send = (complete: Completion): void => {
       cancel = retry<Holder | Absent>(
         scheduler,
         requestTimeout,
@@ -219,35 +206,15 @@ export class Locks implements AsyncDisposable {
           complete(result.kind === 'failed' ? unavailable('read', key, result.error) : null);
         },
       );
-    }).finally(() => cancel());
+    };
+    await this.#calls.limit('read', key, options, () => this.#calls.track('read', send)).finally(() => cancel());
     return holder;
   }
 
   #find(lock: Fence): HeldLock {
     mustBeObject('the lock, as { key, token }', lock);
-    if (this.#isClosed) throw closed();
+    if (this.#lifetime.isClosed) throw closed();
     for (const held of this.#leases.values()) if (held?.key === lock.key && held.token === lock.token) return held;
     throw notOwner(lock.key, lock.token);
   }
-
-  readonly #track: Track = (send) =>
-    new Promise((resolve, reject) => {
-      const complete: Completion = (error) => {
-        this.#pending.delete(complete);
-        if (error === null) resolve();
-        else reject(error);
-      };
-      this.#pending.add(complete);
-      send(complete);
-    });
-}
-
-function closed(): TroupeError {
-  const message = 'The lock handle is closed, or its system or actor has stopped. Open another handle.';
-  return lockError('TROUPE_LOCK_CLOSED', message);
-}
-
-function cancelled(key: string, signal: AbortSignal | undefined): TroupeError {
-  const message = `The request for the lock '${key}' was cancelled by its signal.`;
-  return lockError('TROUPE_LOCK_CANCELLED', message, { key }, signal?.reason);
 }

@@ -40,6 +40,8 @@ export interface TryLockOptions {
    * @default true
    */
   readonly autoRenew?: boolean;
+  /** How long to wait for the backend's answer, in milliseconds. By default, only `requestTimeout` limits the wait. */
+  readonly timeout?: number;
   /** Cancels the request. It has no effect after the grant. */
   readonly signal?: AbortSignal;
 }
@@ -63,8 +65,7 @@ export interface Details {
 }
 
 export const HANDLE_OPTIONS = ['owner', 'ttl', 'requestTimeout'];
-const TRY_LOCK_OPTIONS = ['ttl', 'owner', 'metadata', 'autoRenew', 'signal'];
-const LOCK_OPTIONS = [...TRY_LOCK_OPTIONS, 'timeout'];
+const LOCK_OPTIONS = ['ttl', 'owner', 'metadata', 'autoRenew', 'signal', 'timeout'];
 
 const KEY_LENGTH_MAX = 512;
 const DETAILS_LENGTH_MAX = 4_096;
@@ -84,7 +85,7 @@ export function settingsOf(options: LocksOptions, defaultOwner: string): Require
 /** @throws TROUPE_OPTION_INVALID */
 export function checkLockOptions(method: 'lock' | 'tryLock', options: LockOptions): void {
   mustBeObject(`the options of ${method}`, options);
-  mustHaveOnly(method, options, method === 'lock' ? LOCK_OPTIONS : TRY_LOCK_OPTIONS);
+  mustHaveOnly(method, options, LOCK_OPTIONS);
   const { ttl, owner, metadata, autoRenew, signal, timeout } = options;
   if (ttl !== undefined) checkDuration('ttl', ttl, TTL_MIN);
   if (owner !== undefined) checkText('owner', owner);

@@ -1,6 +1,8 @@
-/** The scheduler of a handle that has no actor system. */
+/** The host of a handle that has no actor system. */
 import { randomInt } from 'node:crypto';
+import { inspect } from 'node:util';
 import { type Scheduled, TimeHeap } from '@troupe/protocol';
+import type { LifetimeHost } from '@troupe/service-kit';
 import type { Cancel, LockScheduler } from '../index.ts';
 
 interface Timer extends Scheduled {
@@ -11,7 +13,12 @@ interface Timer extends Scheduled {
  * Keeps all timers in a heap behind one Node.js timer. Each lock sets and cancels four timers, and Node.js timers cost
  * too much for that.
  */
-export class RealTime implements LockScheduler {
+export class RealTime implements LockScheduler, LifetimeHost {
+  /** The handle has no owner that could end. */
+  readonly isEnded = false;
+  readonly log: LifetimeHost['log'] = {
+    warn: (fields, message) => process.emitWarning(`${message}: ${inspect(fields)}`),
+  };
   readonly #timers = new TimeHeap<Timer>();
   #alarm: NodeJS.Timeout | undefined;
   #alarmAt = Number.POSITIVE_INFINITY;
@@ -32,6 +39,10 @@ export class RealTime implements LockScheduler {
 
   choose(_label: string, n: number): number {
     return randomInt(n);
+  }
+
+  onEnd(): Cancel {
+    return () => {};
   }
 
   /** Stops all timers, including later ones. */

@@ -54,7 +54,7 @@ export async function openRedis(settings: ExternalSettings): Promise<ExternalBac
   const [first] = servers as [RedisServer];
   if (servers.length === 1) return { ...serverBackend(first.subscribe()), close };
   const serverTimeout = Math.min(SERVER_TIMEOUT_MAX, requestTimeout / 2);
-  return { ...quorumBackend({ servers, scheduler, serverTimeout }), close };
+  return { ...quorumBackend({ servers, scheduler, serverTimeout }), servers: servers.map(serverBackend), close };
 }
 
 class RedisServer implements LockServer {

@@ -1,0 +1,34 @@
+import { createSystem } from 'troupe';
+import * as entity from 'troupe/entity';
+import * as lock from 'troupe/lock';
+import { expect, it } from 'vitest';
+import { Tenant } from './actors.fixture.ts';
+
+const patiently = { timeout: 60_000 };
+
+it('makes two entities that share a handle exclude each other', async () => {
+  await using system = await createSystem();
+  await using _locks = await lock.start(system, { requestTimeout: 60_000 });
+  await entity.start(system, { entities: [Tenant], storage: 'memory' });
+  const [ann, bob] = [system.entity(Tenant, 'ann'), system.entity(Tenant, 'bob')];
+  const first = (await ann.ask.take('flat', patiently)) as lock.Fence;
+  expect(await bob.ask.take('flat', patiently)).toBeNull();
+  await ann.ask.give(first, patiently);
+  expect((await bob.ask.take('flat', patiently))?.token).toBeGreaterThan(first.token);
+});
+
+it('reports an unanswered write as outcome-unknown, and an unanswered read as a timeout', async () => {
+  await using system = await createSystem();
+  const service = await lock.start(system);
+  const locks = await lock.attach(system, { ttl: 3_600_000, requestTimeout: 60_000 });
+  const held = await locks.lock('k');
+  await service.close();
+  const timeout = 5;
+  await expect(locks.info('k', { timeout })).rejects.toMatchObject({ code: 'TROUPE_LOCK_TIMEOUT', kind: 'timeout' });
+  await expect(locks.tryLock('other', { timeout })).rejects.toMatchObject({ kind: 'timeout' });
+  await expect(held.renew({ timeout })).rejects.toMatchObject({ code: 'TROUPE_LOCK_TIMEOUT', kind: 'outcome-unknown' });
+  const controller = new AbortController();
+  const unlocking = held.unlock({ signal: controller.signal });
+  controller.abort();
+  await expect(unlocking).rejects.toMatchObject({ code: 'TROUPE_LOCK_CANCELLED', kind: 'outcome-unknown' });
+});
