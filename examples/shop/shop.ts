@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { System } from 'troupe';
 import * as cache from 'troupe/cache';
 import { SnowflakeIds } from 'troupe/clocks';
-import { startEntities } from 'troupe/entity';
+import * as entity from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
@@ -35,8 +35,7 @@ export async function openShop(system: System, directory: string, products: read
     return resources.use(await raft.start(system, { machine, nodes, storage: { ...storage, create: true } }));
   };
 
-  const store = { directory: join(directory, 'entities') };
-  const entities = await startEntities(system, { entities: [Orders, Payment], store });
+  const entities = await entity.start(system, { entities: [Orders, Payment], storage: on('entities').storage });
   const config = resources.use(new raft.KeyValueStore(await replicate(Config)));
   const inventory = await replicate(Inventory);
   const queue = await replicate(Queue);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { hasNatsServer, startNats } from '@troupe/nats/testing';
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
-import { connect } from 'troupe/saga';
+import { attach } from 'troupe/saga';
 import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
 import { effectsIn, keysOf, Recorded } from './fixtures/recorded.ts';
@@ -34,7 +34,7 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
     await Promise.all(ready);
     const cluster = nats({ servers: broker.urls, name: 'sagas', process: 'client' });
     await using system = await createSystem({ cluster, definitions: [], logLevel: 'fatal', handleSigterm: false });
-    const sagas = await connect(system, { saga: Recorded });
+    const sagas = await attach(system, { saga: Recorded });
 
     const statuses = new Map<string, string>();
     let count = 0;

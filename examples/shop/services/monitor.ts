@@ -58,7 +58,7 @@ export const Monitor = defineActor(import.meta, 'Monitor', {
 });
 
 async function takeSample(registry: RegistryRef, ctx: Context): Promise<Sample> {
-  const orders = await saga.connect(ctx, { saga: OrderSaga });
+  const orders = await saga.attach(ctx, { saga: OrderSaga });
   const events = await raft.attach(ctx, { machine: Queue });
   const [instances, sagas, queue] = await Promise.all([
     registry.ask.health(),

@@ -4,7 +4,7 @@
  */
 import type { Context } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { type ClientHost, clientHost, type ShutdownPhase } from '@troupe/service-kit';
 import { SAGA_ERRORS } from '../index.ts';
 import { DiskLog } from './disk-log.ts';
 import { NO_LOG, type SagaLog } from './log.ts';
@@ -19,13 +19,35 @@ const RETRY_MILLISECONDS = { min: 50, max: 5_000 };
 /** The argument of an orchestrator actor. */
 export interface CandidateSetup {
   readonly name: string;
+  /** The name of this orchestrator, and those of all orchestrators of the log. */
+  readonly member: string;
+  readonly members: readonly string[];
   readonly log: 'memory' | { readonly directory: string } | ReplicatedLogOptions;
   readonly env: unknown;
   readonly unfinishedMax: number;
   readonly finishedMax: number;
 }
 
+/** The status of one orchestrator. */
+export interface OrchestratorStatus {
+  /** Only the active orchestrator holds the log and runs steps. */
+  readonly role: 'active' | 'standby';
+  readonly node: string;
+  /** Undefined outside a cluster. */
+  readonly process: string | undefined;
+  /** Null in a standby. */
+  readonly epoch: number | null;
+  /** Why its latest use of the log failed, or null. */
+  readonly problem: string | null;
+}
+
+export interface StatusReply extends Pick<CandidateSetup, 'member' | 'members'> {
+  readonly status: OrchestratorStatus;
+}
+
 export class Candidate {
+  /** The phase of the shutdown of the system or the service, once it has begun. */
+  shutdown: ShutdownPhase | undefined;
   /** Resolves after the first claim, with the error that `start` should throw, if any. */
   readonly firstClaim: Promise<unknown>;
   readonly #ctx: Context;
@@ -46,7 +68,11 @@ export class Candidate {
     this.#setup = setup;
     this.#versions = versions;
     this.#log =
-      log === 'memory' ? NO_LOG : 'directory' in log ? new DiskLog(log.directory, name) : new ReplicatedLog(ctx, log);
+      log === 'memory'
+        ? NO_LOG
+        : 'directory' in log
+          ? new DiskLog(this.#host, log.directory, name)
+          : new ReplicatedLog(ctx, log);
     const { promise, resolve } = Promise.withResolvers<unknown>();
     this.firstClaim = promise;
     this.#ended = this.#host.detached(() => this.#run(resolve));
@@ -59,9 +85,19 @@ export class Candidate {
     else this.#server.serve(call, respond);
   }
 
+  status(): StatusReply {
+    const { node, process } = this.#host;
+    // An orchestrator from a system snapshot of release 0.1 has neither.
+    const { member = node, members = [member] } = this.#setup;
+    const epoch = this.#server?.session.epoch ?? null;
+    const problem = this.#error instanceof Error ? this.#error.message : null;
+    return { member, members, status: { role: epoch === null ? 'standby' : 'active', node, process, epoch, problem } };
+  }
+
   /** Resolves when the log has been released. */
   stop(): Promise<void> {
     this.#isStopping = true;
+    this.#log.stopSoon?.();
     this.#server?.session.stop();
     this.#wake?.();
     return this.#ended;
@@ -77,7 +113,8 @@ export class Candidate {
           const { env, unfinishedMax, finishedMax } = this.#setup;
           const options = { plans: this.#versions, unfinishedMax, finishedMax };
           const surroundings = { epoch: claim.epoch, env, ctx: this.#ctx };
-          const server = new Server({ host: this.#host, log: this.#log, claim, options, surroundings });
+          const shutdown = (): ShutdownPhase | undefined => this.shutdown;
+          const server = new Server({ host: this.#host, log: this.#log, claim, options, surroundings, shutdown });
           onClaim(undefined);
           delay = RETRY_MILLISECONDS.min;
           await this.#lead(server);

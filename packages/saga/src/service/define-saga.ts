@@ -1,7 +1,8 @@
 /** Wraps the steps of a saga in an actor definition, which every thread can load. */
-import { type Context, type Definition, defineActor, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type Context, type Definition, defineActor, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { deferReply } from '@troupe/actors/host';
-import { Candidate, type CandidateSetup } from './candidate.ts';
+import { mustBeInteger, type ShutdownPhase } from '@troupe/service-kit';
+import { Candidate, type CandidateSetup, type StatusReply } from './candidate.ts';
 import type { Answer, Call } from './server.ts';
 import type { Version } from './session.ts';
 import { Steps } from './steps.ts';
@@ -24,6 +25,8 @@ export interface OrchestratorProtocol {
   /** Replies after the first claim of the log, or fails with the reason why the log cannot be used. */
   ready(): void;
   call(call: Call): Answer;
+  status(): StatusReply;
+  shutdown(phase: ShutdownPhase): void;
 }
 
 declare const types: unique symbol;
@@ -68,6 +71,7 @@ export function defineSaga<Data, Env, Results, Earlier>(
 ): SagaDefinition<Data, Env, Results> {
   mustHaveOnly('defineSaga', settings, ['version', 'previous']);
   const { version = 1, previous = {} } = settings;
+  mustBeObject('previous', previous);
   const earlier = Object.entries(previous).map(([number, old]) => versionOf(Number(number), old));
   if (version in previous) throw optionInvalid('version', "different from those in 'previous'", version);
   const versions = [versionOf(version, steps), ...earlier];
@@ -88,6 +92,11 @@ export function defineSaga<Data, Env, Results, Earlier>(
         const { firstClaim } = candidateOf(setup, ctx);
         void firstClaim.then((error) => (error === undefined ? reply?.reply(undefined) : reply?.fail(error)));
       },
+      status: (setup, _nothing: undefined, ctx) => candidateOf(setup, ctx).status(),
+      shutdown(setup, phase: ShutdownPhase, ctx) {
+        const candidate = candidateOf(setup, ctx);
+        if (candidate.shutdown !== 'stopping') candidate.shutdown = phase;
+      },
       call(setup, call: Call, ctx) {
         const reply = deferReply(ctx);
         candidateOf(setup, ctx).serve(call, (answer) => reply?.reply(answer));
@@ -98,7 +107,7 @@ export function defineSaga<Data, Env, Results, Earlier>(
 }
 
 function versionOf(version: number, steps: unknown): Version {
-  if (!Number.isSafeInteger(version) || version < 1) throw optionInvalid('a version', 'a positive integer', version);
+  mustBeInteger('a version', version, 1);
   if (!(steps instanceof Steps) || steps.list.length === 0)
     throw optionInvalid(`the steps of version ${version}`, 'built with steps().step(…)', steps);
   return { version, steps: steps.list };

@@ -6,13 +6,13 @@
  * The volume provides the fencing: it rejects a second process, and revokes an earlier opening in this process.
  */
 import { join } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
 import { assertDefined } from '@troupe/protocol';
-import { currentDisk } from '@troupe/service-kit';
-import { type LogStore, openVolume, type Volume, volumesIn } from '@troupe/storage';
+import type { ClientHost } from '@troupe/service-kit';
+import type { LogStore, Volume } from '@troupe/storage';
 import { decodeWrite, encodeWrite, type SagaRecord } from '../index.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
 
+export const VOLUME_NAME = 'saga-log';
 const STORE_NAME = 'sagas';
 const EPOCH_NAME = 'epoch';
 /** The log may have this many entries per saga, plus `SLACK_ENTRIES`, before live entries are copied. */
@@ -21,6 +21,7 @@ const SLACK_ENTRIES = 1_000;
 const READ_BYTES = 2 ** 20;
 
 export class DiskLog implements SagaLog {
+  readonly #host: ClientHost;
   readonly #location: { readonly path: string; readonly owner: string };
   /** The index of each saga's latest entry, in ascending order. */
   readonly #live = new Map<string, number>();
@@ -28,24 +29,24 @@ export class DiskLog implements SagaLog {
   #volume: Volume | undefined;
   #store: LogStore | undefined;
 
-  constructor(directory: string, name: string) {
-    this.#location = { path: join(directory, 'saga-log'), owner: `saga/${name}` };
+  constructor(host: ClientHost, directory: string, name: string) {
+    this.#host = host;
+    this.#location = { path: join(directory, VOLUME_NAME), owner: `saga/${name}` };
   }
 
-  /** Creates the volume unless the directory already has one. A restarting orchestrator never replaces a lost log. */
-  static async createIfNew(directory: string, name: string): Promise<void> {
-    if (volumesIn(directory).length > 0) return;
-    const volume = await openVolume({ ...new DiskLog(directory, name).#location, create: true });
+  /** Only `start` creates the volume, so a restarting orchestrator never replaces a lost log. */
+  static async create(host: ClientHost, directory: string, name: string): Promise<void> {
+    const volume = await host.disk.openVolume({ ...new DiskLog(host, directory, name).#location, create: true });
     await volume.close();
   }
 
   async claim(): Promise<Claim> {
-    this.#unlock = await currentDisk().lock(this.#location.path);
-    const volume = (this.#volume = await openVolume(this.#location));
+    this.#unlock = await this.#host.disk.lock(this.#location.path);
+    const volume = (this.#volume = await this.#host.disk.openVolume(this.#location));
     const store = (this.#store = volume.open(STORE_NAME, { create: !volume.stores().includes(STORE_NAME) }));
     const sagas = new Map<string, SagaRecord>();
     this.#live.clear();
-    for (let index = store.firstIndex; index <= store.lastIndex; await setImmediate()) {
+    for (let index = store.firstIndex; index <= store.lastIndex; await this.#host.nextTurn()) {
       for (const bytes of store.entries(index, store.lastIndex + 1, READ_BYTES)) {
         const { id, saga } = decodeWrite(bytes);
         this.#note(id, saga === null ? undefined : index);

@@ -1,4 +1,4 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
 import type { SagaErrorCode } from '../index.ts';
 
 /** The error codes that `troupe/saga` adds to those of the core, with their meanings and remedies. */
@@ -22,8 +22,9 @@ export function sagaError(
   message: string,
   data: Readonly<Record<string, unknown>> = {},
   cause?: unknown,
+  kind?: ErrorKind,
 ): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
+  return new TroupeError(code, message, { data, ...(cause !== undefined && { cause }), ...(kind && { kind }) });
 }
 
 /**

@@ -1,7 +1,15 @@
 /** The client of a saga's orchestrators. */
 import { optionInvalid, type Subscription } from '@troupe/actors';
-import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { isTroupeError } from '@troupe/protocol';
+import {
+  checkRequestOptions,
+  type Lifetime,
+  type RequestOptions,
+  ServiceHandle,
+  TIMEOUT_DEFAULT,
+} from '@troupe/service-kit';
 import { decodeWrite, SAGA_STATUSES, type SagaEvent, type SagaRecord, type SagaStatus } from '../index.ts';
+import type { OrchestratorStatus } from './candidate.ts';
 import type { Connection } from './connection.ts';
 import type { SagaMetrics } from './metrics.ts';
 import type { Call, EventCursor } from './server.ts';
@@ -33,15 +41,18 @@ export interface ListOptions extends RequestOptions {
 }
 
 /**
- * A handle to the sagas of one definition, returned by `start` and `connect`. Calls go to the active orchestrator, and
+ * A handle to the sagas of one definition, returned by `start` and `attach`. Calls go to the active orchestrator, and
  * are resent if it crashes. Every method can reject with TROUPE_OPTION_INVALID, TROUPE_SAGA_NOT_RUNNING,
  * TROUPE_SAGA_UNAVAILABLE and TROUPE_SAGA_ABANDONED.
  */
-export class SagaHandle<Data, Results> {
+export class SagaHandle<Data, Results> extends ServiceHandle<ReadonlyMap<string, OrchestratorStatus | Error>> {
+  readonly #lifetime: Lifetime;
   readonly #connection: Connection;
 
   /** @internal */
-  constructor(connection: Connection) {
+  constructor(lifetime: Lifetime, connection: Connection) {
+    super(lifetime);
+    this.#lifetime = lifetime;
     this.#connection = connection;
   }
 
@@ -128,6 +139,11 @@ export class SagaHandle<Data, Results> {
     await this.#call({ kind: 'resolve', id: checkedId(id), step: checkedStep(step) }, options);
   }
 
+  /** Returns the status of each orchestrator, or an error for one that does not answer. */
+  status(options: RequestOptions = {}): Promise<ReadonlyMap<string, OrchestratorStatus | Error>> {
+    return this.#connection.status(options);
+  }
+
   /** Returns the counters of the active orchestrator. */
   async metrics(options: RequestOptions = {}): Promise<SagaMetrics> {
     checkRequestOptions('sagas.metrics', options);
@@ -138,53 +154,53 @@ export class SagaHandle<Data, Results> {
    * Calls a listener with the events of all sagas, in order. Resolves once the watch is in place. Events can be lost when
    * the orchestrator crashes or the watcher falls far behind, so use `wait` or `list` where that matters.
    *
+   * @param options Limit the wait for the watch to begin. They have no effect after that.
    * @returns A function that ends the watch.
    */
-  async watch(listener: (event: SagaEvent) => void): Promise<Subscription> {
+  async watch(listener: (event: SagaEvent) => void, options: RequestOptions = {}): Promise<Subscription> {
     if (typeof listener !== 'function') throw optionInvalid('the argument of sagas.watch', 'a function', listener);
+    checkRequestOptions('sagas.watch', options);
     const controller = new AbortController();
     const { signal } = controller;
-    const next = async (cursor: EventCursor | null, timeout: number) =>
-      (await this.#call({ kind: 'events', cursor }, { signal }, timeout)) as {
-        cursor: EventCursor;
-        events: SagaEvent[];
-      };
-    let { cursor } = await next(null, TIMEOUT_DEFAULT);
+    const next = async (cursor: EventCursor | null, limits: RequestOptions) =>
+      (await this.#call({ kind: 'events', cursor }, limits)) as { cursor: EventCursor; events: SagaEvent[] };
+    let { cursor } = await next(null, options);
     const follow = async (): Promise<void> => {
-      while (!signal.aborted && !this.#connection.isClosed) {
-        // A watch outlasts any outage.
-        const page = await next(cursor, Infinity).catch(() => ({ cursor, events: [] }));
+      while (!signal.aborted && !this.#lifetime.isClosed) {
+        const page = await next(cursor, { signal, timeout: Infinity }).catch((error: unknown) => {
+          // A watch outlasts any outage, but not the replacement of the service by another definition.
+          if (isTroupeError(error, 'TROUPE_OPTION_INVALID')) {
+            this.#lifetime.host.log.warn({ err: error }, 'A watch of saga events has ended.');
+            controller.abort();
+          }
+          return { cursor, events: [] };
+        });
         cursor = page.cursor;
         for (const event of page.events) if (!signal.aborted) this.#notify(listener, event);
       }
     };
-    void this.#connection.host.detached(follow);
+    void this.#lifetime.host.detached(follow);
     const end = (): void => controller.abort();
     return Object.assign(end, { [Symbol.dispose]: end });
+  }
+
+  /** @internal @throws TROUPE_OPTION_INVALID */
+  mustRunDefinition(): void {
+    this.#connection.mustRunDefinition();
   }
 
   #notify(listener: (event: SagaEvent) => void, event: SagaEvent): void {
     try {
       listener(event);
     } catch (error) {
-      this.#connection.host.log.error({ err: error }, 'A listener of saga events threw.');
+      this.#lifetime.host.log.error({ err: error }, 'A listener of saga events threw.');
     }
   }
 
   #starting(kind: 'start' | 'run', data: Data, options: RunOptions): Extract<Call, { data: Uint8Array }> {
     checkRequestOptions(kind === 'run' ? 'sagas.run' : 'sagas.begin', options, ['id']);
-    const { id = this.#randomId() } = options;
+    const { id = this.#lifetime.host.randomId() } = options;
     return { kind, id: checkedId(id), data: encodeValue('the data of a saga', data) };
-  }
-
-  /** Returns 128 random bits. They come from the host, so that simulations are deterministic. */
-  #randomId(): string {
-    const word = (): string =>
-      this.#connection.host
-        .choose('saga id', 2 ** 32)
-        .toString(16)
-        .padStart(8, '0');
-    return word() + word() + word() + word();
   }
 
   #call(call: Call, { timeout, signal }: RequestOptions, timeoutDefault = TIMEOUT_DEFAULT): Promise<unknown> {

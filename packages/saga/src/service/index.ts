@@ -12,11 +12,20 @@ export {
   type StepError,
   type StepStatus,
 } from '../index.ts';
+export type { OrchestratorStatus } from './candidate.ts';
 export { defineSaga, type SagaDefinition, type SagaSettings } from './define-saga.ts';
 export { SAGA_SERVICE_ERRORS, StepRejection } from './errors.ts';
 export type { ListOptions, RunOptions, SagaHandle } from './handle.ts';
 export type { AttemptMetrics, SagaMetrics } from './metrics.ts';
-export { type ConnectOptions, connect, type Sagas, type StartOptions, start } from './start.ts';
+export {
+  type AttachOptions,
+  attach,
+  type ConnectOptions,
+  connect,
+  type Sagas,
+  type StartOptions,
+  start,
+} from './start.ts';
 export {
   type CompensationContext,
   type RetryOptions,

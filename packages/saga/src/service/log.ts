@@ -18,6 +18,8 @@ export interface SagaLog {
   write(writes: readonly EncodedWrite[]): Promise<boolean>;
   /** Lets another orchestrator take over. It does nothing if the log is not claimed. */
   release(): Promise<void>;
+  /** Bounds the wait for the calls that are still to come, because the orchestrator is stopping. */
+  stopSoon?(): void;
   /** If set, `write` must be called this often to keep the log, even with no writes. @units milliseconds */
   readonly renewEvery?: number;
 }

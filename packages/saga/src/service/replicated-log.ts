@@ -2,6 +2,7 @@
 import type { Context } from '@troupe/actors';
 import type { RaftHandle } from '@troupe/raft/service';
 import { attach, defineRaft, type RaftDefinition } from '@troupe/raft/service';
+import { clientHost } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
 import { applyToSharedLog, createSharedLog, decodeWrite, type SharedLog, type SharedLogCommand } from '../index.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
@@ -15,6 +16,8 @@ const PAGE_BYTES = 2 ** 20;
 const COMMAND_BYTES_MAX = 15 * 2 ** 20;
 /** How long a stopping orchestrator tries to give up its lease. @units milliseconds */
 const RELEASE_TIMEOUT = 500;
+/** How long it waits for its last write. The last process of a cluster to stop has no quorum. @units milliseconds */
+const LAST_WRITE_TIMEOUT = 1_000;
 
 const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | null, Uint8Array[]> = {
   version: 'saga log 1',
@@ -52,6 +55,7 @@ export class ReplicatedLog implements SagaLog {
   readonly renewEvery: number;
   readonly #ctx: Context;
   readonly #options: ReplicatedLogOptions;
+  readonly #stopped = new AbortController();
   #epoch: number | null = null;
   /** Cleared when another orchestrator is seen to hold the log, so that two with one name do not take turns forever. */
   #isRestart = true;
@@ -69,7 +73,7 @@ export class ReplicatedLog implements SagaLog {
     const group = await this.#group();
     const sagas: Claim['sagas'] = new Map();
     for (let count = 0; ; ) {
-      const page = await group.read(count);
+      const page = await group.read(count, { signal: this.#stopped.signal });
       // This renews the lease, and proves that the page has no writes of a later epoch. Resuming from those would run a
       // step twice while the newer orchestrator takes a rejection as proof that it had no effect.
       if (!(await this.write([]))) return undefined;
@@ -93,13 +97,17 @@ export class ReplicatedLog implements SagaLog {
     await group.propose({ kind: 'write', epoch, writes: [], lease: 0 }, { timeout: RELEASE_TIMEOUT });
   }
 
+  stopSoon(): void {
+    clientHost(this.#ctx).after(LAST_WRITE_TIMEOUT, () => this.#stopped.abort());
+  }
+
   async #propose(command: Command): Promise<number | null> {
-    this.#epoch = await (await this.#group()).propose(command);
+    this.#epoch = await (await this.#group()).propose(command, { signal: this.#stopped.signal });
     this.#isRestart = this.#epoch !== null;
     return this.#epoch;
   }
 
   #group(): Promise<Group> {
-    return attach(this.#ctx, { machine: SagaLogMachine, cluster: this.#options.cluster });
+    return attach(this.#ctx, { machine: SagaLogMachine, name: this.#options.cluster });
   }
 }

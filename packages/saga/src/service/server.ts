@@ -26,27 +26,37 @@ export type Answer =
   | { readonly kind: 'pending' }
   /** This orchestrator does not hold the log. `error` is the reason, unless it is a healthy standby. */
   | { readonly kind: 'inactive'; readonly error: unknown; readonly mayHaveArrived: boolean }
+  /** The saga is in the log, but the orchestrator is shutting down and leaves it to its successor. */
+  | { readonly kind: 'interrupted' }
   | { readonly kind: 'rejected'; readonly error: unknown };
 
 export type Respond = (answer: Answer) => void;
+
+type ServerSetup = Omit<SessionSetup, 'onEvent' | 'onInterrupted'>;
 
 /** A page of a list ends after about this size. */
 const PAGE_BYTES = 2 ** 20;
 
 export class Server {
   readonly session: Session;
-  readonly #setup: Omit<SessionSetup, 'onEvent'>;
+  readonly #setup: ServerSetup;
   readonly #history = new EventHistory();
   /** The calls that wait for a write. */
   readonly #writing = new Set<Respond>();
   /** The calls that wait for the outcome of a saga, by its id. */
   readonly #waiting = new Map<string, Respond[]>();
+  /** The sagas that the shutdown has interrupted. */
+  readonly #interrupted = new Set<string>();
   #watching: { readonly seen: number; readonly respond: Respond }[] = [];
 
   /** @throws TROUPE_SAGA_DEFINITION_CHANGED */
-  constructor(setup: Omit<SessionSetup, 'onEvent'>) {
+  constructor(setup: ServerSetup) {
     this.#setup = setup;
-    this.session = new Session({ ...setup, onEvent: (event) => this.#onEvent(event) });
+    this.session = new Session({
+      ...setup,
+      onEvent: (event) => this.#onEvent(event),
+      onInterrupted: (id) => this.#onInterrupted(id),
+    });
   }
 
   serve(call: Call, respond: Respond): void {
@@ -109,6 +119,7 @@ export class Server {
     const saga = this.#stored(id);
     if (saga === undefined) this.#reject('TROUPE_SAGA_NOT_FOUND', id, respond);
     else if (isSettled(saga.status)) respond({ kind: 'done', value: encode(saga) });
+    else if (this.#interrupted.has(id)) respond({ kind: 'interrupted' });
     else this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), respond]);
   }
 
@@ -148,6 +159,15 @@ export class Server {
     const { id } = event;
     if (event.status === 'failed')
       this.#setup.host.log.error({ saga: id }, 'A compensation is parked. Fix its cause, then retry the saga.');
+    this.#answerWaiting(id);
+  }
+
+  #onInterrupted(id: string): void {
+    this.#interrupted.add(id);
+    this.#answerWaiting(id);
+  }
+
+  #answerWaiting(id: string): void {
     const waiting = this.#waiting.get(id) ?? [];
     this.#waiting.delete(id);
     for (const respond of waiting) this.#wait(id, respond);

@@ -1,7 +1,8 @@
 /** Hosts the orchestrator core for one epoch: runs its timers and attempts, and writes its records in batches. */
-import { CoreDriver, type RequestId, type Ticks } from '@troupe/protocol';
-import type { Cancel, ClientHost } from '@troupe/service-kit';
+import { type Core, CoreDriver, type RequestId, type Ticks } from '@troupe/protocol';
+import type { Cancel, ClientHost, ShutdownPhase } from '@troupe/service-kit';
 import {
+  type AttemptOutcome,
   encodeWrite,
   type Orchestrator,
   type OrchestratorOptions,
@@ -32,6 +33,10 @@ export interface SessionSetup {
   readonly claim: Claim;
   readonly options: OrchestratorOptions & { readonly plans: readonly Version[] };
   readonly surroundings: Surroundings;
+  /** Returns the phase of the shutdown, if one has begun. */
+  readonly shutdown: () => ShutdownPhase | undefined;
+  /** Called when a saga can make no more progress in this session, because the shutdown has interrupted an attempt. */
+  readonly onInterrupted: (id: string) => void;
   /** Called during a step of the core, so it must not call the session. */
   readonly onEvent: (event: SagaEvent) => void;
 }
@@ -54,7 +59,7 @@ export class Session {
     const { host, options, claim, onEvent } = setup;
     this.#setup = setup;
     this.#driver = new CoreDriver<Orchestrator>(
-      orchestrator(),
+      this.#interruptible(orchestrator()),
       options,
       {
         choose: (label, n) => host.choose(label, n),
@@ -126,10 +131,7 @@ export class Session {
   stop(): void {
     this.#isStopping = true;
     this.#wake?.();
-    const reason = sagaError(
-      'TROUPE_SAGA_NOT_RUNNING',
-      'The orchestrator stopped. Its successor repeats this attempt.',
-    );
+    const reason = stopped();
     for (const attempt of this.#attempts.values()) attempt.abort(reason);
     this.#attempts.clear();
   }
@@ -181,7 +183,39 @@ export class Session {
     });
   }
 
+  /** Hides interrupted attempts from the core. The log still shows them as running, so the next session repeats them. */
+  #interruptible(core: Core<Orchestrator>): Core<Orchestrator> {
+    const step: Core<Orchestrator>['step'] = (state, event, out) => {
+      if (event.kind !== 'timeout' && event.kind !== 'replied') return core.step(state, event, out);
+      const token = event.kind === 'timeout' ? event.timer : event.token;
+      const activity = this.#isInterrupted(event.kind === 'timeout' ? 'failed' : event.reply.kind)
+        ? state.activities.get(token)
+        : undefined;
+      if (activity === undefined || activity.kind === 'backoff') return core.step(state, event, out);
+      this.#setup.host.soon(() => {
+        this.#attempts.get(token)?.abort(stopped());
+        this.#attempts.delete(token);
+        this.#setup.onInterrupted(activity.id);
+      });
+    };
+    return { ...core, step };
+  }
+
+  /**
+   * A shutdown may itself cause a failure, which must then count as it does in a crash. While a drain still waits for
+   * queued messages, the participants are running, so their rejections count.
+   */
+  #isInterrupted(outcome: AttemptOutcome['kind']): boolean {
+    if (outcome === 'succeeded') return false;
+    const phase = this.#isStopping ? 'stopping' : this.#setup.shutdown();
+    return phase === 'stopping' || (phase === 'draining' && outcome === 'failed');
+  }
+
   #now(): Ticks {
     return Math.floor(this.#setup.host.now()) as Ticks;
   }
+}
+
+function stopped(): Error {
+  return sagaError('TROUPE_SAGA_NOT_RUNNING', 'The orchestrator stopped. Its successor repeats this attempt.');
 }

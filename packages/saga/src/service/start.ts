@@ -1,48 +1,56 @@
-/** Starts the orchestrators of a saga, and connects to running ones. */
-import { resolve } from 'node:path';
-import { mustHaveOnly, type OwnedRef, optionInvalid, type System } from '@troupe/actors';
+/** Starts the orchestrators of a saga, and attaches to running ones. */
+import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { start as startRaft } from '@troupe/raft/service';
 import {
+  attachService,
   type ClientHost,
   type ClientOwner,
-  cachedClient,
   clientHost,
-  mustBeName,
+  createdOnFirstUse,
+  type Lifetime,
+  type LocalOptions,
+  mustBeInteger,
+  mustRunDefinition,
+  mustSpanCluster,
   PLACEMENT_OPTIONS,
   type PlacementOptions,
-  pickPlacement,
-  placementOf,
+  type ShutdownPhase,
+  type StorageOption,
+  serviceName,
   spawnReachable,
+  startService,
 } from '@troupe/service-kit';
 import type { CandidateSetup } from './candidate.ts';
 import { Connection, type OrchestratorRef, orchestratorsKey } from './connection.ts';
-import type { OrchestratorProtocol, SagaDefinition } from './define-saga.ts';
-import { DiskLog } from './disk-log.ts';
+import type { SagaDefinition } from './define-saga.ts';
 import { sagaError } from './errors.ts';
 import { SagaHandle } from './handle.ts';
-import { SagaLogMachine } from './replicated-log.ts';
+import { prepareLog } from './prepare-log.ts';
 
-/** The options of `connect`. */
-export interface ConnectOptions<Data, Env, Results> {
+/** The options of `attach`. */
+export interface AttachOptions<Data, Env, Results> {
   /** The definition returned by `defineSaga`. */
   readonly saga: SagaDefinition<Data, Env, Results>;
   /**
-   * The name of the log, in the system and on disk.
+   * The name of the service, in the system and on disk.
    *
    * @default the definition's name
    */
   readonly name?: string;
 }
 
+/** @deprecated Use `AttachOptions`. */
+export type ConnectOptions<Data, Env, Results> = AttachOptions<Data, Env, Results>;
+
 /**
  * The options of `start`. With `nodes` or `processes`, the log is a Raft group with a member and an orchestrator in each
  * of them. Otherwise there is one orchestrator with a local log, on `node` or on the main thread.
  */
-export type StartOptions<Data, Env, Results> = ConnectOptions<Data, Env, Results> &
-  PlacementOptions & {
-    /** Where the log is kept. A directory is created on first use. `'memory'` loses the sagas when the program ends. */
-    readonly storage: 'memory' | { readonly directory: string };
+export type StartOptions<Data, Env, Results> = AttachOptions<Data, Env, Results> &
+  PlacementOptions &
+  LocalOptions & {
+    /** Where the log is kept. It is created on first use, unless `create` is false. `'memory'` loses the sagas when the program ends. */
+    readonly storage: StorageOption;
     /**
      * The maximum number of running, compensating and failed sagas.
      *
@@ -65,15 +73,17 @@ export type StartOptions<Data, Env, Results> = ConnectOptions<Data, Env, Results
   } & (undefined extends Env ? { readonly env?: NoInfer<Env> } : { readonly env: NoInfer<Env> });
 
 /** The handle that `start` returns. It owns the orchestrators of this process. */
-export interface Sagas<Data, Results> extends SagaHandle<Data, Results>, AsyncDisposable {
-  /** Stops the orchestrators. Attempts in flight are aborted, and the next orchestrator repeats them. */
-  close(): Promise<void>;
-}
+export type Sagas<Data, Results> = SagaHandle<Data, Results>;
 
-const OPTIONS = ['saga', 'name', 'storage', 'env', 'unfinishedMax', 'finishedMax', 'lease', ...PLACEMENT_OPTIONS];
+const OPTIONS = ['saga', 'storage', 'env', 'unfinishedMax', 'finishedMax', 'lease', 'local', ...PLACEMENT_OPTIONS];
+/** How long a shutdown waits for an unresponsive orchestrator to confirm its notification. @units milliseconds */
+const NOTIFY = { timeout: 1_000 } as const;
+/** How long `start` waits for the first claim of the log, before it checks for a quorum. @units milliseconds */
+const FIRST_CLAIM = { timeout: 2_000 } as const;
 
 /**
- * Starts the orchestrator of a saga, which resumes the unfinished sagas in its log.
+ * Starts the orchestrator of a saga, which resumes the unfinished sagas in its log. In a cluster, `processes` or `local`
+ * is required. Closing the handle aborts the attempts in flight, and the next orchestrator repeats them.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SAGA_DEFINITION_CHANGED, TROUPE_SAGA_RECORD_MALFORMED,
  * TROUPE_STORAGE_…, and the errors of `spawn` and `raft.start`
@@ -88,95 +98,118 @@ export async function start<Data, Env, Results>(
   system: System,
   options: StartOptions<Data, Env, Results>,
 ): Promise<Sagas<Data, Results>> {
-  mustHaveOnly('saga.start', options, OPTIONS);
   const host = clientHost(system);
-  const name = nameOf(options);
-  const { saga, storage, env, unfinishedMax = 10_000, finishedMax = 10_000, lease = 5_000 } = options;
-  for (const [option, value] of Object.entries({ unfinishedMax, finishedMax, lease }))
-    if (!Number.isSafeInteger(value) || value < 1) throw optionInvalid(option, 'a positive integer', value);
-  if (storage !== 'memory') {
-    if (typeof storage !== 'object') throw optionInvalid('storage', "'memory' or { directory }", storage);
-    mustHaveOnly('storage', storage, ['directory']);
-    mustBeName('storage.directory', storage.directory);
-  }
+  const name = nameOf('saga.start', options, OPTIONS);
+  const { saga, env, unfinishedMax = 10_000, finishedMax = 10_000, lease = 5_000 } = options;
+  for (const [option, value] of Object.entries({ unfinishedMax, finishedMax, lease })) mustBeInteger(option, value, 1);
+  const storage = createdOnFirstUse(options.storage);
+  mustSpanCluster(host, options, 'two processes could otherwise run a saga with the same id');
 
-  await using resources = new AsyncDisposableStack();
-  const logs = await prepareLog(system, name, options, lease, resources);
-  const offer = orchestratorsKey(host, name, options.processes !== undefined);
-  const refs: OwnedRef<OrchestratorProtocol>[] = [];
-  for (const [node, log] of logs) {
-    const setup: CandidateSetup = { name, log, env, unfinishedMax, finishedMax };
-    // A restart would silently forget the sagas in memory.
-    const restart = log === 'memory' ? 'temporary' : 'transient';
-    const spawning = spawnReachable(host, saga.actor, setup, { node, offer, restart, name: `${offer}/${refs.length}` });
-    refs.push(resources.use(await spawning.catch((error: unknown) => Promise.reject(explainNameTaken(error, name)))));
-  }
-  await Promise.all(refs.map((ref) => ref.ask.ready(undefined, { timeout: Infinity })));
-  const connection = resources.adopt(new Connection(host, name, offer, refs), (opened) => opened.close());
-  const owned = resources.move();
-  let closing: Promise<void> | undefined;
-  const close = (): Promise<void> => (closing ??= owned.disposeAsync());
-  return Object.assign(new SagaHandle<Data, Results>(connection), { close, [Symbol.asyncDispose]: close });
+  return await startService(system, { protocol: 'saga', group: name }, async (lifetime) => {
+    const { members, local, hasQuorum } = await prepareLog(system, lifetime, options, storage, lease);
+    const offer = orchestratorsKey(host, name, options.processes !== undefined);
+    // Calls in flight end after the orchestrators, which answer those whose writes they can still complete.
+    let connection: Connection | undefined;
+    lifetime.defer(() => connection?.close());
+    const refs: OrchestratorRef[] = [];
+    for (const { member, node, log } of local) {
+      const setup: CandidateSetup = { name, member, members, log, env, unfinishedMax, finishedMax };
+      // A restart would silently forget the sagas in memory.
+      const restart = log === 'memory' ? 'temporary' : 'transient';
+      const spawn = { node, offer, restart, name: `${offer}/${refs.length}` } as const;
+      const ref = lifetime.own(await spawnReachable(host, saga.actor, setup, spawn));
+      host.runsUserCode(ref);
+      refs.push(ref);
+    }
+    notifyOfShutdown(lifetime, refs);
+    const ready = (limit: { readonly timeout: number }) =>
+      Promise.all(refs.map((ref) => ref.ask.ready(undefined, limit)));
+    await ready(FIRST_CLAIM).catch(async (error: unknown) => {
+      if (!isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) throw error;
+      if (await hasQuorum()) await ready({ timeout: Infinity });
+    });
+    if (refs.length === 0) mustRunDefinition(host, await host.find(offer), 'saga', saga.actor);
+    connection = new Connection(lifetime, saga.actor, offer, refs, members);
+    return new SagaHandle<Data, Results>(lifetime, connection);
+  });
 }
 
 /**
- * Returns a handle to sagas that are already running, from any actor, thread or process. The handle is cached and ends
- * with its owner, so an actor can call this in every handler and has nothing to close.
+ * Returns a handle to sagas that are already running, from any thread or process. An actor or an entity can call it in
+ * every handler, and has nothing to close.
  *
- * @param owner A system, or an actor's `ctx`.
- * @throws (rejects) TROUPE_SAGA_NOT_RUNNING, TROUPE_OPTION_INVALID
+ * @param owner A system, or the `ctx` of an actor or an entity.
+ * @throws (rejects) TROUPE_SAGA_NOT_RUNNING, or TROUPE_OPTION_INVALID, also if the service runs another definition
  */
-export async function connect<Data, Env, Results>(
+export function attach<Data, Env, Results>(
   owner: ClientOwner,
-  options: ConnectOptions<Data, Env, Results>,
+  options: AttachOptions<Data, Env, Results>,
 ): Promise<SagaHandle<Data, Results>> {
-  mustHaveOnly('saga.connect', options, ['saga', 'name']);
-  const host = clientHost(owner);
-  const name = nameOf(options);
-  return await cachedClient(host, `saga/${name}`, () => open<Data, Results>(host, name));
+  return open('saga.attach', owner, options, false);
 }
 
-async function open<Data, Results>(host: ClientHost, name: string): Promise<SagaHandle<Data, Results>> {
+/**
+ * Like `attach`, but a system also gets the same handle from every call, and need not close it.
+ *
+ * @deprecated Use `attach`.
+ */
+export function connect<Data, Env, Results>(
+  owner: ClientOwner,
+  options: AttachOptions<Data, Env, Results>,
+): Promise<SagaHandle<Data, Results>> {
+  return open('saga.connect', owner, options, true);
+}
+
+async function open<Data, Env, Results>(
+  caller: string,
+  owner: ClientOwner,
+  options: AttachOptions<Data, Env, Results>,
+  isCached: boolean,
+): Promise<SagaHandle<Data, Results>> {
+  const name = nameOf(caller, options, ['saga']);
+  const { actor } = options.saga;
+  const service = { protocol: 'saga', group: name, variant: actor.key, isCached };
+  const handle = await attachService(owner, service, async (lifetime) => {
+    const { key, refs } = await findOrchestrators(lifetime.host, name);
+    mustRunDefinition(lifetime.host, refs, 'saga', actor);
+    const connection = new Connection(lifetime, actor, key, refs, []);
+    lifetime.defer(() => connection.close());
+    return new SagaHandle<Data, Results>(lifetime, connection);
+  });
+  // The service may have been replaced since the handle was cached.
+  handle.mustRunDefinition();
+  return handle;
+}
+
+async function findOrchestrators(
+  host: ClientHost,
+  name: string,
+): Promise<{ key: string; refs: readonly OrchestratorRef[] }> {
   for (const isClustered of [false, true]) {
     const key = orchestratorsKey(host, name, isClustered);
     const refs = (await host.find(key)) as readonly OrchestratorRef[];
-    if (refs.length > 0) return new SagaHandle(new Connection(host, name, key, refs));
+    if (refs.length > 0) return { key, refs };
   }
   const message = `No orchestrator of the sagas '${name}' is running. Call saga.start first, or check the name.`;
   throw sagaError('TROUPE_SAGA_NOT_RUNNING', message, { name });
 }
 
-/** Creates or starts the log. Returns the node of each local orchestrator, with the location of its log. */
-async function prepareLog(
-  system: System,
-  name: string,
-  { storage, ...options }: PlacementOptions & { readonly storage: 'memory' | { readonly directory: string } },
-  lease: number,
-  resources: AsyncDisposableStack,
-): Promise<(readonly [node: string, log: CandidateSetup['log']])[]> {
-  const host = clientHost(system);
-  if (options.nodes === undefined && options.processes === undefined) {
-    const { node = host.node } = options;
-    if (storage === 'memory') return [[node, 'memory']];
-    const directory = resolve(storage.directory);
-    await DiskLog.createIfNew(directory, name);
-    return [[node, { directory }]];
-  }
-  const cluster = `saga:${name}`;
-  const placement = pickPlacement(options);
-  const stores = storage === 'memory' ? storage : { ...storage, create: true };
-  resources.use(await startRaft(system, { machine: SagaLogMachine, cluster, storage: stores, ...placement }));
-  return [...placementOf(host, placement).local].map(([holder, node]) => [node, { cluster, holder, lease }]);
+/** The orchestrators must know of a shutdown before it can make a step fail. */
+function notifyOfShutdown(lifetime: Lifetime, refs: readonly OrchestratorRef[]): void {
+  const { host } = lifetime;
+  const notify = (phase: ShutdownPhase): Promise<unknown> =>
+    Promise.allSettled(refs.map((ref) => host.detached(async () => await ref.ask.shutdown(phase, NOTIFY))));
+  lifetime.onClose(host.beforeShutdown(notify));
+  lifetime.defer(() => host.isEnded || notify('stopping'));
 }
 
-function nameOf({ saga, name = saga?.name }: { saga: { name: string; actor: unknown }; name?: string }): string {
+function nameOf<Data, Env, Results>(
+  caller: string,
+  options: AttachOptions<Data, Env, Results>,
+  known: readonly string[],
+): string {
+  mustHaveOnly(caller, options, ['name', ...known]);
+  const { saga } = options;
   if (saga?.actor === undefined) throw optionInvalid('saga', 'a definition returned by defineSaga', saga);
-  mustBeName('name', name);
-  return name;
-}
-
-function explainNameTaken(error: unknown, name: string): unknown {
-  if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) return error;
-  error.message = `The sagas '${name}' already run in this system. Use saga.connect, or choose another 'name'.`;
-  return error;
+  return serviceName(caller, options, known, saga.name);
 }

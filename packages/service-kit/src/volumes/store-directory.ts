@@ -18,6 +18,8 @@ export interface DirectoryPlan extends GroupName {
   readonly isForeign?: (name: string) => boolean;
   /** The error code for a directory that holds other data. */
   readonly foreign: ErrorCode;
+  /** Further advice for that error, as full sentences. */
+  readonly foreignAdvice?: string;
   /** The error code for a missing store that may not be created. @default 'TROUPE_STORAGE_MISSING' */
   readonly missing?: ErrorCode;
 }
@@ -59,7 +61,7 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
   const isOwn = (name: string): boolean => name.startsWith(MARKER) || name === 'lost+found';
   const found = isResumed ? [] : names.filter((name) => stores.includes(name) || (!isOwn(name) && isForeign(name)));
   if (found.length > 0) {
-    const message = `Cannot create the store of '${group}' in ${path}: it has no ${lastPart}, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.`;
+    const message = `Cannot create the store of '${group}' in ${path}: it has no ${lastPart}, but holds other data (${found.slice(0, 5).join(', ')}). Check the path, and give each service an empty directory of its own.${plan.foreignAdvice === undefined ? '' : ` ${plan.foreignAdvice}`}`;
     throw new TroupeError(plan.foreign, message, { data: { path, found }, kind: 'invalid' });
   }
   if (storage.create === false) throw mayNotCreate(group, path, plan.missing);
