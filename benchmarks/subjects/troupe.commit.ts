@@ -1,7 +1,8 @@
 /** Troupe's transactional store on three worker threads, with default options. The clients run on the calling thread. */
 import { createSystem } from 'troupe';
-import { startStore, TransactionBuffer } from 'troupe/commit';
+import { TransactionBuffer } from 'troupe/commit';
 import { nodeId } from 'troupe/protocol';
+import { start } from 'troupe/transactions';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { TRANSFERS_OUTSTANDING } from '../workloads/commit.ts';
 import { scratch } from '../workloads/storage.ts';
@@ -27,7 +28,7 @@ async function increments(isOnDisk: boolean): Promise<Bench> {
   const { folder: directory, remove } = scratch();
   const system = await createSystem({ nodes: 3, logLevel: 'error' });
   const storage = isOnDisk ? { directory } : 'memory';
-  const store = await startStore(system, { nodes: system.nodes.slice(1), groups: GROUPS.length, storage });
+  const store = await start(system, { nodes: system.nodes.slice(1), groups: GROUPS.length, storage });
   const clients = Array.from({ length: TRANSFERS_OUTSTANDING }, (_, client) => keysOf(client));
   const total = (): Promise<number> =>
     store.transaction(async (tx) => {

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasNatsServer } from '@troupe/nats/testing';
 import * as commit from 'troupe/commit';
+import * as transactions from 'troupe/transactions';
 import { describe, expect, it } from 'vitest';
 import { newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
 import { until } from '../until.ts';
@@ -31,7 +32,7 @@ describe.skipIf(!hasNatsServer())('transactions in a cluster (needs nats-server)
       return {
         system,
         coordinator,
-        store: await commit.startStore(system, { processes, groups: 2, storage: storage('store') }),
+        store: await transactions.start(system, { processes, groups: 2, storage: storage('store') }),
       };
     };
     const [p1, p2, p3] = await Promise.all([start('p1'), start('p2'), start('p3')]);

@@ -3,8 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { checkListAppend, type MicroOperation, type Transaction } from 'troupe/check';
-import * as commit from 'troupe/commit';
+import type * as commit from 'troupe/commit';
 import { isTroupeError } from 'troupe/protocol';
+import * as transactions from 'troupe/transactions';
 import { expect, it } from 'vitest';
 import { until } from '../until.ts';
 import { Client } from './fixtures/participants.ts';
@@ -49,7 +50,7 @@ it('a store is strictly serializable while the threads of its Raft members are k
     nodes: nodes.map((name) => ({ name, restarts: FAULTS })),
     logLevel: 'fatal',
   });
-  await using store = await commit.startStore(system, { nodes, storage: { directory: folder.path } });
+  await using store = await transactions.start(system, { nodes, storage: { directory: folder.path } });
   const history: Transaction[] = [];
   const clock = { now: 0 };
   let isOver = false;

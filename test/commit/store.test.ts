@@ -2,7 +2,7 @@ import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
-import * as commit from 'troupe/commit';
+import * as transactions from 'troupe/transactions';
 import { describe, expect, it } from 'vitest';
 import { Client } from './fixtures/participants.ts';
 
@@ -14,7 +14,7 @@ const scratch = () => mkdtempDisposable(join(tmpdir(), 'store-'));
 describe('a transactional store', () => {
   it('reads its own writes, copies values, and writes nothing if the function throws', async () => {
     await using system = await createSystem(quiet);
-    await using store = await commit.startStore(system, inline);
+    await using store = await transactions.start(system, inline);
     const value = { items: [1] };
     await store.transaction(async (tx) => {
       tx.put('a', value);
@@ -35,7 +35,7 @@ describe('a transactional store', () => {
 
   it('retries a function that threw on stale reads, and gives up on endless conflicts', async () => {
     await using system = await createSystem(quiet);
-    await using store = await commit.startStore(system, inline);
+    await using store = await transactions.start(system, inline);
     const seen = await store.transaction(async (tx) => {
       const found = await tx.get('a');
       if (found !== undefined) return found;
@@ -56,7 +56,7 @@ describe('a transactional store', () => {
 
   it('serves actors, and rejects bad keys, values and late calls', async () => {
     await using system = await createSystem(quiet);
-    await using store = await commit.startStore(system, inline);
+    await using store = await transactions.start(system, inline);
     const clients = await Promise.all([1, 2, 3].map(() => system.spawn(Client)));
     await Promise.all(clients.map((client) => client.ask.increment('n', patiently)));
     expect(await store.get('n')).toBe(3);
@@ -70,7 +70,7 @@ describe('a transactional store', () => {
       await expect(store.put(key as string, value)).rejects.toMatchObject({ code: 'TROUPE_COMMIT_VALUE_INVALID' });
     const escaped = await store.transaction((tx) => tx);
     expect(() => escaped.put('k', 1)).toThrow(expect.objectContaining({ code: 'TROUPE_COMMIT_CLOSED' }));
-    await expect(commit.attachStore(system, { groups: 2 })).rejects.toMatchObject({
+    await expect(transactions.attach(system, { groups: 2 })).rejects.toMatchObject({
       code: 'TROUPE_RAFT_MEMBER_UNKNOWN',
     });
   });
@@ -80,13 +80,13 @@ describe('a transactional store', () => {
     await using system = await createSystem(quiet);
     const options = { ...inline, storage: { directory: folder.path } };
     {
-      await using store = await commit.startStore(system, options);
+      await using store = await transactions.start(system, options);
       await store.put('kept', 1, patiently);
     }
-    await expect(commit.startStore(system, { ...options, groups: 4 })).rejects.toMatchObject({
+    await expect(transactions.start(system, { ...options, groups: 4 })).rejects.toMatchObject({
       code: 'TROUPE_COMMIT_FOREIGN_STORE',
     });
-    await using store = await commit.startStore(system, options);
+    await using store = await transactions.start(system, options);
     expect(await store.get('kept', patiently)).toBe(1);
   });
 });

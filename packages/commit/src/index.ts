@@ -29,6 +29,7 @@ export {
 } from './core/three-phase/three-phase-commit.ts';
 export {
   type AbortCause,
+  type CancelRequest,
   type CoordinatorCall,
   type CoordinatorOptions,
   type RunReply,

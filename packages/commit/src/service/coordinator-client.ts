@@ -1,8 +1,9 @@
 /** Runs the coordinator core in a handle. Each of its messages becomes a call to the decision log or to a participant. */
 
-import { type NodeId, nodeId, type RequestId, ticks } from '@troupe/protocol';
+import { optionInvalid } from '@troupe/actors';
+import { type ErrorKind, type NodeId, nodeId, type RequestId, TroupeError, ticks } from '@troupe/protocol';
 import type { RaftHandle } from '@troupe/raft/service';
-import type { ClientHost, RequestOptions } from '@troupe/service-kit';
+import { type ClientHost, type Lifetime, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
 import {
   type AbortCause,
   type CoordinatorCall,
@@ -35,31 +36,31 @@ export const CALL_MILLISECONDS = 5_000;
 const LOG = nodeId('/log');
 const TIMING = { retryTicks: ticks(50), scanTicks: ticks(500) };
 
-/** The part that `Coordinator` and `TransactionalStore` share. */
-export class CoordinatorClient implements AsyncDisposable {
+/** The part that `Coordinator` and `TransactionalStore` share. Closing it waits for the commits in progress. */
+export abstract class CoordinatorClient<Status> extends ServiceHandle<ReadonlyMap<NodeId, Status | Error>> {
+  readonly #lifetime: Lifetime;
   readonly #host: ClientHost;
   readonly #log: LogHandle;
   readonly #callParticipant: CallParticipant;
-  readonly #owned: AsyncDisposableStack;
   readonly #driver: HostDriver<TransactionCoordinator>;
   readonly #waiting = new Map<RequestId, (reply: RunReply) => void>();
   /** The calls in flight. The core's retransmissions of these are dropped. */
   readonly #calls = new Set<string>();
   #nextRequest = 1;
   #onIdle: (() => void) | undefined;
-  #closing: Promise<void> | undefined;
 
   /** @internal */
   constructor(
-    host: ClientHost,
+    lifetime: Lifetime,
     { log, abandonedBelow }: { readonly log: LogHandle; readonly abandonedBelow: TransactionId },
     callParticipant: CallParticipant,
-    owned: AsyncDisposableStack,
   ) {
+    super(lifetime);
+    const { host } = lifetime;
+    this.#lifetime = lifetime;
     this.#host = host;
     this.#log = log;
     this.#callParticipant = callParticipant;
-    this.#owned = owned;
     const options = { log: LOG, abandonedBelow, ...TIMING };
     this.#driver = new HostDriver(host, transactionCoordinator, options, {
       send: (to, call) => this.#send(to, call as CoordinatorCall),
@@ -69,12 +70,12 @@ export class CoordinatorClient implements AsyncDisposable {
         else host.log.debug(details, 'recovering a transaction');
       },
     });
-    const unknown: RunReply = { id: null, outcome: 'unknown', cause: null, pending: [], split: [] };
-    owned.defer(
-      host.onEnd(() => {
-        for (const id of this.#waiting.keys()) this.#settle(id, unknown);
-      }),
-    );
+    lifetime.defer(async () => {
+      if (this.#waiting.size > 0) await lifetime.untilDone((done) => (this.#onIdle = done));
+      this.#driver.stop();
+      const unknown: RunReply = { id: null, outcome: 'unknown', cause: null, pending: [], split: [] };
+      for (const id of this.#waiting.keys()) this.#settle(id, unknown);
+    });
     this.#driver.step((driver, now) => driver.start(now, false));
   }
 
@@ -90,7 +91,9 @@ export class CoordinatorClient implements AsyncDisposable {
    * @throws (rejects) the errors of a Raft handle's `read`
    */
   async outcome(id: TransactionId, options?: RequestOptions): Promise<Decision | 'undecided' | 'unknown'> {
-    const answer = await this.#log.read({ kind: 'outcome', id }, options);
+    // The error of a transaction that never got an id has the id null.
+    if (id !== null && !Number.isSafeInteger(id)) throw optionInvalid('the id of a transaction', 'an integer', id);
+    const answer = await this.log.read({ kind: 'outcome', id }, options);
     return answer.kind === 'outcome' ? answer.outcome : 'unknown';
   }
 
@@ -100,32 +103,41 @@ export class CoordinatorClient implements AsyncDisposable {
    * @throws (rejects) the errors of a Raft handle's `read`
    */
   async pending(options?: RequestOptions): Promise<readonly OpenTransaction[]> {
-    const answer = await this.#log.read({ kind: 'scan' }, options);
+    const answer = await this.log.read({ kind: 'scan' }, options);
     return answer.kind === 'scanned' ? answer.open : [];
   }
 
-  /** Waits for the commits in progress, and then stops everything that this handle started. */
-  close(): Promise<void> {
-    this.#closing ??= this.#end();
-    return this.#closing;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+  /** @internal An actor's handles share the log's handle, which therefore may still be open. @throws TROUPE_RAFT_CLOSED */
+  protected get log(): LogHandle {
+    if (!this.#lifetime.isClosed) return this.#log;
+    throw new TroupeError('TROUPE_RAFT_CLOSED', `The handle to '${this.name}' is closed. Attach again.`);
   }
 
   /** @internal @throws TROUPE_COMMIT_CLOSED */
   protected mustBeOpen(): void {
-    if (this.#closing !== undefined || this.#host.isEnded)
+    if (this.#lifetime.isClosed)
       throw commitError('TROUPE_COMMIT_CLOSED', 'Cannot run the transaction: the handle is closed.');
   }
 
-  /** @internal Runs a transaction. Use `failureOf` to interpret the reply. */
-  protected submit(request: RunRequest): Promise<RunReply> {
+  /**
+   * @internal Runs a transaction. Use `failureOf` to interpret the reply.
+   *
+   * @param limits cancel the transaction. By default, only its own timeouts apply.
+   */
+  protected submit(request: RunRequest, { signal, timeout = Infinity }: RequestOptions): Promise<RunReply> {
     this.mustBeOpen();
+    if (signal?.aborted === true) return Promise.resolve(CANCELLED);
     const id = this.#nextRequest++;
     return new Promise((resolve) => {
-      this.#waiting.set(id, resolve);
+      const cancel = (): void =>
+        this.#host.detached(() => this.#driver.step((driver, now) => driver.request(now, null, { cancel: id })));
+      const cancelTimer = timeout === Infinity ? undefined : this.#host.after(timeout, cancel);
+      signal?.addEventListener('abort', cancel);
+      this.#waiting.set(id, (reply) => {
+        cancelTimer?.();
+        signal?.removeEventListener('abort', cancel);
+        resolve(reply);
+      });
       this.#driver.step((driver, now) => driver.request(now, id, request));
     });
   }
@@ -156,16 +168,25 @@ export class CoordinatorClient implements AsyncDisposable {
     if (to !== LOG) return this.#callParticipant(to, call as ParticipantRequest);
     return call.kind === 'scan' ? this.#log.read(call) : this.#log.propose(call as DecisionCommand);
   }
-
-  async #end(): Promise<void> {
-    if (this.#waiting.size > 0)
-      await new Promise<void>((resolve) => {
-        this.#onIdle = resolve;
-      });
-    this.#driver.stop();
-    await this.#owned.disposeAsync();
-  }
 }
+
+/** The reply for a transaction whose signal had aborted before it began. */
+export const CANCELLED: RunReply = {
+  id: null,
+  outcome: 'abort',
+  cause: { kind: 'cancelled', participant: null, reason: null },
+  pending: [],
+  split: [],
+};
+
+const KINDS: Readonly<Record<AbortCause['kind'], ErrorKind>> = {
+  vote: 'failed',
+  timeout: 'timeout',
+  'log-unavailable': 'unavailable',
+  overloaded: 'overloaded',
+  recovery: 'timeout',
+  cancelled: 'cancelled',
+};
 
 const CAUSES: Readonly<Record<AbortCause['kind'], (cause: AbortCause) => string>> = {
   vote: ({ participant, reason }) => `'${participant}' voted no: ${reason}`,
@@ -173,6 +194,7 @@ const CAUSES: Readonly<Record<AbortCause['kind'], (cause: AbortCause) => string>
   'log-unavailable': () => 'the decision log did not answer in time. Check that a majority of its members is running',
   overloaded: () => 'too many transactions are in progress',
   recovery: () => 'it took so long that recovery took it over',
+  cancelled: () => 'its signal aborted',
 };
 
 /** Returns the caller's error, or undefined if the transaction committed. */
@@ -193,5 +215,5 @@ export function failureOf({ id, outcome, cause, split }: RunReply): Error | unde
   if (cause === null) return undefined;
   const { kind, participant, reason } = cause;
   const data = { id, cause: kind, participant, reason };
-  return commitError('TROUPE_COMMIT_ABORTED', `${name} was aborted: ${CAUSES[kind](cause)}.`, data);
+  return commitError('TROUPE_COMMIT_ABORTED', `${name} was aborted: ${CAUSES[kind](cause)}.`, data, KINDS[kind]);
 }

@@ -1,7 +1,8 @@
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { NodeId, Ticks } from '@troupe/protocol';
+import type { RaftStatus } from '@troupe/raft';
 import { refusedPart } from '@troupe/replication';
-import type { ClientHost } from '@troupe/service-kit';
+import { type Lifetime, mustBeInteger, type RequestOptions } from '@troupe/service-kit';
 import { plainSize, plainToBytes } from '@troupe/state-machine';
 import type { CommitProtocol, ParticipantReply, ParticipantRequest, TransactionId } from '../index.ts';
 import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
@@ -9,12 +10,18 @@ import type { Log } from './deployment.ts';
 import { commitError } from './errors.ts';
 import { type ParticipantRef, watchParticipants } from './participant-runtime.ts';
 
-/** The options of a transaction. `start` and `attach` take them as defaults. */
-export interface RunOptions {
+/** The options of `run` for which `start` and `attach` take defaults. */
+export interface RunDefaults {
   /** Three-phase commit is not safe under partitions or long pauses. @default 'two-phase' */
   readonly protocol?: CommitProtocol;
   /** How long to wait for the votes, and then again for the acknowledgements. @units milliseconds @default 5000 */
   readonly timeout?: number;
+}
+
+/** The options of `run`. */
+export interface RunOptions extends RunDefaults {
+  /** Aborts the transaction if votes are still missing. After that, it only ends the wait. */
+  readonly signal?: AbortSignal;
 }
 
 /** A committed transaction. */
@@ -24,17 +31,16 @@ export interface Committed {
   readonly pending: readonly string[];
 }
 
-export const RUN_DEFAULTS: Required<RunOptions> = { protocol: 'two-phase', timeout: 5_000 };
+export const RUN_DEFAULTS: Required<RunDefaults> = { protocol: 'two-phase', timeout: 5_000 };
 const PAYLOAD_BYTES_MAX = 1 << 20;
 const TIMEOUT_MAX = 86_400_000;
 
 /** @throws TROUPE_OPTION_INVALID */
-export function runOptionsOf(options: RunOptions, defaults: Required<RunOptions>): Required<RunOptions> {
+export function runOptionsOf(options: RunDefaults, defaults: Required<RunDefaults>): Required<RunDefaults> {
   const { protocol = defaults.protocol, timeout = defaults.timeout } = options;
   if (protocol !== 'two-phase' && protocol !== 'three-phase')
     throw optionInvalid('protocol', "'two-phase' or 'three-phase'", protocol);
-  if (!Number.isInteger(timeout) || timeout < 1 || timeout > TIMEOUT_MAX)
-    throw optionInvalid('timeout', `an integer from 1 to ${TIMEOUT_MAX} ms`, timeout);
+  mustBeInteger('timeout', timeout, 1, TIMEOUT_MAX);
   return { protocol, timeout };
 }
 
@@ -49,21 +55,22 @@ export interface Roster {
  * Runs transactions across participants, and recovers those that other coordinators have abandoned. `start` and `attach`
  * return one. `Payloads` maps each participant's name to the type of its payload.
  */
-export class Coordinator<Payloads> extends CoordinatorClient {
+export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
   readonly #roster: Roster;
-  readonly #defaults: Required<RunOptions>;
+  readonly #defaults: Required<RunDefaults>;
 
   /** @internal */
-  constructor(host: ClientHost, log: Log, roster: Roster, defaults: Required<RunOptions>, owned: AsyncDisposableStack) {
+  constructor(lifetime: Lifetime, log: Log, roster: Roster, defaults: Required<RunDefaults>) {
+    const { host } = lifetime;
+    lifetime.defer(watchParticipants(host, roster.group, roster.refs));
     const call = async (name: NodeId, request: ParticipantRequest): Promise<ParticipantReply> => {
       const ref = roster.refs.get(name);
       if (ref === undefined) throw new Error(`The participant '${name}' is not running.`);
       return await host.detached(() => ref.ask.request(request, { timeout: CALL_MILLISECONDS }));
     };
-    super(host, log, call, owned);
+    super(lifetime, log, call);
     this.#roster = roster;
     this.#defaults = defaults;
-    owned.defer(watchParticipants(host, roster.group, roster.refs));
   }
 
   /**
@@ -79,16 +86,26 @@ export class Coordinator<Payloads> extends CoordinatorClient {
   async run(payloads: Partial<Payloads>, options: RunOptions = {}): Promise<Committed> {
     mustBeObject('the payloads of a transaction', payloads);
     mustBeObject('the options of coordinator.run', options);
-    mustHaveOnly('coordinator.run', options, Object.keys(RUN_DEFAULTS));
+    mustHaveOnly('coordinator.run', options, ['protocol', 'timeout', 'signal']);
+    const { signal } = options;
+    mustBeSignal(signal);
     const { protocol, timeout } = runOptionsOf(options, this.#defaults);
     const parts = new Map(
       Object.entries(payloads).map(([name, payload]) => [this.#known(name), encode(name, payload)]),
     );
     if (parts.size === 0) throw optionInvalid('the payloads of a transaction', 'at least one participant', payloads);
-    const reply = await this.submit({ protocol, parts, timeoutTicks: timeout as Ticks });
+    const reply = await this.submit(
+      { protocol, parts, timeoutTicks: timeout as Ticks },
+      signal === undefined ? {} : { signal },
+    );
     const failure = failureOf(reply);
     if (failure !== undefined) throw failure;
     return { id: reply.id as TransactionId, pending: reply.pending };
+  }
+
+  /** Returns the status of each member of the decision log, or the error from asking it. */
+  async status(options?: RequestOptions): Promise<ReadonlyMap<NodeId, RaftStatus | Error>> {
+    return await this.log.status(options);
   }
 
   /** A transaction with a participant that does not exist could never finish. */

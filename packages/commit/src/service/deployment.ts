@@ -1,20 +1,21 @@
 /** Starts the parts of a service in one directory, and its decision log. */
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import type { System } from '@troupe/actors';
-import { TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
 import { attach, start } from '@troupe/raft/service';
 import {
   type ClientOwner,
   checkStorage,
-  clientHost,
-  mustBeName,
+  type Lifetime,
   type PlacementOptions,
+  type PreparedDirectory,
   pickPlacement,
   placementOf,
+  prepareDirectory,
+  readText,
   type StorageOption,
+  writeDurably,
 } from '@troupe/service-kit';
-import { syncDirectory } from '@troupe/storage';
 import type { TransactionId } from '../index.ts';
 import type { LogHandle } from './coordinator-client.ts';
 import { DecisionLog } from './definitions.ts';
@@ -34,78 +35,85 @@ export interface Log {
   readonly abandonedBelow: TransactionId;
 }
 
+/** The parts of a service besides its decision log: participants, or the groups of a store. */
+export interface Parts {
+  /** The number of groups, which the stored data depends on. */
+  readonly groups?: number;
+  /** The subdirectories of the parts in all processes. */
+  readonly directories: readonly string[];
+  /** Whether this process has a part, even if it runs no member of the log. */
+  readonly hasLocalPart: boolean;
+  /** The error code for a missing directory. */
+  readonly missing: ErrorCode;
+  /** Creates or opens the stores of the parts. `isAddable` allows `create: true` to add one to an initialized directory. */
+  open(storageOf: (directory: string, isAddable: boolean) => StorageOption): Promise<void>;
+}
+
 const MANIFEST = 'transactions.json';
 const VERSION = 1;
+const LOG_DIRECTORY = 'log';
 
-/**
- * Calls `startParts` and starts the decision log. `layout` holds the settings that the stored data depends on.
- *
- * @param owned receives the log's handle
- */
+/** Opens the parts and starts the decision log, which stops when the lifetime closes. */
 export async function deploy(
   system: System,
+  lifetime: Lifetime,
   options: DeploymentOptions,
-  layout: { readonly name: string; readonly groups?: number },
-  owned: AsyncDisposableStack,
-  startParts: (storageOf: (part: string, isAddable: boolean) => StorageOption) => Promise<void>,
+  parts: Parts,
 ): Promise<Log> {
+  const { host, name } = lifetime;
   const { storage } = options;
-  mustBeName('name', layout.name);
   checkStorage(storage);
-  const { isClustered } = placementOf(clientHost(system), options);
-  const root = storage === 'memory' ? undefined : resolve(storage.directory);
-  const manifest = JSON.stringify({ version: VERSION, ...layout });
-  const isNew = root !== undefined && !(await hasManifest(root, manifest));
+  const { isClustered, local } = placementOf(host, options);
+  const isStored = storage !== 'memory' && (local.size > 0 || parts.hasLocalPart);
+  const directory = isStored ? await openDirectory(lifetime, storage, parts) : undefined;
   const storageOf = (part: string, isAddable: boolean): StorageOption => {
     if (storage === 'memory') return storage;
-    const create = isNew ? storage.create !== false : isAddable && storage.create === true;
-    return { directory: join(root as string, part), create };
+    const isNew = part === LOG_DIRECTORY ? directory?.isNew : directory?.mayCreateParts;
+    const create = isNew === true || (isAddable && storage.create === true);
+    return { directory: join(directory?.path ?? storage.directory, part), create };
   };
-  await startParts(storageOf);
-  const cluster = logName(layout.name);
-  const log = owned.use(
-    await start(system, { machine: DecisionLog, cluster, ...pickPlacement(options), storage: storageOf('log', false) }),
-  );
-  if (isNew) await writeManifest(root, manifest);
+  await parts.open(storageOf);
+  const group = { machine: DecisionLog, name: logName(name), storage: storageOf(LOG_DIRECTORY, false) };
+  const log = lifetime.own(await start(system, { ...group, ...pickPlacement(options) }));
+  await directory?.created();
   // On threads, the coordinators of all earlier transactions have ended with the log that they used.
-  const scanned = isClustered || root === undefined || isNew ? undefined : await log.read({ kind: 'scan' });
+  const scanned = isClustered || directory?.isNew !== false ? undefined : await log.read({ kind: 'scan' });
   return { log, abandonedBelow: scanned?.kind === 'scanned' ? scanned.next : 0 };
 }
 
-export async function attachLog(owner: ClientOwner, name: string, owned: AsyncDisposableStack): Promise<Log> {
-  mustBeName('name', name);
-  return { log: owned.use(await attach(owner, { machine: DecisionLog, cluster: logName(name) })), abandonedBelow: 0 };
+export async function attachLog(owner: ClientOwner, lifetime: Lifetime): Promise<Log> {
+  const log = lifetime.ownAttached(await attach(owner, { machine: DecisionLog, name: logName(lifetime.name) }));
+  return { log, abandonedBelow: 0 };
 }
 
 const logName = (name: string): string => `${name}.log`;
 
-async function hasManifest(directory: string, expected: string): Promise<boolean> {
-  const path = join(directory, MANIFEST);
-  const got = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw storageFailed(path, error);
-  });
-  if (got === undefined || got === expected) return got !== undefined;
+/** The manifest is written last, so the next start completes an interrupted initialization. */
+async function openDirectory(
+  { host, name }: Lifetime,
+  storage: Exclude<StorageOption, 'memory'>,
+  { groups, directories, missing }: Parts,
+): Promise<PreparedDirectory & { readonly mayCreateParts: boolean }> {
+  const foreign = 'TROUPE_COMMIT_FOREIGN_STORE';
+  const isForeign = (entry: string): boolean => /^(group|participant)-/.test(entry) && !directories.includes(entry);
+  const plan = { protocol: 'commit', group: name, storage, lastPart: MANIFEST, isForeign, foreign, missing } as const;
+  const directory = await prepareDirectory(host, plan);
+  const path = join(directory.path, MANIFEST);
+  const expected = JSON.stringify({ version: VERSION, name, groups });
+  if (directory.isNew) {
+    const created = async (): Promise<void> => {
+      await writeDurably(host.disk, path, expected);
+      await directory.created();
+    };
+    // The log is created after all parts. If it exists, a missing part has been lost together with the manifest.
+    const hasLog = (await host.disk.volumesIn(join(directory.path, LOG_DIRECTORY))).length > 0;
+    return { path: directory.path, isNew: true, mayCreateParts: !hasLog, created };
+  }
+  const got = (await readText(host.disk, path)) ?? '';
+  if (got === expected) return { ...directory, mayCreateParts: false };
   throw commitError(
-    'TROUPE_COMMIT_FOREIGN_STORE',
-    `Cannot use ${directory}: ${MANIFEST} holds ${JSON.stringify(got.slice(0, 200))}, but these options need ${expected}. Use the original options or another directory.`,
+    foreign,
+    `Cannot use ${directory.path}: ${MANIFEST} holds ${JSON.stringify(got.slice(0, 200))}, but these options need ${expected}. Use the original options or another directory.`,
     { path, expected },
   );
-}
-
-/** The manifest is written last, so the next start completes an interrupted initialization. */
-async function writeManifest(directory: string, text: string): Promise<void> {
-  const path = join(directory, MANIFEST);
-  try {
-    await mkdir(directory, { recursive: true });
-    await writeFile(`${path}.part`, text, { flush: true });
-    await rename(`${path}.part`, path);
-    await syncDirectory(directory);
-  } catch (error) {
-    throw storageFailed(path, error as Error);
-  }
-}
-
-function storageFailed(path: string, cause: Error): Error {
-  const message = `Cannot access ${path}: ${cause.message}. Check the path and the disk.`;
-  return new TroupeError('TROUPE_STORAGE_FAILED', message, { data: { path }, cause });
 }

@@ -1,4 +1,4 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
 
 /** The error codes of the transaction services, with their causes and remedies. */
 export const COMMIT_ERRORS = {
@@ -26,6 +26,7 @@ export function commitError(
   code: keyof typeof COMMIT_ERRORS,
   message: string,
   data: Record<string, unknown> = {},
+  kind?: ErrorKind,
 ): TroupeError {
-  return new TroupeError(code, message, { data });
+  return new TroupeError(code, message, { data, ...(kind && { kind }) });
 }

@@ -1,7 +1,7 @@
 /** Distributed transactions, and the cores of atomic commitment. `import * as commit from 'troupe/commit'`. */
 
 export * from '../index.ts';
-export type { Committed, Coordinator, RunOptions } from './coordinator.ts';
+export type { Committed, Coordinator, RunDefaults, RunOptions } from './coordinator.ts';
 export { defineParticipant, type ParticipantDefinition } from './define-participant.ts';
 export { COMMIT_ERRORS } from './errors.ts';
 export type { ParticipantHooks, TransactionContext } from './participant-runtime.ts';

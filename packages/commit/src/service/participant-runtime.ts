@@ -59,8 +59,11 @@ export function watchParticipants(host: ClientHost, group: string, known: Map<No
 
 const RETRY_TICKS = ticks(50);
 const REASON_LENGTH_MAX = 1_000;
-/** The hooks running on this thread. A restarted actor waits for those of its previous incarnation. */
-const running = new Map<string, Promise<unknown>>();
+
+/** The hooks running on one node of one system. A restarted actor waits for those of its previous incarnation. */
+class RunningHooks {
+  readonly calls = new Map<string, Promise<unknown>>();
+}
 
 export class ParticipantRuntime {
   readonly #ctx: Context;
@@ -78,7 +81,7 @@ export class ParticipantRuntime {
     hooks: ParticipantHooks<never>,
   ): Promise<ParticipantRuntime> {
     const { location } = start.options;
-    const storage = location === null ? undefined : logStorage(location);
+    const storage = location === null ? undefined : logStorage(clientHost(ctx).disk, location);
     clientHost(ctx).onEnd(() => void Promise.resolve(storage?.close?.()).catch(() => {}));
     return new ParticipantRuntime(ctx, start, hooks, storage, await storage?.load());
   }
@@ -152,6 +155,7 @@ export class ParticipantRuntime {
 
   async #call({ hook, id, payload }: TransactionParticipant['LowerRequest']): Promise<void> {
     const key = `${this.#start.group}/${this.#start.options.self}/${id}`;
+    const running = this.#ctx.cell.kernel.use(RunningHooks).calls;
     const controller = new AbortController();
     const context = { id, signal: controller.signal, ctx: this.#ctx };
     const attempt = async (previous: Promise<unknown> | undefined): Promise<string | null> => {
@@ -161,7 +165,7 @@ export class ParticipantRuntime {
         const result = await this.#hooks[hook](plainFromBytes(payload as Uint8Array) as never, context);
         return hook === 'prepare' && result === false ? 'prepare returned false' : null;
       } catch (error) {
-        if (hook !== 'prepare')
+        if (hook !== 'prepare' && !this.#host.isEnded)
           this.#host.log.error({ err: error, id, hook }, 'a transaction hook failed and will be retried');
         return (error instanceof Error ? error.message : String(error)).slice(0, REASON_LENGTH_MAX);
       }

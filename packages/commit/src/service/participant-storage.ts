@@ -1,5 +1,5 @@
 /** A participant's log on disk: one volume with one `RecordLog`. */
-import type { CoreStorage } from '@troupe/actors';
+import type { CoreStorage, Disk } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import {
   type ClientHost,
@@ -38,19 +38,21 @@ export async function prepareLog(
     storage,
     volumes,
     openVolume: undefined,
-    createStores: (locations, origin) =>
-      volumes.createAll(locations, undefined, origin, (volume) => void volume.open(LOG, { create: true })),
+    createStores: (locations, origin, onDisk) =>
+      onDisk.createAll(locations, undefined, origin, (volume) => void volume.open(LOG, { create: true })),
   });
   const location = prepared.locate(self);
   if (location !== null)
-    await volumes.use(location, undefined, (volume) =>
-      new RecordLog(transactionParticipant, volume.open(LOG), { foreign }).load(),
-    );
+    await volumes
+      .on(host.disk)
+      .use(location, undefined, (volume) =>
+        new RecordLog(transactionParticipant, volume.open(LOG), { foreign }).load(),
+      );
   return location;
 }
 
-export function logStorage(location: StoreLocation): CoreStorage<TransactionParticipant> {
-  return volumeStorage<TransactionParticipant>(volumes, location, undefined, (volume) => {
+export function logStorage(disk: Disk, location: StoreLocation): CoreStorage<TransactionParticipant> {
+  return volumeStorage<TransactionParticipant>(volumes.on(disk), location, undefined, (volume) => {
     const log = new RecordLog(transactionParticipant, volume.open(LOG), { foreign });
     return {
       load: () => log.load() as TransactionParticipant['Durable'],

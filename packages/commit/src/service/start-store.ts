@@ -1,13 +1,21 @@
 /** Starts the Raft groups of a transactional store, or attaches to them. */
-import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
+import type { System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { attach, start } from '@troupe/raft/service';
-import { type ClientOwner, cachedClient, clientHost, PLACEMENT_OPTIONS, pickPlacement } from '@troupe/service-kit';
+import { attach as attachGroup, start as startGroup } from '@troupe/raft/service';
+import {
+  attachService,
+  type ClientOwner,
+  mustBeInteger,
+  PLACEMENT_OPTIONS,
+  pickPlacement,
+  serviceName,
+  startService,
+} from '@troupe/service-kit';
 import { TransactionalGroup } from './definitions.ts';
 import { attachLog, type DeploymentOptions, deploy } from './deployment.ts';
 import { type GroupHandle, TransactionalStore } from './transactional-store.ts';
 
-/** The options of `attachStore`. They must equal those of `startStore`. */
+/** The options of `attach`. They must equal those of `start`. */
 export interface AttachStoreOptions {
   /** The name of the store, in the system and on disk. @default 'store' */
   readonly name?: string;
@@ -15,9 +23,10 @@ export interface AttachStoreOptions {
   readonly groups?: number;
 }
 
-/** The options of `startStore`. Each of the `nodes` or `processes` runs a member of every group. */
+/** The options of `start`. Each of the `nodes` or `processes` runs a member of every group. */
 export interface StartStoreOptions extends AttachStoreOptions, DeploymentOptions {}
 
+const PROTOCOL = 'transactions';
 const GROUPS_MAX = 64;
 
 /**
@@ -27,66 +36,90 @@ const GROUPS_MAX = 64;
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_COMMIT_FOREIGN_STORE, and the errors of `raft.start`
  * @example
  * ```ts
- * await using store = await commit.startStore(system, { nodes: ['n1', 'n2', 'n3'], storage: { directory: './data' } });
+ * await using store = await transactions.start(system, { nodes: ['n1', 'n2', 'n3'], storage: { directory: './data' } });
  * await store.put('alice', 100);
  * ```
  */
-export async function startStore(system: System, options: StartStoreOptions): Promise<TransactionalStore> {
-  const layout = layoutOf('commit.startStore', options, [...PLACEMENT_OPTIONS, 'storage']);
-  const groups = new Map<NodeId, GroupHandle>();
-  await using owned = new AsyncDisposableStack();
-  const log = await deploy(system, options, layout, owned, async (storageOf) => {
-    for (const group of namesOf(layout.groups)) {
-      const own = { cluster: `${layout.name}.${group}`, storage: storageOf(group, false) };
-      groups.set(
-        group,
-        owned.use(await start(system, { machine: TransactionalGroup, ...pickPlacement(options), ...own })),
-      );
-    }
-  });
-  return new TransactionalStore(clientHost(system), log, groups, owned.move());
+export function start(system: System, options: StartStoreOptions): Promise<TransactionalStore> {
+  return startGroups(system, options, false);
 }
 
 /**
- * Opens another handle to a running store, from the program or from an actor in any process. Closing it leaves the store
- * running. In an actor, pass `ctx` in each handler: the calls share one handle, which closes when the actor stops or
- * restarts.
+ * Opens another handle to a running store, from any thread or process. Closing it leaves the store running. In an actor
+ * or an entity, pass `ctx` in each handler: the calls share one handle, which closes with its owner.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_MEMBER_UNKNOWN if no store with this name and number of groups is running
  */
-export async function attachStore(owner: ClientOwner, options: AttachStoreOptions = {}): Promise<TransactionalStore> {
-  const host = clientHost(owner);
-  const layout = layoutOf('commit.attachStore', options, []);
-  const open = async (onClose: () => void): Promise<TransactionalStore> => {
-    await using owned = new AsyncDisposableStack();
-    owned.defer(onClose);
-    const log = await attachLog(owner, layout.name, owned);
-    const groups = new Map<NodeId, GroupHandle>();
-    for (const group of namesOf(layout.groups))
-      groups.set(
-        group,
-        owned.use(await attach(owner, { machine: TransactionalGroup, cluster: `${layout.name}.${group}` })),
-      );
-    return new TransactionalStore(host, log, groups, owned.move());
-  };
-  return await (owner instanceof System
-    ? open(() => {})
-    : cachedClient(host, `commit store ${JSON.stringify(layout)}`, open));
+export function attach(owner: ClientOwner, options: AttachStoreOptions = {}): Promise<TransactionalStore> {
+  return attachGroups(owner, options, false);
 }
 
-/** The names include the count, so that a handle with another count cannot route keys to the wrong groups. */
-const namesOf = (count: number): NodeId[] =>
-  Array.from({ length: count }, (_, index) => `group-${index + 1}-of-${count}` as NodeId);
+/**
+ * Starts a transactional store. In its calls, an aborted signal rejects with its own reason, and neither `timeout` nor
+ * `signal` interrupts a commit.
+ *
+ * @deprecated Use `start` in `troupe/transactions`.
+ */
+export function startStore(system: System, options: StartStoreOptions): Promise<TransactionalStore> {
+  return startGroups(system, options, true);
+}
+
+/**
+ * Opens another handle like that of `startStore`.
+ *
+ * @deprecated Use `attach` in `troupe/transactions`.
+ */
+export function attachStore(owner: ClientOwner, options: AttachStoreOptions = {}): Promise<TransactionalStore> {
+  return attachGroups(owner, options, true);
+}
+
+async function startGroups(system: System, options: StartStoreOptions, isLegacy: boolean): Promise<TransactionalStore> {
+  const caller = isLegacy ? 'commit.startStore' : 'transactions.start';
+  const { name, names } = layoutOf(caller, options, [...PLACEMENT_OPTIONS, 'storage']);
+  return await startService(system, { protocol: PROTOCOL, group: name }, async (lifetime) => {
+    const groups = new Map<NodeId, GroupHandle>();
+    const log = await deploy(system, lifetime, options, {
+      groups: names.length,
+      directories: names,
+      hasLocalPart: false,
+      missing: 'TROUPE_RAFT_STORE_MISSING',
+      async open(storageOf) {
+        for (const group of names) {
+          const own = { machine: TransactionalGroup, name: `${name}.${group}`, storage: storageOf(group, false) };
+          groups.set(group, lifetime.own(await startGroup(system, { ...own, ...pickPlacement(options) })));
+        }
+      },
+    });
+    return new TransactionalStore(lifetime, log, groups, isLegacy);
+  });
+}
+
+async function attachGroups(
+  owner: ClientOwner,
+  options: AttachStoreOptions,
+  isLegacy: boolean,
+): Promise<TransactionalStore> {
+  const { name, names } = layoutOf(isLegacy ? 'commit.attachStore' : 'transactions.attach', options, []);
+  const service = { protocol: PROTOCOL, group: name, variant: [names.length, isLegacy] };
+  return await attachService(owner, service, async (lifetime) => {
+    const log = await attachLog(owner, lifetime);
+    const groups = new Map<NodeId, GroupHandle>();
+    for (const group of names) {
+      const attaching = attachGroup(owner, { machine: TransactionalGroup, name: `${name}.${group}` });
+      groups.set(group, lifetime.ownAttached(await attaching));
+    }
+    return new TransactionalStore(lifetime, log, groups, isLegacy);
+  });
+}
 
 function layoutOf(
   caller: string,
   options: AttachStoreOptions,
   others: readonly string[],
-): Required<AttachStoreOptions> {
-  mustBeObject(`the options of ${caller}`, options);
-  mustHaveOnly(caller, options, ['name', 'groups', ...others]);
-  const { name = 'store', groups = 3 } = options;
-  if (!Number.isInteger(groups) || groups < 1 || groups > GROUPS_MAX)
-    throw optionInvalid('groups', `an integer from 1 to ${GROUPS_MAX}`, groups);
-  return { name, groups };
+): { name: string; names: NodeId[] } {
+  const name = serviceName(caller, options, ['groups', ...others], 'store');
+  const { groups = 3 } = options;
+  mustBeInteger('groups', groups, 1, GROUPS_MAX);
+  // The names include the count, so that a handle with another count cannot route keys to the wrong groups.
+  return { name, names: Array.from({ length: groups }, (_, index) => `group-${index + 1}-of-${groups}` as NodeId) };
 }

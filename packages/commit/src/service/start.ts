@@ -1,15 +1,19 @@
 /** Starts a decision log and participants, or attaches another coordinator to them. */
-import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
+import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import {
+  attachService,
   type ClientOwner,
-  cachedClient,
   clientHost,
   findMembers,
+  mustBeName,
   PLACEMENT_OPTIONS,
+  type StoreLocation,
+  serviceName,
   spawnMember,
+  startService,
 } from '@troupe/service-kit';
-import { Coordinator, RUN_DEFAULTS, type RunOptions, runOptionsOf } from './coordinator.ts';
+import { Coordinator, RUN_DEFAULTS, type RunDefaults, runOptionsOf } from './coordinator.ts';
 import { type ParticipantDefinition, participantDefinitions } from './define-participant.ts';
 import { attachLog, type DeploymentOptions, deploy } from './deployment.ts';
 import { groupOf, type ParticipantRef, type ParticipantStart } from './participant-runtime.ts';
@@ -25,7 +29,7 @@ export interface PlacedParticipant<Payload> {
 }
 
 /** The options of `attach`. */
-export interface AttachOptions extends RunOptions {
+export interface AttachOptions extends RunDefaults {
   /** The name of the service, in the system and in its logs. @default 'transactions' */
   readonly name?: string;
 }
@@ -39,7 +43,7 @@ export interface StartOptions<Payloads> extends AttachOptions, DeploymentOptions
 }
 
 const NAME_DEFAULT = 'transactions';
-const ATTACH_OPTIONS = ['name', ...Object.keys(RUN_DEFAULTS)];
+const ATTACH_OPTIONS = Object.keys(RUN_DEFAULTS);
 
 /**
  * Starts a decision log and participants, and returns a coordinator for them. Transactions that an earlier run left
@@ -61,34 +65,41 @@ const ATTACH_OPTIONS = ['name', ...Object.keys(RUN_DEFAULTS)];
  */
 export async function start<Payloads>(system: System, options: StartOptions<Payloads>): Promise<Coordinator<Payloads>> {
   const host = clientHost(system);
-  mustBeObject('the options of commit.start', options);
-  mustHaveOnly('commit.start', options, [...ATTACH_OPTIONS, ...PLACEMENT_OPTIONS, 'storage', 'participants']);
+  const known = [...ATTACH_OPTIONS, ...PLACEMENT_OPTIONS, 'storage', 'participants'];
+  const name = serviceName('commit.start', options, known, NAME_DEFAULT);
   mustBeObject('participants', options.participants);
-  const { name = NAME_DEFAULT } = options;
   const group = groupOf(name);
   const defaults = runOptionsOf(options, RUN_DEFAULTS);
   const all = Object.entries(options.participants).map(([self, given]) => placed(self, given, options));
-  const refs = new Map<NodeId, ParticipantRef>();
-  await using owned = new AsyncDisposableStack();
-  const log = await deploy(system, options, { name }, owned, async (storageOf) => {
-    for (const { self, definition, node = host.node, process } of all) {
-      if (process !== undefined && process !== host.process) continue;
-      const location = await prepareLog(host, group, self, storageOf(`participant-${self}`, true));
-      const argument: ParticipantStart = { group, options: { self, location } };
+  const local = all.filter(({ process }) => process === undefined || process === host.process);
+  return await startService(system, { protocol: 'commit', group: name }, async (lifetime) => {
+    const locations = new Map<NodeId, StoreLocation | null>();
+    const log = await deploy(system, lifetime, options, {
+      directories: all.map(({ self }) => directoryOf(self)),
+      hasLocalPart: local.length > 0,
+      missing: local.length > 0 ? 'TROUPE_COMMIT_STORE_MISSING' : 'TROUPE_RAFT_STORE_MISSING',
+      async open(storageOf) {
+        for (const { self } of local)
+          locations.set(self, await prepareLog(host, group, self, storageOf(directoryOf(self), true)));
+      },
+    });
+    // The log has rejected a process that lost its disk, whose participants would have forgotten their votes.
+    const refs = new Map<NodeId, ParticipantRef>();
+    for (const { self, definition, node = host.node, process } of local) {
+      const argument: ParticipantStart = { group, options: { self, location: locations.get(self) ?? null } };
       const where = { protocol: 'commit', node, isClustered: process !== undefined };
       // `spawnMember` is typed for cores, but reads only the group and the name.
-      const ref = await spawnMember(host, definition as never, argument as never, where);
-      owned.defer(() => (host.isEnded ? undefined : ref[Symbol.asyncDispose]()));
+      const ref = lifetime.own(await spawnMember(host, definition as never, argument as never, where));
+      host.runsUserCode(ref);
       refs.set(self, ref as unknown as ParticipantRef);
     }
+    return new Coordinator<Payloads>(lifetime, log, { group, listed: all.map(({ self }) => self), refs }, defaults);
   });
-  return new Coordinator(host, log, { group, listed: all.map(({ self }) => self), refs }, defaults, owned.move());
 }
 
 /**
- * Opens another coordinator for a running service, from the program or from an actor in any process. Closing it leaves
- * the service running. In an actor, pass `ctx` in each handler: the calls share one coordinator, which closes when the
- * actor stops or restarts.
+ * Opens another coordinator for a running service, from any thread or process. Closing it leaves the service running.
+ * In an actor or an entity, pass `ctx` in each handler: the calls share one coordinator, which closes with its owner.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_MEMBER_UNKNOWN if the service is not running
  */
@@ -96,22 +107,17 @@ export async function attach<Payloads = Record<string, unknown>>(
   owner: ClientOwner,
   options: AttachOptions = {},
 ): Promise<Coordinator<Payloads>> {
-  const host = clientHost(owner);
-  mustBeObject('the options of commit.attach', options);
-  mustHaveOnly('commit.attach', options, ATTACH_OPTIONS);
-  const { name = NAME_DEFAULT } = options;
+  const name = serviceName('commit.attach', options, ATTACH_OPTIONS, NAME_DEFAULT);
   const group = groupOf(name);
   const defaults = runOptionsOf(options, RUN_DEFAULTS);
-  const open = async (onClose: () => void): Promise<Coordinator<Payloads>> => {
-    await using owned = new AsyncDisposableStack();
-    owned.defer(onClose);
-    const log = await attachLog(owner, name, owned);
-    const refs = await findMembers<ParticipantRef>(host, { protocol: 'commit', group });
-    return new Coordinator(host, log, { group, listed: [], refs }, defaults, owned.move());
-  };
-  const key = `commit ${JSON.stringify([group, defaults])}`;
-  return await (owner instanceof System ? open(() => {}) : cachedClient(host, key, open));
+  return await attachService(owner, { protocol: 'commit', group: name, variant: defaults }, async (lifetime) => {
+    const log = await attachLog(owner, lifetime);
+    const refs = await findMembers<ParticipantRef>(lifetime.host, { protocol: 'commit', group });
+    return new Coordinator<Payloads>(lifetime, log, { group, listed: [], refs }, defaults);
+  });
 }
+
+const directoryOf = (participant: string): string => `participant-${participant}`;
 
 function placed(
   name: string,
@@ -127,6 +133,7 @@ function placed(
   if (!participantDefinitions.has(place?.definition))
     throw optionInvalid(option, 'the result of defineParticipant, or { definition, node, process }', given);
   mustHaveOnly(option, place, ['definition', 'node', 'process']);
+  if (place.node !== undefined) mustBeName(`${option}.node`, place.node);
   if (processes === undefined ? place.process !== undefined : typeof place.process !== 'string')
     throw optionInvalid(`${option}.process`, "a process name if, and only if, 'processes' is given", place.process);
   return { ...place, self: name as NodeId };

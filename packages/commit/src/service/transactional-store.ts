@@ -1,7 +1,14 @@
 import { optionInvalid } from '@troupe/actors';
 import { type NodeId, ticks } from '@troupe/protocol';
+import type { RaftStatus } from '@troupe/raft';
 import type { RaftHandle } from '@troupe/raft/service';
-import { type ClientHost, checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import {
+  type ClientHost,
+  checkRequestOptions,
+  type Lifetime,
+  type RequestOptions,
+  TIMEOUT_DEFAULT,
+} from '@troupe/service-kit';
 import { KEY_VALUE_DEFAULTS, plainCopy } from '@troupe/state-machine';
 import {
   CONFLICT,
@@ -10,10 +17,11 @@ import {
   type StoreAnswer,
   type StoreQuery,
   TransactionBuffer,
+  type TransactionId,
   type Versioned,
 } from '../index.ts';
 import { mustBePlain } from './coordinator.ts';
-import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
+import { CALL_MILLISECONDS, CANCELLED, CoordinatorClient, failureOf } from './coordinator-client.ts';
 import type { Log } from './deployment.ts';
 import { commitError } from './errors.ts';
 
@@ -28,8 +36,15 @@ export interface Transaction {
   delete(key: string): void;
 }
 
+/** The status of one member of a store: that of its member of the decision log, and of each group by name. */
+export interface StoreStatus extends RaftStatus {
+  readonly groups: ReadonlyMap<string, RaftStatus | Error>;
+}
+
 /** How long groups may take to vote. The locks of a crashed coordinator are released after about this time. */
 const VOTE_TICKS = ticks(2_000);
+/** A commit that begins just before the timeout still gets this long, so that it rarely ends with an unknown outcome. */
+const COMMIT_MILLISECONDS_MIN = 250;
 const BACKOFF_MILLISECONDS_MAX = 256;
 /** Well below the size limit of a Raft command, although a character may take three bytes. */
 const PART_BYTES_MAX = 1 << 21;
@@ -37,26 +52,28 @@ const { keyLengthMax, valueBytesMax } = KEY_VALUE_DEFAULTS;
 
 const copyOf = (value: unknown): unknown => plainCopy(value)?.copy;
 
-/** A key-value store over several Raft groups, with strictly serializable transactions. `startStore` returns one. */
-export class TransactionalStore extends CoordinatorClient {
+/** A key-value store over several Raft groups, with strictly serializable transactions. `start` and `attach` return one. */
+export class TransactionalStore extends CoordinatorClient<StoreStatus> {
   readonly #host: ClientHost;
   readonly #groups: ReadonlyMap<NodeId, GroupHandle>;
   readonly #names: readonly NodeId[];
+  readonly #isLegacy: boolean;
 
-  /** @internal */
-  constructor(host: ClientHost, log: Log, groups: ReadonlyMap<NodeId, GroupHandle>, owned: AsyncDisposableStack) {
+  /** @internal With `isLegacy`, an aborted signal rejects with its own reason, and nothing interrupts a commit. */
+  constructor(lifetime: Lifetime, log: Log, groups: ReadonlyMap<NodeId, GroupHandle>, isLegacy: boolean) {
     const options = { timeout: CALL_MILLISECONDS };
-    super(host, log, (name, request) => (groups.get(name) as GroupHandle).propose(request, options), owned);
-    this.#host = host;
+    super(lifetime, log, (name, request) => (groups.get(name) as GroupHandle).propose(request, options));
+    this.#host = lifetime.host;
+    this.#isLegacy = isLegacy;
     this.#groups = groups;
     this.#names = [...groups.keys()];
   }
 
   /**
    * Runs `work` as one transaction and returns its result. After a conflict, `work` runs again, so it must have no other
-   * effects. If it throws, nothing is written. `timeout` and `signal` end the retries, but not a commit in progress.
+   * effects. If it throws, nothing is written.
    *
-   * @throws (rejects) the error of `work`, the reason of `signal`, TROUPE_COMMIT_CONFLICT, TROUPE_COMMIT_ABORTED,
+   * @throws (rejects) the error of `work`, TROUPE_COMMIT_CONFLICT, TROUPE_COMMIT_ABORTED,
    * TROUPE_COMMIT_OUTCOME_UNKNOWN, TROUPE_COMMIT_VALUE_INVALID, TROUPE_COMMIT_CLOSED, TROUPE_OPTION_INVALID, and the errors
    * of a Raft handle's `read`. Only after TROUPE_COMMIT_OUTCOME_UNKNOWN can the transaction have taken effect.
    * @example
@@ -74,7 +91,7 @@ export class TransactionalStore extends CoordinatorClient {
     const deadline = this.#host.now() + timeout;
     for (let attempts = 1; ; attempts++) {
       this.mustBeOpen();
-      signal?.throwIfAborted();
+      if (signal?.aborted === true) throw this.#isLegacy ? signal.reason : failureOf(CANCELLED);
       const buffer = new TransactionBuffer(this.#names);
       const outcome = await this.#attempt(work, buffer, options);
       let failure: Error | undefined;
@@ -87,9 +104,14 @@ export class TransactionalStore extends CoordinatorClient {
       } else {
         const parts = buffer.parts();
         for (const [name, part] of parts) mustBePlain(`The transaction's part in ${name}`, part, PART_BYTES_MAX);
-        const reply = await this.submit({ protocol: 'two-phase', parts, timeoutTicks: VOTE_TICKS });
+        const limits = this.#isLegacy
+          ? {}
+          : { ...options, timeout: Math.max(COMMIT_MILLISECONDS_MIN, deadline - this.#host.now()) };
+        const reply = await this.submit({ protocol: 'two-phase', parts, timeoutTicks: VOTE_TICKS }, limits);
         if (reply.outcome === 'commit' && reply.split.length === 0) return outcome.result;
         const { cause } = reply;
+        if (cause?.kind === 'cancelled')
+          throw options.signal?.aborted === true ? failureOf(reply) : timedOut(reply.id, timeout);
         if (cause?.reason !== CONFLICT) failure = failureOf(reply);
         if (failure !== undefined && (cause === null || cause.kind === 'vote')) throw failure;
       }
@@ -107,6 +129,20 @@ export class TransactionalStore extends CoordinatorClient {
   /** Writes one key in a transaction of its own. */
   put(key: string, value: unknown, options?: RequestOptions): Promise<void> {
     return this.transaction((transaction) => transaction.put(key, value), options);
+  }
+
+  /** Returns the status of each member, or the error from asking it. */
+  async status(options?: RequestOptions): Promise<ReadonlyMap<NodeId, StoreStatus | Error>> {
+    const { log } = this;
+    const [members, groups] = await Promise.all([
+      log.status(options),
+      Promise.all(this.#names.map(async (name) => [name, await this.#group(name).status(options)] as const)),
+    ]);
+    const groupsOf = (id: NodeId) =>
+      new Map(groups.map(([name, statuses]) => [name, statuses.get(id) ?? new Error(`${id} does not run ${name}.`)]));
+    return new Map(
+      [...members].map(([id, status]) => [id, status instanceof Error ? status : { ...status, groups: groupsOf(id) }]),
+    );
   }
 
   async #attempt<T>(
@@ -162,6 +198,16 @@ export class TransactionalStore extends CoordinatorClient {
   #group(name: NodeId): GroupHandle {
     return this.#groups.get(name) as GroupHandle;
   }
+}
+
+function timedOut(id: TransactionId | null, timeout: number): Error {
+  const message = `The transaction was aborted: it did not commit within ${timeout} ms. Retry it, or raise its timeout.`;
+  return commitError(
+    'TROUPE_COMMIT_ABORTED',
+    message,
+    { id, cause: 'timeout', participant: null, reason: null },
+    'timeout',
+  );
 }
 
 function conflict(attempts: number): Error {

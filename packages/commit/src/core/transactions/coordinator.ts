@@ -35,9 +35,14 @@ export interface RunRequest {
   readonly timeoutTicks: Ticks;
 }
 
+/** Makes a coordinator answer an earlier request now. It aborts the transaction if votes are still missing. */
+export interface CancelRequest {
+  readonly cancel: RequestId;
+}
+
 /** Why a transaction aborted. `participant` is null unless one voted no or did not vote. */
 export interface AbortCause {
-  readonly kind: 'vote' | 'timeout' | 'log-unavailable' | 'overloaded' | 'recovery';
+  readonly kind: 'vote' | 'timeout' | 'log-unavailable' | 'overloaded' | 'recovery' | 'cancelled';
   readonly participant: NodeId | null;
   readonly reason: string | null;
 }
@@ -91,7 +96,7 @@ export type TransactionCoordinator = Shape<{
   State: CoordinatorState;
   Message: CoordinatorCall | DecisionResult | DecisionAnswer | ParticipantReply;
   Timer: 'tick' | 'scan';
-  Request: RunRequest;
+  Request: RunRequest | CancelRequest;
   Reply: RunReply;
   Indication:
     | { readonly kind: 'recovering'; readonly id: TransactionId }
@@ -124,8 +129,10 @@ export const transactionCoordinator: Core<TransactionCoordinator> = {
   }),
   step(state, event, out) {
     state.now = event.now;
-    if (event.kind === 'request') onRun(state, event.id, event.request, out);
-    else if (event.kind === 'message') onMessage(state, event.from, event.message, out);
+    if (event.kind === 'request') {
+      if ('cancel' in event.request) onCancel(state, event.request.cancel, out);
+      else onRun(state, event.id, event.request, out);
+    } else if (event.kind === 'message') onMessage(state, event.from, event.message, out);
     else if (event.kind === 'timeout' && event.timer === 'tick') onTick(state, out);
     else {
       out.send(state.log, { kind: 'scan' });
@@ -143,6 +150,18 @@ function onRun(state: State, caller: RequestId | null, { protocol, parts, timeou
   if (state.beginning.size + state.running.size >= RUNNING_MAX) return reject(state, transaction, 'overloaded', out);
   state.beginning.set(caller, transaction);
   enter(state, transaction, 'beginning', out);
+}
+
+function onCancel(state: State, caller: RequestId, out: Out): void {
+  const beginning = state.beginning.get(caller);
+  if (beginning !== undefined) return reject(state, beginning, 'cancelled', out);
+  const transaction = state.running.values().find((one) => one.caller === caller);
+  if (transaction === undefined) return out.ignore('the cancellation of an answered request');
+  if (transaction.phase === 'preparing') {
+    transaction.cause = causeOf('cancelled');
+    propose(state, transaction, 'abort', out);
+  }
+  reply(transaction, out);
 }
 
 function track(
