@@ -61,7 +61,14 @@ describe('a step of CI', () => {
 
 describe('the steps of CI', () => {
   it('are every check, the tests, the packages, and every benchmark suite', () => {
-    const names = listSteps().map((step) => step.name);
+    const steps = listSteps();
+    const names = steps.map((step) => step.name);
+    // A time limit would make the seeds that run depend on the machine.
+    expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);
+    expect(names).toContain('troupe sim commit --seeds 1000 --strict');
+    expect(steps.find(({ name }) => name === 'benchmark: local')?.command.join(' ')).toContain(
+      'local --workload ping-pong --subject troupe --quick',
+    );
     expect(names).toEqual(expect.arrayContaining(['verify: types', 'verify: layering', 'verify: hygiene', 'tests']));
     expect(names).toEqual(expect.arrayContaining(['benchmark: local', 'benchmark: threads', 'benchmark: codec']));
     expect(new Set(names).size).toBe(names.length);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
 import { ROOT, readJson } from '../workspace.ts';
+import { seedOptions } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
@@ -51,6 +52,9 @@ function buildStep(): Step {
 /** The time limit of `npm start` on two CPU cores. */
 const MAIN_JOB_SECONDS = 60;
 
+/** Options that shorten an example. */
+const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = { shop: ['--orders', '2000'] };
+
 function exampleSteps(): Step[] {
   const folder = join(ROOT, 'examples');
   const examples = readdirSync(folder).filter((name) => existsSync(join(folder, name, 'main.ts')));
@@ -59,7 +63,7 @@ function exampleSteps(): Step[] {
     // Run through `npm start`, so that the README's command is tested too.
     ...(name === 'index-words'
       ? { command: ['npm', 'start'], timeoutSeconds: MAIN_JOB_SECONDS }
-      : { command: ['node', `examples/${name}/main.ts`], timeoutSeconds: 240 }),
+      : { command: ['node', `examples/${name}/main.ts`, ...(EXAMPLE_OPTIONS[name] ?? [])], timeoutSeconds: 240 }),
   }));
 }
 
@@ -73,33 +77,33 @@ function simulationSteps(): Step[] {
       readonly protocols: readonly { name: string; explorable: boolean }[];
     };
     return protocols.flatMap(({ name, explorable }) => [
-      troupeStep('sim', name, '--seeds', '1000', '--seconds', '5'),
+      troupeStep('sim', name, ...seedOptions(name)),
       ...(explorable ? [troupeStep('explore', name)] : []),
     ]);
   });
-  return [...packaged, ...files.sort().map((file) => troupeStep('sim', file, '--seeds', '200'))];
+  return [...packaged, ...files.sort().map((file) => troupeStep('sim', file, ...seedOptions(file)))];
 }
 
 function troupeStep(...args: readonly string[]): Step {
-  return { name: `troupe ${args.join(' ')}`, command: ['npx', 'troupe', ...args], timeoutSeconds: 240 };
+  // The listing already runs through npx, which is slow to start.
+  return {
+    name: `troupe ${args.join(' ')}`,
+    command: ['node', 'node_modules/.bin/troupe', ...args],
+    timeoutSeconds: 240,
+  };
 }
 
-/** Runs every workload with Troupe, and the first workload of each suite with the peers as well. */
+/** Runs the first workload of each suite, without peers. `npm run bench -- --quick` runs them all. */
 function benchmarkSteps(): Step[] {
-  const bench = (name: string, ...args: readonly string[]): Step => ({
-    name: `benchmark: ${name}`,
-    command: ['npm', 'run', 'bench', '--', ...args, '--quick', '--json', `${REPORTS}/bench-${name}.json`],
-    timeoutSeconds: 240,
-  });
   return listedSteps('benchmarks', ['node', 'benchmarks/run.ts', '--list'], (listed) =>
-    [...listed.matchAll(/^suite (\S+)\n {2}([^:]+):.*\n +(.*)/gm)].flatMap(
-      ([, suite = '', first = '', subjects = '']) => {
-        const peers = subjects.split(', ').filter((subject) => !subject.startsWith('troupe'));
-        const withPeers = ['--workload', first, ...peers.flatMap((peer) => ['--subject', peer])];
-        const own = bench(suite, suite, '--subject', 'troupe');
-        return peers.length === 0 ? [own] : [own, bench(`${suite}-peers`, suite, ...withPeers)];
-      },
-    ),
+    [...listed.matchAll(/^suite (\S+)\n {2}([^:]+):/gm)].map(([, suite = '', workload = '']) => {
+      const selection = [suite, '--workload', workload, '--subject', 'troupe', '--quick'];
+      return {
+        name: `benchmark: ${suite}`,
+        command: ['npm', 'run', 'bench', '--', ...selection, '--json', `${REPORTS}/bench-${suite}.json`],
+        timeoutSeconds: 240,
+      };
+    }),
   );
 }
 

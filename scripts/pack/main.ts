@@ -1,12 +1,14 @@
 /**
- * `npm run pack` writes these tarballs, and checks each with publint and are-the-types-wrong:
- * - `dist/troupe-VERSION.tgz` is self-contained. `npm run test:toolchains` installs and runs it.
+ * `npm run pack` writes these tarballs:
+ * - `dist/troupe-VERSION.tgz` is self-contained, and users install it. It is checked with publint and
+ *   are-the-types-wrong. `npm run test:toolchains` installs and runs it.
  * - `dist/tarballs` holds the separate packages, which are installed together in a test project. There, `troupe` is
  *   only a facade. The self-contained tarball must stay out of that directory, or `npm install *.tgz` could install two
- *   copies of every package.
+ *   copies of every package. `--lint-all` checks each of them with the two linters too.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { parseArgs } from 'node:util';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { runTool } from '../run-tool.ts';
@@ -19,6 +21,7 @@ import { FACADE } from './standalone.ts';
 const DIST = join(ROOT, 'dist');
 const TARBALLS = join(DIST, 'tarballs');
 
+const { values } = parseArgs({ options: { 'lint-all': { type: 'boolean' } } });
 const problems: string[] = [];
 const tarballs: string[] = [];
 const { separate, standalone } = await build();
@@ -43,6 +46,7 @@ async function pack(staged: Staged, folder: string, name?: string): Promise<stri
   const tarball = join(folder, name ?? basename(packed));
   renameSync(packed, tarball);
   console.log(`packed ${basename(tarball)}: ${staged.files.length} files`);
+  if (staged !== standalone && values['lint-all'] !== true) return tarball;
   problems.push(...(await lint(staged.folder, tarball)));
   const typesAreRight = await runTool(['attw', tarball, '--profile', 'esm-only', '--quiet']);
   if (!typesAreRight) problems.push(`are-the-types-wrong found problems: attw ${tarball}`);

@@ -1,0 +1,34 @@
+/**
+ * The seeds that CI runs. Each count takes about five seconds of CPU time, and reaches every `sometimes` condition.
+ * Seed 0 takes up to 20 seconds more, because it also compares every state of two runs. A change to a simulation
+ * changes the course of its seeds. If `--strict` then fails, raise the count or make the condition more likely.
+ */
+const SEEDS: Readonly<Record<string, number>> = {
+  broadcast: 400,
+  cluster: 250,
+  commit: 1_000,
+  dht: 80,
+  entity: 50,
+  lock: 160,
+  membership: 300,
+  paxos: 200,
+  'paxos-single': 1_000,
+  pbft: 160,
+  raft: 40,
+  saga: 400,
+  snapshot: 400,
+  'three-phase-commit': 1_000,
+  transaction: 250,
+  'transaction-three-phase': 150,
+  'examples/checkpoint/simulation.ts': 50,
+};
+
+const PACKAGED_SEEDS_DEFAULT = 20;
+const EXAMPLE_SEEDS_DEFAULT = 200;
+
+/** Returns the options of `troupe sim` for a packaged simulation or the path of an example's. */
+export function seedOptions(simulation: string): string[] {
+  const seeds =
+    SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
+  return ['--seeds', String(seeds), '--strict'];
+}
