@@ -1,6 +1,6 @@
 /** Stands in for a web server that keeps its users' sessions in the store. */
 import { defineActor } from 'troupe';
-import { connect } from 'troupe/dht';
+import { attach } from 'troupe/dht';
 import { isTroupeError } from 'troupe/protocol';
 
 export interface Session {
@@ -14,7 +14,7 @@ export const WebServer = defineActor(import.meta, 'WebServer', {
   on: {
     /** Saves the sessions and returns, for each, whether the store acknowledged it. */
     async save(_state, sessions: readonly Session[], ctx) {
-      const store = await connect<Session>(ctx, { name: 'sessions' });
+      const store = await attach<Session>(ctx, { name: 'sessions' });
       const saved = sessions.map((session) =>
         store.put(session.user, session).then(
           () => true,

@@ -1,11 +1,11 @@
-import { connect, start } from 'troupe/cache';
+import { attach, start } from 'troupe/cache';
 import { VALUE_LENGTH_MAX } from 'troupe/dht';
 import { describe, expect, it } from 'vitest';
 import { CacheClient } from './fixtures/clients.ts';
 import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
 
-const THREE = { nodes: ['n1', 'n2', 'n3'], rebalance: false } as const;
-const ONE = { nodes: ['n1'], rebalance: false } as const;
+const THREE = { nodes: ['n1', 'n2', 'n3'] } as const;
+const ONE = { nodes: ['n1'] } as const;
 
 describe('a cache', () => {
   it('expires entries at their TTL, frees them, and counts hits and misses', () =>
@@ -77,13 +77,13 @@ describe('a cache', () => {
 
   it('rejects bad input', () =>
     simulate(3, async (system) => {
-      expect(await codeOf(connect(system))).toBe('TROUPE_DHT_NOT_RUNNING');
+      expect(await codeOf(attach(system))).toBe('TROUPE_DHT_NOT_RUNNING');
       for (const options of [
         { ttl: 0 },
         { maxEntries: 2 },
         { maxEntries: 1e9 },
         { near: { size: 1 } },
-        { storage: 'memory' },
+        { storage: { directory: 'cache' } },
       ]) {
         expect(await codeOf(start(system, { ...THREE, ...(options as object) }))).toBe('TROUPE_OPTION_INVALID');
       }

@@ -2,7 +2,7 @@ import { type DhtHandle, type PartitionStrategy, type RebalanceProgress, start }
 import { describe, expect, it } from 'vitest';
 import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
 
-const SMALL = { nodes: ['n1', 'n2', 'n3'], partitions: 16, rebalance: false } as const;
+const SMALL = { nodes: ['n1', 'n2', 'n3'], partitions: 16 } as const;
 const FIVE = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const KEYS = keysOf(200);
 

@@ -1,10 +1,10 @@
 import { move, type System } from 'troupe';
-import { connect, KEY_LENGTH_MAX, type OrSet, orSet, pnCounter, start, VALUE_LENGTH_MAX } from 'troupe/dht';
+import { attach, KEY_LENGTH_MAX, type OrSet, orSet, pnCounter, start, VALUE_LENGTH_MAX } from 'troupe/dht';
 import { describe, expect, it } from 'vitest';
 import { StoreClient } from './fixtures/clients.ts';
 import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
 
-const SMALL = { nodes: ['n1', 'n2', 'n3'], partitions: 16, rebalance: false } as const;
+const SMALL = { nodes: ['n1', 'n2', 'n3'], partitions: 16 } as const;
 
 const clientsOn = (system: System) =>
   Promise.all(SMALL.nodes.map((node) => system.spawn(StoreClient, undefined, { node })));
@@ -70,9 +70,9 @@ describe('a store', () => {
         ['TROUPE_VALUE_REFUSED', store.put('key', { callback() {} })],
         ['TROUPE_OPTION_INVALID', store.put('key', 1, { ttl: 5 } as never)],
         ['TROUPE_OPTION_INVALID', store.get('key', { timeout: -1 })],
-        ['TROUPE_OPTION_INVALID', connect(system, { merge: (a) => a })],
+        ['TROUPE_OPTION_INVALID', attach(system, { merge: (a) => a })],
         ['TROUPE_DHT_ABANDONED', store.put('key', 1, { signal: AbortSignal.abort() })],
-        ['TROUPE_DHT_NOT_RUNNING', connect(system, { name: 'other' })],
+        ['TROUPE_DHT_NOT_RUNNING', attach(system, { name: 'other' })],
       ];
       expect(await Promise.all(rejected.map(([, promise]) => codeOf(promise)))).toEqual(rejected.map(([code]) => code));
       expect(await store.get('key')).toBe('kept');

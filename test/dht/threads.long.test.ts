@@ -6,6 +6,7 @@ import { createSystem, type System } from 'troupe';
 import { start as startCache } from 'troupe/cache';
 import { type DhtHandle, start } from 'troupe/dht';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { LateWriter } from './fixtures/clients.ts';
 import { codeOf, keysOf } from './fixtures/simulate.ts';
 
 const KEYS = [...keysOf(100), '', '__proto__', '\ud800', '!strong'];
@@ -93,6 +94,18 @@ it("rejects another store's files and changes nothing", async () => {
 
   await using store = await start(system, ours);
   expect(await store.get('owner')).toBe(ours.storage.directory);
+});
+
+it('serves an older actor until that actor has stopped in a drain', async () => {
+  const options = optionsIn('drained');
+  await using draining = await createSystem({ nodes: 1, logLevel: 'fatal' });
+  const writer = await draining.spawn(LateWriter, undefined, { node: 'n1' });
+  await start(draining, options);
+  await startCache(draining, { nodes: ['n1'] });
+  writer.tell.write('queued');
+  expect(await draining.drain({ timeout: 60_000 })).toMatchObject({ isComplete: true });
+  await using store = await start(system, options);
+  expect(await Promise.all(['queued', 'stopped', '!stopped'].map((key) => store.get(key)))).toEqual([1, 1, 1]);
 });
 
 it('transfers no faster than bytesPerSecond', async () => {

@@ -81,7 +81,7 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
     }));
     await members.start('a', 'b', 'c');
     await using system = await createSystem({ cluster: nats(settings('dht', 'client')), logLevel: 'fatal' });
-    const store = await dht.connect<number>(system);
+    const store = await dht.attach<number>(system);
     const keys = ['strong', ...Array.from({ length: 50 }, (_, n) => `k${n}`)];
     const putAll = (value: number) => eventually(() => Promise.all(keys.map((key) => store.put(key, value))));
     const settled = (ids: string[]) =>

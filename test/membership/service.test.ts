@@ -133,12 +133,55 @@ describe('a cluster', () => {
     }));
 });
 
+describe('a handle', () => {
+  it(
+    'is found by name or by cluster, and reports the view of each member',
+    withCluster({ name: 'web', storage: 'memory' }, async (cluster, system, world) => {
+      await expect(attach(system)).rejects.toMatchObject({ kind: 'not-running' });
+      expect(await attach(system, { cluster: 'web' })).toBe(await attach(system, { cluster: 'web' }));
+      const [first, second] = [await attach(system, { name: 'web' }), await attach(system, { name: 'web' })];
+      await first.close();
+      await expect(first.status()).rejects.toMatchObject({ kind: 'closed' });
+      world.pause('n3', 5_000);
+      expect([cluster.name, Object.fromEntries(await second.status())]).toMatchObject([
+        'web',
+        { n1: { serving: true }, n2: { serving: true }, n3: expect.any(Error) },
+      ]);
+    }),
+  );
+
+  it(
+    'reports an unknown outcome only for a change that has begun',
+    withCluster({}, async (cluster, _system, world) => {
+      const signal = AbortSignal.abort();
+      world.pause('n3', 2_000);
+      const calls: [() => Promise<unknown>, string][] = [
+        [() => cluster.join('extra', { node: 'n1', signal }), 'cancelled'],
+        [() => cluster.leave('n2', { signal }), 'cancelled'],
+        [() => cluster.remove('n2', { signal }), 'cancelled'],
+        [() => cluster.call(() => 1, { signal }), 'cancelled'],
+        [() => cluster.until(() => false, { timeout: 0 }), 'timeout'],
+        [() => cluster.update('n2', {}, { timeout: '7' as never }), 'invalid'],
+        [() => cluster.update('n3', { role: 'late' }, { timeout: 50 }), 'outcome-unknown'],
+        [() => cluster.join('slow', { node: 'n3', timeout: 50 }), 'outcome-unknown'],
+        [() => cluster.call(() => world.sleep(100), { timeout: 50 }), 'outcome-unknown'],
+      ];
+      for (const [call, kind] of calls) await expect(call()).rejects.toMatchObject({ kind });
+      await cluster.until(() => cluster.holder('late') !== undefined && cluster.member('slow')?.status === 'active');
+      expect([cluster.member('extra'), cluster.member('n2')?.status]).toEqual([undefined, 'active']);
+    }),
+  );
+});
+
 describe('bad input', () => {
   it.each<[string, unknown, string]>([
     ['a repeated id', { nodes: ['n1', 'n1'] }, 'TROUPE_MEMBERSHIP_DUPLICATE_MEMBER'],
     ['no members', { nodes: [] }, 'TROUPE_CORE_OPTIONS'],
     ['no nodes option', {}, 'TROUPE_OPTION_INVALID'],
     ['a misspelled option', { nodes, probeIntervall: 5 }, 'TROUPE_OPTION_INVALID'],
+    ['a directory', { nodes, storage: { directory: 'data' } }, 'TROUPE_OPTION_INVALID'],
+    ['a null setting', { nodes, probeInterval: null }, 'TROUPE_OPTION_INVALID'],
+    ['an aborted signal', { nodes, signal: AbortSignal.abort() }, 'TROUPE_MEMBERSHIP_CANCELLED'],
     ['an unknown node', { nodes: ['n1', 'n9'] }, 'TROUPE_NODE_UNKNOWN'],
     ['an unknown resolver', { nodes, resolver: 'majority' }, 'TROUPE_CORE_OPTIONS'],
     ['an unreachable quorum', { nodes, resolver: { strategy: 'static-quorum', size: 4 } }, 'TROUPE_OPTION_INVALID'],

@@ -6,7 +6,7 @@ import { Inventory, type Product } from './inventory.ts';
 
 /** Returns a product, or null. Its stock may be out of date, so only a reservation can promise an item. */
 export async function findProduct(ctx: Context, sku: string): Promise<Product | null> {
-  const products = await cache.connect<Product | null>(ctx);
+  const products = await cache.attach<Product | null>(ctx);
   const load = async (): Promise<Product | null> => {
     const inventory = await raft.attach(ctx, { machine: Inventory });
     return (await inventory.read({ sku })).products.get(sku) ?? null;
@@ -16,5 +16,5 @@ export async function findProduct(ctx: Context, sku: string): Promise<Product | 
 
 /** Makes the next `findProduct` read the inventory. */
 export async function invalidateProduct(ctx: Context, sku: string): Promise<void> {
-  await (await cache.connect(ctx)).delete(sku);
+  await (await cache.attach(ctx)).delete(sku);
 }

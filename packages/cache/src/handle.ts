@@ -1,27 +1,34 @@
 /** The operations of a cache. */
-import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { optionInvalid } from '@troupe/actors';
 import { checkOperation, errorOf, type Value } from '@troupe/dht';
-import type { Connection } from '@troupe/dht/connection';
-import { decodeValue, encodeValue, listKeys } from '@troupe/dht/connection';
+import {
+  type Call,
+  type Connection,
+  decodeValue,
+  encodeValue,
+  type HandleCalls,
+  listKeys,
+} from '@troupe/dht/connection';
+import { isTroupeError } from '@troupe/protocol';
+import { checkRequestOptions, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
+import type { CacheClient, Loaded } from './client.ts';
 import { packEntry, payloadOf, unexpired } from './entry.ts';
-import { NearCache } from './near-cache.ts';
+import type { NearCache } from './near-cache.ts';
 import { matcherOf, type Pattern, prefixOf } from './pattern.ts';
-import { type CacheSettings, invalidationTopic } from './settings.ts';
+import type { CacheSettings } from './settings.ts';
 import { type CacheStats, type Command, emptyStats } from './shard.ts';
 import { SHARD_ASK, type ShardClient } from './shard-client.ts';
 
-/** The options of `set` and `getOrLoad`. */
-export interface EntryOptions {
+/** The options of `set` and `getOrLoad`. Without `timeout`, the cache's own timeouts bound the wait, except for a loader. */
+export interface EntryOptions extends RequestOptions {
   /** The lifetime of the entry in milliseconds, or Infinity. @default the cache's `ttl` */
   readonly ttl?: number;
 }
 
-/** The result of a load. It is not current if the key was written or invalidated during the load. */
-interface Loaded {
-  readonly entry: Value | undefined;
-  readonly isCurrent: boolean;
-}
-
+const ENTRY_OPTIONS = ['ttl'];
+const NO_OPTIONS: EntryOptions = {};
+/** The result of a load whose caller stopped waiting before it began. Another caller takes over. */
+const NOT_LOADED: Loaded = { entry: undefined, isCurrent: false };
 /** While another client loads a key, the pause between requests doubles up to this many milliseconds. */
 const POLL_DELAY_MAX = 50;
 
@@ -29,31 +36,29 @@ const POLL_DELAY_MAX = 50;
  * Reads and writes a cache. Every read returns a new copy of the value. Methods reject with the errors of the
  * underlying store, such as TROUPE_DHT_TOO_LARGE, TROUPE_DHT_UNAVAILABLE and TROUPE_DHT_NOT_RUNNING.
  */
-export class CacheHandle<V = unknown> {
+export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, CacheStats | Error>> {
+  readonly #calls: HandleCalls;
   readonly #store: Connection;
   readonly #settings: CacheSettings;
   readonly #shards: ShardClient;
   readonly #near: NearCache | undefined;
-  readonly #loads = new Map<string, Promise<Loaded>>();
+  readonly #loads: Map<string, Promise<Loaded>>;
 
   /** @internal */
-  constructor(store: Connection, settings: CacheSettings, shards: ShardClient) {
+  constructor(calls: HandleCalls, { store, settings, shards, near, loads }: CacheClient) {
+    super(calls.lifetime);
+    this.#calls = calls;
     this.#store = store;
     this.#settings = settings;
     this.#shards = shards;
-    store.onClose(() => shards.reportReads());
-    if (settings.near === undefined) return;
-    const near = new NearCache(settings.near);
     this.#near = near;
-    const invalidate = (keys: readonly string[]): void => {
-      for (const key of keys) near.invalidate(key);
-    };
-    store.onClose(store.host.subscribe(invalidationTopic(settings.name), invalidate));
+    this.#loads = loads;
   }
 
   /** Returns the value of a key, or `undefined` if it is absent or has expired. */
-  async get(key: string): Promise<V | undefined> {
-    this.#store.mustBeOpen();
+  async get(key: string, options?: RequestOptions): Promise<V | undefined> {
+    if (options !== undefined) return await this.#calls.limited('cache.get', options, () => this.get(key));
+    this.#calls.mustBeOpen();
     const near = this.#near;
     const now = this.#store.host.now();
     const copy = near?.get(key, now);
@@ -67,20 +72,22 @@ export class CacheHandle<V = unknown> {
    *
    * @throws (rejects) TROUPE_VALUE_REFUSED if the value could not be read back equal
    */
-  async set(key: string, value: V, options: EntryOptions = {}): Promise<void> {
-    await this.#write({ kind: 'set', key, entry: this.#entryOf(key, value, this.#ttlOf(options)) });
+  async set(key: string, value: V, options: EntryOptions = NO_OPTIONS): Promise<void> {
+    const entry = this.#entryOf(key, value, this.#ttlOf('cache.set', options));
+    await this.#change('cache.set', { kind: 'set', key, entry }, options, ENTRY_OPTIONS);
   }
 
   /** Removes a key. A load of the key that is in progress will not be stored. */
-  async delete(key: string): Promise<void> {
+  async delete(key: string, options: RequestOptions = NO_OPTIONS): Promise<void> {
     const problem = checkOperation(this.#store.client.ring.layout, { kind: 'delete', key });
     if (problem !== undefined) throw errorOf(problem);
-    await this.#write({ kind: 'delete', key });
+    await this.#change('cache.delete', { kind: 'delete', key }, options);
   }
 
   /**
    * Returns the cached value, or calls `load` and caches its result. Of all concurrent callers on all nodes, one loads
-   * and the others wait for its value. A result of `undefined` is not cached.
+   * and the others wait for its value. A result of `undefined` is not cached. `timeout` and `signal` end the
+   * wait, but a loader that has been called continues, and its result is cached.
    *
    * @throws (rejects) the error that `load` throws
    * @example
@@ -89,19 +96,24 @@ export class CacheHandle<V = unknown> {
   async getOrLoad<L extends V | undefined>(
     key: string,
     load: (key: string) => L | PromiseLike<L>,
-    options: EntryOptions = {},
+    options: EntryOptions = NO_OPTIONS,
   ): Promise<V | L> {
     if (typeof load !== 'function') throw optionInvalid('the loader', 'a function', load);
-    const ttl = this.#ttlOf(options);
-    const cached = await this.get(key);
-    if (cached !== undefined) return cached;
-    for (let running = this.#loads.get(key); running !== undefined; running = this.#loads.get(key)) {
-      const { entry, isCurrent } = await running;
-      if (isCurrent) return decodeEntry(entry) as L;
-    }
-    const loading = this.#load(key, load, ttl).finally(() => this.#loads.delete(key));
-    this.#loads.set(key, loading);
-    return decodeEntry((await loading).entry) as L;
+    const ttl = this.#ttlOf('cache.getOrLoad', options);
+    const work = async (call: Call): Promise<V | L> => {
+      const cached = await this.get(key);
+      if (cached !== undefined) return cached;
+      for (let running = this.#loads.get(key); running !== undefined; running = this.#loads.get(key)) {
+        const { entry, isCurrent } = await running;
+        if (isCurrent) return decodeEntry(entry) as L;
+      }
+      const loading = this.#load(call, key, load, ttl).finally(() => this.#loads.delete(key));
+      this.#loads.set(key, loading);
+      const loaded = await loading;
+      if (loaded === NOT_LOADED) this.#calls.mustBeOpen();
+      return decodeEntry(loaded.entry) as L;
+    };
+    return await this.#calls.limited('cache.getOrLoad', options, work, ENTRY_OPTIONS);
   }
 
   /**
@@ -110,25 +122,47 @@ export class CacheHandle<V = unknown> {
    * @param pattern a string in which `*` matches any text, or a regular expression
    * @returns the number of keys removed
    */
-  async invalidateAll(pattern: Pattern): Promise<number> {
+  async invalidateAll(pattern: Pattern, options: RequestOptions = NO_OPTIONS): Promise<number> {
     if (typeof pattern !== 'string' && !(pattern instanceof RegExp)) {
       throw optionInvalid('the pattern', "a string such as 'user:*', or a RegExp", pattern);
     }
-    this.#store.mustBeOpen();
-    await this.#shards.askAll((shard) => shard.ask.revokeLeases(pattern, SHARD_ASK));
-    const keys = (await listKeys(this.#store, prefixOf(pattern))).filter(matcherOf(pattern));
-    await Promise.all(keys.map((key) => this.#write({ kind: 'delete', key })));
-    return keys.length;
+    return await this.#calls.limited('cache.invalidateAll', options, async (call) => {
+      await this.#shards.askAll((shard) => shard.ask.revokeLeases(pattern, SHARD_ASK));
+      const keys = (await listKeys(this.#store, prefixOf(pattern))).filter(matcherOf(pattern));
+      this.#calls.mustBeOpen();
+      if (call.isAbandoned()) return 0;
+      call.mayHaveEffect = true;
+      await Promise.all(keys.map((key) => this.#write({ kind: 'delete', key }))).catch((error: unknown) => {
+        // The other keys may have been removed.
+        if (isTroupeError(error)) error.kind = 'outcome-unknown';
+        throw error;
+      });
+      return keys.length;
+    });
   }
 
   /** Returns the statistics of the whole cache. Other clients report their reads with a short delay. */
-  async stats(): Promise<CacheStats> {
-    this.#store.mustBeOpen();
+  async stats(options: RequestOptions = NO_OPTIONS): Promise<CacheStats> {
+    const ask = () => this.#shards.askAll((shard) => shard.ask.stats(undefined, SHARD_ASK));
     const total = emptyStats();
-    for (const stats of await this.#shards.askAll((shard) => shard.ask.stats(undefined, SHARD_ASK))) {
+    for (const stats of await this.#calls.limited('cache.stats', options, ask)) {
       for (const name of Object.keys(total) as (keyof CacheStats)[]) total[name] += stats[name];
     }
     return total;
+  }
+
+  /** Returns the statistics of each member's share of the keys, or the error from asking that member. */
+  async status(options: RequestOptions = NO_OPTIONS): Promise<ReadonlyMap<string, CacheStats | Error>> {
+    this.#calls.mustBeOpen();
+    return await this.#shards.statuses(options);
+  }
+
+  #change(what: string, command: Command, options: EntryOptions, others?: readonly string[]): Promise<unknown> {
+    const work = (call: Call): Promise<unknown> => {
+      call.mayHaveEffect = true;
+      return this.#write(command);
+    };
+    return this.#calls.limited(what, options, work, others);
   }
 
   async #read(key: string): Promise<Value | undefined> {
@@ -146,10 +180,12 @@ export class CacheHandle<V = unknown> {
     }
   }
 
-  async #load(key: string, load: (key: string) => unknown, ttl: number): Promise<Loaded> {
+  async #load(call: Call, key: string, load: (key: string) => unknown, ttl: number): Promise<Loaded> {
+    if (call.isAbandoned()) return NOT_LOADED;
     let answer = await this.#write({ kind: 'lease', key });
     for (let delay = 1; answer.kind === 'busy'; delay = Math.min(2 * delay, POLL_DELAY_MAX)) {
       await this.#store.host.sleep(delay);
+      if (call.isAbandoned()) return NOT_LOADED;
       answer = await this.#write({ kind: 'lease', key });
     }
     if (answer.kind !== 'granted')
@@ -157,6 +193,8 @@ export class CacheHandle<V = unknown> {
     const { lease } = answer;
     // The caller gets the loaded value even if it cannot be stored.
     const release = (entry: Value | null) => this.#write({ kind: 'loaded', key, lease, entry }).catch(() => undefined);
+    if (call.isAbandoned()) return await release(null).then(() => NOT_LOADED);
+    call.mayHaveEffect = true;
     try {
       const value = await load(key);
       const entry = value === undefined ? undefined : this.#entryOf(key, value, ttl);
@@ -174,8 +212,8 @@ export class CacheHandle<V = unknown> {
     return entry;
   }
 
-  #ttlOf(options: EntryOptions): number {
-    mustHaveOnly('a cache entry', options, ['ttl']);
+  #ttlOf(what: string, options: EntryOptions): number {
+    checkRequestOptions(what, options, ENTRY_OPTIONS);
     const { ttl = this.#settings.ttl } = options;
     mustBeTtl('ttl', ttl);
     return ttl;

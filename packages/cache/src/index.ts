@@ -2,4 +2,12 @@
 export type { CacheHandle, EntryOptions } from './handle.ts';
 export type { Pattern } from './pattern.ts';
 export type { CacheStats } from './shard.ts';
-export { type Cache, connect, type NearOptions, type StartOptions, start } from './start.ts';
+export {
+  type AttachOptions,
+  attach,
+  type Cache,
+  connect,
+  type NearOptions,
+  type StartOptions,
+  start,
+} from './start.ts';

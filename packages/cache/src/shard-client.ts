@@ -3,10 +3,10 @@ import type { RefOf } from '@troupe/actors';
 import { errorOf, type Failure } from '@troupe/dht';
 import { dhtError, retryWhileFull } from '@troupe/dht/connection';
 import { HashRing } from '@troupe/hash-ring';
-import { isTroupeError } from '@troupe/protocol';
-import type { ClientHost } from '@troupe/service-kit';
+import { isTroupeError, TroupeError } from '@troupe/protocol';
+import { type ClientHost, memberStatuses, type RequestOptions } from '@troupe/service-kit';
 import { type CacheSettings, shardName } from './settings.ts';
-import type { Answer, CacheShard, Command, Reads } from './shard.ts';
+import type { Answer, CacheShard, CacheStats, Command, Reads } from './shard.ts';
 
 export type ShardRef = RefOf<typeof CacheShard>;
 
@@ -16,6 +16,8 @@ interface Call {
   readonly reject: (error: unknown) => void;
   /** The position in the key's preference list. */
   readonly attempt: number;
+  /** Whether a shard crashed while it had the command. */
+  readonly mayHaveRun: boolean;
 }
 
 const BATCH_LENGTH_MAX = 1_024;
@@ -47,7 +49,7 @@ export class ShardClient {
   }
 
   send(command: Command): Promise<Exclude<Answer, Failure>> {
-    return new Promise((resolve, reject) => this.#enqueue({ command, resolve, reject, attempt: 0 }));
+    return new Promise((resolve, reject) => this.#enqueue({ command, resolve, reject, attempt: 0, mayHaveRun: false }));
   }
 
   recordRead(key: string, outcome: 'hit' | 'near hit' | 'miss'): void {
@@ -64,15 +66,26 @@ export class ShardClient {
   reportReads(): void {
     this.#cancelReport?.();
     this.#cancelReport = undefined;
-    for (const [id, reads] of this.#reads) this.#ask(id, (shard) => shard.ask.read(reads, SHARD_ASK)).catch(() => {});
+    for (const [id, reads] of this.#reads)
+      this.#ask(id, (shard) => shard.ask.read(reads, SHARD_ASK), false).catch(() => {});
     this.#reads.clear();
   }
 
   /** Asks every shard that is up. */
   async askAll<T>(ask: (shard: ShardRef) => Promise<T>): Promise<T[]> {
     this.reportReads();
-    const answers = await Promise.all(this.#settings.shards.map((id) => this.#ask(id, ask)));
+    const answers = await Promise.all(this.#settings.shards.map((id) => this.#ask(id, ask, false)));
     return answers.filter((answer) => answer !== DOWN) as T[];
+  }
+
+  /** Asks every shard for its statistics. */
+  statuses(options: RequestOptions): Promise<Map<string, CacheStats | Error>> {
+    const { name, shards } = this.#settings;
+    this.reportReads();
+    return memberStatuses(this.#host, shards, options, async (id, timeout) => {
+      const stats = await this.#ask(id, (shard) => shard.ask.stats(undefined, { timeout }), false);
+      return stats !== DOWN ? stats : dhtError('TROUPE_DHT_UNAVAILABLE', `Shard '${id}' of cache '${name}' is down.`);
+    });
   }
 
   /** Resolves when all commands sent so far have been answered. */
@@ -107,24 +120,32 @@ export class ShardClient {
 
   /** A crashed shard's commands move to the next shard. A slow shard's must not, because it may still execute them. */
   async #sendBatch(id: string | undefined, calls: readonly Call[]): Promise<void> {
+    const fail = (call: Call, error: unknown): void =>
+      call.reject(call.mayHaveRun && isTroupeError(error) ? withUnknownOutcome(error) : error);
+    let wasSent = false;
     try {
       if (id === undefined) {
         throw dhtError('TROUPE_DHT_UNAVAILABLE', `No shard of cache '${this.#settings.name}' is running. Retry later.`);
       }
       const commands = calls.map(({ command }) => command);
-      const answers = await this.#ask(id, (shard) => shard.ask.write(commands, SHARD_ASK));
+      const write = (shard: ShardRef): Promise<Answer[]> => {
+        wasSent = this.#host.isNodeUp(shard);
+        return shard.ask.write(commands, SHARD_ASK);
+      };
+      const answers = await this.#ask(id, write, true);
       for (const [at, call] of calls.entries()) {
         const answer = answers === DOWN ? undefined : answers[at];
-        if (answer === undefined) this.#enqueue({ ...call, attempt: call.attempt + 1 });
-        else if (answer.kind === 'failed') call.reject(errorOf(answer));
+        if (answer === undefined)
+          this.#enqueue({ ...call, attempt: call.attempt + 1, mayHaveRun: call.mayHaveRun || wasSent });
+        else if (answer.kind === 'failed') fail(call, errorOf(answer));
         else call.resolve(answer);
       }
     } catch (error) {
-      for (const call of calls) call.reject(error);
+      for (const call of calls) fail(call, error);
     }
   }
 
-  async #ask<T>(id: string, ask: (shard: ShardRef) => Promise<T>): Promise<T | typeof DOWN> {
+  async #ask<T>(id: string, ask: (shard: ShardRef) => Promise<T>, isWrite: boolean): Promise<T | typeof DOWN> {
     const host = this.#host;
     const { name } = this.#settings;
     try {
@@ -132,10 +153,19 @@ export class ShardClient {
       return shard === undefined ? DOWN : await retryWhileFull(host, SHARD_ASK.timeout, () => ask(shard));
     } catch (error) {
       if (isTroupeError(error, 'TROUPE_NODE_DOWN') || isTroupeError(error, 'TROUPE_DEAD_REF')) return DOWN;
-      const message = `Shard '${id}' of cache '${name}' did not answer. A write may still take effect.`;
-      throw dhtError('TROUPE_DHT_OUTCOME_UNKNOWN', message, { shard: id }, error);
+      const message = `Shard '${id}' of cache '${name}' did not answer.${isWrite ? ' The write may still take effect.' : ''}`;
+      const kind = isWrite ? 'outcome-unknown' : 'unavailable';
+      throw new TroupeError('TROUPE_DHT_OUTCOME_UNKNOWN', message, { data: { shard: id }, cause: error, kind });
     }
   }
+}
+
+/** Copies the error, because the other calls of its batch share it. */
+function withUnknownOutcome({ code, message, data }: TroupeError): TroupeError {
+  return new TroupeError(code, `${message} An earlier attempt may have taken effect.`, {
+    data,
+    kind: 'outcome-unknown',
+  });
 }
 
 function* inBatches(calls: readonly Call[]): Generator<readonly Call[]> {

@@ -47,6 +47,7 @@ export {
   createdOnFirstUse,
   type LocalOptions,
   mustBeBoolean,
+  mustBeInMemory,
   mustBeInteger,
   mustSpanCluster,
   type NameOptions,

@@ -51,7 +51,12 @@ export function memberStatuses<Id extends string, Status>(
 ): Promise<Map<Id, Status | Error>> {
   return limitedCall(scheduler, 'handle.status', options, async (timeout) => {
     const each = Math.max(1, Math.min(STATUS_MILLISECONDS, timeout / 2));
-    const entry = async (id: Id): Promise<[Id, Status | Error]> => [id, await ask(id, each).catch(asError)];
+    // An ask to a node that hangs rejects some time after its timeout.
+    const limit = { timeout: 0.75 * timeout };
+    const entry = async (id: Id): Promise<[Id, Status | Error]> => [
+      id,
+      await limitedCall(scheduler, `the status of ${id}`, limit, () => ask(id, each)).catch(asError),
+    ];
     return new Map(await Promise.all([...ids].map(entry)));
   });
 }

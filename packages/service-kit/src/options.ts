@@ -51,6 +51,16 @@ export function createdOnFirstUse(storage: StorageOption): StorageOption {
 }
 
 /**
+ * Validates the option `storage` of a service that keeps no data on disk.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function mustBeInMemory(service: string, storage: unknown): void {
+  if (storage !== undefined && storage !== 'memory')
+    throw optionInvalid('storage', `'memory' or absent, because ${service} keeps no data on disk`, storage);
+}
+
+/**
  * Keeps a service that promises exclusion from being private to one process of a cluster by accident.
  *
  * @param consequence what would go wrong, such as 'two processes could hold the same lock'

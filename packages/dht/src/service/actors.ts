@@ -40,13 +40,13 @@ export type MemberRef = Ref<CoreProtocol<Dht>>;
 /** One member. Its options also hold `volume`, which the core ignores. */
 export const DhtMember = defineCore(import.meta, 'DhtMember', dht, {
   startsAlone: true,
-  storage: ({ options }) => memberStorage((options as { readonly volume?: VolumeLocation }).volume),
+  storage: ({ options }, { disk }) => memberStorage((options as { readonly volume?: VolumeLocation }).volume, disk),
 });
 
 /** The Raft group that orders ring changes and stores the `strong` keys. */
 export const DhtControl = defineRaft(import.meta, 'DhtControl', controlMachine());
 
-/** Describes the store to clients that connect. It runs on the main node of each process that has started the store. */
+/** Describes the store to clients that attach. It runs on the main node of each process that has started the store. */
 export const DhtDirectory = defineActor(import.meta, 'DhtDirectory', {
   init: (store: string) => ({ store, description: undefined as StoreDescription | undefined, clients: 0 }),
   on: {

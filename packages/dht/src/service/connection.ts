@@ -5,7 +5,7 @@
 import type { RefOf } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { attach } from '@troupe/raft/service';
-import { type ClientHost, type ClientOwner, cachedClient, clientHost, type RequestOptions } from '@troupe/service-kit';
+import { type Cancel, type ClientHost, type ClientOwner, cachedClient, clientHost } from '@troupe/service-kit';
 import { activeMembers, DhtClient, errorOf, type Failure, type Operation, type Result } from '../index.ts';
 import {
   type ControlHandle,
@@ -18,7 +18,7 @@ import {
   type StoreDescription,
 } from './actors.ts';
 import { BatchSender } from './batch-sender.ts';
-import { dhtError, notRunning } from './errors.ts';
+import { handleClosed, notRunning } from './errors.ts';
 import { MemberRefs } from './member-refs.ts';
 
 /** The result of an operation that did not fail. */
@@ -30,18 +30,17 @@ const REPLY_MARGIN = 500;
 /** Returns the owner's connection to a store, and opens it on first use. @throws (rejects) TROUPE_DHT_NOT_RUNNING */
 export function connectionTo(owner: ClientOwner, store: string): Promise<Connection> {
   const host = clientHost(owner);
-  return cachedClient(host, `dht\0${store}`, (forget) => host.detached(() => connect(owner, store, forget)));
+  return cachedClient(host, `dht\0${store}`, (forget) => host.detached(() => open(host, store, forget)));
 }
 
-async function connect(owner: ClientOwner, store: string, forget: () => void): Promise<Connection> {
-  const host = clientHost(owner);
+async function open(host: ClientHost, store: string, forget: () => void): Promise<Connection> {
   const description = await describe(host, store);
   const members = new MemberRefs(host, store);
   await members.findRemote();
   const ids = activeMembers(description.ring).map(({ id }) => id);
   const refs = await Promise.all(ids.map((id) => members.find(id)));
   const local = ids.find((_, at) => refs[at]?.node === host.node);
-  return new Connection(owner, description, members, local, forget);
+  return new Connection(host, description, members, local, forget);
 }
 
 /** Asks this process's directory of the store, or else those of the other processes. */
@@ -63,10 +62,9 @@ export class Connection {
   readonly members: MemberRefs;
   /** Identifies this session in CRDT states. It changes when a write may or may not have taken effect. */
   writer: string;
-  readonly #owner: ClientOwner;
   readonly #serial: number;
   readonly #askOptions: { readonly timeout: number };
-  readonly #cleanups: (() => void)[];
+  readonly #cleanups = new Set<() => void>();
   /** For each key, the end of the last read-modify-write operation. */
   readonly #updates = new Map<string, Promise<unknown>>();
   readonly #drained = Promise.withResolvers<void>();
@@ -76,19 +74,17 @@ export class Connection {
   #inFlight = 0;
 
   constructor(
-    owner: ClientOwner,
+    host: ClientHost,
     description: StoreDescription & { readonly serial: number },
     members: MemberRefs,
     preferred: NodeId | undefined,
     forget: () => void,
   ) {
-    const host = clientHost(owner);
     const { ring, partitionStrategy, waitTimeout, timeout, serial } = description;
     this.host = host;
     this.store = ring.layout.store;
     this.description = description;
     this.members = members;
-    this.#owner = owner;
     this.#serial = serial;
     this.#askOptions = { timeout: timeout + REPLY_MARGIN };
     this.writer = this.newWriter();
@@ -105,16 +101,16 @@ export class Connection {
       { preferred, partitionStrategy, waitTicks: waitTimeout },
     );
     void this.#drained.promise.then(() => members.close());
-    this.#cleanups = [forget];
-    this.#cleanups.push(
+    this.onClose(forget);
+    this.onClose(
       host.subscribe(ringTopic(this.store), (next) => (next === null ? void this.close() : this.client.adopt(next))),
-      host.onEnd(() => void this.close()),
     );
+    this.onClose(host.onEnd(() => void this.close()));
   }
 
   /** @throws TROUPE_DHT_NOT_RUNNING */
   mustBeOpen(): void {
-    if (this.#closed) throw notRunning(this.store);
+    if (this.#closed) throw this.host.isEnded ? handleClosed(this.store) : notRunning(this.store);
   }
 
   /** Runs one operation. @throws (rejects) the operation's failure; TROUPE_DHT_NOT_RUNNING */
@@ -134,34 +130,6 @@ export class Connection {
     });
   }
 
-  /**
-   * Stops waiting for `work` when the timeout expires or the signal aborts.
-   *
-   * @param work should start nothing new once `isAbandoned` returns true
-   * @throws (rejects) TROUPE_DHT_ABANDONED
-   */
-  limit<T>({ timeout, signal }: RequestOptions, work: (isAbandoned: () => boolean) => Promise<T>): Promise<T> {
-    if (timeout === undefined && signal === undefined) return work(this.#isClosed);
-    return new Promise((resolve, reject) => {
-      let isAbandoned = false;
-      const abandon = (reason: string): void => {
-        isAbandoned = true;
-        const message = `Stopped waiting for store '${this.store}' because ${reason}. A change may still take effect.`;
-        reject(dhtError('TROUPE_DHT_ABANDONED', message, { store: this.store }, signal?.reason));
-      };
-      const onAbort = (): void => abandon('the signal aborted');
-      if (signal?.aborted) return onAbort();
-      const working = work(() => isAbandoned || this.#closed);
-      const isTimed = timeout !== undefined && timeout !== Infinity;
-      const cancel = isTimed ? this.host.after(timeout, () => abandon(`${timeout} ms have passed`)) : undefined;
-      signal?.addEventListener('abort', onAbort, { once: true });
-      void working.then(resolve, reject).then(() => {
-        cancel?.();
-        signal?.removeEventListener('abort', onAbort);
-      });
-    });
-  }
-
   /** Runs `work` after this session's earlier updates of the key, so that each update sees the previous one. */
   inOrder<T>(key: string, work: () => Promise<T>): Promise<T> {
     const result = this.#updates.get(key)?.then(work) ?? work();
@@ -171,15 +139,17 @@ export class Connection {
     return result;
   }
 
-  onClose(cleanup: () => void): void {
+  onClose(cleanup: () => void): Cancel {
     if (this.#closed) cleanup();
-    else this.#cleanups.push(cleanup);
+    else this.#cleanups.add(cleanup);
+    return () => void this.#cleanups.delete(cleanup);
   }
 
   /** Rejects new operations and resolves when those in flight have settled. */
   close(): Promise<void> {
     this.#closed = true;
-    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    for (const cleanup of this.#cleanups) cleanup();
+    this.#cleanups.clear();
     if (this.#inFlight === 0) this.#drained.resolve();
     return this.#drained.promise;
   }
@@ -197,7 +167,7 @@ export class Connection {
   }
 
   #attach(): Promise<ControlHandle> {
-    const attaching = attach(this.#owner, { machine: DhtControl, cluster: controlName(this.store) });
+    const attaching = attach(this.host.owner, { machine: DhtControl, name: controlName(this.store) });
     attaching.then(
       (raft) => this.#drained.promise.then(() => raft.close()).catch(() => {}),
       () => (this.#raft = undefined),

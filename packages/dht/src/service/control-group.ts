@@ -43,9 +43,12 @@ export class ControlGroup {
     const raft = await start(this.#system, {
       machine: DhtControl,
       // Clients never find a rebuilt group, so they cannot mistake a lost strong key for an absent one.
-      cluster: this.#generation === 0 ? name : `${name}-${this.#generation}`,
+      name: this.#generation === 0 ? name : `${name}-${this.#generation}`,
       nodes: Object.fromEntries(voters),
-      storage: this.#directory === undefined ? 'memory' : { directory: this.#directory.raftPath },
+      storage:
+        this.#directory === undefined
+          ? 'memory'
+          : { directory: this.#directory.raftPath, create: this.#directory.isNew },
     });
     try {
       const current = ringOf(await raft.propose({ kind: 'create', ring }));
@@ -70,8 +73,8 @@ export class ControlGroup {
     const raft = this.#raft;
     if (raft === undefined) return await this.#rebuild(latest, nodeOf);
     const statuses = await raft.status();
-    const answers = [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
-    const newest = answers.toSorted((a, b) => b.term - a.term || b.lastLogIndex - a.lastLogIndex)[0];
+    const answers = newestFirst(statuses);
+    const [newest] = answers;
     const voters: readonly string[] = newest?.configuration.voters ?? raft.nodes;
     const known = new Set<string>([...raft.nodes, ...(newest === undefined ? [] : membersOf(newest.configuration))]);
     const isLost = (id: string): boolean => {
@@ -123,6 +126,12 @@ export class ControlGroup {
     const voters = new Map(running.slice(0, VOTERS_MAX).map(({ id }) => [id, nodeOf(id)]));
     return { ring: await this.start(voters, ring), isHealthy: false };
   }
+}
+
+/** Returns the statuses of the voters that answered, beginning with the most recent log. */
+export function newestFirst(statuses: ReadonlyMap<string, RaftStatus | Error>): RaftStatus[] {
+  const answers = [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
+  return answers.sort((a, b) => b.term - a.term || b.lastLogIndex - a.lastLogIndex);
 }
 
 /** The members that are neither joining nor leaving. */

@@ -10,8 +10,9 @@ import { type ClientHost, clientHost } from '@troupe/service-kit';
 import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
 import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
 import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
-import { dhtError, notRunning } from './errors.ts';
+import { dhtError, handleClosed } from './errors.ts';
 import { MemberActors } from './member-actors.ts';
+import { listMismatch, mustHaveReplicas } from './member-list.ts';
 import { mustBeRunning, type StoreSettings } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Rebalancer } from './rebalancer.ts';
@@ -21,6 +22,8 @@ type DirectoryRef = RefOf<typeof DhtDirectory> & AsyncDisposable;
 
 /** The pause before the voters are reconciled again after a failure, in milliseconds. */
 const RECONCILE_RETRY_DELAY = 500;
+/** How long a process with a stored member waits for the Raft group before it starts without it, in milliseconds. */
+const QUORUM_WAIT = 2_000;
 
 export class Controller {
   readonly rebalancer: Rebalancer;
@@ -37,11 +40,19 @@ export class Controller {
   readonly #proposals = new Set<string>();
   /** The members that are being stopped. */
   readonly #retiring = new Map<string, Promise<void>>();
+  /** The members whose join marker is being written. */
+  readonly #joining = new Set<string>();
+  /** The members whose `join` an earlier process did not finish. */
+  readonly #unfinishedJoins = new Set<string>();
+  /** The members whose lost files have been logged, until the ring has settled. */
+  readonly #refilling = new Set<string>();
   #ring: Ring;
   #ringChanged = Promise.withResolvers<void>();
   #reconciling: Promise<void> = Promise.resolve();
   #isReconcileQueued = false;
   #cancelRetry: (() => void) | undefined;
+  #isDescribed = false;
+  #isSystemStopping = false;
   #isClosed = false;
 
   constructor(system: System, settings: StoreSettings, files: StoreDirectory | undefined, directory: DirectoryRef) {
@@ -68,34 +79,72 @@ export class Controller {
   /** After a rejection, the caller must call `close`. */
   async start(): Promise<void> {
     const control = this.#control;
-    const isClustered = control instanceof ProcessGroup;
-    if (isClustered) this.#ring = await control.start();
-    const nodes = isClustered ? this.#nodes : await this.#startOnThreads(control);
+    const isReopened = this.#files?.isNew === false;
+    this.#subscriptions.push(
+      this.#host.onEnd(() => this.#stopWorking()),
+      this.#host.beforeShutdown(async (phase) => (this.#isSystemStopping = phase === 'stopping')),
+    );
+    if (control instanceof ProcessGroup) await this.#startInCluster(control);
+    else await this.#startOnThreads(control);
+    await this.#files?.created();
+    await this.#describe();
+    if (control instanceof ProcessGroup) {
+      this.#subscriptions.push((this.#system.cluster as Cluster).watch(() => this.#reconcile()));
+      // The first reconciliation adds a new process's member to the ring. After a full stop it has no quorum.
+      this.#reconcile();
+      await (isReopened ? Promise.race([this.#reconciling, this.#host.sleep(QUORUM_WAIT)]) : this.#reconciling);
+    } else if (isReopened) this.#reconcile();
+  }
+
+  async #startOnThreads(control: ControlGroup): Promise<void> {
+    const files = this.#files?.isNew === false ? this.#files : undefined;
+    for (const [id, node] of (await files?.joins.all()) ?? []) {
+      this.#unfinishedJoins.add(id);
+      if (!this.#nodes.has(id)) this.#nodes.set(id, node);
+    }
+    const voters = (await files?.voters()) ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
+    this.#ring = await control.start(this.#placed(voters), this.#ring);
+    const mismatch = files && listMismatch(this.#settings, this.#ring, files.founders, [...this.#unfinishedJoins]);
+    if (mismatch !== undefined) throw mismatch;
+    const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
+    const ignored = [...this.#nodes.keys()].filter((id) => !ids.includes(id));
+    if (ignored.length > 0 && files?.founders === undefined) {
+      this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
+    }
+    await this.#startMembers(this.#placed(ids), files !== undefined);
+  }
+
+  async #startInCluster(control: ProcessGroup): Promise<void> {
+    const committed = await control.start();
+    this.#ring = committed ?? this.#ring;
+    await this.#startMembers(this.#nodes, control.hasRun);
+    for (const id of this.#members.ids) {
+      const stored = await this.#members.ringOf(id);
+      // At the first epoch, the stored ring replaces the one that was built from the options.
+      if (stored.epoch === this.#ring.epoch) this.#ring = stored;
+      else this.#adopt(stored);
+    }
+    const files = this.#files;
+    if (files?.isNew !== false || listMismatch(this.#settings, this.#ring, files.founders) === undefined) return;
+    // The ring may have changed while this process was down.
+    this.#adopt(await control.ring({ timeout: QUORUM_WAIT }).catch(() => this.#ring));
+    const mismatch = listMismatch(this.#settings, this.#ring, files.founders);
+    if (mismatch !== undefined) throw mismatch;
+  }
+
+  /** @param restarted whether the members have run before */
+  async #startMembers(nodes: ReadonlyMap<string, string>, restarted: boolean): Promise<void> {
+    const files = this.#files;
+    const missing: string[] = [];
+    if (restarted) for (const id of nodes.keys()) if ((await files?.hasMember(id)) === false) missing.push(id);
+    if (files?.isNew === false) mustHaveReplicas(this.#settings, this.#ring, missing, files.path);
+    for (const id of missing) this.#reportLostFiles(id);
     this.rebalancer.begin(this.#ring.epoch);
     this.#subscriptions.push(
       this.#system.subscribe(memberTopic(this.#settings.name), (event) => this.#onMemberEvent(event)),
-      this.#system.onEvent(({ type }) => type === 'node-up' && this.#reconcile()),
-      this.#host.onEnd(() => this.#stopWorking()),
+      this.#host.onNodeUp(() => this.#reconcile()),
     );
-    const restarted = isClustered ? control.hasRun : this.#files?.isReopened === true;
     await this.#members.startAll(nodes, this.#ring, restarted);
-    await this.#describe();
-    if (isClustered) this.#subscriptions.push((this.#system.cluster as Cluster).watch(() => this.#reconcile()));
-    if (isClustered || restarted) this.#reconcile();
-    // The first reconciliation adds a new process's member to the ring.
-    if (isClustered) await this.#reconciling;
-  }
-
-  /** Starts the voters. @returns the node of each member of the stored ring */
-  async #startOnThreads(control: ControlGroup): Promise<ReadonlyMap<string, string>> {
-    const voters = this.#files?.voters() ?? [...this.#nodes.keys()].slice(0, VOTERS_MAX);
-    this.#ring = await control.start(this.#placed(voters), this.#ring);
-    const ids: string[] = activeMembers(this.#ring).map(({ id }) => id);
-    const ignored = [...this.#nodes.keys()].filter((id) => !ids.includes(id));
-    if (ignored.length > 0) {
-      this.#host.log.warn({ store: this.#settings.name, ignored }, 'the stored ring lacks these members: call join()');
-    }
-    return this.#placed(ids);
   }
 
   /** Starts a member and commits its addition. */
@@ -108,11 +157,19 @@ export class Controller {
     mustBeRunning(this.#system, id, node);
     await this.#retiring.get(id);
     this.#mustBeOpen();
-    if (this.#members.ids.includes(id)) {
+    const isRepeated = this.#unfinishedJoins.delete(id);
+    if (this.#members.ids.includes(id) && isRepeated) return;
+    if (this.#members.ids.includes(id) || this.#joining.has(id)) {
       const message = `The store '${this.#settings.name}' already has a member '${id}'. Choose another id.`;
       throw dhtError('TROUPE_DHT_DUPLICATE_MEMBER', message, { id });
     }
-    this.#files?.mustBeUnused(id);
+    this.#joining.add(id);
+    try {
+      await this.#files?.beginJoin(id, node);
+    } finally {
+      this.#joining.delete(id);
+    }
+    this.#mustBeOpen();
     this.#nodes.set(id, node);
     try {
       await this.#members.add(id, node, this.#ring);
@@ -124,8 +181,21 @@ export class Controller {
     }
   }
 
+  /** Forgets that a member was joining. Its files then count as those of a former member if it is removed. */
+  async joined(id: string): Promise<void> {
+    if (!this.#members.ids.includes(id)) return;
+    this.#unfinishedJoins.delete(id);
+    await this.#files?.joins.delete(id);
+  }
+
+  async leave(id: string): Promise<void> {
+    await this.joined(id);
+    await this.submit({ kind: 'leave', id });
+  }
+
   /** Commits the removal of a member. It also stops a member whose join was never committed. */
   async remove(id: string): Promise<void> {
+    await this.joined(id);
     await this.submit({ kind: 'remove', id }).catch(async (error: unknown) => {
       if (!isTroupeError(error, 'TROUPE_DHT_NOT_MEMBER') || !this.#members.ids.includes(id)) throw error;
       await this.#retire(id, 0, false);
@@ -154,7 +224,7 @@ export class Controller {
 
   async close(): Promise<void> {
     this.#stopWorking();
-    if (!this.#host.isEnded) this.#system.publish(ringTopic(this.#settings.name), null);
+    this.#system.publish(ringTopic(this.#settings.name), null);
     await this.#directory[Symbol.asyncDispose]();
     await Promise.all([this.#members.close(), this.#control.close(), ...this.#retiring.values()]);
     await this.#reconciling;
@@ -179,6 +249,7 @@ export class Controller {
       this.rebalancer.report(node, indication.transfer);
     } else if (!this.#proposals.has(node)) {
       this.#proposals.add(node);
+      if (indication.command.kind === 'rejoin' && this.isOnDisk) this.#reportLostFiles(node);
       void this.submit(indication.command)
         .catch(() => {})
         .then(() => {
@@ -194,8 +265,11 @@ export class Controller {
     this.#ring = ring;
     // The progress of a finished transition stays readable.
     if (ring.next !== null) this.rebalancer.begin(ring.epoch);
-    else this.rebalancer.finish();
-    this.#describe().catch(() => {});
+    else {
+      this.rebalancer.finish();
+      this.#refilling.clear();
+    }
+    if (this.#isDescribed) this.#describe().catch(() => {});
     this.#system.publish(ringTopic(this.#settings.name), ring);
     for (const id of this.#members.ids) this.#members.tell(id, { kind: 'ring', ring });
     const active = new Set(activeMembers(ring).map(({ id }) => id));
@@ -250,7 +324,9 @@ export class Controller {
     );
   }
 
+  /** Lets clients attach. The store must be complete on disk first. */
   async #describe(): Promise<void> {
+    this.#isDescribed = true;
     const { core, waitTimeout } = this.#settings;
     const { level, w, partitionStrategy, timeoutTicks: timeout } = core;
     await this.#directory.ask.set({ ring: this.#ring, level, w, partitionStrategy, timeout, waitTimeout });
@@ -263,11 +339,18 @@ export class Controller {
     return placed;
   }
 
+  #reportLostFiles(member: string): void {
+    if (this.#refilling.has(member)) return;
+    this.#refilling.add(member);
+    const message = 'the files of a member are missing: refilling it from the other replicas';
+    this.#host.log.warn({ store: this.#settings.name, member }, message);
+  }
+
   #mustBeOpen(): void {
-    if (this.#isClosed) throw notRunning(this.#settings.name);
+    if (this.#isClosed) throw handleClosed(this.#settings.name);
   }
 
   #warn(err: unknown, message: string): undefined {
-    if (!this.#isClosed) this.#host.log.warn({ store: this.#settings.name, err }, message);
+    if (!this.#isClosed && !this.#isSystemStopping) this.#host.log.warn({ store: this.#settings.name, err }, message);
   }
 }

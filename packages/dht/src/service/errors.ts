@@ -4,9 +4,9 @@ import type { DhtErrorCode } from '../index.ts';
 /** The error codes that `troupe/dht` adds to those of the core, with their meanings and remedies. */
 export const DHT_SERVICE_ERRORS = {
   TROUPE_DHT_NOT_RUNNING:
-    'No store with this name runs in the system, or it has been closed. Start the store before connecting, and check its name.',
+    "No store with this name is running (kind 'not-running'), or the handle was closed (kind 'closed'). Start the store before attaching, and check its name.",
   TROUPE_DHT_ABANDONED:
-    "The caller's timeout expired or its signal aborted. A write or a membership change may still take effect. Read the key or the status to find out.",
+    "The caller's timeout expired or its signal aborted. If the kind is 'outcome-unknown', a write or a membership change may still take effect: read the key or the status to find out.",
   TROUPE_DHT_CONFLICT:
     'The key has several concurrent values and the handle has no merge function. Use read() and write back the resolved value with its context, or pass a merge function.',
   TROUPE_DHT_FOREIGN_DIRECTORY:
@@ -15,7 +15,7 @@ export const DHT_SERVICE_ERRORS = {
 
 /** Creates an error of the DHT service. */
 export function dhtError(
-  code: keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode,
+  code: keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode | 'TROUPE_GROUP_MISMATCH' | 'TROUPE_STORAGE_MISSING',
   message: string,
   data: Readonly<Record<string, unknown>> = {},
   cause?: unknown,
@@ -27,4 +27,10 @@ export function dhtError(
 export function notRunning(store: string): TroupeError {
   const message = `The store '${store}' is not running. Start it first, or check the name.`;
   return dhtError('TROUPE_DHT_NOT_RUNNING', message, { store });
+}
+
+/** Creates the error for a call on a closed handle. */
+export function handleClosed(store: string): TroupeError {
+  const message = `This handle to '${store}' is closed. Call attach for a new one.`;
+  return new TroupeError('TROUPE_DHT_NOT_RUNNING', message, { data: { store }, kind: 'closed' });
 }

@@ -22,7 +22,7 @@ export class FailureDetector {
 
   /** @param nodes the node of each member */
   async start(nodes: ReadonlyMap<string, string>, probeInterval: number): Promise<void> {
-    this.#cluster = await start(this.#system, { cluster: this.#name, nodes: Object.fromEntries(nodes), probeInterval });
+    this.#cluster = await start(this.#system, { name: this.#name, nodes: Object.fromEntries(nodes), probeInterval });
     await Promise.all([...nodes.keys()].map((id) => this.#observe(id)));
   }
 
@@ -60,7 +60,7 @@ export class FailureDetector {
   }
 
   async #observe(id: string): Promise<void> {
-    const view = await attach(this.#system, { cluster: this.#name, member: id });
+    const view = await attach(this.#system, { name: this.#name, member: id });
     this.#views.set(id, view);
     view.watch(() => this.report(id));
     this.report(id);

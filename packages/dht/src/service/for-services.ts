@@ -1,8 +1,8 @@
-/** What a service that is built on the DHT, such as the cache, needs beyond the public API. */
+/** What a service that is built on the DHT, such as the cache, needs beyond `@troupe/dht/service`. */
 export { type Connection, connectionTo } from './connection.ts';
 export { dhtError, notRunning } from './errors.ts';
+export { type Call, HandleCalls } from './handle-calls.ts';
 export { listKeys, scanMembers } from './inspect.ts';
 export { retryWhileFull } from './member-refs.ts';
-export { mustBePositive, type StartOptions, storeSettings } from './options.ts';
-export { start } from './store.ts';
+export { storeSettings } from './options.ts';
 export { decodeValue, encodeValue } from './values.ts';

@@ -1,13 +1,14 @@
 /** The operations of a store that any client can use. */
 import { isDeepStrictEqual } from 'node:util';
-import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { optionInvalid } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { type ClientOwner, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
+import { checkRequestOptions, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
 import { type Context, isStrongKey, type Level, type Operation, type Ring, type Value } from '../index.ts';
-import { type Connection, connectionTo, type Success } from './connection.ts';
+import type { Connection, Success } from './connection.ts';
 import { dhtError } from './errors.ts';
+import type { Call, HandleCalls } from './handle-calls.ts';
 import { compareReplicas, listKeys, type ReplicaReport, type StoreStatus, storeStatus } from './inspect.ts';
-import { type Merge, NAME_DEFAULT } from './options.ts';
+import type { Merge } from './options.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** Overrides the store's defaults for one operation. Without `timeout`, the store's own timeouts bound the wait. */
@@ -33,14 +34,6 @@ export interface Siblings<V> {
   readonly context: Context | null;
 }
 
-/** The options of {@link connect}. */
-export interface ConnectOptions<V> {
-  /** @default 'dht' */
-  readonly name?: string;
-  /** The store's merge function. Functions cannot cross threads, so every client passes it again. */
-  readonly merge?: Merge<V>;
-}
-
 type Read = Extract<Success, { kind: 'read' }>;
 type Run = (operation: Operation) => Promise<Success>;
 
@@ -51,48 +44,23 @@ const SEES_OWN_WRITES: readonly Level[] = ['strong', 'causal', 'read-your-writes
 const UNCHANGED = Symbol('unchanged');
 
 /**
- * Returns a handle to a running store, for the program or for an actor on any node. The underlying session is cached
- * and ends with its owner, so an actor can call this in every handler and has nothing to close.
- *
- * @param owner a system, or an actor's `ctx`
- * @throws (rejects) TROUPE_DHT_NOT_RUNNING, TROUPE_OPTION_INVALID
- * @example
- * async visit(_state, user: string, ctx) {
- *   const store = await connect<number>(ctx, { name: 'visits' });
- *   await store.put(user, ctx.now());
- * }
- */
-export async function connect<V = unknown>(owner: ClientOwner, options: ConnectOptions<V> = {}): Promise<DhtHandle<V>> {
-  mustHaveOnly('dht.connect', options, ['name', 'merge']);
-  const { name = NAME_DEFAULT, merge } = options;
-  if (typeof name !== 'string' || name === '') throw optionInvalid('name', 'a non-empty string', name);
-  if (merge !== undefined && typeof merge !== 'function') throw optionInvalid('merge', 'a function', merge);
-  const connection = await connectionTo(owner, name);
-  if (merge !== undefined && connection.client.ring.layout.conflicts !== 'siblings') {
-    throw optionInvalid('merge', `absent, because the last writer wins in store '${name}'`, merge);
-  }
-  return new DhtHandle(connection, merge);
-}
-
-/**
  * Reads and writes the keys of a store. Operations that start in the same turn travel in one batch.
  *
  * Every method can reject with TROUPE_DHT_INVALID, TROUPE_DHT_TOO_LARGE, TROUPE_DHT_WRONG_LEVEL, TROUPE_DHT_UNAVAILABLE,
- * TROUPE_DHT_PARTITIONED or TROUPE_DHT_NOT_RUNNING, and has then had no effect. A write that rejects with
- * TROUPE_DHT_OUTCOME_UNKNOWN or TROUPE_DHT_ABANDONED may still take effect.
+ * TROUPE_DHT_PARTITIONED or TROUPE_DHT_NOT_RUNNING, and has then had no effect. A write that rejects with the kind
+ * 'outcome-unknown' (TROUPE_DHT_OUTCOME_UNKNOWN or TROUPE_DHT_ABANDONED) may still take effect.
  */
-export class DhtHandle<V = unknown> {
+export class DhtHandle<V = unknown> extends ServiceHandle<StoreStatus> {
+  readonly #calls: HandleCalls;
   readonly #connection: Connection;
   readonly #merge: Merge<V> | undefined;
 
   /** @internal */
-  constructor(connection: Connection, merge: Merge<V> | undefined) {
-    this.#connection = connection;
+  constructor(calls: HandleCalls, merge: Merge<V> | undefined) {
+    super(calls.lifetime);
+    this.#calls = calls;
+    this.#connection = calls.connection;
     this.#merge = merge;
-  }
-
-  get name(): string {
-    return this.#connection.store;
   }
 
   /** The newest ring that this client has seen. */
@@ -197,40 +165,37 @@ export class DhtHandle<V = unknown> {
   /** Lists the keys that start with `prefix`, sorted, by scanning every member. Strong keys are not listed. */
   async keys(prefix = '', options: RequestOptions = {}): Promise<string[]> {
     if (typeof prefix !== 'string') throw optionInvalid('the prefix', 'a string', prefix);
-    return await this.limited('keys', options, () => listKeys(this.#connection, prefix));
+    return await this.#calls.limited('store.keys', options, () => listKeys(this.#connection, prefix));
   }
 
   /** Compares all replicas and reports where they differ. It changes nothing. Writes in flight count as differences. */
   async check(options: RequestOptions = {}): Promise<ReplicaReport> {
-    return await this.limited('check', options, () => compareReplicas(this.#connection, 'check'));
+    return await this.#calls.limited('store.check', options, () => compareReplicas(this.#connection, 'check'));
   }
 
   /** Runs anti-entropy between all replicas now, and reports the differences that it fixed. */
   async repair(options: RequestOptions = {}): Promise<ReplicaReport> {
-    return await this.limited('repair', options, () => compareReplicas(this.#connection, 'repair'));
+    return await this.#calls.limited('store.repair', options, () => compareReplicas(this.#connection, 'repair'));
   }
 
-  /** Returns the ring and the status of each member. */
-  status(): Promise<StoreStatus> {
-    return storeStatus(this.#connection);
-  }
-
-  /** Validates the options and applies the timeout and the signal. */
-  protected limited<T>(
-    method: string,
-    options: RequestOptions,
-    work: (isAbandoned: () => boolean) => Promise<T>,
-    otherOptions: readonly string[] = [],
-  ): Promise<T> {
-    checkRequestOptions(`store.${method}`, options, otherOptions);
-    this.#connection.mustBeOpen();
-    return this.#connection.limit(options, work);
+  /** Returns the ring and the status of each member. A member that does not answer has an error as its status. */
+  async status(options: RequestOptions = {}): Promise<StoreStatus> {
+    return await this.#calls.limited('store.status', options, () => storeStatus(this.#connection, options.timeout));
   }
 
   #run(method: string, operation: Operation, options: WriteOptions | undefined, known: string[]): Promise<Success> {
-    if (options === undefined) return this.#connection.run(operation);
-    const run = (isAbandoned: () => boolean) => this.#connection.run(withOptions(operation, options), isAbandoned);
-    return this.limited(method, options, run, known);
+    const calls = this.#calls;
+    if (options === undefined) {
+      calls.mustBeOpen();
+      return this.#connection.run(operation, calls.isClosed);
+    }
+    return calls.limited(`store.${method}`, options, (call) => this.#send(call, operation, options), known);
+  }
+
+  #send(call: Call, operation: Operation, options: WriteOptions): Promise<Success> {
+    const { timeout: _timeout, signal: _signal, ...overrides } = options;
+    call.mayHaveEffect = operation.kind !== 'get';
+    return this.#connection.run({ ...overrides, ...operation }, call.isAbandoned);
   }
 
   /** A read-modify-write cycle that starts again whenever the write was rejected because of a concurrent one. */
@@ -241,24 +206,26 @@ export class DhtHandle<V = unknown> {
     known: string[],
     change: (value: V | undefined, writer: string) => V | undefined | typeof UNCHANGED,
   ): Promise<V | undefined | typeof UNCHANGED> {
+    checkRequestOptions(`store.${method}`, options, known);
     const connection = this.#connection;
     const isStrong = this.#isStrong(key);
     const usual = method === 'update' ? sessionLevel(connection.description.level) : connection.description.level;
     const level = options.level ?? (isStrong ? 'strong' : usual);
     // A CRDT writer that may miss its own earlier updates must not reuse its id.
     const writer = (): string => (SEES_OWN_WRITES.includes(level) ? connection.writer : connection.newWriter());
-    const cycle = async (isAbandoned: () => boolean) => {
-      const run: Run = (operation) => connection.run(withOptions(operation, { ...options, level }), isAbandoned);
-      for (;;) {
+    const cycle = async (call: Call) => {
+      const run: Run = (operation) => this.#send(call, operation, { ...options, level });
+      while (!call.isAbandoned()) {
         const read = (await run({ kind: 'get', key })) as Read;
-        if (isAbandoned()) break;
+        if (call.isAbandoned()) break;
         const value = change(this.#resolve(key, read), writer());
+        if (call.isAbandoned()) break;
         if (value === UNCHANGED || (await writeAfter(read, key, encodeOrNull(value), run))) return value;
       }
-      connection.mustBeOpen();
+      this.#calls.mustBeOpen();
       return UNCHANGED;
     };
-    return this.limited(method, options, (isAbandoned) => connection.inOrder(key, () => cycle(isAbandoned)), known);
+    return this.#calls.limited(`store.${method}`, options, (call) => connection.inOrder(key, () => cycle(call)), known);
   }
 
   #resolve(key: string, { values }: Read): V | undefined {
@@ -286,11 +253,6 @@ async function writeAfter({ version, context }: Read, key: string, value: Value 
     if (isTroupeError(error, 'TROUPE_DHT_TOO_MANY_SIBLINGS')) return false;
     throw error;
   }
-}
-
-function withOptions(operation: Operation, options: WriteOptions): Operation {
-  const { timeout: _timeout, signal: _signal, ...overrides } = options;
-  return { ...overrides, ...operation };
 }
 
 function sessionLevel(level: Level): Level {

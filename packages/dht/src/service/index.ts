@@ -12,15 +12,14 @@ export {
   type Ring,
   VALUE_LENGTH_MAX,
 } from '../index.ts';
+export { type AttachOptions, attach, type ConnectOptions, connect } from './attach.ts';
 export { type OrSet, orSet, type PnCounter, pnCounter } from './crdt.ts';
 export { DHT_SERVICE_ERRORS } from './errors.ts';
-export {
-  type ConnectOptions,
-  connect,
-  type DhtHandle,
-  type OperationOptions,
-  type Siblings,
-  type WriteOptions,
+export type {
+  DhtHandle,
+  OperationOptions,
+  Siblings,
+  WriteOptions,
 } from './handle.ts';
 export type { MemberStatus, ReplicaReport, StoreStatus } from './inspect.ts';
 export type { MemberOptions, Merge, RebalanceOptions, StartOptions } from './options.ts';

@@ -1,6 +1,7 @@
 /** Operations that ask every member: listing keys, comparing replicas and reporting status. */
 import type { AskOptions } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
+import { limitedCall } from '@troupe/service-kit';
 import { activeMembers, type DhtStatus, type Ring, type ScanReply, type SyncReport } from '../index.ts';
 import type { Connection } from './connection.ts';
 import { dhtError } from './errors.ts';
@@ -30,14 +31,13 @@ const SCAN_PAGE_KEYS = 2_000;
 /** The comparison of a large store takes much longer than an operation on one key. */
 const SYNC_OPTIONS: AskOptions = { timeout: 300_000 };
 
-export async function storeStatus(connection: Connection): Promise<StoreStatus> {
+/** A member may take half of the caller's timeout, so that the answers of the others are returned in time. */
+export async function storeStatus(connection: Connection, callTimeout = Infinity): Promise<StoreStatus> {
+  const { host, description } = connection;
   const members = await askAll(connection, async (id) => {
-    const { timeout } = connection.description;
-    const {
-      kind: _kind,
-      ring,
-      ...status
-    } = await connection.members.ask<DhtStatus>(id, { kind: 'status' }, { timeout });
+    const ask = () => connection.members.ask<DhtStatus>(id, { kind: 'status' }, { timeout: description.timeout });
+    const limit = { timeout: callTimeout / 2 };
+    const { kind: _kind, ring, ...status } = await limitedCall(host, `the status of ${id}`, limit, ask);
     connection.client.adopt(ring);
     return { ...status, epoch: ring.epoch };
   });

@@ -2,7 +2,7 @@
 import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { clientHost, listMember, spawnMember } from '@troupe/service-kit';
-import { activeMembers, type Dht, type DhtRequest, type Ring } from '../index.ts';
+import { activeMembers, type Dht, type DhtRequest, type DhtStatus, type Ring } from '../index.ts';
 import { DhtMember, groupName } from './actors.ts';
 import { FailureDetector } from './failure-detector.ts';
 import { MemberRefs } from './member-refs.ts';
@@ -59,11 +59,6 @@ export class MemberActors {
    * @param restarted whether the members have run before
    */
   async startAll(nodes: ReadonlyMap<string, string>, ring: Ring, restarted: boolean): Promise<void> {
-    const missing = restarted ? [...nodes.keys()].filter((id) => this.#directory?.hasMember(id) === false) : [];
-    if (missing.length > 0) {
-      const message = 'the files of these members are missing: refilling them from the other replicas';
-      clientHost(this.#system).log.warn({ store: this.#settings.name, missing }, message);
-    }
     const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
     const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings.probeInterval)]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
@@ -73,6 +68,11 @@ export class MemberActors {
   async add(id: string, node: string, ring: Ring): Promise<void> {
     await this.#spawn(id, node, ring, false);
     await this.detector.add(id, node);
+  }
+
+  /** Returns the newest ring that a member knows. */
+  async ringOf(id: string): Promise<Ring> {
+    return (await this.refs.ask<DhtStatus>(id as NodeId, { kind: 'status' }, { timeout: START_TIMEOUT })).ring;
   }
 
   async stop(id: string): Promise<void> {
@@ -100,7 +100,7 @@ export class MemberActors {
     this.#running.set(id, spawning);
     await spawning;
     if (process !== undefined) this.#listing = await listMember(clientHost(this.#system), groupName(name), self);
-    await this.refs.ask(self, { kind: 'status' }, { timeout: START_TIMEOUT });
+    await this.ringOf(id);
   }
 
   async #stop(id: string): Promise<void> {

@@ -1,9 +1,7 @@
 /** The storage of one incarnation of a member. */
-import { existsSync } from 'node:fs';
-import { setImmediate } from 'node:timers/promises';
-import type { CoreStorage } from '@troupe/actors';
+import type { CoreStorage, Disk } from '@troupe/actors';
 import { assertDefined, isTroupeError } from '@troupe/protocol';
-import { openVolume, type Volume } from '@troupe/storage';
+import { localDisk, type Volume } from '@troupe/storage';
 import type { Dht } from '../index.ts';
 import { RecordLog } from './record-log.ts';
 
@@ -22,7 +20,7 @@ const LOG_NAME = 'dht';
 const NO_STORAGE: CoreStorage<Dht> = { lifetime: 'disk', load: () => undefined, append: () => undefined };
 
 /** Creates a missing volume. That is safe, because a restarted member without records is refilled before it serves. */
-export function memberStorage(location: VolumeLocation | undefined): CoreStorage<Dht> {
+export function memberStorage(location: VolumeLocation | undefined, disk: Disk = localDisk): CoreStorage<Dht> {
   if (location === undefined) return NO_STORAGE;
   let volume: Volume | undefined;
   let log: RecordLog | undefined;
@@ -31,9 +29,10 @@ export function memberStorage(location: VolumeLocation | undefined): CoreStorage
     lifetime: 'disk',
     async load() {
       await volume?.close();
-      volume = await openVolume({ ...location, create: !existsSync(location.path) });
+      volume = await disk.openVolume({ ...location, create: !(await disk.exists(location.path)) });
       log = new RecordLog(volume.open(LOG_NAME, { create: !volume.stores().includes(LOG_NAME) }));
-      return await log.load(setImmediate);
+      // A call to the disk lets the thread do other work, on every host.
+      return await log.load(() => disk.exists(location.path));
     },
     append(records) {
       assertDefined(log, 'a loaded log').append(records);

@@ -1,5 +1,7 @@
 /** The options of `start`, their defaults and their validation. */
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import type { NodeId } from '@troupe/protocol';
+import { createdOnFirstUse, locationOf, mustBeBoolean, type StorageOption } from '@troupe/service-kit';
 import {
   createRing,
   type DhtSettings,
@@ -9,7 +11,6 @@ import {
   type Ring,
   settingsOf,
 } from '../index.ts';
-import { mustBeFileName } from './store-directory.ts';
 
 /** Combines two concurrent values. It must be commutative, associative and idempotent. */
 export type Merge<V> = (a: V, b: V) => V;
@@ -35,8 +36,8 @@ export interface RebalanceOptions {
 
 /** The options of `start`. Times are in milliseconds. */
 export interface StartOptions<V = unknown> {
-  /** The members of a new store. A store on disk remembers its members and takes only their nodes from this list. */
-  readonly nodes?: readonly (string | MemberOptions)[];
+  /** The members, as a list or as the node of each member. A store on disk also starts the members that joined later. */
+  readonly nodes?: readonly (string | MemberOptions)[] | Readonly<Record<string, string>>;
   /**
    * Instead of `nodes`, runs one member in each process of a cluster that calls `start`. These processes create the store
    * and order its changes. Any other process joins it by making the same call.
@@ -68,15 +69,17 @@ export interface StartOptions<V = unknown> {
   readonly waitTimeout?: number;
   /** How long a coordinator waits for a quorum. @default 2000 */
   readonly quorumTimeout?: number;
-  /** @default 'memory' */
-  readonly storage?: 'memory' | { readonly directory: string };
+  /** A store on disk is created on first use, unless `create` is false. @default 'memory' */
+  readonly storage?: StorageOption;
+  /** Starts a store on disk although the files of every replica of some keys are missing. @default false */
+  readonly acceptDataLoss?: boolean;
   /** The number of hash ranges, which are the units of ownership and transfer. @default 256 */
   readonly partitions?: number;
   /** The interval between a member's anti-entropy exchanges. @default 1000 */
   readonly antiEntropyInterval?: number;
   /** The interval between a member's failure-detection probes. @default 250 */
   readonly probeInterval?: number;
-  /** `false` lifts all limits, which is required in the actor simulator. */
+  /** `false` lifts all limits. */
   readonly rebalance?: RebalanceOptions | false;
 }
 
@@ -99,8 +102,9 @@ export interface StoreSettings {
   readonly core: DhtSettings;
   readonly waitTimeout: number;
   readonly probeInterval: number;
-  readonly directory: string | undefined;
-  readonly throttle: { readonly concurrency: number; readonly bytesPerSecond: number } | undefined;
+  readonly storage: StorageOption;
+  readonly acceptDataLoss: boolean;
+  readonly throttle: { readonly concurrency: number; readonly bytesPerSecond: number };
 }
 
 export const NAME_DEFAULT = 'dht';
@@ -122,22 +126,26 @@ const OPTIONS: { readonly [K in keyof Required<StartOptions>]: true } = {
   waitTimeout: true,
   quorumTimeout: true,
   storage: true,
+  acceptDataLoss: true,
   partitions: true,
   antiEntropyInterval: true,
   probeInterval: true,
   rebalance: true,
 };
 
-/** @throws TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER */
+/** Validates the options of `start`. @throws TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER */
 export function storeSettings<V>(options: StartOptions<V>, system?: System): StoreSettings {
   mustHaveOnly('dht.start', options, Object.keys(OPTIONS));
-  const { name = NAME_DEFAULT, storage = 'memory', rebalance = {}, level, conflicts } = options;
+  const { name = NAME_DEFAULT, acceptDataLoss = false, rebalance = {}, level, conflicts } = options;
   const { waitTimeout = 30_000, probeInterval = 250, quorumTimeout, antiEntropyInterval } = options;
   const process = processSettings(options, system);
-  const nodes = options.processes ?? options.nodes;
-  if (!Array.isArray(nodes)) throw optionInvalid('nodes', "a list of nodes, such as ['n1', 'n2', 'n3']", nodes);
+  const nodes = membersOf(options);
+  mustBeBoolean('acceptDataLoss', acceptDataLoss);
+  // The core would take null for an absent setting.
+  for (const option of ['r', 'w', 'level', 'sloppy', 'partitionStrategy'] as const)
+    if (options[option] === null) throw optionInvalid(option, 'a value or undefined', null);
   if (rebalance !== false) mustHaveOnly('rebalance', rebalance, ['concurrency', 'bytesPerSecond', 'chunkBytes']);
-  const { concurrency = 2, bytesPerSecond = Infinity, chunkBytes } = rebalance || {};
+  const { concurrency = rebalance ? 2 : Infinity, bytesPerSecond = Infinity, chunkBytes } = rebalance || {};
   mustBePositive({ probeInterval, quorumTimeout, antiEntropyInterval, chunkBytes });
   mustBePositive({ waitTimeout, concurrency, bytesPerSecond }, true);
   if (level === 'strong' && options.strongPrefixes !== undefined) {
@@ -147,8 +155,9 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
       options.strongPrefixes,
     );
   }
-  const directory = directoryOf(storage);
-  const members = nodes.map((member) => placedMember(member, directory !== undefined));
+  const storage = options.storage === undefined ? 'memory' : createdOnFirstUse(options.storage);
+  const isOnDisk = storage !== 'memory';
+  const members = nodes.map((member) => placedMember(member, isOnDisk));
   const layout = {
     store: name,
     n: options.n,
@@ -167,14 +176,24 @@ export function storeSettings<V>(options: StartOptions<V>, system?: System): Sto
     timeoutTicks: quorumTimeout,
     antiEntropyTicks: antiEntropyInterval,
     chunkBytes,
-    durable: directory !== undefined,
+    durable: isOnDisk,
     pacedTransfers: true,
   });
-  const throttle = rebalance === false ? undefined : { concurrency, bytesPerSecond };
-  const local =
-    process === undefined ? members : [placedMember({ id: process.self, node: process.node }, directory !== undefined)];
+  const throttle = { concurrency, bytesPerSecond };
+  const local = process === undefined ? members : [placedMember({ id: process.self, node: process.node }, isOnDisk)];
   const placed = new Map(local.map(({ id, node }) => [id, node]));
-  return { name, firstRing, process, nodes: placed, core, waitTimeout, probeInterval, directory, throttle };
+  return {
+    name,
+    firstRing,
+    process,
+    nodes: placed,
+    core,
+    waitTimeout,
+    probeInterval,
+    storage,
+    acceptDataLoss,
+    throttle,
+  };
 }
 
 function processSettings<V>(options: StartOptions<V>, system: System | undefined): ProcessSettings | undefined {
@@ -197,10 +216,11 @@ function processSettings<V>(options: StartOptions<V>, system: System | undefined
 export function placedMember(member: string | MemberOptions, isOnDisk: boolean): NewMember & { readonly node: string } {
   const given = typeof member === 'string' ? { id: member } : member;
   mustHaveOnly('a member', given, ['id', 'node', 'weight', 'zone']);
-  const { id, node = id, weight, zone } = given;
+  const { id, node = id, weight = 1, zone } = given;
   if (typeof id !== 'string' || id === '') throw optionInvalid('the id of a member', 'a non-empty string', id);
-  if (isOnDisk) mustBeFileName(id);
-  return { id, node, weight: weight ?? 1, zone: zone ?? null };
+  // Rejects an id that cannot name a directory.
+  if (isOnDisk) locationOf('.', NAME_DEFAULT, id as NodeId);
+  return { id, node, weight, zone: zone ?? null };
 }
 
 /** @throws TROUPE_OPTION_INVALID */
@@ -210,7 +230,7 @@ export function mustBeRunning(system: System, id: string, node: string): void {
 }
 
 /** Checks the options that are present. @throws TROUPE_OPTION_INVALID */
-export function mustBePositive(options: Readonly<Record<string, unknown>>, allowsInfinity = false): void {
+function mustBePositive(options: Readonly<Record<string, unknown>>, allowsInfinity = false): void {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || (allowsInfinity && value === Infinity)) continue;
     if (Number.isSafeInteger(value) && (value as number) > 0) continue;
@@ -218,11 +238,13 @@ export function mustBePositive(options: Readonly<Record<string, unknown>>, allow
   }
 }
 
-function directoryOf(storage: StartOptions['storage']): string | undefined {
-  if (storage === 'memory') return undefined;
-  if (typeof storage?.directory !== 'string' || storage.directory === '') {
-    throw optionInvalid('storage', "'memory' or { directory }", storage);
-  }
-  mustHaveOnly('storage', storage, ['directory']);
-  return storage.directory;
+function membersOf({
+  nodes,
+  processes,
+}: Pick<StartOptions, 'nodes' | 'processes'>): readonly (string | MemberOptions)[] {
+  const members = processes ?? nodes;
+  if (Array.isArray(members)) return members;
+  if (typeof members === 'object' && members !== null)
+    return Object.entries(members).map(([id, node]) => ({ id, node: node as string }));
+  throw optionInvalid('nodes', "a list of nodes, such as ['n1', 'n2', 'n3']", members);
 }

@@ -3,12 +3,13 @@
  * its clients. Each process keeps its own member in the ring, and removes members that have left `system.cluster`.
  */
 import type { Cluster, System } from '@troupe/actors';
-import { isTroupeError } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
+import { membersOf } from '@troupe/raft';
 import { start } from '@troupe/raft/service';
-import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { type ClientHost, clientHost, type RequestOptions } from '@troupe/service-kit';
 import { activeMembers, findMember, type Ring, type RingCommand } from '../index.ts';
 import { type ControlHandle, controlName, DhtControl } from './actors.ts';
-import { commit, type Reconciled, ringOf, VOTERS_MAX } from './control-group.ts';
+import { commit, newestFirst, type Reconciled, ringOf, VOTERS_MAX } from './control-group.ts';
 import type { ProcessSettings, StoreSettings } from './options.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -26,6 +27,7 @@ export class ProcessGroup {
   /** For each member that is not in the cluster's view, when this process noticed it. */
   readonly #absentSince = new Map<string, number>();
   #raft: ControlHandle | undefined;
+  #mayLackVote = false;
 
   constructor(system: System, settings: StoreSettings, own: ProcessSettings, directory: StoreDirectory | undefined) {
     this.#system = system;
@@ -35,24 +37,42 @@ export class ProcessGroup {
     this.#directory = directory;
   }
 
-  /** Starts this process's voter, if it has one, and returns the store's ring. */
-  async start(): Promise<Ring> {
+  /**
+   * Starts this process's voter, if it has one, and returns the store's ring. A process whose member remembers a ring
+   * needs no quorum, and gets undefined.
+   */
+  async start(): Promise<Ring | undefined> {
     const { firstRing } = this.#settings;
     const { self } = this.#own;
+    const directory = this.#directory;
     const voters: string[] = firstRing.members.map(({ id }) => id).slice(0, VOTERS_MAX);
-    this.hasRun = this.#directory?.isReopened === true || !voters.includes(self);
+    const hasMember = directory?.isNew === false && (await directory.hasMember(self));
+    this.hasRun = directory?.isNew === false || !voters.includes(self);
+    this.#mayLackVote = directory?.isNew === false && voters.includes(self);
     try {
-      this.#raft = await this.#open(voters);
+      this.#raft = await this.#open(voters, !hasMember);
     } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') && !isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING'))
-        throw error;
+      const isLost =
+        isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') || isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING');
+      if (!isLost || voters.length === 1) throw error;
       this.hasRun = true;
-      this.#raft = await this.#open(voters.filter((id) => id !== self));
+      // If this start is killed, the next one must also know that the store has run.
+      await directory?.created();
+      this.#raft = await this.#open(
+        voters.filter((id) => id !== self),
+        false,
+      );
       await this.#replaceVoter(this.#raft);
     }
+    if (hasMember) return undefined;
     const ring = ringOf(await this.#raft.propose({ kind: 'create', ring: firstRing }, STARTING));
     this.hasRun &&= findMember(activeMembers(ring), self) !== undefined;
     return ring;
+  }
+
+  /** Reads the committed ring. */
+  async ring(options: RequestOptions = {}): Promise<Ring> {
+    return ringOf(await (this.#raft as ControlHandle).read({ kind: 'ring' }, options));
   }
 
   submit(command: RingCommand): Promise<Ring> {
@@ -63,7 +83,7 @@ export class ProcessGroup {
   async reconcile(isServing: () => boolean): Promise<Reconciled> {
     const { self } = this.#own;
     const { name: store, firstRing } = this.#settings;
-    let ring = ringOf(await (this.#raft as ControlHandle).read({ kind: 'ring' }));
+    let ring = await this.ring();
     if (isServing() && findMember(activeMembers(ring), self) === undefined) {
       const { weight, zone } = findMember(firstRing.members, self) ?? {};
       ring = await this.submit({ kind: 'join', store, member: { id: self, weight: weight ?? 1, zone: zone ?? null } });
@@ -74,6 +94,7 @@ export class ProcessGroup {
         // Another process was faster.
         isTroupeError(error, 'TROUPE_DHT_NOT_MEMBER') ? ring : Promise.reject(error),
       );
+    if (this.#mayLackVote) await this.#regainVote(this.#raft as ControlHandle);
     return { ring, isHealthy: this.#absentSince.size === 0 && ring.next === null };
   }
 
@@ -81,13 +102,13 @@ export class ProcessGroup {
     await this.#raft?.close();
   }
 
-  #open(processes: readonly string[]): Promise<ControlHandle> {
+  #open(processes: readonly string[], create: boolean): Promise<ControlHandle> {
     return start(this.#system, {
       machine: DhtControl,
-      cluster: controlName(this.#settings.name),
+      name: controlName(this.#settings.name),
       processes,
       node: this.#own.node,
-      storage: this.#directory === undefined ? 'memory' : { directory: this.#directory.raftPath, create: true },
+      storage: this.#directory === undefined ? 'memory' : { directory: this.#directory.raftPath, create },
     });
   }
 
@@ -99,6 +120,19 @@ export class ProcessGroup {
       if (!isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE')) throw error;
     });
     await raft.join(self, { node, ...STARTING });
+  }
+
+  /** Finishes a replacement of this process's voter that a crash has interrupted. */
+  async #regainVote(raft: ControlHandle): Promise<void> {
+    const node = this.#own.self as NodeId;
+    const [newest] = newestFirst(await raft.status());
+    if (newest === undefined) return;
+    const { configuration } = newest;
+    if (!membersOf(configuration).includes(node))
+      await raft.changeMembership({ kind: 'simple', change: { kind: 'add-learner', node } });
+    if (!configuration.voters.includes(node))
+      await raft.changeMembership({ kind: 'simple', change: { kind: 'add-voter', node } });
+    this.#mayLackVote = false;
   }
 
   /**

@@ -2,7 +2,6 @@
 
 import type { NodeId } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
-import PQueue from 'p-queue';
 import type { TransferProgress } from '../index.ts';
 import type { MemberRefs } from './member-refs.ts';
 import type { StoreSettings } from './options.ts';
@@ -28,8 +27,9 @@ export class Rebalancer {
   readonly #members: MemberRefs;
   readonly #timeout: number;
   readonly #bytesPerSecond: number;
-  /** p-queue reads the real clock, which the actor simulator forbids. An unthrottled store has no queue. */
-  readonly #queue: PQueue | undefined;
+  /** The members that wait for one of the `concurrency` slots. */
+  readonly #waiting: (() => void)[] = [];
+  #freeSlots: number;
   readonly #progress = new Map<NodeId, TransferProgress>();
   readonly #pulling = new Set<NodeId>();
   #epoch = 0;
@@ -40,8 +40,8 @@ export class Rebalancer {
     this.#host = host;
     this.#members = members;
     this.#timeout = 2 * core.timeoutTicks;
-    this.#bytesPerSecond = throttle?.bytesPerSecond ?? Infinity;
-    this.#queue = throttle && new PQueue({ concurrency: throttle.concurrency });
+    this.#bytesPerSecond = throttle.bytesPerSecond;
+    this.#freeSlots = throttle.concurrency;
   }
 
   /** The progress of the latest transition. */
@@ -86,8 +86,15 @@ export class Rebalancer {
 
   async #pullAll(member: NodeId): Promise<void> {
     this.#pulling.add(member);
-    const pull = (): Promise<void> => this.#pullChunk(member);
-    while (this.#needsMore(member)) await (this.#queue?.add(pull) ?? pull()).catch(() => this.#host.sleep(RETRY_DELAY));
+    while (this.#needsMore(member)) {
+      if (--this.#freeSlots < 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+      await this.#pullChunk(member)
+        .finally(() => {
+          this.#freeSlots++;
+          this.#waiting.shift()?.();
+        })
+        .catch(() => this.#host.sleep(RETRY_DELAY));
+    }
     this.#pulling.delete(member);
   }
 

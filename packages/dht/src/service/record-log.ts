@@ -38,7 +38,7 @@ export class RecordLog {
    * @param pause is awaited between reads, so that a large log does not block the thread
    * @throws (rejects) TROUPE_DHT_RECORD_MALFORMED
    */
-  async load(pause: () => Promise<void>): Promise<DhtDurable | undefined> {
+  async load(pause: () => Promise<unknown>): Promise<DhtDurable | undefined> {
     const store = this.#store;
     let durable: DhtDurable | undefined;
     for (let index = store.firstIndex; index <= store.lastIndex; await pause()) {

@@ -1,19 +1,29 @@
 /**
- * The files of a store on disk. `store.json` identifies the store and is written last when the store is created.
- * `raft/ID` holds the Raft log of a voter, and `members/ID` holds the keys of a member.
+ * The files of a store on disk. `store.json` identifies the store, `raft/ID` holds the Raft log of a voter, `members/ID`
+ * holds the keys of a member, and `joining/ID` marks a join that has not finished.
+ *
+ * A first start writes the manifest as `store.json.new`, and renames it when the members run. A start that finds only
+ * that file continues with the volumes that exist.
  */
-import { randomUUID } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { optionInvalid } from '@troupe/actors';
-import { bootstrap } from '@troupe/raft/service';
-import { volumesIn } from '@troupe/storage';
+import type { Disk } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
+import {
+  type Lifetime,
+  type PreparedDirectory,
+  prepareDirectory,
+  readText,
+  removeDurably,
+  writeDurably,
+} from '@troupe/service-kit';
 import type { Layout } from '../index.ts';
-import { controlName } from './actors.ts';
+import { groupName } from './actors.ts';
 import { dhtError } from './errors.ts';
+import { JoinMarkers, parsed } from './join-markers.ts';
+import { mustListFounders } from './member-list.ts';
 import type { VolumeLocation } from './member-storage.ts';
+import type { StoreSettings } from './options.ts';
 
 interface Manifest {
   readonly format: typeof FORMAT;
@@ -21,100 +31,187 @@ interface Manifest {
   /** Distinguishes stores that have the same name. */
   readonly id: string;
   readonly layout: Layout;
+  /** The members that the store was created with. Release 0.1 did not record them. */
+  readonly founders?: readonly string[];
 }
 
 const FORMAT = 'troupe-dht';
 const VERSION = 1;
-const MANIFEST = 'store.json';
+export const MANIFEST = 'store.json';
+const PENDING = 'store.json.new';
+/** An empty volume that excludes other processes while the store is created. Afterwards, the members' volumes do. */
+const LOCK = 'lock';
+/** The errors of the file system that show a wrong path rather than a failing disk. */
+const UNUSABLE: readonly unknown[] = ['EEXIST', 'ENOTDIR', 'EACCES', 'EROFS'];
 
 export class StoreDirectory {
-  /** Whether the store existed before this process opened it. */
-  readonly isReopened: boolean;
+  readonly path: string;
   readonly raftPath: string;
-  readonly #path: string;
+  readonly joins: JoinMarkers;
+  readonly #disk: Disk;
   readonly #manifest: Manifest;
+  #finishCreation: (() => Promise<void>) | undefined;
 
-  private constructor(path: string, manifest: Manifest, isReopened: boolean) {
-    this.#path = path;
-    this.#manifest = manifest;
-    this.isReopened = isReopened;
+  private constructor(disk: Disk, path: string, manifest: Manifest, finishCreation?: () => Promise<void>) {
+    this.path = path;
     this.raftPath = join(path, 'raft');
+    this.joins = new JoinMarkers(disk, join(path, 'joining'));
+    this.#disk = disk;
+    this.#manifest = manifest;
+    this.#finishCreation = finishCreation;
   }
 
   /**
-   * Opens the store in a directory, or creates it if the directory is missing or empty.
+   * Opens the store in a directory, or begins to create it. The directory stays locked until the lifetime closes.
    *
-   * @param voters the members to create Raft logs for. Empty for a store across processes, which creates them later.
-   * @throws (rejects) TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING
+   * @throws (rejects) TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING, TROUPE_GROUP_MISMATCH, TROUPE_STORAGE_…
    */
-  static async open(directory: string, layout: Layout, voters: readonly string[]): Promise<StoreDirectory> {
-    const path = resolve(directory);
-    const file = join(path, MANIFEST);
-    if (existsSync(file)) return new StoreDirectory(path, checked(path, await readFile(file, 'utf8'), layout), true);
-    const names = await mkdir(path, { recursive: true })
-      .then(() => readdir(path))
-      .catch((error: Error) => {
-        throw foreign(path, `it cannot be used as a directory (${error.message}). Choose another path`);
-      });
-    if (names.some((name) => name !== 'lost+found')) {
-      throw foreign(path, `it is not empty and has no ${MANIFEST}. Use an empty directory for a new store`);
-    }
-    const manifest: Manifest = { format: FORMAT, version: VERSION, id: randomUUID(), layout };
-    const created = new StoreDirectory(path, manifest, false);
-    await mkdir(join(path, 'members'));
-    if (voters.length > 0)
-      await bootstrap({ cluster: controlName(layout.store), nodes: voters, directory: created.raftPath });
-    await writeFile(`${file}.new`, `${JSON.stringify(manifest, null, 2)}\n`, { flush: true });
-    await rename(`${file}.new`, file);
-    await using handle = await open(path, 'r');
-    await handle.sync();
-    return created;
+  static async open(
+    lifetime: Lifetime,
+    storage: Exclude<StoreSettings['storage'], 'memory'>,
+    settings: StoreSettings,
+  ): Promise<StoreDirectory> {
+    const { host } = lifetime;
+    const { disk } = host;
+    const path = disk.resolve(storage.directory);
+    lifetime.defer(await disk.lock(join(path, MANIFEST)));
+    const prepared = await prepareDirectory(host, {
+      ...groupName(settings.name),
+      storage,
+      lastPart: MANIFEST,
+      isForeign: () => true,
+      foreign: 'TROUPE_DHT_FOREIGN_DIRECTORY',
+    }).catch((error: Error) => {
+      if (!UNUSABLE.includes((error.cause as { readonly code?: unknown } | undefined)?.code)) throw error;
+      throw foreign(path, `it cannot be used as a directory (${error.message}). Choose another path`);
+    });
+    const unlock = prepared.isNew ? await lockForCreation(lifetime, join(path, LOCK)) : undefined;
+    // Another process may have finished the creation just before this one took the lock.
+    const text = await readText(disk, join(path, MANIFEST));
+    if (text === undefined && unlock !== undefined)
+      return await StoreDirectory.#begin(lifetime, prepared, settings, unlock);
+    const opened = new StoreDirectory(disk, path, checked(path, text, settings.firstRing.layout));
+    await unlock?.();
+    await disk.remove(join(path, LOCK));
+    // The last start may have been killed between renaming the manifest and syncing the directory.
+    await disk.syncDirectory(path);
+    if (settings.process !== undefined) await opened.#mustBelongTo(settings.process.self);
+    return opened;
   }
 
-  /** The members that have a Raft log. */
-  voters(): readonly string[] {
-    return volumesIn(this.raftPath);
+  static async #begin(
+    { host }: Lifetime,
+    prepared: PreparedDirectory,
+    settings: StoreSettings,
+    unlock: () => Promise<void>,
+  ): Promise<StoreDirectory> {
+    const { disk } = host;
+    const { path } = prepared;
+    const { layout, members } = settings.firstRing;
+    const pending = join(path, PENDING);
+    // An attempt that created no volume does not bind this one to its options.
+    if ((await ownersIn(disk, path)).length === 0) {
+      const founders = members.map(({ id }) => id);
+      const manifest: Manifest = { format: FORMAT, version: VERSION, id: host.randomId(), layout, founders };
+      await writeDurably(disk, pending, `${JSON.stringify(manifest, null, 2)}\n`);
+    }
+    const manifest = checked(path, await readText(disk, pending), layout);
+    mustListFounders(settings, manifest.founders ?? []);
+    await disk.makeDirectory(join(path, 'members'));
+    const begun = new StoreDirectory(disk, path, manifest, async () => {
+      await disk.rename(pending, join(path, MANIFEST));
+      await disk.syncDirectory(path);
+      await unlock();
+      await disk.remove(join(path, LOCK));
+      await prepared.created();
+    });
+    if (settings.process !== undefined) await begun.#mustBelongTo(settings.process.self);
+    return begun;
+  }
+
+  /** Whether the store is still being created. Once it is complete, a missing volume means lost data. */
+  get isNew(): boolean {
+    return this.#finishCreation !== undefined;
+  }
+
+  get founders(): readonly string[] | undefined {
+    return this.#manifest.founders;
+  }
+
+  /** Marks a new store as complete. */
+  async created(): Promise<void> {
+    await this.#finishCreation?.();
+    this.#finishCreation = undefined;
+  }
+
+  /** Lists the members that have a Raft log. @throws (rejects) TROUPE_STORAGE_MISSING if there is none */
+  async voters(): Promise<readonly string[]> {
+    const voters = await this.#disk.volumesIn(this.raftPath);
+    if (voters.length > 0) return voters;
+    const message = `The store in ${this.path} has lost all its Raft logs in ${this.raftPath}. Check the mount, or restore the directory from a backup.`;
+    throw dhtError('TROUPE_STORAGE_MISSING', message, { path: this.raftPath });
   }
 
   volumeOf(id: string): VolumeLocation {
     const { layout, id: storeId } = this.#manifest;
-    return { path: join(this.#path, 'members', id), owner: `${layout.store}/${storeId}/${id}` };
+    return { path: join(this.path, 'members', id), owner: `${layout.store}/${storeId}/${id}` };
   }
 
-  hasMember(id: string): boolean {
-    return existsSync(this.volumeOf(id).path);
+  hasMember(id: string): Promise<boolean> {
+    return this.#disk.exists(this.volumeOf(id).path);
   }
 
-  /** Old data could bring deleted keys back. @throws TROUPE_DHT_FOREIGN_DIRECTORY */
-  mustBeUnused(id: string): void {
-    const { path } = this.volumeOf(id);
-    if (existsSync(path)) throw foreign(path, 'it holds the data of a former member. Delete it, or choose another id');
+  /**
+   * Records that a member is joining, so that the join can be repeated after a crash.
+   *
+   * @throws (rejects) TROUPE_DHT_FOREIGN_DIRECTORY for a former member's data, which could bring deleted keys back
+   */
+  async beginJoin(id: string, node: string): Promise<void> {
+    if ((await this.hasMember(id)) && !(await this.joins.has(id)))
+      throw foreign(this.volumeOf(id).path, 'it holds the data of a former member. Delete it, or choose another id');
+    await this.joins.add(id, node);
   }
 
   async deleteMember(id: string): Promise<void> {
-    await rm(this.volumeOf(id).path, { recursive: true, force: true });
+    await removeDurably(this.#disk, this.volumeOf(id).path);
+    await this.joins.delete(id);
   }
 
-  async deleteVoter(id: string): Promise<void> {
-    await rm(join(this.raftPath, id), { recursive: true, force: true });
+  deleteVoter(id: string): Promise<void> {
+    return removeDurably(this.#disk, join(this.raftPath, id));
+  }
+
+  async #mustBelongTo(self: string): Promise<void> {
+    const owners = await ownersIn(this.#disk, this.path);
+    if (owners.length === 0 || owners.includes(self)) return;
+    const advice = 'If this process was renamed, start it under its former name. Otherwise give it an empty directory';
+    throw foreign(this.path, `it holds the data of ${owners.join(', ')}, but none of '${self}'. ${advice}`);
   }
 }
 
-/** @throws TROUPE_OPTION_INVALID unless the id can name a directory */
-export function mustBeFileName(id: string): void {
-  if (id === '.' || id === '..' || /[/\\\0]/.test(id)) {
-    throw optionInvalid('the id of a member on disk', 'a file name without / or \\', id);
-  }
+/** Lists the members that have a volume. */
+async function ownersIn(disk: Disk, path: string): Promise<string[]> {
+  return [
+    ...new Set([...(await disk.volumesIn(join(path, 'members'))), ...(await disk.volumesIn(join(path, 'raft')))]),
+  ];
 }
 
-function checked(path: string, text: string, layout: Layout): Manifest {
-  let manifest: Manifest | null = null;
-  try {
-    manifest = JSON.parse(text) as Manifest | null;
-  } catch {
-    // Reported below.
-  }
-  if (manifest?.format !== FORMAT || manifest.version !== VERSION || !manifest.layout) {
+/** @throws (rejects) TROUPE_STORAGE_LOCKED */
+async function lockForCreation(lifetime: Lifetime, path: string): Promise<() => Promise<void>> {
+  const { disk } = lifetime.host;
+  const volume = await disk.openVolume({ path, owner: FORMAT, create: true }).catch((error: unknown) => {
+    if (!isTroupeError(error, 'TROUPE_STORAGE_EXISTS')) throw error;
+    return disk.openVolume({ path, owner: FORMAT });
+  });
+  const unlock = (): Promise<void> => volume.close();
+  lifetime.defer(unlock);
+  return unlock;
+}
+
+function checked(path: string, text: string | undefined, layout: Layout): Manifest {
+  const manifest = parsed<Manifest>(text);
+  const isValid = manifest?.format === FORMAT && manifest.version === VERSION && Array.isArray(manifest.founders ?? []);
+  if (!isValid || !manifest.layout) {
     throw foreign(path, `its ${MANIFEST} is not a store manifest of version ${VERSION}. Check the path`);
   }
   if (manifest.layout.store !== layout.store) {

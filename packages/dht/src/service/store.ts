@@ -1,13 +1,14 @@
 /** Starts a store, and changes its members. */
+import { join } from 'node:path';
 import { optionInvalid, type System } from '@troupe/actors';
-import { isTroupeError, TroupeError } from '@troupe/protocol';
-import { clientHost, type RequestOptions, spawnReachable } from '@troupe/service-kit';
+import { isTroupeError } from '@troupe/protocol';
+import { type RequestOptions, spawnReachable, startService } from '@troupe/service-kit';
 import { createRing } from '../index.ts';
-import { DhtDirectory, directoryKey, directoryName } from './actors.ts';
-import { type Connection, connectionTo } from './connection.ts';
-import { VOTERS_MAX } from './control-group.ts';
+import { DhtDirectory, directoryKey, directoryName, groupName } from './actors.ts';
+import { connectionTo } from './connection.ts';
 import { Controller } from './controller.ts';
 import { DhtHandle } from './handle.ts';
+import { type Call, HandleCalls } from './handle-calls.ts';
 import {
   type MemberOptions,
   type Merge,
@@ -17,7 +18,7 @@ import {
   storeSettings,
 } from './options.ts';
 import type { RebalanceProgress } from './rebalancer.ts';
-import { StoreDirectory } from './store-directory.ts';
+import { MANIFEST, StoreDirectory } from './store-directory.ts';
 
 /** The options of `join`, `leave`, `remove` and `rebalanced`. They wait without a time limit by default. */
 export interface ChangeOptions extends RequestOptions {
@@ -32,7 +33,7 @@ export interface ChangeOptions extends RequestOptions {
  * With `processes`, each process of a cluster that makes this call runs one member, and needs a directory of its own.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_NAME_TAKEN; on disk
- * also TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING and the errors of the storage
+ * also TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING, TROUPE_GROUP_MISMATCH and TROUPE_STORAGE_…
  * @example
  * await using system = await createSystem({ nodes: 3 });
  * await using store = await start<string>(system, { nodes: ['n1', 'n2', 'n3'] });
@@ -42,43 +43,48 @@ export interface ChangeOptions extends RequestOptions {
 export async function start<V = unknown>(system: System, options: StartOptions<V>): Promise<DhtStore<V>> {
   if (typeof system?.whenUp !== 'function') throw optionInvalid('the first argument of dht.start', 'a system', system);
   const settings = storeSettings(options, system);
-  const { name, nodes, directory: path, firstRing, process } = settings;
-  for (const [id, node] of nodes) mustBeRunning(system, id, node);
-  const host = clientHost(system);
-  const spawn = { node: host.node, name: directoryName(name) };
-  const directory = await (process === undefined
-    ? system.spawn(DhtDirectory, name, spawn)
-    : spawnReachable(host, DhtDirectory, name, { ...spawn, offer: directoryKey(name) })
-  ).catch((error: unknown) => Promise.reject(explainNameTaken(error, name)));
-  let controller: Controller | undefined;
-  try {
-    const voters = process === undefined ? [...nodes.keys()].slice(0, VOTERS_MAX) : [];
-    const files = path === undefined ? undefined : await StoreDirectory.open(path, firstRing.layout, voters);
-    controller = new Controller(system, settings, files, directory);
+  const { name, nodes, storage, process } = settings;
+  const merge = typeof options.conflicts === 'function' ? options.conflicts : undefined;
+  return await startService(system, groupName(name), async (lifetime) => {
+    const { host } = lifetime;
+    // A founder that has left a stored ring needs no node.
+    const isStored = storage !== 'memory' && (await host.disk.exists(join(storage.directory, MANIFEST)));
+    if (!isStored || process !== undefined) for (const [id, node] of nodes) mustBeRunning(system, id, node);
+    const spawn = { node: host.node, name: directoryName(name) };
+    const directory = lifetime.own(
+      await (process === undefined
+        ? host.spawn(DhtDirectory, name, spawn)
+        : spawnReachable(host, DhtDirectory, name, { ...spawn, offer: directoryKey(name) })),
+    );
+    const files = storage === 'memory' ? undefined : await StoreDirectory.open(lifetime, storage, settings);
+    const controller = new Controller(system, settings, files, directory);
+    lifetime.own({ [Symbol.asyncDispose]: () => controller.close() });
     await controller.start();
-    const merge = typeof options.conflicts === 'function' ? options.conflicts : undefined;
-    return new DhtStore(await connectionTo(system, name), merge, controller);
-  } catch (error) {
-    await (controller?.close() ?? directory[Symbol.asyncDispose]());
-    throw error;
-  }
+    const connection = await connectionTo(system, name);
+    lifetime.defer(() => connection.close());
+    return new DhtStore(new HandleCalls(lifetime, connection), merge, controller);
+  });
 }
 
-/** The handle that `start` returns. It can also change the members and stop the store. */
-export class DhtStore<V = unknown> extends DhtHandle<V> implements AsyncDisposable {
-  readonly #connection: Connection;
+/**
+ * The handle that `start` returns. It can also change the members. `close` waits for the system's operations in flight,
+ * and then stops the members. In-memory data is lost.
+ */
+export class DhtStore<V = unknown> extends DhtHandle<V> {
+  readonly #calls: HandleCalls;
   readonly #controller: Controller;
-  #closing: Promise<void> | undefined;
 
   /** @internal */
-  constructor(connection: Connection, merge: Merge<V> | undefined, controller: Controller) {
-    super(connection, merge);
-    this.#connection = connection;
+  constructor(calls: HandleCalls, merge: Merge<V> | undefined, controller: Controller) {
+    super(calls, merge);
+    this.#calls = calls;
     this.#controller = controller;
   }
 
   /**
    * Starts a new member, and resolves when it has received its share of the keys. The store keeps serving meanwhile.
+   * A join that a crash interrupted can be repeated.
+   *
    * A store across processes rejects this call, because a process joins by calling `start`.
    *
    * @throws (rejects) TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_UNAVAILABLE
@@ -87,7 +93,13 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements AsyncDisposab
     const placed = placedMember(member, this.#controller.isOnDisk);
     // Rejects a bad weight or zone before anything is started.
     createRing(this.ring.layout, [placed]);
-    return await this.#change('join', options, () => this.#controller.join(placed));
+    const controller = this.#controller;
+    return await this.#change(
+      'join',
+      options,
+      () => controller.join(placed),
+      () => controller.joined(placed.id),
+    );
   }
 
   /**
@@ -96,7 +108,7 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements AsyncDisposab
    * @throws (rejects) TROUPE_DHT_NOT_MEMBER, TROUPE_DHT_UNAVAILABLE; TROUPE_DHT_INVALID for the last member
    */
   async leave(id: string, options: ChangeOptions = {}): Promise<RebalanceProgress> {
-    return await this.#change('leave', options, () => this.#controller.submit({ kind: 'leave', id }));
+    return await this.#change('leave', options, () => this.#controller.leave(id));
   }
 
   /**
@@ -110,63 +122,70 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements AsyncDisposab
 
   /** Resolves when no member is joining, leaving or being refilled after a crash. Every member must be up or removed. */
   async rebalanced(options: ChangeOptions = {}): Promise<RebalanceProgress> {
-    return await this.#change('rebalanced', options, (isAbandoned) => this.#untilAllActive(isAbandoned));
-  }
-
-  /** Waits for this handle's operations in flight, then stops the members. In-memory data is lost. */
-  close(): Promise<void> {
-    this.#closing ??= this.#connection.close().then(() => this.#controller.close());
-    return this.#closing;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+    return await this.#withProgress('rebalanced', options, async (call) => {
+      await this.#untilAllActive(call);
+      await this.#controller.settled();
+    });
   }
 
   /** A member that has just restarted asks for a new ring only after a moment. */
-  async #untilAllActive(isAbandoned: () => boolean): Promise<void> {
+  async #untilAllActive({ isAbandoned }: Call): Promise<void> {
     while (!isAbandoned()) {
       await this.#controller.settled();
       const { members } = await this.status();
       if (members.values().every((status) => !(status instanceof Error) && status.role === 'active')) return;
-      await this.#connection.host.sleep(POLL_DELAY);
+      await this.#calls.lifetime.host.sleep(POLL_DELAY);
     }
+    this.#calls.mustBeOpen();
   }
 
+  /** Submits a change, and waits until the keys have moved. */
   #change(
     method: string,
     options: ChangeOptions,
-    begin: (isAbandoned: () => boolean) => Promise<void>,
+    submit: () => Promise<void>,
+    finish?: () => Promise<void>,
+  ): Promise<RebalanceProgress> {
+    return this.#withProgress(method, options, async (call) => {
+      call.mayHaveEffect = true;
+      await submit();
+      try {
+        await this.#controller.settled();
+        await finish?.();
+      } catch (error) {
+        if (isTroupeError(error)) error.kind = 'outcome-unknown';
+        throw error;
+      }
+    });
+  }
+
+  #withProgress(
+    method: string,
+    options: ChangeOptions,
+    wait: (call: Call) => Promise<void>,
   ): Promise<RebalanceProgress> {
     const { rebalancer } = this.#controller;
-    const work = async (isAbandoned: () => boolean): Promise<RebalanceProgress> => {
+    const work = async (call: Call): Promise<RebalanceProgress> => {
       const { onProgress = () => {} } = options;
       if (typeof onProgress !== 'function') throw optionInvalid('onProgress', 'a function', onProgress);
       const listener = (progress: RebalanceProgress): void => {
         try {
-          if (!isAbandoned()) onProgress(progress);
+          if (!call.isAbandoned()) onProgress(progress);
         } catch (err) {
-          this.#connection.host.log.error({ err }, 'an onProgress callback threw');
+          this.#calls.lifetime.host.log.error({ err }, 'an onProgress callback threw');
         }
       };
       rebalancer.listeners.add(listener);
       try {
-        await begin(isAbandoned);
-        await this.#controller.settled();
+        await wait(call);
         return rebalancer.progress;
       } finally {
         rebalancer.listeners.delete(listener);
       }
     };
-    return this.limited(method, options, work, ['onProgress']);
+    return this.#calls.limited(`store.${method}`, options, work, ['onProgress']);
   }
 }
 
 /** In milliseconds. */
 const POLL_DELAY = 20;
-
-function explainNameTaken(error: unknown, store: string): unknown {
-  if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) return error;
-  const message = `A store named '${store}' is already running. Use connect(), or give this one another name.`;
-  return new TroupeError(error.code, message, { data: { store }, cause: error });
-}

@@ -1,4 +1,4 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
 
 /** The error codes of membership, with their meaning and remedy. */
 export const MEMBERSHIP_ERRORS = {
@@ -9,7 +9,9 @@ export const MEMBERSHIP_ERRORS = {
   TROUPE_MEMBERSHIP_UNAVAILABLE:
     'No member can take the request: none is running, none with the role is active, or this side of a split is fenced. Retry after the cluster recovers.',
   TROUPE_MEMBERSHIP_TIMEOUT:
-    'The view did not reach the expected state in time. Inspect the members in the error data, or raise the timeout.',
+    "The view did not reach the expected state, or a request did not finish, in time. If the kind is 'outcome-unknown', the change may still take effect. Inspect the members in the error data, or raise the timeout.",
+  TROUPE_MEMBERSHIP_CANCELLED:
+    "The call's signal aborted. If the kind is 'outcome-unknown', the change may still take effect: inspect the view.",
   TROUPE_MEMBERSHIP_CLOSED: 'The membership handle was closed, or its owner stopped. Call `attach` for a new handle.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
@@ -18,6 +20,7 @@ export function membershipError(
   code: keyof typeof MEMBERSHIP_ERRORS,
   message: string,
   data: Readonly<Record<string, unknown>> = {},
+  kind?: ErrorKind,
 ): TroupeError {
-  return new TroupeError(code, message, { data });
+  return new TroupeError(code, message, { data, ...(kind && { kind }) });
 }

@@ -1,6 +1,14 @@
-import { mustHaveOnly, optionInvalid, type Subscription } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
-import { type Cancel, type ClientHost, type ClientOwner, clientHost } from '@troupe/service-kit';
+import { type AskOptions, mustHaveOnly, optionInvalid, type Subscription } from '@troupe/actors';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
+import {
+  askMember,
+  type ClientHost,
+  checkRequestOptions,
+  type Lifetime,
+  memberStatuses,
+  type RequestOptions,
+  ServiceHandle,
+} from '@troupe/service-kit';
 import {
   type Availability,
   checkProfile,
@@ -16,9 +24,11 @@ import {
   type SwimSettings,
   type View,
 } from '../index.ts';
+import { type Call, limitedWait, TIMEOUT_DEFAULT } from './limited-wait.ts';
 import {
   findMember,
   type MemberOptions,
+  type MemberRef,
   type OwnedMemberRef,
   planMember,
   type Subscriber,
@@ -27,15 +37,14 @@ import {
 } from './member.ts';
 import { type Observers, ViewPoller } from './view-poller.ts';
 
-/** How long a call waits for the view to change. */
-export interface WaitOptions {
+/** The options of every call that waits. */
+export interface WaitOptions extends RequestOptions {
   /** In milliseconds, or Infinity. @default 30000 */
   readonly timeout?: number;
 }
 
 /** @internal */
 export interface HandleSetup {
-  readonly owner: ClientOwner;
   readonly settings: SwimSettings;
   readonly observers: Observers;
   /** The members to stop when the handle closes. */
@@ -46,8 +55,11 @@ export interface HandleSetup {
 /**
  * A handle to a cluster, from `start` or `attach`. It keeps a copy of one member's view, so reading is synchronous.
  * A handle cannot be sent in a message or stored in an actor's state. Call `attach(ctx)` in the actor instead.
+ *
+ * `close` stops the members that the handle started. They do not announce their departure.
  */
-export class Membership implements AsyncDisposable {
+export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>> {
+  private readonly lifetime: Lifetime;
   private readonly setup: HandleSetup;
   private readonly host: ClientHost;
   private readonly poller: ViewPoller;
@@ -56,16 +68,18 @@ export class Membership implements AsyncDisposable {
   private readonly listeners = new Set<(event: MembershipEvent) => void>();
   /** The checks of pending `until` calls. */
   private readonly waiters = new Set<() => void>();
-  private readonly removeEndListener: Cancel;
-  private isClosed = false;
 
   /** @internal Use `start` or `attach`. */
-  constructor(setup: HandleSetup) {
+  constructor(lifetime: Lifetime, setup: HandleSetup) {
+    super(lifetime);
+    this.lifetime = lifetime;
     this.setup = setup;
-    this.host = clientHost(setup.owner);
+    this.host = lifetime.host;
     this.owned = new Set(setup.owned);
     this.poller = new ViewPoller(this.host, setup.settings, setup.observers, (events) => this.onChange(events));
-    this.removeEndListener = this.host.onEnd(() => this.detach());
+    lifetime.onClose(() => this.detach());
+    const stopMembers = async () => void (await Promise.all([...this.owned].map((ref) => ref[Symbol.asyncDispose]())));
+    lifetime.own({ [Symbol.asyncDispose]: stopMembers });
   }
 
   /** The latest view. `view.serving` is also false while no member answers this handle. */
@@ -75,7 +89,7 @@ export class Membership implements AsyncDisposable {
 
   /** Whether the handle was closed, or its owner stopped. */
   get closed(): boolean {
-    return this.isClosed;
+    return this.lifetime.isClosed;
   }
 
   /** Returns the record of a member, or undefined if the view has none. */
@@ -112,23 +126,18 @@ export class Membership implements AsyncDisposable {
    */
   async until(predicate: (view: View) => boolean, options: WaitOptions = {}): Promise<View> {
     if (typeof predicate !== 'function') throw optionInvalid('the predicate', 'a function', predicate);
-    mustHaveOnly('until', options, ['timeout']);
-    const timeout = timeoutOf(options);
-    const { promise, resolve, reject } = Promise.withResolvers<View>();
-    const check = (): void => {
-      try {
-        this.checkOpen();
-        if (predicate(this.view)) resolve(this.view);
-      } catch (error) {
-        reject(error);
-      }
-    };
-    const cancel = timeout < Number.POSITIVE_INFINITY && this.host.after(timeout, () => reject(this.timedOut(timeout)));
-    this.waiters.add(check);
-    check();
-    return await promise.finally(() => {
-      this.waiters.delete(check);
-      if (cancel) cancel();
+    checkRequestOptions('until', options);
+    return await this.limited('until', options, (call) => this.reached(predicate, call));
+  }
+
+  /** Returns the view of each member that has not left, or the error from asking that member. */
+  async status(options: RequestOptions = {}): Promise<ReadonlyMap<string, View | Error>> {
+    this.checkOpen();
+    const ids = this.view.members.filter(({ status }) => status !== 'left').map(({ id }) => id);
+    return await memberStatuses(this.host, ids, options, async (id, timeout) => {
+      const ref = await findMember(this.host, this.name, id);
+      const reply = await this.host.detached(() => ref.ask.request({ kind: 'view' }, { timeout }));
+      return (reply as Extract<SwimReply, { kind: 'view' }>).view;
     });
   }
 
@@ -139,17 +148,19 @@ export class Membership implements AsyncDisposable {
    * @throws (rejects) TROUPE_MEMBERSHIP_DUPLICATE_MEMBER, TROUPE_MEMBERSHIP_UNAVAILABLE, TROUPE_MEMBERSHIP_TIMEOUT
    */
   async join(id: string, options: MemberOptions & WaitOptions = {}): Promise<Member> {
-    mustHaveOnly('join', options, ['node', 'role', 'metadata', 'timeout']);
-    const timeout = timeoutOf(options);
-    const { timeout: _, ...member } = options;
-    this.checkServing(`add member '${String(id)}'`);
-    const nodes = this.view.members.filter((seed) => seed.id !== id && isLive(seed)).map((seed) => seed.id);
-    const shared = { ...this.setup.settings, self: id as NodeId, nodes: nodes.length > 0 ? nodes : [id as NodeId] };
-    const ref = await spawnMember(this.host, planMember(shared, member), this.setup.subscriber);
-    if (this.isClosed) await ref[Symbol.asyncDispose]();
-    else this.owned.add(ref);
-    await this.until(() => this.member(id)?.status === 'active', { timeout });
-    return this.member(id) as Member;
+    checkRequestOptions('join', options, ['node', 'role', 'metadata']);
+    const { timeout: _timeout, signal: _signal, ...member } = options;
+    return await this.limited('join', options, async (call) => {
+      this.checkServing(`add member '${String(id)}'`);
+      const nodes = this.view.members.filter((seed) => seed.id !== id && isLive(seed)).map((seed) => seed.id);
+      const shared = { ...this.setup.settings, self: id as NodeId, nodes: nodes.length > 0 ? nodes : [id as NodeId] };
+      call.mayHaveEffect = true;
+      const ref = await spawnMember(this.host, planMember(shared, member), this.setup.subscriber);
+      if (this.closed) await ref[Symbol.asyncDispose]();
+      else this.owned.add(ref);
+      await this.reached(() => this.member(id)?.status === 'active', call);
+      return this.member(id) as Member;
+    });
   }
 
   /**
@@ -157,17 +168,19 @@ export class Membership implements AsyncDisposable {
    *
    * @throws (rejects) TROUPE_MEMBERSHIP_UNKNOWN_MEMBER; as `ask` does
    */
-  async leave(id: string): Promise<void> {
-    this.checkOpen();
-    const ref = await findMember(this.host, this.setup.settings.cluster, id);
-    await this.host.detached(() => ref.ask.request({ kind: 'leave' }, { timeout: TIMEOUT_DEFAULT }));
-    try {
-      // A handle that polls the leaving member must receive its last view before the member stops.
-      if (this.view.serving) await this.until((view) => !view.serving || this.member(id)?.status === 'left');
-    } finally {
-      await clientHost(this.setup.owner).owner.stop(ref);
-      this.owned.delete(ref as OwnedMemberRef);
-    }
+  async leave(id: string, options: WaitOptions = {}): Promise<void> {
+    checkRequestOptions('leave', options);
+    await this.limited('leave', options, async (call) => {
+      const ref = await findMember(this.host, this.name, id);
+      await this.request(ref, { kind: 'leave' }, call, askOptions({ timeout: TIMEOUT_DEFAULT, ...options }));
+      try {
+        // A handle that polls the leaving member must receive its last view before the member stops.
+        if (this.view.serving) await this.reached((view) => !view.serving || this.member(id)?.status === 'left', call);
+      } finally {
+        await this.host.owner.stop(ref);
+        this.owned.delete(ref as OwnedMemberRef);
+      }
+    });
   }
 
   /**
@@ -176,14 +189,16 @@ export class Membership implements AsyncDisposable {
    *
    * @throws (rejects) TROUPE_MEMBERSHIP_UNKNOWN_MEMBER, TROUPE_MEMBERSHIP_NOT_FAILED
    */
-  async remove(id: string): Promise<void> {
-    const reply = await this.request(this.poller.observer, { kind: 'remove', id: id as NodeId });
-    if (reply.kind !== 'rejected') await this.until(() => this.member(id)?.status !== 'failed');
-    else if (reply.reason !== 'not failed') throw unknownMember(this.setup.settings.cluster, id);
-    else {
+  async remove(id: string, options: WaitOptions = {}): Promise<void> {
+    checkRequestOptions('remove', options);
+    await this.limited('remove', options, async (call) => {
+      const ref = await findMember(this.host, this.name, this.poller.observer);
+      const reply = await this.request(ref, { kind: 'remove', id: id as NodeId }, call, askOptions(options));
+      if (reply.kind !== 'rejected') return await this.reached(() => this.member(id)?.status !== 'failed', call);
+      if (reply.reason !== 'not failed') throw unknownMember(this.name, id);
       const message = `Cannot remove member '${id}': it has not failed. Use leave() for a member that is running.`;
-      throw membershipError('TROUPE_MEMBERSHIP_NOT_FAILED', message, { id });
-    }
+      throw membershipError('TROUPE_MEMBERSHIP_NOT_FAILED', message, { id }, 'invalid');
+    });
   }
 
   /**
@@ -192,10 +207,18 @@ export class Membership implements AsyncDisposable {
    *
    * @throws (rejects) TROUPE_MEMBERSHIP_UNKNOWN_MEMBER, TROUPE_CORE_OPTIONS
    */
-  async update(id: string, profile: Partial<Profile>): Promise<void> {
+  async update(id: string, profile: Partial<Profile>, options: WaitOptions = {}): Promise<void> {
+    checkRequestOptions('update', options);
     mustHaveOnly('update', profile, ['role', 'metadata']);
     checkProfile(profile);
-    await this.request(id, { kind: 'update', ...profile });
+    await this.limited('update', options, async (call) =>
+      this.request(
+        await findMember(this.host, this.name, id),
+        { kind: 'update', ...profile },
+        call,
+        askOptions(options),
+      ),
+    );
   }
 
   /**
@@ -214,20 +237,29 @@ export class Membership implements AsyncDisposable {
   /**
    * Picks a member, calls `request` with it, and records the outcome in {@link availability}. It does not retry.
    *
+   * @param options There is no `timeout` by default. It and `signal` end the wait, but not the request.
    * @example
    * const page = await cluster.call(({ id }) => workers[id].ask.render(url), { role: 'worker' });
    */
-  async call<T>(request: (member: Member) => T | PromiseLike<T>, options?: PickOptions): Promise<T> {
+  async call<T>(
+    request: (member: Member) => T | PromiseLike<T>,
+    options: PickOptions & RequestOptions = {},
+  ): Promise<T> {
     if (typeof request !== 'function') throw optionInvalid('the request', 'a function', request);
-    const member = this.pick(options);
-    let succeeded = false;
-    try {
-      const result = await request(member);
-      succeeded = true;
-      return result;
-    } finally {
-      this.balancer.record(member.id, succeeded, this.host.now());
-    }
+    checkRequestOptions('call', options, ['role', 'key']);
+    const { timeout = Infinity, signal, ...choice } = options;
+    return await this.limited('call', { timeout, ...(signal && { signal }) }, async (call) => {
+      const member = this.pick(choice);
+      call.mayHaveEffect = true;
+      let succeeded = false;
+      try {
+        const result = await request(member);
+        succeeded = true;
+        return result;
+      } finally {
+        this.balancer.record(member.id, succeeded, this.host.now());
+      }
+    });
   }
 
   /** Returns this handle's statistics by member id. Times are in milliseconds. */
@@ -235,20 +267,7 @@ export class Membership implements AsyncDisposable {
     return this.balancer.availability(this.host.now());
   }
 
-  /** Stops watching, and stops the members that this handle started. They do not announce their departure. */
-  async close(): Promise<void> {
-    this.removeEndListener();
-    this.detach();
-    await Promise.all([...this.owned].map((ref) => ref[Symbol.asyncDispose]()));
-    this.owned.clear();
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
-  }
-
   private detach(): void {
-    this.isClosed = true;
     this.poller.stop();
     this.listeners.clear();
     for (const check of this.waiters) check();
@@ -268,15 +287,41 @@ export class Membership implements AsyncDisposable {
     for (const check of this.waiters) check();
   }
 
-  private async request(id: string, request: SwimRequest): Promise<SwimReply> {
+  private limited<T>(what: string, options: WaitOptions, work: (call: Call) => Promise<T>): Promise<T> {
     this.checkOpen();
-    const ref = await findMember(this.host, this.setup.settings.cluster, id);
-    return await ref.ask.request(request);
+    return limitedWait(this.host, { what, cluster: this.name, view: () => this.view }, options, work);
   }
 
-  private checkOpen(): void {
-    if (!this.isClosed) return;
-    throw membershipError('TROUPE_MEMBERSHIP_CLOSED', 'This membership handle is closed. Call attach() for a new one.');
+  /** Resolves with the first view that satisfies the predicate. */
+  private reached(predicate: (view: View) => boolean, call: Call): Promise<View> {
+    const { promise, resolve, reject } = Promise.withResolvers<View>();
+    const check = (): void => {
+      try {
+        this.checkOpen(call);
+        if (predicate(this.view)) resolve(this.view);
+      } catch (error) {
+        reject(error);
+      }
+    };
+    this.waiters.add(check);
+    check();
+    return Promise.race([promise, call.abandoned]).finally(() => this.waiters.delete(check));
+  }
+
+  private async request(ref: MemberRef, request: SwimRequest, call: Call, options: AskOptions): Promise<SwimReply> {
+    this.checkOpen();
+    if (call.isAbandoned) return await call.abandoned;
+    call.mayHaveEffect = true;
+    const outcome = await askMember(this.host, ref, request, options);
+    if (outcome.kind === 'replied') return outcome.reply;
+    if (outcome.kind === 'unknown' && isTroupeError(outcome.error)) outcome.error.kind = 'outcome-unknown';
+    throw outcome.error;
+  }
+
+  private checkOpen(call?: Call): void {
+    if (!this.closed) return;
+    const message = 'This membership handle is closed. Call attach() for a new one.';
+    throw membershipError('TROUPE_MEMBERSHIP_CLOSED', message, {}, call?.mayHaveEffect ? 'outcome-unknown' : 'closed');
   }
 
   private checkServing(action: string): void {
@@ -285,20 +330,9 @@ export class Membership implements AsyncDisposable {
     const message = `Cannot ${action}: member '${this.poller.observer}' is down, joining or fenced. Retry after the 'serving' event.`;
     throw membershipError('TROUPE_MEMBERSHIP_UNAVAILABLE', message);
   }
-
-  private timedOut(timeout: number): Error {
-    const members = Object.fromEntries(this.view.members.map(({ id, status }) => [id, status]));
-    const inactive = Object.entries(members).filter(([, status]) => status !== 'active');
-    const listed = inactive.slice(0, 10).map(([id, status]) => `${id} (${status})`);
-    const message = `The view of cluster '${this.setup.settings.cluster}' did not reach the expected state within ${timeout} ms. Members that are not active: ${listed.join(', ') || 'none'}.`;
-    return membershipError('TROUPE_MEMBERSHIP_TIMEOUT', message, { members, timeout });
-  }
 }
 
-const TIMEOUT_DEFAULT = 30_000;
-
-/** @internal @throws TROUPE_OPTION_INVALID */
-export function timeoutOf({ timeout = TIMEOUT_DEFAULT }: WaitOptions): number {
-  if (typeof timeout !== 'number' || !(timeout > 0)) throw optionInvalid('timeout', 'a positive number', timeout);
-  return timeout;
+/** The ask must not time out before the call does. */
+function askOptions({ timeout }: WaitOptions): AskOptions {
+  return timeout === undefined ? {} : { timeout: Math.max(timeout, TIMEOUT_DEFAULT) };
 }

@@ -61,7 +61,7 @@ export async function spawnMember(
     if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) throw error;
     throw membershipError(
       'TROUPE_MEMBERSHIP_DUPLICATE_MEMBER',
-      `Cannot start member '${self}': it is already running in cluster '${cluster}'. Choose another id or cluster name.`,
+      `Cannot start member '${self}': it is already running in cluster '${cluster}'. Use membership.attach, or choose another id or 'name'.`,
       { id: self, cluster },
     );
   }

@@ -1,9 +1,19 @@
 /** Starts a cluster, or attaches to one that is running. */
-import { isRef, memberName, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { isRef, memberName, optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { type ClientHost, type ClientOwner, clientHost } from '@troupe/service-kit';
-import { membershipError, SWIM_DEFAULTS, type SwimSettings, swim } from '../index.ts';
-import { Membership, timeoutOf, type WaitOptions } from './handle.ts';
+import {
+  attachService,
+  type ClientHost,
+  type ClientOwner,
+  checkRequestOptions,
+  type Lifetime,
+  mustBeInMemory,
+  type NameOptions,
+  serviceName,
+  startService,
+} from '@troupe/service-kit';
+import { membershipError, SWIM_DEFAULTS, type SwimSettings, swim, type View } from '../index.ts';
+import { Membership, type WaitOptions } from './handle.ts';
 import {
   groupOf,
   type MemberOptions,
@@ -14,18 +24,18 @@ import {
   unknownMember,
 } from './member.ts';
 
-/** The options of {@link start}. Times are in milliseconds. */
-export interface StartOptions extends Partial<SwimSettings>, WaitOptions {
+/** The options of {@link start}. `name` defaults to 'membership'. Times are in milliseconds. */
+export interface StartOptions extends NameOptions, Partial<Omit<SwimSettings, 'cluster'>>, WaitOptions {
   /** Node names, with one member of the same id on each. Or, by member id, a node name or the member's options. */
   readonly nodes: readonly string[] | Readonly<Record<string, string | MemberOptions>>;
+  /** Members keep no data on disk. @default 'memory' */
+  readonly storage?: 'memory';
   /** An actor that receives the events of every member that the handle starts. */
   readonly subscriber?: Subscriber;
 }
 
 /** The options of {@link attach}. */
-export interface AttachOptions {
-  /** @default 'membership' */
-  readonly cluster?: string;
+export interface AttachOptions extends NameOptions {
   /** Follows only this member's view. By default, the handle prefers a member on its own node and switches when that fails. */
   readonly member?: string;
 }
@@ -41,83 +51,65 @@ export interface AttachOptions {
  * cluster.watch((event) => console.log(event));
  */
 export async function start(owner: ClientOwner, options: StartOptions): Promise<Membership> {
-  const host = clientHost(owner);
-  mustHaveOnly('membership.start', options, ['nodes', 'subscriber', 'timeout', ...Object.keys(SWIM_DEFAULTS)]);
-  const timeout = timeoutOf(options);
-  const { nodes, subscriber, timeout: _, ...given } = options;
+  const known = ['nodes', 'storage', 'subscriber', 'timeout', 'signal', ...Object.keys(SWIM_DEFAULTS)];
+  const name = serviceName('membership.start', options, known, SWIM_DEFAULTS.cluster);
+  checkRequestOptions('membership.start', options, ['name', ...known]);
+  const { nodes, storage, subscriber, timeout, signal, name: _, ...given } = options;
+  mustBeInMemory('membership', storage);
   if (subscriber !== undefined && !isRef(subscriber)) throw optionInvalid('subscriber', 'an actor ref', subscriber);
+  // The core would take null for an absent setting.
+  for (const [option, value] of Object.entries(given))
+    if (value === null && option !== 'resolver') throw optionInvalid(option, 'an integer', value);
   const founders = foundersOf(nodes);
   const ids = founders.map(([id]) => id as NodeId);
-  const { settings } = swim.init({ ...given, self: ids[0] as NodeId, nodes: ids }, undefined);
+  const { settings } = swim.init({ ...given, cluster: name, self: ids[0] as NodeId, nodes: ids }, undefined);
   if (settings.resolver?.strategy === 'static-quorum' && settings.resolver.size > ids.length)
     throw optionInvalid('resolver.size', `at most the number of members (${ids.length})`, settings.resolver.size);
   const plans = founders.map(([id, member]) => planMember({ ...settings, self: id as NodeId, nodes: ids }, member));
-
-  const spawned = await Promise.allSettled(plans.map((plan) => spawnMember(host, plan, subscriber)));
-  const owned = spawned.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
-  const observers = { ids: idsByPreference(host, settings.cluster, owned), isPinned: false };
-  const handle = new Membership({ owner, settings, observers, owned, subscriber });
-  try {
+  return await startService(owner, { protocol: 'membership', group: name }, async (lifetime) => {
+    const { host } = lifetime;
+    const spawned = await Promise.allSettled(plans.map((plan) => spawnMember(host, plan, subscriber)));
+    const owned = spawned.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
+    const observers = { ids: idsByPreference(host, name, owned), isPinned: false };
+    const handle = new Membership(lifetime, { settings, observers, owned, subscriber });
     for (const outcome of spawned) if (outcome.status === 'rejected') throw outcome.reason;
-    await handle.until(({ serving }) => serving && ids.every((id) => handle.member(id)?.status === 'active'), {
-      timeout,
-    });
+    const isComplete = ({ serving }: View): boolean =>
+      serving && ids.every((id) => handle.member(id)?.status === 'active');
+    await handle.until(isComplete, { ...(timeout !== undefined && { timeout }), ...(signal && { signal }) });
     return handle;
-  } catch (error) {
-    await handle.close();
-    throw error;
-  }
+  });
 }
 
-const attached = new WeakMap<ClientHost, Map<string, Promise<Membership>>>();
-
 /**
- * Returns a handle to a running cluster. The same owner and options get the same handle until it is closed, so an actor can
- * call this in each handler. The handle closes when its owner stops or restarts.
+ * Returns a handle to a running cluster. An actor or an entity gets the same handle until it closes, so it can call this in
+ * each handler. A system gets a new handle from each call with a `name`, and otherwise also the same one.
  *
  * @throws (rejects) TROUPE_MEMBERSHIP_UNAVAILABLE if the cluster is not running, TROUPE_MEMBERSHIP_UNKNOWN_MEMBER
  * @example
  * const isScheduler = (await attach(ctx)).holder('scheduler')?.id === ctx.node;
  */
 export async function attach(owner: ClientOwner, options: AttachOptions = {}): Promise<Membership> {
-  const host = clientHost(owner);
-  mustHaveOnly('membership.attach', options, ['cluster', 'member']);
-  const { cluster = SWIM_DEFAULTS.cluster, member } = options;
-  if (typeof cluster !== 'string') throw optionInvalid('cluster', 'a string', cluster);
+  const name = serviceName('membership.attach', options, ['cluster', 'member'], SWIM_DEFAULTS.cluster);
+  const { member } = options;
   if (member !== undefined && typeof member !== 'string') throw optionInvalid('member', 'a string', member);
-  const handles = attached.get(host) ?? new Map<string, Promise<Membership>>();
-  attached.set(host, handles);
-  const key = JSON.stringify([cluster, member]);
-  const known = handles.get(key);
-  if (known !== undefined) {
-    const handle = await known;
-    if (!handle.closed) return handle;
-    if (handles.get(key) !== known) return await attach(owner, options);
-  }
-  const opening = host.detached(() => open(owner, cluster, member));
-  handles.set(key, opening);
-  opening.catch(() => handles.delete(key));
-  return await opening;
+  const key = { protocol: 'membership', group: name, variant: member, isCached: options.name === undefined };
+  return await attachService(owner, key, (lifetime) => lifetime.host.detached(() => open(lifetime, member)));
 }
 
-async function open(owner: ClientOwner, cluster: string, member: string | undefined): Promise<Membership> {
-  const host = clientHost(owner);
-  const refs = (await host.find(groupOf(cluster))) as readonly MemberRef[];
+async function open(lifetime: Lifetime, member: string | undefined): Promise<Membership> {
+  const { host, name: cluster } = lifetime;
+  // Another process may run a cluster of the same name.
+  const refs = (await host.find(groupOf(cluster))).filter((ref) => !host.isRemote(ref)) as MemberRef[];
   const settings = await Promise.any(refs.map((ref) => settingsOf(host, ref))).catch(() => {
     const message = `Cannot attach to cluster '${cluster}': no member is running. Call start() first, or check the name.`;
-    throw membershipError('TROUPE_MEMBERSHIP_UNAVAILABLE', message, { cluster });
+    throw membershipError('TROUPE_MEMBERSHIP_UNAVAILABLE', message, { cluster }, 'not-running');
   });
   const ids = idsByPreference(host, cluster, refs);
   if (member !== undefined && !ids.includes(member)) throw unknownMember(cluster, member);
   const observers = member === undefined ? { ids, isPinned: false } : { ids: [member], isPinned: true };
-  const handle = new Membership({ owner, settings, observers, owned: [], subscriber: undefined });
-  try {
-    await handle.until(({ members }) => members.length > 0);
-    return handle;
-  } catch (error) {
-    await handle.close();
-    throw error;
-  }
+  const handle = new Membership(lifetime, { settings, observers, owned: [], subscriber: undefined });
+  await handle.until(({ members }) => members.length > 0);
+  return handle;
 }
 
 async function settingsOf(host: ClientHost, ref: MemberRef): Promise<SwimSettings> {

@@ -1,0 +1,66 @@
+/** Opens a handle to a store that is already running. */
+import { optionInvalid } from '@troupe/actors';
+import { attachService, type ClientOwner, serviceName } from '@troupe/service-kit';
+import { groupName } from './actors.ts';
+import { connectionTo } from './connection.ts';
+import { DhtHandle } from './handle.ts';
+import { HandleCalls } from './handle-calls.ts';
+import { type Merge, NAME_DEFAULT } from './options.ts';
+
+/** The options of {@link attach}. */
+export interface AttachOptions<V> {
+  /** @default 'dht' */
+  readonly name?: string;
+  /** The store's merge function. Functions cannot cross threads, so every client passes it again. */
+  readonly merge?: Merge<V>;
+}
+
+/** @deprecated Use {@link AttachOptions}. */
+export type ConnectOptions<V> = AttachOptions<V>;
+
+/**
+ * Returns a handle to a running store. All handles of one owner share a session, so they see each other's writes at the
+ * session levels. An actor or an entity can call this in every handler, and has nothing to close.
+ *
+ * @param owner a system, or the `ctx` of an actor or an entity
+ * @throws (rejects) TROUPE_DHT_NOT_RUNNING, TROUPE_OPTION_INVALID
+ * @example
+ * async visit(_state, user: string, ctx) {
+ *   const store = await attach<number>(ctx, { name: 'visits' });
+ *   await store.put(user, ctx.now());
+ * }
+ */
+export function attach<V = unknown>(owner: ClientOwner, options: AttachOptions<V> = {}): Promise<DhtHandle<V>> {
+  return open('dht.attach', owner, options, false);
+}
+
+/**
+ * Like `attach`, but a system also gets the same handle from every call.
+ *
+ * @deprecated Use {@link attach}.
+ */
+export function connect<V = unknown>(owner: ClientOwner, options: AttachOptions<V> = {}): Promise<DhtHandle<V>> {
+  return open('dht.connect', owner, options, true);
+}
+
+async function open<V>(
+  caller: string,
+  owner: ClientOwner,
+  options: AttachOptions<V>,
+  isCached: boolean,
+): Promise<DhtHandle<V>> {
+  const name = serviceName(caller, options, ['merge'], NAME_DEFAULT);
+  const { merge } = options;
+  if (merge !== undefined && typeof merge !== 'function') throw optionInvalid('merge', 'a function', merge);
+  // A function cannot be part of the cache key, so the handles with a merge function share one lifetime.
+  const key = { ...groupName(name), variant: merge !== undefined, isCached };
+  const { calls, handles } = await attachService(owner, key, async (lifetime) => {
+    const connection = await connectionTo(owner, name);
+    if (merge !== undefined && connection.client.ring.layout.conflicts !== 'siblings')
+      throw optionInvalid('merge', `absent, because the last writer wins in store '${name}'`, merge);
+    return { calls: new HandleCalls(lifetime, connection), handles: new WeakMap<object, DhtHandle<V>>() };
+  });
+  const handle = handles.get(merge ?? calls) ?? new DhtHandle(calls, merge);
+  handles.set(merge ?? calls, handle);
+  return handle;
+}

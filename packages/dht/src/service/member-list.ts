@@ -1,0 +1,70 @@
+/** Compares the members in the options of `start` with those that a store on disk remembers. */
+import { activeMembers, findMember, placementOf, type Ring } from '../index.ts';
+import { dhtError } from './errors.ts';
+import type { StoreSettings } from './options.ts';
+
+/** Checks the list of a start that continues an interrupted creation. @throws TROUPE_GROUP_MISMATCH */
+export function mustListFounders(settings: StoreSettings, founders: readonly string[]): void {
+  const listed = idsOf(settings.firstRing);
+  if (listed.length === founders.length && listed.every((id) => founders.includes(id))) return;
+  throw mismatch(settings, founders, 'its first start was interrupted. Repeat it, or empty the directory');
+}
+
+/**
+ * Returns an error if reopening would ignore a part of the list. The list may keep founders that have left, and may
+ * omit members that joined later.
+ *
+ * @param founders undefined if they were not recorded. After the first change, any listed id may then be a founder.
+ * @param joining the members whose join was interrupted
+ */
+export function listMismatch(
+  settings: StoreSettings,
+  ring: Ring,
+  founders: readonly string[] | undefined,
+  joining: readonly string[] = [],
+): Error | undefined {
+  const listed = idsOf(settings.firstRing);
+  const stored = idsOf(ring);
+  const known = [...stored, ...joining, ...(founders ?? (ring.epoch === 1 ? [] : listed))];
+  const added = listed.filter((id) => !known.includes(id));
+  if (added.length > 0) {
+    const how = settings.process === undefined ? 'call join' : 'start each new process with the same list';
+    return mismatch(settings, stored, `to add ${added.join(', ')}, start with the stored members and ${how}`);
+  }
+  for (const { id, since, weight, zone } of activeMembers(ring)) {
+    // A later incarnation may have joined with other settings.
+    if (since !== 1) continue;
+    const given = findMember(settings.firstRing.members, id);
+    if (given === undefined) return mismatch(settings, stored, `to drop ${id}, start with it and call leave or remove`);
+    if ((given.weight !== 1 && given.weight !== weight) || (given.zone !== null && given.zone !== zone))
+      return mismatch(settings, stored, `to change the weight or zone of ${id}, let it leave and join again`);
+  }
+  return undefined;
+}
+
+/**
+ * Rejects a start that would serve a part of the keys as absent.
+ *
+ * @param missing the members whose files are gone
+ * @throws TROUPE_STORAGE_MISSING
+ */
+export function mustHaveReplicas(settings: StoreSettings, ring: Ring, missing: readonly string[], path: string): void {
+  if (settings.acceptDataLoss) return;
+  const isGone = (id: string): boolean => missing.includes(id) || ring.lost.some((lost) => lost === id);
+  const isEmptied = (owners: readonly string[]): boolean =>
+    owners.some((id) => missing.includes(id)) && owners.every(isGone);
+  if (!placementOf(ring).some(({ owners }) => isEmptied(owners))) return;
+  const message = `The files of ${missing.join(', ')} are missing from ${path}, and some keys have no other replica. Check the mount, or restore the files. To go without those keys, start once with acceptDataLoss: true.`;
+  throw dhtError('TROUPE_STORAGE_MISSING', message, { path, missing });
+}
+
+function idsOf(ring: Ring): string[] {
+  return activeMembers(ring).map(({ id }) => id);
+}
+
+function mismatch({ name, firstRing, process }: StoreSettings, stored: readonly string[], advice: string): Error {
+  const members = idsOf(firstRing);
+  const option = process === undefined ? 'nodes' : 'processes';
+  const message = `The store '${name}' has the members ${stored.join(', ')}, but '${option}' lists ${members.join(', ')}: ${advice}.`;
+  return dhtError('TROUPE_GROUP_MISMATCH', message, { group: name, members, theirs: stored });
+}

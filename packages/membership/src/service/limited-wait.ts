@@ -1,0 +1,58 @@
+/** Applies `timeout` and `signal` to a call of a membership handle. */
+import type { RequestOptions, Scheduler } from '@troupe/service-kit';
+import { membershipError, type View } from '../index.ts';
+
+/** A call in progress. */
+export interface Call {
+  /** Whether the caller has stopped waiting. The work must then start no change. */
+  isAbandoned: boolean;
+  /** Rejects when the caller stops waiting. */
+  readonly abandoned: Promise<never>;
+  /** The work sets this before it starts a change. A timeout or cancellation then has an unknown outcome. */
+  mayHaveEffect: boolean;
+}
+
+/** What the error messages of a call report. */
+interface Subject {
+  readonly what: string;
+  readonly cluster: string;
+  readonly view: () => View;
+}
+
+/** @units milliseconds */
+export const TIMEOUT_DEFAULT = 30_000;
+
+/** @throws (rejects) TROUPE_MEMBERSHIP_TIMEOUT, TROUPE_MEMBERSHIP_CANCELLED, and the errors of `work` */
+export async function limitedWait<T>(
+  scheduler: Scheduler,
+  { what, cluster, view }: Subject,
+  { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
+  work: (call: Call) => Promise<T>,
+): Promise<T> {
+  const { promise: abandoned, reject } = Promise.withResolvers<never>();
+  const call: Call = { isAbandoned: false, abandoned, mayHaveEffect: false };
+  const abandon = (code: Parameters<typeof membershipError>[0], reason: string, data = {}): void => {
+    call.isAbandoned = true;
+    const effect = call.mayHaveEffect ? ' It may still take effect.' : '';
+    const message = `Stopped waiting for ${what}() of cluster '${cluster}' because ${reason}.${effect}`;
+    reject(membershipError(code, message, data, call.mayHaveEffect ? 'outcome-unknown' : undefined));
+  };
+  const onAbort = (): void => abandon('TROUPE_MEMBERSHIP_CANCELLED', 'the signal aborted');
+  const onTimeout = (): void => {
+    const members = Object.fromEntries(view().members.map(({ id, status }) => [id, status]));
+    const inactive = Object.entries(members).filter(([, status]) => status !== 'active');
+    const listed = inactive.slice(0, 10).map(([id, status]) => `${id} (${status})`);
+    const reason = `${timeout} ms have passed. Members that are not active: ${listed.join(', ') || 'none'}`;
+    abandon('TROUPE_MEMBERSHIP_TIMEOUT', reason, { members, timeout });
+  };
+  if (signal?.aborted) onAbort();
+  if (call.isAbandoned) return await abandoned;
+  const cancel = timeout === Infinity ? undefined : scheduler.after(timeout, onTimeout);
+  signal?.addEventListener('abort', onAbort);
+  try {
+    return await Promise.race([work(call), abandoned]);
+  } finally {
+    cancel?.();
+    signal?.removeEventListener('abort', onAbort);
+  }
+}

@@ -1,0 +1,112 @@
+/** A store on the simulated disk. */
+import type { System } from 'troupe';
+import { type StartOptions, start } from 'troupe/dht';
+import type { Disk } from 'troupe/storage';
+import { describe, expect, it, vi } from 'vitest';
+import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
+
+const ONE = { nodes: ['n1'], partitions: 4, probeInterval: 1_000, storage: { directory: '/data' } } as const;
+const THREE = { ...ONE, nodes: ['n1', 'n2', 'n3'] } as const;
+const CHANGES = ['writeFile', 'makeDirectory', 'rename', 'remove', 'syncDirectory', 'openVolume'] as const;
+
+/** Lets the main node make `count` changes to the disk. Later changes fail, so nothing can be cleaned up. */
+function failDiskAfter(system: System, count: number): Disposable {
+  const disk = system.kernel.host.disk as Disk;
+  let left = count;
+  const spies = CHANGES.map((method) => {
+    const change = disk[method].bind(disk) as (...args: unknown[]) => never;
+    const failing = (...args: unknown[]) => (left-- > 0 ? change(...args) : Promise.reject(new Error('killed')));
+    return vi.spyOn(disk, method).mockImplementation(failing);
+  });
+  return { [Symbol.dispose]: () => void spies.map((spy) => spy.mockRestore()) };
+}
+
+const opened = (system: System, options: StartOptions) => codeOf(start(system, options).then((store) => store.close()));
+
+describe('a store on disk', () => {
+  it('completes a first start that was interrupted at any change to the disk', () =>
+    simulate(1, async (system, world) => {
+      let count = 0;
+      for (let outcome = ''; outcome !== 'resolved'; count++) {
+        const options = { ...ONE, storage: { directory: `/data/${count}` } };
+        {
+          using _killed = failDiskAfter(system, count);
+          outcome = await opened(system, options);
+        }
+        await using store = await start(system, options);
+        await store.put('key', count);
+        expect(await world.disk.list(options.storage.directory)).toEqual(['members', 'raft', 'store.json']);
+      }
+      expect(count).toBeGreaterThan(15);
+    }));
+
+  it('repeats a join that was interrupted at any time', () =>
+    simulate(2, async (system, world) => {
+      const outcomes = new Set<string>();
+      for (let delay = 0; !outcomes.has('resolved'); delay = Math.ceil(1.5 * delay + 1)) {
+        const options = { ...ONE, storage: { directory: `/data/${delay}` } };
+        const first = await start(system, options);
+        await Promise.all(keysOf(5).map((key) => first.put(key, key)));
+        const joining = codeOf(first.join({ id: 'b', node: 'n2' }));
+        await world.sleep(delay);
+        await first.close();
+        outcomes.add(await joining);
+        if (outcomes.has('resolved')) break;
+        await using store = await start(system, options);
+        await store.join({ id: 'b', node: 'n2' });
+        expect((await store.status()).members.get('b')).toMatchObject({ role: 'active', keys: 5 });
+        expect(await codeOf(store.join({ id: 'b', node: 'n2' }))).toBe('TROUPE_DHT_DUPLICATE_MEMBER');
+      }
+      expect(outcomes.size).toBeGreaterThan(1);
+    }));
+
+  it('reopens with the founders or the current members, and rejects a list that it would ignore', () =>
+    simulate(4, async (system) => {
+      expect(await opened(system, THREE)).toBe('resolved');
+      for (const nodes of [
+        ['n1', 'n2'],
+        [...THREE.nodes, 'n4'],
+        ['n1', 'n2', { id: 'n3', weight: 2 }],
+      ])
+        expect(await opened(system, { ...THREE, nodes })).toBe('TROUPE_GROUP_MISMATCH');
+      {
+        await using store = await start(system, THREE);
+        await store.put('key', 1);
+        await store.join('n4');
+        await store.leave('n1');
+      }
+      for (const nodes of [THREE.nodes, ['n2', 'n3', 'n4']]) {
+        await using store = await start(system, { ...THREE, nodes });
+        expect([await store.get('key'), store.ring.members.map(({ id }) => id)]).toEqual([1, ['n2', 'n3', 'n4']]);
+      }
+    }));
+
+  it('refills a lost member, but never starts empty unless the loss is accepted', () =>
+    simulate(3, async (system, world) => {
+      expect(await opened(system, { ...THREE, storage: { directory: '/data', create: false } })).toBe(
+        'TROUPE_STORAGE_MISSING',
+      );
+      {
+        await using store = await start(system, THREE);
+        await store.put('key', 1, { w: 3 });
+        expect(await opened(system, { ...THREE, name: 'second' })).toBe('TROUPE_STORAGE_LOCKED');
+      }
+      await world.disk.remove('/data/members/n1');
+      {
+        await using store = await start(system, THREE);
+        await store.rebalanced();
+        expect((await store.status()).members.get('n1')).toMatchObject({ keys: 1 });
+      }
+      await world.disk.remove('/data/members');
+      expect(await opened(system, THREE)).toBe('TROUPE_STORAGE_MISSING');
+      {
+        await using store = await start(system, { ...THREE, acceptDataLoss: true });
+        await store.rebalanced();
+        expect(await store.get('key')).toBeUndefined();
+      }
+      await world.disk.remove('/data/raft');
+      expect(await opened(system, THREE)).toBe('TROUPE_STORAGE_MISSING');
+      await world.disk.remove('/data/store.json');
+      expect(await opened(system, THREE)).toBe('TROUPE_DHT_FOREIGN_DIRECTORY');
+    }));
+});
