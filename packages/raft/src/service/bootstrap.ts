@@ -125,8 +125,8 @@ export async function makeStores(
 
 function newOrigin(): string {
   return (
-    currentHost()
-      ?.choose('origin', 2 ** 30)
+    currentProcess()
+      ?.host.choose('origin', 2 ** 30)
       .toString(32) ?? randomUUID()
   );
 }
