@@ -39,6 +39,13 @@ it('the simulator finds the bug in the lock, and none in the counter', () => {
   run([TROUPE, 'sim', './counting.ts', '--workers', '1', '--seeds', '30']);
 });
 
+it('the simulator finds the invoice number that is issued twice', () => {
+  const run = programsOf('docs/guides/simulate-your-application.md');
+  expect(run([TROUPE, 'sim', './invoices-simulation.ts', '--workers', '1'], 1).join('\n')).toContain(
+    'was issued twice',
+  );
+});
+
 it('the explorer finds two owners', () => {
   expect(programsOf('docs/guides/exploration.md')([TROUPE, 'explore', './claim.ts'], 1).join('\n')).toContain(
     'one owner',

@@ -67,6 +67,8 @@ export const TRACE_EVENTS_MAX = 10_000;
 type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { sent: TracedSend[]; told: string[] };
 
 export class Tracer {
+  /** Whether to drop events of the kind `other` that show nothing, such as heartbeats. */
+  isBrief = false;
   readonly #events: Draft[] = [];
   /** For each node, the last event that recorded its state. */
   readonly #states = new Map<NodeId, Draft>();
@@ -90,6 +92,16 @@ export class Tracer {
    * Starts a trace entry, to which later calls add. Also used for things that are not events, such as a node starting.
    */
   open(at: number, described: EventDescription): void {
+    const last = this.#events.at(-1);
+    if (
+      this.isBrief &&
+      last?.kind === 'other' &&
+      last.sent.length + last.told.length === 0 &&
+      last.life === undefined
+    ) {
+      this.#events.pop();
+      this.#index--;
+    }
     this.#events.push({ index: this.#index++, at, ...described, sent: [], told: [] });
     if (this.#events.length > TRACE_EVENTS_MAX) this.#events.shift();
   }

@@ -1,9 +1,10 @@
 export type { ComputePoolOptions } from './compute-pool.ts';
+export { type CreateOptions, createSystem } from './create-system.ts';
 export { THREAD_ERRORS, type ThreadErrorCode, threadError } from './errors.ts';
 export { type InlineOptions, inlineSystem } from './inline-system.ts';
 export { jsonLogger, LOG_LEVELS } from './log.ts';
 export { type NodeHost, nodeHost } from './node-host.ts';
-export { type NodeOptions, type NodesOption, nodeOptions, ringBytesOption } from './node-options.ts';
+export { type NodeOptions, type NodesOption, ringBytesOption } from './node-options.ts';
 export { loadModule, mustNotBeNode } from './node-thread.ts';
 export { mustBeSupported } from './node-version.ts';
 export { drainOnSigterm } from './process-exit.ts';

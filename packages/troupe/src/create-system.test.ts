@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createSystem } from './create-system.ts';
+import { createSystem } from './index.ts';
 
 it('a system with many nodes that logs does not trigger a listener leak warning', async () => {
   const { stderr } = process;

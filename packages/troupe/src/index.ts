@@ -8,6 +8,5 @@ export {
   TroupeError,
 } from '@troupe/protocol';
 export type { NodeOptions } from '@troupe/threads';
-export { ThreadGate } from '@troupe/threads';
-export { type CreateOptions, createSystem } from './create-system.ts';
+export { type CreateOptions, createSystem, ThreadGate } from '@troupe/threads';
 export * from './public-actors.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { createSystem } from './create-system.ts';
 import { First, Second } from './fixtures/pair.ts';
+import { createSystem } from './index.ts';
 
 describe('actors on a restarted node', () => {
   it('reach each other through the refs they were spawned with, which keep their identity', async () => {

@@ -1,14 +1,34 @@
-import { RandomChooser, runProcesses } from 'troupe/sim';
-import { expect, it } from 'vitest';
+import { defineProcessSimulation, RandomChooser, runProcesses } from 'troupe/sim';
+import { describe, expect, it } from 'vitest';
 import raftStore from './raft-store.fixture.ts';
 
-it('a Raft store on the disks of three processes stays linearizable and recovers, and no run affects the next', {
-  timeout: 60_000,
-}, async () => {
-  const outcomes = [];
-  for (const seed of [0, 1, 2, 3, 0]) outcomes.push(await runProcesses(raftStore, new RandomChooser(seed)));
-  expect(outcomes.map(({ violation }) => violation)).toEqual(Array(5).fill(undefined));
-  const reasons = outcomes.flatMap(({ exits }) => exits.map(({ reason }) => reason));
-  expect(reasons).toEqual(expect.arrayContaining(['killed', 'power-loss']));
-  expect(outcomes.at(-1)).toEqual(outcomes[0]);
+describe('a Raft store on the disks of three processes', { timeout: 60_000 }, () => {
+  it('keeps its acknowledged writes when each process is killed, and when all lose power', async () => {
+    const killing = defineProcessSimulation({
+      ...raftStore,
+      faults: false,
+      async run(world) {
+        await Promise.all(world.processes.map(world.whenUp));
+        for (const process of world.processes) {
+          await world.call(process, (store) => store.put(process, 'written'));
+          world.kill(process);
+          await world.start(process);
+        }
+        await world.call('a', (store) => store.put('last', 'written'));
+        for (const process of world.processes) world.kill(process, { powerLoss: true });
+        await Promise.all(world.processes.map(world.start));
+        const { entries } = await world.call('b', (store) => store.range({}));
+        expect(entries.map(({ key }) => key)).toEqual(['a', 'b', 'c', 'last']);
+      },
+    });
+    const { violation, exits } = await runProcesses(killing, new RandomChooser(0));
+    expect([violation, exits.length]).toEqual([undefined, 6]);
+  });
+
+  it('stays linearizable under random faults, and no run affects a later one', async () => {
+    const outcomes = [];
+    for (const seed of [0, 1, 2, 0]) outcomes.push(await runProcesses(raftStore, new RandomChooser(seed)));
+    expect(outcomes.map(({ violation }) => violation)).toEqual(Array(4).fill(undefined));
+    expect(outcomes.at(-1)?.hash).toBe(outcomes[0]?.hash);
+  });
 });

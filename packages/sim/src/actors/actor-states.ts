@@ -1,5 +1,6 @@
 /** Reads the states of simulated actors, for properties and reports. */
 import { inspect } from 'node:util';
+import type { Cell } from '@troupe/actors';
 import type { ActorState } from './actor-simulation.ts';
 import type { SimHost } from './nodes/sim-host.ts';
 
@@ -29,9 +30,11 @@ export function fingerprint(observed: unknown, hosts: readonly SimHost[]): strin
 }
 
 /** Lists the actors on the given nodes with their states, one per line. */
-export function statesText(hosts: readonly SimHost[]): string {
+export function statesText(hosts: readonly SimHost[], isShown: (actor: Cell) => boolean = () => true): string {
   return hosts
-    .flatMap(({ actors }) => [...actors].map((cell) => `${cell.ref}: ${inspect(cell.state, STATE_SHOWN)}`))
+    .flatMap(({ actors }) =>
+      [...actors].filter(isShown).map((cell) => `${cell.ref}: ${inspect(cell.state, STATE_SHOWN)}`),
+    )
     .join('\n')
     .slice(0, STATE_TEXT_MAX);
 }

@@ -76,7 +76,8 @@ class ClientCall {
   begin(): void {
     const { caller, process } = this;
     caller.world.at(caller.world.now, new Departure(caller, `call ${process.name}`, () => this.depart()));
-    this.failAfter(1, () => this.notDelivered('shrinking removed the call'));
+    const skipped = (): void => this.reject(this.notDelivered('shrinking removed the call'));
+    this.failure = caller.cluster.plan(caller, caller.world.now + 1, `call ${process.name} is skipped`, skipped);
   }
 
   private depart(): void {

@@ -4,15 +4,17 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EventEmitter } from 'node:events';
-import { type StopReason, System } from '@troupe/actors';
+import { type Cell, type StopReason, System } from '@troupe/actors';
 import type { HostedProcess, HostedSystemOptions, SystemLauncher } from '@troupe/actors/host';
 import { SYSTEM_DEFAULTS } from '../actors/actor-run.ts';
 import type { EventLoop } from '../actors/loop/event-loop.ts';
 import { appendLog, type ClusterProcess, type LogEntry, type PlannedEvent } from '../actors/nodes/cluster.ts';
 import { NodeSupervision } from '../actors/nodes/node-supervision.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
+import type { Occasion } from '../choices/chooser.ts';
 import { InternalAct } from '../world/acts.ts';
 import type { NodeClock } from '../world/node-clock.ts';
+import { isApplicationActor } from './application-actors.ts';
 import { type Environment, newThreads } from './environment.ts';
 import type { ProcessExit, ProcessMain, ProcessStatus } from './process-simulation.ts';
 import type { SimProcess } from './sim-process.ts';
@@ -128,13 +130,16 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
 
   /** Pauses all threads. Returns the function that ends this pause. */
   pause(): () => void {
+    const { broker } = this.environment;
     this.pauses++;
+    broker.pause(this.name);
     this.held ??= [];
     const resume = (): void => {
       if (--this.pauses > 0) return;
       const { world } = this.environment;
       for (const event of this.held ?? []) world.at(world.now, event);
       this.held = undefined;
+      if (this.main.isAlive) broker.resume(this.name);
     };
     // Events that are already due in this tick join the held ones first, so that none overtakes them.
     return () => this.after(0, resume);
@@ -144,6 +149,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     if (!this.main.isAlive) return;
     this.exitedInOwnEvent = runningIncarnation(this.environment.loop) === this;
     this.end();
+    if (this.held !== undefined) this.environment.broker.resume(this.name);
     const isOwn = reason === 'completed' || reason === 'failed';
     this.process.onExit(isOwn && this.isStopping ? 'stopped' : reason, error);
     for (const listener of this.exitListeners) listener();
@@ -233,11 +239,16 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     return this.held?.push(event) !== undefined;
   }
 
+  trace(actor: Cell, handling: Occasion): void {
+    if (isApplicationActor(actor)) this.environment.world.tracer?.tell(handling.label());
+  }
+
   logged(entry: LogEntry): void {
     if (!this.main.isAlive) return;
     appendLog(this.environment.logs, entry);
-    if (entry.level === 'warn' || entry.level === 'error' || entry.level === 'fatal')
-      this.environment.world.tracer?.tell(`${entry.level}: ${entry.text}`);
+    const { level, text, fields } = entry;
+    const cause = fields['err'] instanceof Error ? `: ${fields['err'].message}` : '';
+    if (level !== 'debug' && level !== 'trace') this.environment.world.tracer?.tell(`${level}: ${text ?? ''}${cause}`);
   }
 
   // --- exiting

@@ -20,6 +20,7 @@ import type { Tracer } from '../trace.ts';
 import { Buggify } from '../world/buggify.ts';
 import { checkChoiceCount } from '../world/choice-count.ts';
 import { World } from '../world/world.ts';
+import { isApplicationActor } from './application-actors.ts';
 import { checkProcessDefinition } from './check-definition.ts';
 import { type Environment, newThreads } from './environment.ts';
 import { faultLimits } from './fault-limits.ts';
@@ -40,8 +41,6 @@ type AnySimulation = ProcessSimulation<Record<string, unknown>, unknown>;
 export interface ProcessRunOutcome extends ActorRunOutcome {
   /** The exits of all processes, oldest first. */
   readonly exits: readonly ProcessExit[];
-  /** The number of calls of `world.completed()`. */
-  readonly operations: number;
 }
 
 /**
@@ -81,13 +80,13 @@ class ProcessRun {
   private until: number;
   /** The event count when the fault-free phase began. */
   private eventsUnderFaults: number | undefined = undefined;
-  private operations = 0;
 
   constructor(simulation: AnySimulation, chooser: Chooser, tracer: Tracer | undefined) {
     checkProcessDefinition(simulation);
     this.simulation = simulation;
     this.until = simulation.safetyTicks ?? SAFETY_TICKS;
     const world = (this.world = new World(chooser, tracer));
+    if (tracer !== undefined) tracer.isBrief = true;
     const choose = (label: string, n: number): number => {
       checkChoiceCount(n);
       return world.choose(label, n);
@@ -152,7 +151,7 @@ class ProcessRun {
       calmEvents: world.events - (this.eventsUnderFaults ?? world.events),
       ticks: world.now,
       hash: world.hash,
-      operations: this.operations,
+      operations: world.operations,
       reached: this.checker.reached,
       faults,
       logs: environment.logs,
@@ -189,7 +188,7 @@ class ProcessRun {
   private start(): void {
     const { environment, processes, clients } = this;
     const heal = (): void => this.heal();
-    const completed = (): void => void this.operations++;
+    const completed = (): void => void this.world.operations++;
     const scenario = this.simulation.run(scenarioWorld({ environment, processes, clients, heal, completed }));
     // The scenario runs first, so that it can keep a process from starting.
     for (const process of processes) process.start();
@@ -256,11 +255,11 @@ class ProcessRun {
   }
 
   private violation(error: unknown): Violation {
-    const states = this.processes.map(({ name, current, lastExit }) => ({
-      node: name,
-      isUp: current !== undefined,
-      state: current === undefined && lastExit !== undefined ? exitText(lastExit) : statesText(current?.nodes ?? []),
-    }));
+    const states = this.processes.map(({ name, current, status, incarnations, lastExit }) => {
+      const summary = `${status}, incarnation ${incarnations}${lastExit === undefined ? '' : `, last ${exitText(lastExit)}`}`;
+      const actors = statesText(current?.nodes ?? [], isApplicationActor);
+      return { node: name, isUp: current !== undefined, state: `${summary}\n${actors}`.trim() };
+    });
     return violationOf(error, { at: this.world.now, events: this.world.events, states });
   }
 }

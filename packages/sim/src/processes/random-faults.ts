@@ -7,7 +7,7 @@ import type { NodeSupervision } from '../actors/nodes/node-supervision.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { DELAY } from '../choices/priority-chooser.ts';
 import { SWARM } from '../swarm.ts';
-import { FaultAct, FaultDraw } from '../world/acts.ts';
+import { FaultAct, FaultDraw, FaultEnd } from '../world/acts.ts';
 import { outwards } from '../world/node-clock.ts';
 import type { World } from '../world/world.ts';
 import type { Environment } from './environment.ts';
@@ -191,6 +191,6 @@ export class RandomFaults {
     const drawn = this.world.choose(`${DELAY}fault lasts`, lengthMax + 1);
     // Most faults are short. A few outlast the cluster's timeouts.
     const ticks = 1 + Math.floor(drawn ** 3 / Math.max(1, lengthMax) ** 2);
-    this.world.at(this.world.now + ticks, new FaultAct(text, process?.label, once));
+    this.world.at(this.world.now + ticks, new FaultEnd(text, process?.label, once));
   }
 }

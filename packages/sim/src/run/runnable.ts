@@ -24,6 +24,8 @@ export interface Runnable {
   readonly name: string;
   /** The names of the conditions that at least one run must reach. */
   readonly sometimes: readonly string[];
+  /** Whether runs consist mostly of background activity. Shrinking then removes only faults and client actions. */
+  readonly isLong?: boolean;
   /** Performs one run with the given choices, and records its events in `tracer` if given. */
   run(chooser: Chooser, tracer?: Tracer): RunOutcome | Promise<RunOutcome>;
   /**
@@ -106,6 +108,7 @@ export function processRunnable<P, O>(simulation: ProcessSimulation<P, O>): Runn
   return {
     name: simulation.name,
     sometimes: Object.keys(simulation.sometimes ?? {}),
+    isLong: true,
     run: (chooser, tracer) => runProcesses(simulation, chooser, tracer),
     explore() {
       const message = `Cannot explore '${simulation.name}': a simulation of processes has too many states. Run it with troupe sim.`;

@@ -13,6 +13,8 @@ import { RecordingChooser } from '../choices/recording-chooser.ts';
 import { ReplayingChooser } from '../choices/replaying-chooser.ts';
 import type { Choice, Span } from '../choices/schedule.ts';
 import { isSameFailure, type RunOutcome, type Violation } from '../outcome.ts';
+import { SWARM } from '../swarm.ts';
+import { FAULT_DRAW } from '../world/acts.ts';
 import { isProgressFailure, ProgressControl } from './progress-control.ts';
 import type { Runnable } from './runnable.ts';
 import { ShrinkBudget } from './shrink-budget.ts';
@@ -69,17 +71,32 @@ class Shrinker {
 
   async shrink(): Promise<Shrunk> {
     for (let before = this.#size(); ; before = this.#size()) {
-      await this.#leaveOutCascades();
-      await this.#leaveOutEvents();
-      await this.#resetSpans();
-      await this.#moveForward();
-      await this.#resetChoices();
+      await (this.#runnable.isLong ? this.#coarsePass() : this.#finePass());
       const after = this.#size();
       if (!isSmaller(after, before) || this.#isSpent) break;
     }
-    await this.#slowCalm();
+    if (!this.#runnable.isLong) await this.#slowCalm();
     const { spans, outcome, violation } = this.#kept;
     return { spans, outcome, violation, tries: this.#budget.tries, isDone: !this.#isSpent };
+  }
+
+  async #finePass(): Promise<void> {
+    await this.#leaveOutCascades();
+    await this.#leaveOutEvents();
+    await this.#resetSpans();
+    await this.#moveForward();
+    await this.#resetChoices();
+  }
+
+  /** Turns off kinds of fault, and then removes single faults and client actions. A run per choice would be too slow. */
+  async #coarsePass(): Promise<void> {
+    for (const { label, value } of this.#kept.spans[0]?.choices ?? []) {
+      if (value === 0 || !label.startsWith(SWARM) || this.#isSpent) continue;
+      const at = (this.#kept.spans[0] as Span).choices.findIndex((choice) => choice.label === label);
+      if (at >= 0) await this.#try(withValue(this.#kept.spans, [0, at], 0));
+    }
+    for (const isKind of [isFault, isClientAction])
+      await this.#change((span) => isKind(span) && this.#mayLeaveOut(span), skipped);
   }
 
   get #kept(): Candidate {
@@ -111,7 +128,7 @@ class Shrinker {
     const isConcerned = (span: Span): boolean => this.#mayLeaveOut(span);
     const chunkMax =
       this.#control === undefined ? Math.ceil(this.#kept.spans.filter(isConcerned).length / 2) : undefined;
-    return this.#change(isConcerned, (span) => ({ ...span, choices: [], skipped: true }), undefined, chunkMax);
+    return this.#change(isConcerned, skipped, undefined, chunkMax);
   }
 
   #resetSpans(): Promise<void> {
@@ -197,7 +214,7 @@ class Shrinker {
 
   async #try(spans: readonly Span[]): Promise<boolean> {
     const candidate = await this.#replay(spans);
-    if (candidate === undefined || !isSmaller(sizeOf(candidate), this.#size())) return false;
+    if (candidate === undefined || !isSmaller(this.#size(candidate), this.#size())) return false;
     if (this.#control !== undefined && !(await this.#control.isDue(candidate.spans))) return false;
     this.#best = candidate;
     return true;
@@ -214,8 +231,8 @@ class Shrinker {
     return { spans: kept, resettable, outcome, violation };
   }
 
-  #size(): Size {
-    return sizeOf(this.#kept);
+  #size(candidate: Candidate = this.#kept): Size {
+    return this.#runnable.isLong ? coarseSizeOf(candidate) : sizeOf(candidate);
   }
 }
 
@@ -236,6 +253,16 @@ function sizeOf({ spans, resettable, outcome, violation }: Candidate): Size {
   const waiting = ofProgress ? outcome.calmEvents : 0;
   return [violation.events - waiting, weight, lateness, waiting];
 }
+
+/** Counts faults, enabled kinds of fault and client actions. Events would mislead: a process that is down has none. */
+function coarseSizeOf({ spans }: Candidate): Size {
+  const enabled = spans[0]?.choices.filter(({ label, value }) => value > 0 && label.startsWith(SWARM)) ?? [];
+  return [spans.filter(isFault).length, enabled.length, spans.filter(isClientAction).length, 0];
+}
+
+const isFault = (span: Span): boolean => span.origin === 'fault' && span.skipped !== true && span.label !== FAULT_DRAW;
+const isClientAction = (span: Span): boolean => span.origin === 'client' && span.skipped !== true;
+const skipped = (span: Span): Span => ({ ...span, choices: [], skipped: true });
 
 /** The count includes the setup span. */
 function spansBeforeCalm(spans: readonly Span[], { events, calmEvents }: RunOutcome): number {
@@ -282,7 +309,7 @@ function slowed(span: Span, label: string): Span {
 function withoutCascade(spans: readonly Span[], first: number): Span[] {
   const isOut = new Set([first]);
   return spans.flatMap((span, index) => {
-    if (index === first) return [{ ...span, choices: [], skipped: true }];
+    if (index === first) return [skipped(span)];
     if (index < first || span.cause === undefined || !isOut.has(span.cause)) return [span];
     isOut.add(index);
     return [];

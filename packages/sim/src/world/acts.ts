@@ -1,5 +1,6 @@
 /** Named events that the simulator itself causes, such as faults. */
 import type { NodeId } from '@troupe/protocol';
+import type { Origin } from '../choices/chooser.ts';
 import type { EventDescription } from '../trace.ts';
 import { WorldEvent } from './event-queue.ts';
 
@@ -16,7 +17,7 @@ export class FaultAct extends WorldEvent {
     this.#act = act;
   }
 
-  get origin(): 'fault' {
+  get origin(): Origin {
     return 'fault';
   }
 
@@ -33,14 +34,23 @@ export class FaultAct extends WorldEvent {
   }
 }
 
+export const FAULT_DRAW = 'fault';
+
 /** Chooses the next fault. The fault itself is a separate event. */
 export class FaultDraw extends FaultAct {
   constructor(act: () => void) {
-    super('fault', undefined, act);
+    super(FAULT_DRAW, undefined, act);
   }
 
   override describe(): EventDescription {
     return { ...super.describe(), kind: 'other' };
+  }
+}
+
+/** The end of a fault, which the shrinker may not skip. */
+export class FaultEnd extends FaultAct {
+  override get origin(): Origin {
+    return 'node';
   }
 }
 

@@ -51,6 +51,8 @@ export interface ClusterProcess {
   equip(host: SimHost): void;
   /** Holds the event if the process is paused. Returns whether it did. */
   defers(event: PlannedEvent): boolean;
+  /** Called before an actor handles a message, in a traced run. */
+  trace(actor: Cell, handling: Occasion): void;
   /** Replaces the cluster's own log. */
   logged(entry: LogEntry): void;
 }
@@ -269,6 +271,7 @@ export class Cluster {
     handling.actor = actor;
     handling.kind = kind;
     this.options.watch?.(handling);
+    if (world.tracer !== undefined) this.options.process?.trace(actor, handling);
   }
 
   /** Releases the events that waited while the node was starting or paused. */

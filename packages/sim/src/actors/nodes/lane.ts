@@ -220,7 +220,7 @@ export class Lane {
     const at = Math.max(this.lastArrival, from.cluster.arrivalOf(from, to));
     this.lastArrival = at;
     this.weigh(bytes, 1);
-    const { tracer } = from.world;
+    const tracer = from.world.tracer?.isBrief ? undefined : from.world.tracer;
     const text = tracer === undefined ? '' : this.textOf(type, kind, target);
     const arrival = from.cluster.arrives(this, at, tracer?.send(to.label as never, text, 'sent'));
     const frame = { type, kind, target, sender, correlation, deadline, payload: packed, extra: beside, bytes };

@@ -17,20 +17,14 @@ import {
   type SystemSnapshot,
 } from '@troupe/actors';
 import { currentProcess, type Host, type SystemLauncher } from '@troupe/actors/host';
-import {
-  type ComputePoolOptions,
-  drainOnSigterm,
-  inlineSystem,
-  jsonLogger,
-  LOG_LEVELS,
-  loadModule,
-  mustBeSupported,
-  mustNotBeNode,
-  type NodesOption,
-  nodeOptions,
-  ringBytesOption,
-  threadedSystem,
-} from '@troupe/threads';
+import type { ComputePoolOptions } from './compute-pool.ts';
+import { inlineSystem } from './inline-system.ts';
+import { jsonLogger, LOG_LEVELS } from './log.ts';
+import { type NodesOption, nodeOptions, ringBytesOption } from './node-options.ts';
+import { loadModule, mustNotBeNode } from './node-thread.ts';
+import { mustBeSupported } from './node-version.ts';
+import { drainOnSigterm } from './process-exit.ts';
+import { threadedSystem } from './threaded-system.ts';
 
 /** Options of `createSystem`. */
 export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
