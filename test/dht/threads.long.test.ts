@@ -103,7 +103,7 @@ it('serves an older actor until that actor has stopped in a drain', async () => 
   await start(draining, options);
   await startCache(draining, { nodes: ['n1'] });
   writer.tell.write('queued');
-  expect(await draining.drain({ timeout: 60_000 })).toMatchObject({ isComplete: true });
+  expect(await draining.drain(60_000)).toMatchObject({ isComplete: true });
   await using store = await start(system, options);
   expect(await Promise.all(['queued', 'stopped', '!stopped'].map((key) => store.get(key)))).toEqual([1, 1, 1]);
 });
