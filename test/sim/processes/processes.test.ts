@@ -93,6 +93,19 @@ describe('createSystem in a simulated process', () => {
     expect(await exitsOf(runProcesses(simulation, defaultChooser))).toEqual([]);
   });
 
+  it('gives code outside actors virtual time and seeded randomness', async () => {
+    const start: ProcessMain<number[]> = async ({ now, sleep, random }) => {
+      const began = now();
+      await sleep(1_234);
+      return [now() - began, random()];
+    };
+    const running = scripted(start, async (world) => {
+      await world.whenUp('a');
+      expect(await world.call('a', (measured) => measured)).toEqual([1_234, 0]);
+    });
+    expect(await exitsOf(running)).toEqual([]);
+  });
+
   it('creates a real system again after the run', async () => {
     await scripted(main, (world) => world.whenUp('a'));
     await using system = await createSystem();

@@ -108,6 +108,7 @@ export const GUARDED_IO: readonly GuardedFunctions[] = [
     ESCAPE,
     ['exec', 'execFile', 'execFileSync', 'execSync', 'fork', 'spawn', 'spawnSync'],
   ],
+  ['process', () => process, ESCAPE, ['kill']],
   ['fs/promises', builtin('node:fs/promises'), ESCAPE, [...FILE_CHANGES, ...FILE_READS]],
   [
     'fs',

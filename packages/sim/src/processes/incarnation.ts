@@ -12,17 +12,19 @@ import { appendLog, type ClusterProcess, type LogEntry, type PlannedEvent } from
 import { NodeSupervision } from '../actors/nodes/node-supervision.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import type { Occasion } from '../choices/chooser.ts';
+import { demand } from '../definition.ts';
 import { InternalAct } from '../world/acts.ts';
 import type { NodeClock } from '../world/node-clock.ts';
 import { isApplicationActor } from './application-actors.ts';
 import { type Environment, newThreads } from './environment.ts';
-import type { ProcessExit, ProcessMain, ProcessStatus } from './process-simulation.ts';
+import type { ProcessExit, ProcessMain, ProcessStatus, SimulatedProcess } from './process-simulation.ts';
 import type { SimProcess } from './sim-process.ts';
 
 /** The time from SIGTERM to SIGKILL, as in Docker, in ticks. */
 const KILL_TICKS = 10_000;
 /** As on threads, the process ends this many ticks after its drain, unless it has its own SIGTERM listener. */
 const GRACE_TICKS = 1_000;
+const RANDOM_STEPS = 2 ** 30;
 
 const context = new AsyncLocalStorage<Incarnation>();
 
@@ -96,7 +98,17 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
 
   /** Calls `main` after `ticks` ticks. */
   start(main: ProcessMain<unknown, unknown>, ticks: number): void {
-    const self = { name: this.name, incarnation: this.number, observed: this.environment.observed };
+    const self: SimulatedProcess = {
+      name: this.name,
+      incarnation: this.number,
+      observed: this.environment.observed,
+      now: this.main.clock.wall,
+      sleep: (delay) => {
+        demand(Number.isFinite(delay) && delay >= 0, 'the delay of sleep to be 0 ms or more', delay);
+        return this.main.sleep(Math.ceil(delay));
+      },
+      random: () => this.main.choose('random', RANDOM_STEPS) / RANDOM_STEPS,
+    };
     const returned = (value: unknown): void => {
       this.offered = { value };
       if (this.status === 'up') this.process.onUp();

@@ -67,7 +67,7 @@ export function runProcesses<P, O>(
 class ProcessRun {
   private readonly simulation: AnySimulation;
   private readonly world: World;
-  private readonly loop = new GuardedLoop();
+  private readonly loop = new GuardedLoop('processes');
   private readonly environment: Environment;
   private readonly processes: readonly SimProcess[];
   private readonly clients: SimHost;
@@ -124,7 +124,6 @@ class ProcessRun {
     let violation: Violation | undefined;
     const restoreProcessObject = redirectProcessObject(running);
     hostProcesses(running);
-    loop.guardsIo = true;
     try {
       await loop.run({
         step: () => this.step(),

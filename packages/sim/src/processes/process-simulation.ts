@@ -60,6 +60,12 @@ export interface SimulatedProcess<O = unknown> {
   readonly incarnation: number;
   /** The history variable created by `ProcessSimulation.observed`. */
   readonly observed: O;
+  /** Returns the process's wall-clock time in milliseconds, in place of `Date.now`. */
+  now(): number;
+  /** Resolves after a delay in milliseconds, in place of `setTimeout`. The wait pauses and ends with the process. */
+  sleep(delay: number): Promise<void>;
+  /** Returns a number in [0, 1), in place of `Math.random`. */
+  random(): number;
 }
 
 /** The end of one incarnation of a process. */

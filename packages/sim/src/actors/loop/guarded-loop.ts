@@ -17,6 +17,16 @@ const INSTEAD: Readonly<Record<GuardCode, string>> = {
   TROUPE_SIM_NETWORK: 'Model the remote service as an actor, and simulate that instead',
   TROUPE_SIM_ESCAPE: 'Move that work into an actor, and simulate that instead',
 };
+const INSTEAD_IN_PROCESSES: typeof INSTEAD = {
+  TROUPE_SIM_TIME: "Use ctx.now() in an actor, now() of main's argument in a process, or world.now in the scenario",
+  TROUPE_SIM_TIMER:
+    "Use ctx.sleep() in an actor, sleep() of main's argument in a process, or world.sleep() in the scenario",
+  TROUPE_SIM_RANDOM:
+    "Use ctx.random() in an actor, random() of main's argument in a process, or world.choose() in the scenario",
+  TROUPE_SIM_NETWORK: 'Start servers outside main, and pass main a stand-in for each external service',
+  TROUPE_SIM_ESCAPE:
+    'Store data in a service with storage: { directory }, import modules statically, or pass main a stand-in for that work',
+};
 
 export interface GuardedSteps extends Steps {
   /** Returns whether simulated code is still waiting after the last event, possibly for real I/O. */
@@ -35,9 +45,16 @@ export function serialized<T>(run: () => Promise<T>): Promise<T> {
 }
 
 export class GuardedLoop extends EventLoop {
-  guardsIo = false;
+  readonly guardsIo: boolean;
+  private readonly instead: typeof INSTEAD;
   /** An error that fails the run when the current event finishes. */
   private failure: { readonly error: unknown } | undefined = undefined;
+
+  constructor(simulated: 'actors' | 'processes' = 'actors') {
+    super();
+    this.guardsIo = simulated === 'processes';
+    this.instead = simulated === 'processes' ? INSTEAD_IN_PROCESSES : INSTEAD;
+  }
 
   fail(error: unknown): void {
     this.failure ??= { error };
@@ -55,7 +72,7 @@ export class GuardedLoop extends EventLoop {
 
   /** Runs events until `steps.step` returns `false`. Rejects with the first failure. */
   override async run(steps: GuardedSteps): Promise<void> {
-    const uninstall = installGuards(this, INSTEAD, (error) => this.fail(error));
+    const uninstall = installGuards(this, this.instead, (error) => this.fail(error));
     const unhandled = (error: unknown): void => {
       if (steps.isIgnored?.(error) !== true) this.fail(unhandledRejection(error));
     };
