@@ -174,6 +174,7 @@ class Preparation implements PreparedGroup {
     const message = `There is no store of ${self} in ${path}, but it holds the data of ${found.join(', ')}. If this process was renamed, start it under its former name. Otherwise give '${cluster}' a directory of its own.`;
     throw new TroupeError(this.#mayCreate ? volumes.errors.foreign : volumes.errors.missing, message, {
       data: { path, cluster, self, found },
+      kind: 'invalid',
     });
   }
 

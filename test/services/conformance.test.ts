@@ -1,0 +1,220 @@
+/** What every service promises in one process, on a real disk. */
+import { cpSync, globSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { type CreateOptions, createSystem } from 'troupe';
+import * as entity from 'troupe/entity';
+import { openVolume } from 'troupe/storage';
+import { describe, expect, onTestFinished } from 'vitest';
+import {
+  all,
+  forEachService,
+  type Logged,
+  membersOf,
+  onDisk,
+  onNodes,
+  recordingLogger,
+  replicatedOnDisk,
+} from './fixtures/scenarios.ts';
+import { type Any, Caller, NAME, type Subject, Writer } from './fixtures/subjects.ts';
+
+function newDirectory(): string {
+  const root = mkdtempSync(join(tmpdir(), 'troupe-services-'));
+  onTestFinished(() => rmSync(root, { recursive: true, force: true }));
+  return join(root, 'data');
+}
+
+async function newSystem(options: CreateOptions = {}) {
+  const logs: Logged[] = [];
+  const system = await createSystem({
+    logger: recordingLogger(logs),
+    handleSigterm: false,
+    askTimeout: 60_000,
+    ...options,
+  });
+  onTestFinished(() => system[Symbol.asyncDispose]());
+  return Object.assign(system, { logs });
+}
+
+const start = (subject: Subject, system: Any, storage: unknown = 'memory', more: object = {}) =>
+  subject.start(system, { name: NAME, ...onNodes(subject), storage, ...more });
+
+/** Creates a store with two writes, and closes it. */
+async function stored(subject: Subject) {
+  const directory = newDirectory();
+  await using system = await newSystem();
+  await using service = await start(subject, system, { directory, create: true });
+  await subject.write(service, 1, undefined, system);
+  return { directory, receipt: await subject.write(service, 2, undefined, system), logs: system.logs };
+}
+
+async function expectToReopen(subject: Subject, directory: string, receipt: number): Promise<Logged[]> {
+  await using system = await newSystem();
+  await using service = await start(subject, system, { directory, create: false });
+  expect(await subject.holds(service, receipt, system)).toBe(true);
+  return system.logs;
+}
+
+const troupeError = { code: expect.stringMatching(/^TROUPE_/) };
+const isCreation = ({ text }: Logged): boolean => text.startsWith('created a new');
+
+describe('the common form', () => {
+  forEachService('starts, attaches, reports its status and closes', all, async (subject) => {
+    const system = await newSystem();
+    await expect(subject.attach(system, { name: NAME })).rejects.toMatchObject({ kind: 'not-running' });
+    const service = await start(subject, system);
+    await expect(start(subject, system)).rejects.toMatchObject({ kind: 'invalid' });
+    await expect(subject.attach(system, { name: 'other' })).rejects.toMatchObject({ kind: 'not-running' });
+    const handle = await subject.attach(system, { name: NAME });
+    expect([service.name, handle.name]).toEqual([NAME, NAME]);
+    const receipt = await subject.write(handle, 1, { timeout: 60_000, signal: new AbortController().signal }, system);
+    const status = await handle.status({ timeout: 60_000 });
+    expect((status.members ?? status).size).toBeGreaterThan(0);
+
+    await handle.close();
+    await handle.close();
+    expect(await subject.holds(service, receipt, system)).toBe(true);
+    await service.close();
+    await expect(subject.write(service, 2, undefined, system)).rejects.toMatchObject({ kind: 'closed' });
+    await expect(subject.attach(system, { name: NAME })).rejects.toMatchObject({ kind: 'not-running' });
+
+    await using again = await start(subject, system);
+    expect(await subject.holds(again, await subject.write(again, 3, undefined, system), system)).toBe(true);
+  });
+
+  forEachService('checks options by type, and honours an aborted signal', all, async (subject) => {
+    const system = await newSystem();
+    const invalid = { kind: 'invalid' };
+    for (const wrong of [
+      { name: 7 },
+      { nmae: NAME },
+      { storage: 'disk' },
+      { storage: { directory: 'x', create: 'yes' } },
+      { nodes: 'main' },
+    ])
+      await expect(start(subject, system, 'memory', wrong), JSON.stringify(wrong)).rejects.toMatchObject(invalid);
+    await using service = await start(subject, system);
+    for (const call of [
+      (options: Any) => service.status(options),
+      (options: Any) => subject.write(service, 1, options, system),
+    ]) {
+      for (const wrong of [{ timeout: '7' }, { timeout: Number.NaN }, { signal: true }, { timeuot: 7 }])
+        await expect(call(wrong), JSON.stringify(wrong)).rejects.toMatchObject(invalid);
+      await expect(call({ signal: AbortSignal.abort() })).rejects.toMatchObject({ kind: 'cancelled' });
+    }
+  });
+
+  forEachService('serves the ctx of an actor and of an entity on another thread', all, async (subject, id) => {
+    const system = await newSystem({ nodes: 1 });
+    await using service = await start(subject, system);
+    if (!id.startsWith('entity')) await entity.start(system, { entities: [Caller], storage: 'memory' });
+    const writer = await system.spawn(Writer, [id, ''], { node: 'n1' });
+    expect(await subject.holds(service, await writer.ask.write(1), system)).toBe(true);
+    const [closing, writing] = ['x', 'y'].map((key) => system.entity(Caller, key));
+    const [receipt] = await Promise.all([writing?.ask.write([id, 2]), closing?.ask.close(id)]);
+    expect(await subject.holds(service, receipt as number, system)).toBe(true);
+  });
+});
+
+describe('starting and stopping', () => {
+  forEachService('a drain stops it after an actor that was spawned earlier', all, async (subject, id) => {
+    const directory = newDirectory();
+    const system = await newSystem();
+    const writer = await system.spawn(Writer, [id, 'written']);
+    await start(subject, system, onDisk(subject) ? { directory, create: true } : 'memory');
+    for (let number = 1; number <= 10; number++) writer.tell.write(number);
+    expect(await system.drain(60_000)).toMatchObject({ isComplete: true });
+    expect(system.logs.filter(({ level }) => level === 'error' || level === 'fatal')).toEqual([]);
+    const receipts = system.logs.filter(({ text }) => text === 'written').map(({ fields }) => fields.receipt);
+    expect(receipts).toHaveLength(11);
+    if (onDisk(subject)) await expectToReopen(subject, directory, receipts[10]);
+  });
+
+  forEachService('rejects a second instance on the same data, and keeps the first', onDisk, async (subject) => {
+    const directory = newDirectory();
+    const [first, second] = [await newSystem(), await newSystem()];
+    const service = await start(subject, first, { directory, create: true });
+    await expect(start(subject, second, { directory, create: true })).rejects.toMatchObject({
+      code: 'TROUPE_STORAGE_LOCKED',
+    });
+    await subject.write(service, 1, undefined, first);
+    const receipt = await subject.write(service, 2, undefined, first);
+    await service.close();
+    await using next = await start(subject, second, { directory, create: true });
+    expect(await subject.holds(next, receipt, second)).toBe(true);
+  });
+
+  forEachService('never starts empty in silence', onDisk, async (subject) => {
+    const system = await newSystem();
+    const empty = newDirectory();
+    await expect(start(subject, system, { directory: empty, create: false })).rejects.toMatchObject({
+      ...troupeError,
+      message: expect.stringContaining('mount'),
+    });
+    expect(globSync('**/data.mdb', { cwd: dirname(empty) })).toEqual([]);
+
+    const foreign = newDirectory();
+    await (await openVolume({ path: join(foreign, 'other'), owner: 'other', create: true })).close();
+    await expect(start(subject, system, { directory: foreign, create: true })).rejects.toMatchObject(troupeError);
+    expect(readdirSync(foreign)).toEqual(['other']);
+
+    const { directory, receipt, logs } = await stored(subject);
+    expect(logs.some(isCreation)).toBe(true);
+    expect((await expectToReopen(subject, directory, receipt)).some(isCreation)).toBe(false);
+  });
+
+  forEachService('does not replace lost volumes with empty ones', replicatedOnDisk, async (subject) => {
+    const { directory, receipt } = await stored(subject);
+    const system = await newSystem();
+    const volumes = globSync('**/a', { cwd: directory }).filter((path) =>
+      statSync(join(directory, path)).isDirectory(),
+    );
+    expect(volumes).not.toEqual([]);
+    const copy = newDirectory();
+    cpSync(directory, copy, { recursive: true });
+    for (const path of volumes) rmSync(join(copy, path), { recursive: true });
+    const starting = start(subject, system, { directory: copy, create: true });
+    if (subject.refills === true) {
+      expect(await subject.holds(await starting, receipt, system)).toBe(true);
+      expect(system.logs.filter(({ level }) => level === 'warn')).not.toEqual([]);
+    } else await expect(starting).rejects.toMatchObject(troupeError);
+    await expectToReopen(subject, directory, receipt);
+  });
+
+  forEachService('rejects a longer member list, and keeps its data', replicatedOnDisk, async (subject) => {
+    const { directory, receipt } = await stored(subject);
+    const longer = onNodes(subject, ['main'], membersOf(subject, 1));
+    await expect(start(subject, await newSystem(), { directory, create: true }, longer)).rejects.toMatchObject(
+      troupeError,
+    );
+    await expectToReopen(subject, directory, receipt);
+  });
+});
+
+describe('identity', () => {
+  forEachService(
+    'rejects a client that names another definition',
+    ({ attachOther }) => attachOther !== undefined,
+    async (subject) => {
+      const system = await newSystem();
+      await using _service = await start(subject, system);
+      await using _cached = await subject.attach(system, { name: NAME });
+      await expect(subject.attachOther?.(system, { name: NAME })).rejects.toMatchObject({
+        code: 'TROUPE_OPTION_INVALID',
+      });
+    },
+  );
+
+  forEachService('shares nothing with a second system in the process', all, async (subject, id) => {
+    const [first, second] = [await newSystem(), await newSystem()];
+    const one = await start(subject, first);
+    await expect(subject.attach(second, { name: NAME })).rejects.toMatchObject({ kind: 'not-running' });
+    await using other = await start(subject, second);
+    await subject.write(one, 1, undefined, first);
+    const receipt = await subject.write(one, 2, undefined, first);
+    // Membership has no read that could report a missing write.
+    if (id !== 'membership') expect(await subject.holds(other, receipt, second)).toBe(false);
+    await first[Symbol.asyncDispose]();
+    expect(await subject.holds(other, await subject.write(other, 3, undefined, second), second)).toBe(true);
+  });
+});

@@ -1,0 +1,184 @@
+/** What every service promises when processes die and return. The shipped code runs in simulated processes. */
+import { createSystem } from 'troupe';
+import { nats } from 'troupe/nats';
+import { type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
+import { describe, expect } from 'vitest';
+import { forEachService, membersOf, onDisk, onNodes, replicatedOnDisk } from './fixtures/scenarios.ts';
+import { type Any, NAME, type Subject } from './fixtures/subjects.ts';
+
+type World = ProcessWorld<Record<string, Any>>;
+const storage = { directory: '/data', create: true };
+
+/** The start-up code of a process. It returns the error of a start that fails, so that the process stays down quietly. */
+function mainOf(subject: Subject, placement: Any, processName?: string) {
+  return async ({ name }: { readonly name: string }) => {
+    const cluster = placement.processes && nats({ servers: 'broker:4222', name: 'test', process: processName ?? name });
+    const system = await createSystem({ cluster, logLevel: 'fatal' });
+    return await subject.start(system, { name: NAME, storage, ...placement }).then(
+      (handle) => ({ system, handle }),
+      (error) => ({ system, error }),
+    );
+  };
+}
+
+/** Runs a scenario without random faults, and rethrows its error. */
+async function simulate(
+  names: readonly string[],
+  main: Any,
+  run: (world: World) => Promise<void>,
+  seed = 0,
+): Promise<void> {
+  let outcome: { readonly error?: unknown } | undefined;
+  const { violation } = await runProcesses(
+    {
+      name: 'conformance',
+      processes: Object.fromEntries(names.map((name) => [name, main])),
+      faults: false,
+      livenessTicks: 900_000,
+      async run(world) {
+        outcome = await run(world).then(
+          () => ({}),
+          (error) => ({ error }),
+        );
+      },
+    },
+    new RandomChooser(seed),
+  );
+  if (outcome?.error !== undefined) throw outcome.error;
+  expect(violation).toBeUndefined();
+  expect(outcome).toEqual({});
+}
+
+/** Uses the service of a process, and retries as the manual's loop does. The suite's calls are all safe to repeat. */
+async function use<T>(world: World, name: string, call: (handle: Any, system: Any) => Promise<T>): Promise<T> {
+  await world.whenUp(name);
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await world.call(name, ({ handle, system, error }) =>
+        error ? Promise.reject(error) : call(handle, system),
+      );
+    } catch (error) {
+      if (attempt === 8 || !['unavailable', 'timeout', 'outcome-unknown'].includes((error as Any).kind)) throw error;
+      await world.sleep(1_000);
+    }
+  }
+}
+
+async function writeTwice(world: World, subject: Subject, name = 'a'): Promise<number> {
+  await use(world, name, (handle, system) => subject.write(handle, 1, undefined, system));
+  return await use(world, name, (handle, system) => subject.write(handle, 2, undefined, system));
+}
+
+const holds = (world: World, subject: Subject, receipt: number, name = 'a'): Promise<boolean> =>
+  use(world, name, (handle, system) => subject.holds(handle, receipt, system));
+
+const startError = (world: World, name: string): Promise<Any> => world.call(name, ({ error }) => error);
+
+describe('in one process', () => {
+  forEachService('finishes a first start that was killed at any time', onDisk, async (subject) => {
+    const main = mainOf(subject, onNodes(subject));
+    let duration = 0;
+    await simulate(['a'], main, async (world) => {
+      world.disk('a').slow(2);
+      await world.whenUp('a');
+      duration = world.now;
+    });
+    expect(duration).toBeGreaterThan(4);
+    const step = Math.max(1, Math.floor(duration / 12));
+    for (let at = 1; at <= duration; at += step)
+      await simulate(
+        ['a'],
+        main,
+        async (world) => {
+          world.disk('a').slow(2);
+          await world.sleep(at);
+          world.kill('a', { powerLoss: at % 3 === 0 });
+          await world.start('a');
+          const receipt = await writeTwice(world, subject);
+          world.kill('a', { powerLoss: true });
+          await world.start('a');
+          expect(await holds(world, subject, receipt), `killed at ${at} ms`).toBe(true);
+        },
+        at,
+      );
+  });
+
+  forEachService('keeps every acknowledged write through SIGTERM under load', onDisk, async (subject) => {
+    await simulate(['a'], mainOf(subject, onNodes(subject)), async (world) => {
+      let receipt = await writeTwice(world, subject);
+      const writing = (async () => {
+        for (let number = 3; ; number++)
+          receipt = await world.call('a', ({ handle, system }) => subject.write(handle, number, undefined, system));
+      })().catch(() => {});
+      await world.sleep(50);
+      await Promise.all([world.stop('a'), writing]);
+      await world.start('a');
+      expect(await holds(world, subject, receipt)).toBe(true);
+    });
+  });
+});
+
+describe('in a cluster', () => {
+  forEachService('returns one process at a time after a full stop', replicatedOnDisk, async (subject) => {
+    const processes = membersOf(subject);
+    await simulate(processes, mainOf(subject, { processes }), async (world) => {
+      const receipt = await writeTwice(world, subject);
+      await Promise.all(processes.map((name) => world.whenUp(name).then(() => world.stop(name))));
+      for (const name of processes) {
+        await world.start(name);
+        expect(await startError(world, name)).toBeUndefined();
+        await world.sleep(name === 'a' ? 70_000 : 1_000);
+      }
+      expect(await holds(world, subject, receipt)).toBe(true);
+    });
+  });
+
+  forEachService('rejects or refills a process that returns with an empty disk', replicatedOnDisk, async (subject) => {
+    const processes = membersOf(subject);
+    await simulate(processes, mainOf(subject, { processes }), async (world) => {
+      const receipt = await writeTwice(world, subject);
+      await world.whenUp('b').then(() => world.stop('b'));
+      world.disk('b').wipe();
+      await world.start('b');
+      if (subject.refills === true) expect(await holds(world, subject, receipt, 'b')).toBe(true);
+      else expect(await startError(world, 'b')).toMatchObject({ code: expect.stringMatching(/MISSING|LOST|FOREIGN/) });
+      expect(await holds(world, subject, receipt)).toBe(true);
+    });
+  });
+
+  const runsAlone = (subject: Subject): boolean => replicatedOnDisk(subject) && subject.members === undefined;
+
+  forEachService('rejects a renamed process and a longer list, and keeps its data', runsAlone, async (subject) => {
+    const main = mainOf(subject, { processes: ['a'] });
+    await simulate(['a'], main, async (world) => {
+      const receipt = await writeTwice(world, subject);
+      for (const wrong of [
+        mainOf(subject, { processes: ['z'] }, 'z'),
+        mainOf(subject, { processes: ['a', 'b', 'c'] }),
+      ]) {
+        await world.upgrade('a', wrong);
+        expect(await startError(world, 'a')).toMatchObject({ kind: 'invalid' });
+      }
+      await world.upgrade('a', main);
+      expect(await holds(world, subject, receipt)).toBe(true);
+    });
+  });
+
+  forEachService(
+    'rejects a remote client that names another definition',
+    (subject) => replicatedOnDisk(subject) && subject.attachOther !== undefined,
+    async (subject) => {
+      const processes = membersOf(subject);
+      await simulate([...processes, 'client'], mainOf(subject, { processes }), async (world) => {
+        const receipt = await writeTwice(world, subject);
+        expect(await holds(world, subject, receipt, 'client')).toBe(true);
+        const attaching = use(
+          world,
+          'client',
+          async (_handle, system) => await subject.attachOther?.(system, { name: NAME }),
+        );
+        await expect(attaching).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
+      });
+    },
+  );
+});
