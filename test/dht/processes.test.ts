@@ -1,0 +1,90 @@
+/** A store on disk across simulated processes. */
+import { createSystem } from 'troupe';
+import { type DhtStore, start } from 'troupe/dht';
+import { nats } from 'troupe/nats';
+import { type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
+import { expect, it } from 'vitest';
+
+type Stores = Record<'a' | 'b' | 'c', DhtStore>;
+type World = ProcessWorld<Stores>;
+
+const processes = ['a', 'b', 'c'] as const;
+const ALL = { r: 3, level: 'read-your-writes' } as const;
+
+async function open(process: string, listed: readonly string[] = processes): Promise<DhtStore> {
+  const system = await createSystem({ cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process }) });
+  return await start(system, {
+    processes: listed,
+    partitions: 4,
+    strongPrefixes: ['!'],
+    storage: { directory: 'data' },
+  });
+}
+
+const main = ({ name }: { name: string }) => open(name);
+
+async function scripted(run: (world: World) => Promise<void>): Promise<void> {
+  const simulation = { name: 'dht', processes: { a: main, b: main, c: main }, faults: false as const, run };
+  const { violation, exits } = await runProcesses<Stores, undefined>(
+    { ...simulation, safetyTicks: 120_000 },
+    new RandomChooser(1),
+  );
+  expect([violation?.message, exits.filter(({ reason }) => reason === 'failed')]).toEqual([undefined, []]);
+}
+
+async function fill(world: World): Promise<void> {
+  await Promise.all(processes.map(world.whenUp));
+  await world.call('a', (store) => store.rebalanced());
+  await world.sleep(1_000);
+  await world.call('a', (store) => Promise.all([store.put('key', 1, { w: 3 }), store.put('!key', 2)]));
+}
+
+async function untilExists(world: World, process: keyof Stores, path: string): Promise<void> {
+  while (!(await world.disk(process).exists(`data/${path}`))) await world.sleep(1);
+}
+
+it.each(['lock', 'raft/a.creating', 'members/a'])('completes a first start that lost power after writing %s', (path) =>
+  scripted(async (world) => {
+    await untilExists(world, 'a', path);
+    for (const process of ['a', 'b'] as const) world.kill(process, { powerLoss: true });
+    await Promise.all([world.start('a'), world.start('b')]);
+    await fill(world);
+    expect(await world.call('b', (store) => store.get('key', ALL))).toBe(1);
+  }),
+);
+
+it.each(['store.json', 'raft/c/origin', 'members/c'])(
+  'refills a wiped process and restores its vote, after a kill at %s',
+  (path) =>
+    scripted(async (world) => {
+      await fill(world);
+      await world.stop('c');
+      world.disk('c').wipe();
+      world.start('c').catch(() => {});
+      await untilExists(world, 'c', path);
+      world.kill('c');
+      await world.start('c');
+      await world.sleep(3_000);
+      const { members } = await world.call('c', (store) => store.rebalanced().then(() => store.status()));
+      expect(members.get('c')).toMatchObject({ role: 'active', keys: 1 });
+      await world.stop('b');
+      await world.sleep(5_000);
+      expect(await world.call('c', (store) => store.get('!key'))).toBe(2);
+    }),
+);
+
+it('starts alone after a full stop, and rejects a renamed process and another list', () =>
+  scripted(async (world) => {
+    await fill(world);
+    await Promise.all(processes.map((process) => world.stop(process)));
+    const rejected: unknown[] = [];
+    for (const attempt of [() => open('renamed'), () => open('a', [...processes, 'd'])]) {
+      await world.upgrade('a', () => attempt().catch((error) => void rejected.push(error.code) as never));
+    }
+    expect(rejected).toEqual(['TROUPE_DHT_FOREIGN_DIRECTORY', 'TROUPE_GROUP_MISMATCH']);
+    await world.upgrade('a', main);
+    expect((await world.call('a', (store) => store.status())).members.get('a')).toMatchObject({ keys: 1 });
+    await Promise.all([world.start('b'), world.start('c')]);
+    await world.sleep(2_000);
+    expect(await world.call('a', (store) => Promise.all([store.get('key', ALL), store.get('!key')]))).toEqual([1, 2]);
+  }));
