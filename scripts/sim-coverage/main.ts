@@ -1,0 +1,96 @@
+/** `npm run sim:coverage`: prints the share of the shipped lines that the packaged simulations execute. */
+import { Session } from 'node:inspector/promises';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
+import { isTestMaterial, ROOT, readPackages } from '../workspace.ts';
+import { linesOf } from './lines.ts';
+
+const USAGE = `Usage: npm run sim:coverage -- [SIMULATION ...] [--seeds N] [--files] [--json]
+
+Runs seeds of the packaged simulations, and prints the share of lines that they execute, by package.
+
+  --seeds N  the seeds of each simulation (default: 20, and 100 of stack)
+  --files    also lists the files of the services, by their missed lines
+  --json     prints JSON, in which "service" is the share over all service code`;
+
+const SEEDS_DEFAULT = 20;
+const STACK_SEEDS = 100;
+const SERVICE = /^packages\/([^/]+\/src\/service|(entity|cache|service-kit|replication|nats)\/src)\//;
+/** The adapters for external servers, which a simulation replaces. */
+const ADAPTERS =
+  /^packages\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|entity\/src\/store\/postgres|nats\/src\/client\/)/;
+
+interface Count {
+  readonly executed: number;
+  readonly lines: number;
+}
+
+const shareOf = ({ executed, lines }: Count): number => Number((executed / Math.max(1, lines)).toFixed(3));
+const sum = (counts: readonly Count[]): Count => ({
+  executed: counts.reduce((total, { executed }) => total + executed, 0),
+  lines: counts.reduce((total, { lines }) => total + lines, 0),
+});
+
+/** Runs the simulations on this thread. It imports Troupe only now, so that V8 counts the code that runs on loading. */
+async function simulate(names: readonly string[], seeds: number | undefined): Promise<void> {
+  const { RandomChooser } = await import('../../packages/sim/src/index.ts');
+  const { SIMULATION_NAMES } = await import('../../packages/simulations/src/registry.ts');
+  const { load } = await import('../../packages/simulations/src/runnable.ts');
+  for (const name of names.length > 0 ? names : SIMULATION_NAMES) {
+    const count = seeds ?? (name === 'stack' ? STACK_SEEDS : SEEDS_DEFAULT);
+    console.error(`${name}: ${count} seeds`);
+    const runnable = await load({ simulation: name });
+    for (let seed = 0; seed < count; seed++) {
+      const { violation } = await runnable.run(new RandomChooser(seed));
+      if (violation !== undefined) throw new Error(`Seed ${seed} of ${name} failed: ${violation.message}`);
+    }
+  }
+}
+
+async function measure(names: readonly string[], seeds: number | undefined): Promise<(Count & { path: string })[]> {
+  const session = new Session();
+  session.connect();
+  await session.post('Profiler.enable');
+  await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
+  await simulate(names, seeds);
+  const { result } = await session.post('Profiler.takePreciseCoverage');
+  const loaded = new Map(result.map(({ url, functions }) => [url, functions]));
+  return readPackages()
+    .flatMap(({ sources }) => sources)
+    .filter(
+      ({ path }) =>
+        !isTestMaterial(path) && !/\/(sim|simulations|testing)\/|\.d\.ts$/.test(path) && !ADAPTERS.test(path),
+    )
+    .map(({ path, text }) => {
+      const { executed, missed } = linesOf(text, loaded.get(pathToFileURL(join(ROOT, path)).href) ?? []);
+      return { path, executed: executed.length, lines: executed.length + missed.length };
+    })
+    .filter(({ lines }) => lines > 0);
+}
+
+const flag = { type: 'boolean' } as const;
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { seeds: { type: 'string' }, files: flag, json: flag, help: flag },
+});
+if (values.help === true || !/^[1-9]\d*$/.test(values.seeds ?? '1')) {
+  console.log(USAGE);
+  process.exit(values.help === true ? 0 : 2);
+}
+
+const files = await measure(positionals, values.seeds === undefined ? undefined : Number(values.seeds));
+const parts = Map.groupBy(files, ({ path }) => path.replace(/^packages\/([^/]+)\/src(\/service(?=\/))?.*/, '$1$2'));
+const serviceFiles = files.filter(({ path }) => SERVICE.test(path));
+const rows = [...parts].map(([name, counts]): [string, Count] => [name, sum(counts)]);
+if (values.json === true) {
+  const packages = Object.fromEntries(rows.map(([name, count]) => [name, { ...count, share: shareOf(count) }]));
+  console.log(JSON.stringify({ service: shareOf(sum(serviceFiles)), packages }, null, 2));
+} else {
+  const byMissed = serviceFiles.toSorted((a, b) => a.lines - a.executed - (b.lines - b.executed));
+  if (values.files === true) rows.unshift(...byMissed.map((file): [string, Count] => [file.path, file]));
+  for (const [name, count] of [...rows, ['all services', sum(serviceFiles)] as const])
+    console.log(
+      `${(100 * shareOf(count)).toFixed(0).padStart(3)}% of ${String(count.lines).padStart(5)} lines  ${name}`,
+    );
+}
