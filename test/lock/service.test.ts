@@ -1,7 +1,9 @@
+import { hasNatsServer } from '@troupe/nats/testing';
 import { createSystem } from 'troupe';
 import * as entity from 'troupe/entity';
 import * as lock from 'troupe/lock';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
 import { Tenant } from './actors.fixture.ts';
 
 const patiently = { timeout: 60_000 };
@@ -31,4 +33,18 @@ it('reports an unanswered write as outcome-unknown, and an unanswered read as a 
   const unlocking = held.unlock({ signal: controller.signal });
   controller.abort();
   await expect(unlocking).rejects.toMatchObject({ code: 'TROUPE_LOCK_CANCELLED', kind: 'outcome-unknown' });
+});
+
+describe.skipIf(!hasNatsServer())('locks in a cluster (needs nats-server)', () => {
+  const servers = sharedBroker();
+
+  it('are private to one process only on request', async () => {
+    const system = await newCluster(servers)('a');
+    for (const options of [{}, { nodes: ['main'] }, { local: 'yes' }, { local: true, processes: ['a'] }])
+      await expect(lock.start(system, options as lock.StartOptions)).rejects.toMatchObject({
+        code: 'TROUPE_OPTION_INVALID',
+      });
+    await using locks = await lock.start(system, { local: true, requestTimeout: 60_000 });
+    expect((await locks.lock('k')).token).toBe(1);
+  });
 });
