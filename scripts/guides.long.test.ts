@@ -17,8 +17,9 @@ it.each([
   ['docs/guides/raft.md', 'watch.ts', ['put services/api', 'delete services/api']],
   ['docs/guides/paxos.md', 'main.ts', ['blue']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
-  ['docs/guides/writing-a-protocol.md', 'mutex-check.ts', []],
-  ['docs/guides/writing-a-protocol.md', 'main.ts', ['a has entered', 'b has entered']],
+  ['docs/guides/writing-a-protocol.md', 'abd-check.ts', ['3']],
+  ['docs/guides/writing-a-protocol.md', 'main.ts', ['blue']],
+  ['docs/concepts/protocol-cores.md', 'main.ts', ['a', 'b']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
   expect(programsOf(page)([program])).toEqual(lines);
 });
@@ -44,6 +45,12 @@ it('the simulator finds the invoice number that is issued twice', () => {
   expect(run([TROUPE, 'sim', './invoices-simulation.ts', '--workers', '1'], 1).join('\n')).toContain(
     'was issued twice',
   );
+});
+
+it('the register passes its simulation, and keeps its data between runs', () => {
+  const run = programsOf('docs/guides/writing-a-protocol.md');
+  run([TROUPE, 'sim', './abd-simulation.ts', '--workers', '1', '--seeds', '20']);
+  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['1'], ['2']]);
 });
 
 it('the explorer finds two owners', () => {

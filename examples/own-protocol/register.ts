@@ -1,6 +1,7 @@
 /**
  * A linearizable register that any member can read and write while a majority is up. An operation first asks a
  * majority for their entries. It then stores an entry on a majority: a read the newest one, and a write a newer one.
+ * An operation retransmits until it finishes, even if its caller has given up.
  *
  * @paper Attiya, Bar-Noy and Dolev: Sharing memory robustly in message-passing systems (1995), with the multiple
  * writers of Lynch and Shvartsman (1997)

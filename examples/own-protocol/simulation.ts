@@ -24,7 +24,7 @@ export default defineSimulation<Abd, ClientHistory>({
       world.after(world.choose('time', 1_200), () => {
         const node = world.nodes[world.choose('node', world.nodes.length)] as NodeId;
         const request: Abd['Request'] = world.choose('kind', 2) === 0 ? { kind: 'read' } : { kind: 'write', value };
-        world.request(node, request);
+        world.request(node, request, () => world.completed());
       });
   },
   observer: clientHistory<Abd>({

@@ -4,7 +4,7 @@
  */
 import { optionInvalid } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { askMember, isUnsendable } from '../ask-member.ts';
+import { askMember } from '../ask-member.ts';
 import { serviceError } from '../errors.ts';
 import type { Lifetime } from '../lifetime.ts';
 import type { Members } from './members.ts';
@@ -31,6 +31,7 @@ export class Call {
   readonly #deadline: number;
   readonly #controller = new AbortController();
   #mayBeDelivered = false;
+  #hasFailed = false;
   #lastError: unknown;
 
   constructor(lifetime: Lifetime, members: Members, plan: CallPlan) {
@@ -76,7 +77,8 @@ export class Call {
         if (outcome.kind === 'unreached') continue;
         this.#mayBeDelivered = true;
         // A request that crashed one core would crash the others too.
-        if (!isRepeatable || isFailure(outcome.error)) throw this.#error();
+        this.#hasFailed = isFailure(outcome.error);
+        if (!isRepeatable || this.#hasFailed) throw this.#error();
         attemptTimeout *= 2;
       }
       if (this.#left > 0) await this.#sleep(Math.min(pause, this.#left));
@@ -104,35 +106,40 @@ export class Call {
     });
   }
 
+  /** Explains why the call ended without a reply. */
   #error(): Error {
+    const { signal, timeout } = this.#plan;
+    const error = this.#lastError;
+    if (this.#lifetime.isClosed) return this.#unanswered('TROUPE_SERVICE_CLOSED', 'the handle is closed.', undefined);
+    if (signal?.aborted === true)
+      return this.#unanswered('TROUPE_SERVICE_CANCELLED', 'its signal aborted.', signal.reason);
+    if (this.#hasFailed)
+      return this.#unanswered('TROUPE_SERVICE_FAILED', `the member failed. ${rootMessage(error)}`, error);
+    if (timeout === 0 || isTroupeError(error, 'TROUPE_ASK_TIMEOUT'))
+      return this.#unanswered('TROUPE_SERVICE_TIMEOUT', `it timed out after ${timeout} ms.`, error);
+    if (isTroupeError(error, 'TROUPE_MAILBOX_FULL') || isTroupeError(error, 'TROUPE_REFUSED'))
+      return this.#unanswered('TROUPE_SERVICE_OVERLOADED', `the member is overloaded. ${error.message}`, error);
+    const detail = error === undefined ? 'Check handle.status().' : rootMessage(error);
+    return this.#unanswered('TROUPE_SERVICE_UNAVAILABLE', `no member could answer it. ${detail}`, error);
+  }
+
+  /** @param code the code to use if the request had no effect */
+  #unanswered(code: Parameters<typeof serviceError>[0], reason: string, cause: unknown): Error {
     const { member, isReadOnly } = this.#plan;
     const { name } = this.#lifetime;
-    const [code, reason, cause] = this.#reason();
     const data = { name, ...(member !== undefined && { member }) };
     if (isReadOnly || !this.#mayBeDelivered)
       return serviceError(code, `A request to '${name}' had no effect: ${reason}`, data, cause);
-    const message = `A request to '${name}' was sent and may take effect, but has no reply: ${reason} Read the state before you repeat it.`;
+    const message = `A request to '${name}' may have taken effect, so read the state before you repeat it. It has no reply because ${reason}`;
     return serviceError('TROUPE_SERVICE_OUTCOME_UNKNOWN', message, data, cause);
-  }
-
-  #reason(): [code: Parameters<typeof serviceError>[0], reason: string, cause: unknown] {
-    const { signal, timeout } = this.#plan;
-    const error = this.#lastError;
-    if (this.#lifetime.isClosed) return ['TROUPE_SERVICE_CLOSED', 'the handle is closed.', undefined];
-    if (signal?.aborted === true) return ['TROUPE_SERVICE_CANCELLED', 'its signal aborted.', signal.reason];
-    if (isFailure(error)) return ['TROUPE_SERVICE_FAILED', `the member failed. ${rootMessage(error)}`, error];
-    if (timeout === 0 || isTroupeError(error, 'TROUPE_ASK_TIMEOUT'))
-      return ['TROUPE_SERVICE_TIMEOUT', `it timed out after ${timeout} ms.`, error];
-    if (isTroupeError(error, 'TROUPE_MAILBOX_FULL') || isTroupeError(error, 'TROUPE_REFUSED'))
-      return ['TROUPE_SERVICE_OVERLOADED', `the member is overloaded. ${error.message}`, error];
-    const detail = error === undefined ? 'Check handle.status().' : rootMessage(error);
-    return ['TROUPE_SERVICE_UNAVAILABLE', `no member could answer it. ${detail}`, error];
   }
 }
 
-/** Whether the core or its machine threw, or the reply could not be encoded. */
+/** Whether the core or its machine threw, or the reply could not be encoded. Other errors concern the connection. */
 function isFailure(error: unknown): boolean {
-  return isUnsendable(error) || (isTroupeError(error, 'TROUPE_ASK_LOST') && error.cause !== undefined);
+  if (!isTroupeError(error)) return true;
+  if (error.code === 'TROUPE_ASK_LOST') return error.cause !== undefined;
+  return error.code !== 'TROUPE_NODE_BUSY' && (error.kind === 'failed' || error.kind === 'invalid');
 }
 
 function rootMessage(error: unknown): string {

@@ -114,6 +114,9 @@ export function defineService<S extends GroupShape, Details = undefined>(
       const storage = createdOnFirstUse(given.storage);
       const { options = {} } = given;
       mustBeObject('options', options);
+      for (const key of ['self', 'nodes'] as const)
+        if (key in options)
+          throw optionInvalid(`options.${key}`, 'absent, because start sets it', options[key as never]);
       const nodes = placement.members.toSorted();
       // Invalid options must not leave a store behind.
       for (const self of placement.local.keys()) core.init({ ...options, self, nodes }, undefined);

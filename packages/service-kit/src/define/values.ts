@@ -10,6 +10,7 @@ import { Decoder, Encoder, valueInspector } from '@troupe/codec';
 const BYTES_MAX = 2 ** 30;
 
 const encoder = new Encoder({ inspector: valueInspector(util), maxBytes: BYTES_MAX });
+const decoder = new Decoder();
 
 /**
  * Returns one self-contained frame.
@@ -25,5 +26,6 @@ export function encodeValue(value: unknown): Uint8Array {
 }
 
 export function decodeValue(bytes: Uint8Array): unknown {
-  return new Decoder().decode(bytes, 0, bytes.length);
+  decoder.reset();
+  return decoder.decode(bytes, 0, bytes.length);
 }

@@ -71,7 +71,9 @@ export class RecordLog<S extends CoreShape> {
   /** Writes the records atomically. They are durable after the volume's next sync. */
   append(records: readonly S['Record'][]): void {
     const from = this.store.lastIndex + 1;
-    if (this.groupBytes <= this.baseBytes + this.slackBytes) {
+    // A user's log starts with a base, so that a fold that cannot be stored fails now and not at the first compaction.
+    const needsBase = this.values !== undefined && from === 1;
+    if (!needsBase && this.groupBytes <= this.baseBytes + this.slackBytes) {
       const bytes = packr.pack({ records: this.encode(records) });
       this.store.write({ append: { from, entries: entriesOf(bytes) } });
       this.groupBytes += bytes.length;

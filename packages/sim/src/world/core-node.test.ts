@@ -38,3 +38,40 @@ it('a disk keeps a record as written, not as later mutated in memory', () => {
   });
   expect(new CoreRun(simulation, new RandomChooser(1)).run().violation).toBeUndefined();
 });
+
+type Counter = Shape<{ Durable: number; State: { written: number }; Timer: 'write'; Token: 'count'; Record: number }>;
+
+const counter: Core<Counter> = {
+  name: 'counter',
+  init: (_, durable) => ({ written: durable ?? 0 }),
+  fold: (_, record) => record,
+  step(state, event, out) {
+    if (event.kind === 'timeout') out.persist('count', ++state.written);
+    if (event.kind === 'start' || event.kind === 'timeout') out.setTimer('write', ticks(10));
+  },
+};
+
+it.each([2, 3])('a power loss takes the writes of a whole period from up to %i nodes together', (limit) => {
+  let most = 0;
+  const simulation = defineSimulation<Counter>({
+    name: 'counter',
+    core: counter,
+    nodes: 3,
+    options: () => ({}),
+    faults: { processes: { crashes: () => limit, staysDown: () => 0, powerLoss: true, pauses: false, slow: false } },
+    always: {
+      'the limit holds': ({ nodes }) => {
+        // An ordinary crash loses at most one of these records.
+        const behind = nodes.filter(({ isUp, state, durable }) => !isUp && state.written > (durable ?? 0) + 3);
+        most = Math.max(most, behind.length);
+        return nodes.filter(({ isUp }) => !isUp).length <= limit;
+      },
+    },
+    finally: {
+      'disks sync again': ({ nodes }) => nodes.every(({ state, durable = 0 }) => state.written <= durable + 1),
+    },
+  });
+  for (let seed = 0; seed < 20; seed++)
+    expect(new CoreRun(simulation, new RandomChooser(seed)).run().violation).toBeUndefined();
+  expect(most).toBe(limit);
+});
