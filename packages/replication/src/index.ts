@@ -29,4 +29,5 @@ export {
   memberMachine,
 } from './member-machine.ts';
 export * from './moved.ts';
+export { repeatableBootstrap } from './repeatable-bootstrap.ts';
 export { type ReceivedResult, resultReceiver, resultSender, type SentResult } from './result-blocks.ts';

@@ -41,6 +41,7 @@ export {
 export { type GroupPlan, type PreparedGroup, prepareGroup } from './groups/prepare-group.ts';
 export { listMember } from './groups/presence.ts';
 export { type MembersPlan, startMembers } from './groups/start-members.ts';
+export { mustLeaveNoStoreUnused } from './groups/unused-stores.ts';
 export { Lifetime, type LifetimeHost } from './lifetime.ts';
 export { limitedCall, memberStatuses } from './limited-call.ts';
 export {

@@ -1,6 +1,7 @@
 /** Creates and opens the stores of replicas. Each replica has a volume of its own, with one log. */
 import { type CoreStorage, type Disk, optionInvalid } from '@troupe/actors';
 import type { Core, NodeId } from '@troupe/protocol';
+import { repeatableBootstrap } from '@troupe/replication';
 import {
   locationOf,
   mustBeName,
@@ -12,7 +13,7 @@ import {
   Volumes,
   volumeStorage,
 } from '@troupe/service-kit';
-import type { LogStore } from '@troupe/storage';
+import type { LogStore, Volume } from '@troupe/storage';
 import type { Pbft, PbftDurable, PbftOptions } from '../index.ts';
 import { serviceError } from './errors.ts';
 import { isName } from './keys.ts';
@@ -43,7 +44,7 @@ export const volumes = new Volumes({
 
 /**
  * Creates empty stores, either all or none. This is a separate step because a replica that silently started from an
- * empty store could contradict its earlier messages.
+ * empty store could contradict its earlier messages. A call that was killed can be repeated.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PBFT_STORE_EXISTS, TROUPE_STORAGE_…
  */
@@ -56,7 +57,13 @@ export async function bootstrap(options: BootstrapOptions): Promise<void> {
   if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isName))
     throw optionInvalid('nodes', 'a list of names made of letters, digits, "_", "." and "-"', nodes);
   const locations = nodes.map((self) => locationOf(directory, name, self as NodeId));
-  await createStores(locations, undefined, volumes, openVolume);
+  const create = (): Promise<void> => createStores(locations, undefined, volumes, openVolume);
+  await (openVolume === undefined ? repeatableBootstrap(volumes, locations, isUnused, create) : create());
+}
+
+/** A replica claims its store before it writes anything else. */
+function isUnused(volume: Volume): boolean {
+  return volume.stores().every((name) => name === LOG && volume.open(LOG).get('keys') === undefined);
 }
 
 export async function createStores(

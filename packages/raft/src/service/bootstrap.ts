@@ -2,11 +2,10 @@
  * Creates the stores of a cluster on disk and records its initial voters. This is a separate, one-time step, unless
  * `start` is given `storage.create`.
  */
-import { randomUUID } from 'node:crypto';
 import { dirname } from 'node:path';
 import { type Disk, optionInvalid } from '@troupe/actors';
-import { currentProcess } from '@troupe/actors/host';
 import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
+import { repeatableBootstrap } from '@troupe/replication';
 import {
   currentDisk,
   locationOf,
@@ -15,6 +14,7 @@ import {
   mustBeName,
   type NameOptions,
   type OpenVolume,
+  randomSecret,
   type StoreLocation,
   serviceName,
 } from '@troupe/service-kit';
@@ -52,10 +52,9 @@ export interface MemberBootstrapOptions extends BootstrapOptions {
 }
 
 /**
- * Creates the stores of a new cluster. Call it once, before the first `start`.
+ * Creates the stores of a new cluster. Call it once, before the first `start`. A call that was killed can be repeated.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_STORE_EXISTS if the directory already has a store. If a crash
- * interrupted the bootstrap and the cluster never ran, remove the directory and bootstrap again.
+ * @throws (rejects) TROUPE_OPTION_INVALID, or TROUPE_RAFT_STORE_EXISTS if the directory already has a store.
  */
 export async function bootstrap(options: MemberBootstrapOptions): Promise<void> {
   const { voters, places } = checked('bootstrap', options, ['joinedAfter']);
@@ -64,7 +63,8 @@ export async function bootstrap(options: MemberBootstrapOptions): Promise<void> 
     mustBeInteger('joinedAfter.index', joinedAfter?.index, 0);
     mustBeInteger('joinedAfter.term', joinedAfter.term, 0, JOINED_TERM_MAX);
   }
-  await makeStores(places, joinedAfter ?? voters, openVolume);
+  const create = (): Promise<void> => makeStores(places, joinedAfter ?? voters, openVolume);
+  await (openVolume === undefined ? repeatableBootstrap(volumes, places, isUnused, create) : create());
 }
 
 /** Creates the stores of a new cluster from a backup. */
@@ -118,17 +118,9 @@ export async function makeStores(
   machine?: string,
 ): Promise<void> {
   // A custom `open` may give paths any meaning, so it gets no origin file.
-  const origin = open === undefined && !('index' in begins) && begins.length > 0 ? newOrigin() : undefined;
+  const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomSecret() : undefined;
   if (origin !== undefined) await mustBeFirst(dirname((places[0] as StoreLocation).path));
   await createStores(places, begins, { disk: currentDisk(), open, origin, records, machine });
-}
-
-function newOrigin(): string {
-  return (
-    currentProcess()
-      ?.host.choose('origin', 2 ** 30)
-      .toString(32) ?? randomUUID()
-  );
 }
 
 interface NewStores {
@@ -198,7 +190,7 @@ async function mustBeFirst(directory: string): Promise<void> {
   if (found.length === 0) return;
   throw raftError(
     'TROUPE_RAFT_STORE_EXISTS',
-    `Cannot create a cluster in ${directory}: it already has the stores of ${found.join(', ')}. Start that cluster, or use another directory. If a crash interrupted the bootstrap and the cluster never ran, remove the directory and bootstrap, restore or recover it again. If one member has lost its store, start the others, then call handle.remove and handle.join for it. If a majority has, recover the cluster from a survivor.`,
+    `Cannot create a cluster in ${directory}: it already has the stores of ${found.join(', ')}. Start that cluster, or use another directory. If a crash interrupted a restore or a recovery and the cluster never ran, remove the directory and repeat it. If one member has lost its store, start the others, then call handle.remove and handle.join for it. If a majority has, recover the cluster from a survivor.`,
     { directory, found },
   );
 }

@@ -244,8 +244,8 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
    * as a voter. The timeout applies to each step. It waits for other membership changes, and creates nothing until a
    * leader has confirmed the commit index.
    *
-   * If it fails before the member is added, call it again. After TROUPE_RAFT_NOT_CAUGHT_UP the member is a learner.
-   * After TROUPE_RAFT_OUTCOME_UNKNOWN the member keeps running: check `status`, and finish with `changeMembership`.
+   * If it fails, or its process is killed, call it again: it continues where the earlier call stopped. After an error of
+   * the kind `outcome-unknown` the member keeps running, and may be a learner.
    *
    * @throws (rejects) TROUPE_RAFT_STORE_EXISTS, and the errors of `changeMembership`
    */

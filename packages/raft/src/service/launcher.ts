@@ -1,21 +1,28 @@
 /** Creates the stores of members and spawns their actors. Only a handle that knows the group's storage has a launcher. */
-import { type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
-import type { NodeId, Ticks } from '@troupe/protocol';
+import { join } from 'node:path';
+import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
+import { isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import {
   type ClientHost,
   type GroupName,
   type Lifetime,
+  locationOf,
+  mustLeaveNoStoreUnused,
   type Placement,
   type PreparedGroup,
   prepareGroup,
+  removeDurably,
   type StorageOption,
+  type StoreLocation,
   spawnMember,
+  writeDurably,
   writeOrigin,
 } from '@troupe/service-kit';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
 import { createStores, makeJoining } from './bootstrap.ts';
 import type { RaftDefinition } from './define-raft.ts';
-import { volumes } from './store/locations.ts';
+import { isLost, volumes } from './store/locations.ts';
+import { memberStore, RaftStore } from './store/raft-store.ts';
 
 export const groupName = (group: string): GroupName => ({ protocol: 'raft', group });
 
@@ -27,6 +34,9 @@ export interface LaunchPlan {
   readonly acceptMachine: boolean;
 }
 
+/** A file in the store of a member whose join is not finished. */
+const JOINING = { name: 'joining', text: '{"version":1}\n' } as const;
+
 export class Launcher {
   /** How far a follower outside the thrifty quorum may lag. */
   readonly thriftyMilliseconds: number;
@@ -35,6 +45,8 @@ export class Launcher {
   private readonly plan: LaunchPlan;
   private readonly prepared: PreparedGroup;
   private readonly thriftyTicks: Ticks;
+  /** The members whose join this handle has begun and not finished. */
+  private readonly joining = new Set<NodeId>();
 
   private constructor({ host, name }: Lifetime, plan: LaunchPlan, prepared: PreparedGroup) {
     const { machine, placement, storage } = plan;
@@ -90,6 +102,41 @@ export class Launcher {
       if (origin !== undefined) await writeOrigin(location, origin, disk);
     }
     await this.prepared.joined(self);
+    this.joining.add(self);
+    const marker = this.markerOf(self);
+    if (marker !== undefined) await writeDurably(disk, marker, JOINING.text);
+  }
+
+  /** Whether a join has created this member and has not finished. Without a store, that ends when the member stops. */
+  async isJoining(self: NodeId, isRunning: boolean): Promise<boolean> {
+    const marker = this.markerOf(self);
+    return marker === undefined ? isRunning && this.joining.has(self) : await this.host.disk.exists(marker);
+  }
+
+  async finishJoin(self: NodeId): Promise<void> {
+    this.joining.delete(self);
+    const marker = this.markerOf(self);
+    if (marker !== undefined) await removeDurably(this.host.disk, marker);
+  }
+
+  /** Returns what `RaftStore.everMembers` of a stopped member holds. The member itself reports an unreadable store. */
+  async everMembers(self: NodeId): Promise<readonly NodeId[] | undefined> {
+    const location = this.inspectable(self);
+    if (location === undefined) return undefined;
+    return await readEverMembers(this.host, location).catch((error: unknown) => {
+      if (isTroupeError(error, 'TROUPE_STORAGE_LOCKED')) throw error;
+      return undefined;
+    });
+  }
+
+  private markerOf(self: NodeId): string | undefined {
+    const location = this.inspectable(self);
+    return location && join(location.path, JOINING.name);
+  }
+
+  /** A custom `openVolume` may give paths any meaning. */
+  private inspectable(self: NodeId): StoreLocation | undefined {
+    return this.plan.machine.settings.openVolume === undefined ? (this.prepared.locate(self) ?? undefined) : undefined;
   }
 
   async startMember(
@@ -113,4 +160,39 @@ export class Launcher {
     const argument = { group: name, options, ...(subscriber && { subscriber }) };
     return (await spawnMember(host, machine.core, argument, where)) as never;
   }
+}
+
+/**
+ * Returns the placement with this process's member, if the process is not listed but has joined and holds a store. The
+ * founding list then keeps working everywhere. Any other unlisted process becomes a client.
+ *
+ * @throws (rejects) TROUPE_GROUP_MISMATCH, TROUPE_RAFT_FOREIGN_STORE, TROUPE_STORAGE_…
+ */
+export async function withJoinedMember(
+  { host, name }: Lifetime,
+  { machine, placement, storage }: Omit<LaunchPlan, 'acceptMachine'>,
+  node: string = host.node,
+): Promise<Placement> {
+  const self = host.process as NodeId;
+  const isClient = placement.isClustered && placement.local.size === 0;
+  if (!isClient || storage === 'memory' || machine.settings.openVolume !== undefined) return placement;
+  const location = locationOf(host.disk.resolve(storage.directory), name, self);
+  if (!(await host.disk.exists(location.path))) {
+    await mustLeaveNoStoreUnused(host, { ...groupName(name), placement, storage });
+    return placement;
+  }
+  if ((await host.whereis(memberName(name, self))) !== undefined) return placement;
+  try {
+    await readEverMembers(host, location);
+    return { ...placement, local: new Map([[self, node]]) };
+  } catch (err) {
+    // This is how a process starts in order to replace its member, or to repeat a join.
+    if (!isLost(err)) throw err;
+    host.log.warn({ name, err }, 'the store of an unlisted process is unusable, so it starts no member');
+    return placement;
+  }
+}
+
+function readEverMembers({ disk }: ClientHost, location: StoreLocation): Promise<readonly NodeId[] | undefined> {
+  return volumes.on(disk).use(location, undefined, (volume) => new RaftStore(memberStore(volume)).everMembers);
 }

@@ -1,21 +1,31 @@
 /** A handle's membership changes: the safety checks, the change itself, and starting or stopping the member's actor. */
 import { optionInvalid } from '@troupe/actors';
-import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
-import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
-import type { Configuration, MembershipChange, NodeChange, RaftReply, RaftRequest } from '../index.ts';
+import { isTroupeError, type NodeId, nodeId, TroupeError } from '@troupe/protocol';
+import { mustBeName, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import {
+  type Configuration,
+  type MembershipChange,
+  membersOf,
+  type NodeChange,
+  type RaftReply,
+  type RaftRequest,
+} from '../index.ts';
 import type { AdminRequests } from './client/admin-requests.ts';
-import type { Members } from './client/members.ts';
+import type { MemberRef, Members } from './client/members.ts';
 import {
   committedBefore,
+  confirmedStatus,
   confirmedWithout,
   mustBeFitToVote,
   mustLeaveQuorum,
   votesGivenBy,
 } from './client/membership-checks.ts';
+import { clientErrors } from './client/rejections.ts';
 import { raftError } from './errors.ts';
 import type { Roster } from './roster.ts';
 
 const JOIN_AS = ['voter', 'learner', 'witness'] as const;
+type JoinRole = (typeof JOIN_AS)[number];
 
 /** The options of `handle.changeMembership`. */
 export interface ChangeOptions extends RequestOptions {
@@ -41,7 +51,7 @@ export interface JoinOptions extends RequestOptions {
    *
    * @default 'voter'
    */
-  readonly as?: (typeof JOIN_AS)[number];
+  readonly as?: JoinRole;
 }
 
 export class Membership {
@@ -50,6 +60,8 @@ export class Membership {
   private readonly admin: AdminRequests;
   /** The members that are running but not added yet. */
   private readonly joining = new Set<NodeId>();
+  /** The members for which a call of `join` is in progress. */
+  private readonly inProgress = new Set<NodeId>();
 
   constructor(roster: Roster, members: Members, admin: AdminRequests) {
     this.roster = roster;
@@ -60,6 +72,7 @@ export class Membership {
   async join(member: string, options: JoinOptions): Promise<Configuration> {
     const { node, as = 'voter', ...its } = options;
     if (!JOIN_AS.includes(as)) throw optionInvalid('as', `one of ${JOIN_AS.join(', ')}`, as);
+    if (node !== undefined) mustBeName('node', node);
     const { launcher } = this.roster;
     if (launcher === undefined)
       throw optionInvalid(
@@ -70,25 +83,72 @@ export class Membership {
     this.members.mustBeOpen();
     const id = nodeId(member);
     launcher.mustBeLocal(id);
-    if ((await this.roster.running(id)) !== undefined)
-      throw raftError(
-        'TROUPE_RAFT_INVALID_CHANGE',
-        `Cannot join ${id}: it is already running. Use handle.changeMembership to change its role.`,
-        { node: id },
-      );
-    const committed = await committedBefore(this.members, id, its);
-    await this.roster.startJoining(id, node ?? launcher.nodeOf(id), committed);
-    let added: Configuration;
-    this.joining.add(id);
+    if (its.signal?.aborted === true) throw clientErrors.cancelled(its.signal);
+    const isAlone = !this.inProgress.has(id);
+    this.inProgress.add(id);
     try {
-      added = await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, its);
+      const running = await this.roster.running(id);
+      const isResumed = isAlone && (await launcher.isJoining(id, running !== undefined));
+      if (running !== undefined && !isResumed)
+        throw raftError(
+          'TROUPE_RAFT_INVALID_CHANGE',
+          `Cannot join ${id}: it is already running. Use handle.changeMembership to change its role.`,
+          { node: id },
+        );
+      const systemNode = node ?? launcher.nodeOf(id);
+      const added = await (isResumed
+        ? this.resume(id, running ?? systemNode, as, its)
+        : this.add(id, systemNode, as, its));
+      const isPromoted = as === 'voter' && added.learners.includes(id);
+      const joined = isPromoted ? await this.changeNode({ kind: 'add-voter', node: id }, its).catch(unfinished) : added;
+      await launcher.finishJoin(id);
+      return joined;
+    } finally {
+      if (isAlone) this.inProgress.delete(id);
+    }
+  }
+
+  /** Starts a member with an empty store, and adds it as a learner or a witness. */
+  private async add(id: NodeId, node: string, as: JoinRole, options: RequestOptions): Promise<Configuration> {
+    await this.roster.startJoining(id, node, await committedBefore(this.members, id, options));
+    try {
+      return await this.admit(id, as, options);
     } catch (error) {
       if (!isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN')) await this.roster.stop(id);
       throw error;
+    }
+  }
+
+  /**
+   * Continues an interrupted join. The member keeps its store, and so its votes. It starts first, because it may already
+   * be a voter that the quorum needs.
+   *
+   * @param where the running member, or the node to start it on
+   */
+  private async resume(
+    id: NodeId,
+    where: MemberRef | string,
+    as: JoinRole,
+    options: RequestOptions,
+  ): Promise<Configuration> {
+    if (typeof where === 'string') await this.roster.start(id, where);
+    else if (this.members.find(id) !== where) this.roster.adopt(id, where);
+    const { configuration } = await confirmedStatus(this.members, id, options).catch(unfinished);
+    if (!membersOf(configuration).includes(id)) return await this.admit(id, as, options).catch(unfinished);
+    const { learners, witnesses } = configuration;
+    const role = witnesses.includes(id) ? 'witness' : learners.includes(id) ? 'learner' : 'voter';
+    if (role === as || (role === 'learner' && as === 'voter')) return configuration;
+    const message = `Cannot join ${id} as a ${as}: an earlier join has added it as a ${role}. Use handle.changeMembership.`;
+    throw raftError('TROUPE_RAFT_INVALID_CHANGE', message, { node: id });
+  }
+
+  private async admit(id: NodeId, as: JoinRole, options: RequestOptions): Promise<Configuration> {
+    this.joining.add(id);
+    try {
+      return await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, options);
     } finally {
       this.joining.delete(id);
     }
-    return as === 'voter' ? await this.changeNode({ kind: 'add-voter', node: id }, its) : added;
   }
 
   async remove(id: NodeId, options: RequestOptions): Promise<Configuration> {
@@ -153,4 +213,11 @@ export class Membership {
     for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
     return { kind: 'change-membership', change, ifVoters: await mustLeaveQuorum(this.members, change, left()) };
   }
+}
+
+/** Rethrows the error of a join that has already started or added its member, and so has had an effect. */
+function unfinished(error: unknown): never {
+  if (!isTroupeError(error) || error.kind === 'failed') throw error;
+  const message = `${error.message} The join is not finished. Call handle.join again.`;
+  throw new TroupeError(error.code, message, { data: error.data, cause: error, kind: 'outcome-unknown' });
 }

@@ -7,10 +7,16 @@
  *
  * Groups that share a volume are recovered one by one, because a different survivor may be furthest ahead in each.
  */
-import { mustBeObject, mustHaveOnly } from '@troupe/actors';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { isTroupeError, nodeId } from '@troupe/protocol';
-import { locationOf, mustBeName, type OpenVolume, type StoreLocation } from '@troupe/service-kit';
+import {
+  locationOf,
+  mustBeName,
+  type NameOptions,
+  type OpenVolume,
+  type StoreLocation,
+  serviceName,
+} from '@troupe/service-kit';
 import type { Volume } from '@troupe/storage';
 import {
   type Configuration,
@@ -30,16 +36,18 @@ import { volumes } from './store/locations.ts';
 import { memberStore, RaftStore } from './store/raft-store.ts';
 
 /** The options of `recover`. */
-export interface RecoverOptions {
+export interface RecoverOptions extends NameOptions {
   /** The directory of the cluster that lost its quorum. */
   readonly directory: string;
-  readonly cluster: string;
   /** The member whose log is used. Choose the one with the highest last term, then the highest last index. */
   readonly survivor: string;
   /** With `groupStorage`, the group to recover. It keeps its name in the new cluster. */
   readonly group?: string;
-  /** The new cluster's name and directory. */
-  readonly newCluster: string;
+  /** The new cluster's name. */
+  readonly newName?: string;
+  /** @deprecated Use `newName`. */
+  readonly newCluster?: string;
+  /** The new cluster's directory. */
   readonly newDirectory: string;
   /** Must be true, to confirm that acknowledged commands may be lost. */
   readonly acceptLoss: boolean;
@@ -49,16 +57,7 @@ export interface RecoverOptions {
 /** How many group names an error message lists. */
 const SHOWN_MAX = 10;
 
-const OPTIONS: { readonly [K in keyof Required<RecoverOptions>]: true } = {
-  directory: true,
-  cluster: true,
-  survivor: true,
-  group: true,
-  newCluster: true,
-  newDirectory: true,
-  acceptLoss: true,
-  openVolume: true,
-};
+const OPTIONS = ['directory', 'survivor', 'group', 'newName', 'newDirectory', 'acceptLoss', 'openVolume'];
 
 /** What a store holds, as far as can be known without its peers. */
 export interface StoreSummary {
@@ -87,12 +86,13 @@ export interface InspectOptions {
  * witness, TROUPE_RAFT_STORE_EXISTS, and the errors of `inspectStore`
  */
 export async function recover(options: RecoverOptions): Promise<StoreSummary> {
-  mustBeObject('what recover is given', options);
-  mustHaveOnly('recover', options, Object.keys(OPTIONS));
-  const { directory, cluster, survivor, group, newCluster, newDirectory, acceptLoss, openVolume } = options;
-  for (const name of ['directory', 'cluster', 'survivor', 'newCluster', 'newDirectory'] as const)
-    mustBeName(name, options[name]);
-  mustBeAnother('newCluster', newCluster, cluster);
+  const cluster = serviceName('recover', options, [...OPTIONS, 'cluster', 'newCluster'], undefined);
+  const { directory, survivor, group, newDirectory, acceptLoss, openVolume } = options;
+  const newCluster = (options.newName ?? options.newCluster) as string;
+  const option = options.newName === undefined && options.newCluster !== undefined ? 'newCluster' : 'newName';
+  for (const [name, value] of Object.entries({ directory, survivor, [option]: newCluster, newDirectory }))
+    mustBeName(name, value);
+  mustBeAnother(option, newCluster, cluster);
   const self = nodeId(survivor);
   const { durable, machine, floor } = await volumes.use(locationOf(directory, cluster, self), openVolume, (volume) => {
     const store = storeIn(volume, group);

@@ -1,7 +1,7 @@
 /** Starts the members of a Raft group, on the nodes of a system or one in each of several processes. */
 
 import { optionInvalid, System } from '@troupe/actors';
-import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
+import { type NodeId, TroupeError } from '@troupe/protocol';
 import { GroupEvents } from '@troupe/replication';
 import {
   type ClientOwner,
@@ -17,12 +17,14 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
-import { membersOf, type RaftStatus } from '../index.ts';
+import type { RaftStatus } from '../index.ts';
 import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
-import { groupName, Launcher } from './launcher.ts';
+import { groupName, Launcher, withJoinedMember } from './launcher.ts';
+import { mustListOnlyMembers, warnIfOutdated } from './member-list.ts';
 import type { Roster } from './roster.ts';
+import { isLost } from './store/locations.ts';
 
 /** The options of `start`. */
 export interface StartOptions<Command, Query, Result, Answer> extends PlacementOptions, NameOptions {
@@ -51,7 +53,8 @@ const LOAD_MILLISECONDS = 60_000;
  * Starts a cluster and returns a handle to it. Closing the handle stops the members. A cluster in memory starts empty. A cluster
  * on disk resumes from the stores that `bootstrap` or `storage.create` created. If one member cannot start, none is left running.
  *
- * With `processes`, every listed process makes the same call, and starts and stops only its own member.
+ * With `processes`, every listed process makes the same call, and starts and stops only its own member. A process that has
+ * joined since the list was written starts its member too.
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_RAFT_STORE_MISSING, TROUPE_RAFT_FOREIGN_STORE, TROUPE_RAFT_OTHER_MACHINE,
  * TROUPE_RAFT_STORE_DAMAGED, TROUPE_STORAGE_…, and the errors of `spawn`. With `processes`, also
@@ -70,13 +73,19 @@ export async function start<Command, Query, Result, Answer>(
   const host = clientHost(owner);
   const name = checkedName('raft.start', options);
   const { machine, storage, acceptMachine = false } = options;
-  const placement = placementOf(host, options);
+  const listed = placementOf(host, options);
   checkStorage(storage);
   return await startService(owner, groupName(name), async (lifetime) => {
+    const placement = await withJoinedMember(lifetime, { machine, placement: listed, storage }, options.node);
     const launcher = await Launcher.prepare(lifetime, { machine, placement, storage, acceptMachine }, true);
+    const [self] = placement.isClustered ? placement.local.keys() : [];
+    const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
     const statuses = await startLocalMembers(handle, placement.local);
-    if (!placement.isClustered) warnIfMisnamed(lifetime, statuses);
+    if (!placement.isClustered) warnIfOutdated(lifetime, statuses);
+    else
+      for (const own of statuses)
+        await mustListOnlyMembers(lifetime, handle.roster.members, listed.members, own, former);
     return handle;
   });
 }
@@ -140,31 +149,9 @@ async function startLocalMembers(
   return statuses;
 }
 
-/** Logs a warning if the started members differ from the configuration, as when `start` is given an outdated list. */
-function warnIfMisnamed({ host, name }: Lifetime, statuses: readonly RaftStatus[]): void {
-  const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
-  const members = membersOf(newest.configuration);
-  const started = statuses.map(({ self }) => self);
-  const missing = members.filter((id) => !started.includes(id));
-  const idle = started.filter((id) => !members.includes(id));
-  if (missing.length + idle.length === 0) return;
-  host.log.warn(
-    { name, missing, idle },
-    "the members that Raft was started with differ from the cluster's configuration: missing members are not running",
-  );
-}
-
-/** Errors that mean a store is permanently lost, unlike a locked store or a full disk. */
-const LOST: ReadonlySet<string> = new Set([
-  'TROUPE_RAFT_STORE_MISSING',
-  'TROUPE_RAFT_STORE_DAMAGED',
-  'TROUPE_STORAGE_CORRUPT',
-  'TROUPE_STORAGE_TRUNCATED',
-]);
-
 /** A cluster can run without a minority of its members, but the operator must decide that. */
 function explainLostStore(error: unknown, failed: NodeId, others: readonly NodeId[]): unknown {
-  if (others.length === 0 || !isTroupeError(error) || !LOST.has(error.code)) return error;
+  if (others.length === 0 || !isLost(error)) return error;
   const advice = `Others can start (${others.join(', ')}). If they are a majority, start only them, call handle.remove for ${failed}, clear its store's path, and add it again with handle.join.`;
   const data = { ...error.data, failed, others };
   return new TroupeError(error.code, `${error.message} ${advice}`, { data, cause: error });

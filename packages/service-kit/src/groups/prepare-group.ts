@@ -115,7 +115,7 @@ class Preparation implements PreparedGroup {
         creation = await this.#begin(first);
       }
       if (creation !== undefined) await this.#create(locations, creation.origin);
-    }
+    } else await this.#keepCreated(locations);
     this.#origin = await volumes.commonOrigin(locations);
   }
 
@@ -188,6 +188,15 @@ class Preparation implements PreparedGroup {
     if (creation === undefined || (creation.group === group && haveSameMembers(creation.members, placement.members)))
       return creation;
     throw this.#mismatch(`the unfinished creation of '${creation.group}' in ${this.#directory}`, creation.members);
+  }
+
+  /** The stores of an interrupted creation may be complete. Once they run, the marker must not get them deleted. */
+  async #keepCreated(locations: readonly StoreLocation[]): Promise<void> {
+    const { disk } = this.#host;
+    const [first] = locations as [StoreLocation];
+    for (const { path } of locations) if (!(await disk.exists(path))) return;
+    if ((await readMarker(disk, first)) !== undefined) await removeMarker(disk, first);
+    else await disk.syncDirectory(this.#directory as string);
   }
 
   async #begin(location: StoreLocation): Promise<Creation> {

@@ -5,6 +5,7 @@ import type { Lifetime } from '../lifetime.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { spawnMember } from './member-actors.ts';
 import { type GroupPlan, prepareGroup } from './prepare-group.ts';
+import { mustLeaveNoStoreUnused } from './unused-stores.ts';
 
 /** The argument of `startMembers`. */
 export interface MembersPlan<S extends GroupShape> extends GroupPlan {
@@ -31,6 +32,7 @@ export async function startMembers<S extends GroupShape>(
 ): Promise<Map<NodeId, OwnedRef<CoreProtocol<S>>>> {
   const { host } = lifetime;
   const { protocol, group, placement, definition, subscriber } = plan;
+  await mustLeaveNoStoreUnused(host, plan);
   const prepared = lifetime.own(await prepareGroup(host, plan));
   const spawned: AsyncDisposable[] = [];
   // Members stop concurrently. Otherwise the remaining ones would elect a new leader.

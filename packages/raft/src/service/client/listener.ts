@@ -17,5 +17,9 @@ export interface RaftEvent {
 export const RaftListener = defineActor(import.meta, 'RaftListener', {
   // Older snapshots hold a handle id here. It is no longer read.
   init: (handle: number) => ({ handle }),
-  on: { indication: (_state, event: RaftEvent, ctx): void => forwardEvent(event, ctx) },
+  on: {
+    indication: (_state, event: RaftEvent, ctx): void => forwardEvent(event, ctx),
+    /** Unused. A snapshot restores only if its actors still have all their handlers. */
+    misnamed(_state, _difference: unknown): void {},
+  },
 });

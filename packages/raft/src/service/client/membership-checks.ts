@@ -114,6 +114,17 @@ export async function committedBefore(
  * @throws (rejects) TROUPE_RAFT_INVALID_CHANGE if `node` is a member, TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
  */
 export async function confirmedWithout(members: Members, node: NodeId, options: RequestOptions): Promise<RaftStatus> {
+  const status = await confirmedStatus(members, node, options);
+  if (membersOf(status.configuration).includes(node)) throw isMember(node);
+  return status;
+}
+
+/**
+ * Returns the status of a leader that a quorum has confirmed, once it is committed whether `node` is a member.
+ *
+ * @throws (rejects) TROUPE_RAFT_NO_LEADER, TROUPE_RAFT_CANCELLED
+ */
+export async function confirmedStatus(members: Members, node: NodeId, options: RequestOptions): Promise<RaftStatus> {
   let last: RaftStatus | undefined;
   let before: { readonly term: Term; readonly isIn: boolean; readonly goal: number } | undefined;
   await pollLeader(members, options, async (status) => {
@@ -127,7 +138,6 @@ export async function confirmedWithout(members: Members, node: NodeId, options: 
       return false;
     }
     if (commitIndex < before.goal) return false;
-    if (isIn) throw isMember(node);
     last = status;
     return true;
   });

@@ -3,9 +3,16 @@
  *
  * Stores are numbered, because a key may be too long for a store's name, and a removed key may return with a new log.
  */
-import type { CoreStorage } from '@troupe/actors';
+import type { CoreStorage, Disk } from '@troupe/actors';
 import { assertDefined, type Keyed, type NodeId, RETIRED } from '@troupe/protocol';
-import { locationOf, type OpenVolume, type VolumeRecords, volumeStorage } from '@troupe/service-kit';
+import {
+  locationOf,
+  mustBeName,
+  type NameOptions,
+  type OpenVolume,
+  type VolumeRecords,
+  volumeStorage,
+} from '@troupe/service-kit';
 import type { LogStore, Volume } from '@troupe/storage';
 import { type Coalesced, plainFromBytes, plainToBytes, type Raft } from '../../index.ts';
 import { volumes } from './locations.ts';
@@ -14,10 +21,11 @@ import { isIdentified, memberStore, RaftStore, withRoom } from './raft-store.ts'
 type Groups = Keyed<Raft>;
 
 /** The options of `groupStorage`. */
-export interface GroupStorageOptions {
+export interface GroupStorageOptions extends NameOptions {
   /** The directory in which `bootstrap` created the cluster's stores. */
   readonly directory: string;
-  readonly cluster: string;
+  /** The disk that `defineCore` passes to `storage`. @default the disk of the process */
+  readonly disk?: Disk | undefined;
   readonly self: NodeId;
   /** @default `openVolume` of `@troupe/storage`, which uses LMDB */
   readonly openVolume?: OpenVolume;
@@ -30,12 +38,15 @@ export interface GroupStorageOptions {
 export function groupStorage<S extends Groups | Coalesced = Coalesced>({
   directory,
   cluster,
+  name = cluster,
   self,
+  disk,
   openVolume,
 }: GroupStorageOptions): CoreStorage<S> {
+  mustBeName('name', name);
   return volumeStorage<S>(
-    volumes,
-    locationOf(directory, cluster, self),
+    volumes.on(disk),
+    locationOf(directory, name as string, self),
     openVolume,
     (volume) => new GroupStores(volume),
   );

@@ -1,4 +1,5 @@
 /** The volumes of Raft members. */
+import { isTroupeError, type TroupeError } from '@troupe/protocol';
 import { Volumes } from '@troupe/service-kit';
 
 export const volumes = new Volumes({
@@ -10,3 +11,15 @@ export const volumes = new Volumes({
   closed: 'TROUPE_RAFT_CLOSED',
   final: ['TROUPE_RAFT_OTHER_MACHINE', 'TROUPE_RAFT_STORE_DAMAGED'],
 });
+
+const LOST: ReadonlySet<string> = new Set([
+  'TROUPE_RAFT_STORE_MISSING',
+  'TROUPE_RAFT_STORE_DAMAGED',
+  'TROUPE_STORAGE_CORRUPT',
+  'TROUPE_STORAGE_TRUNCATED',
+]);
+
+/** Whether an error means that a store is permanently lost, unlike a locked store or a full disk. */
+export function isLost(error: unknown): error is TroupeError {
+  return isTroupeError(error) && LOST.has(error.code);
+}

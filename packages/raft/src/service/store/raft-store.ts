@@ -11,6 +11,7 @@ import {
   type LogIndex,
   type LogPosition,
   type LogSnapshot,
+  membersOf,
   plainFromBytes,
   plainToBytes,
   type RaftDurable,
@@ -26,6 +27,10 @@ export const STORE_NAME = 'raft';
 const FORMAT = 2;
 /** Format 1 is still read. It has no text blocks, and a version that knows only format 1 would skip their commands. */
 const FORMAT_BEFORE = 1;
+/** The name of the value that lists present and former members. Earlier versions neither write nor read it. */
+const MEMBERS = 'members';
+/** Beyond this number, the earliest members are forgotten. */
+const REMEMBERED_MAX = 256;
 /** An upper bound of an entry's overhead in a store. @units bytes */
 const ENTRY_HEAD_BYTES = 1_024;
 /** The largest command that a volume accepts. @units bytes */
@@ -104,6 +109,18 @@ export class RaftStore {
     return readValue<string>(this.store, 'machine');
   }
 
+  /** Everyone that has been a member, or undefined if this member joined later and so does not know the founders. */
+  get everMembers(): readonly NodeId[] | undefined {
+    const founders = readValue<Identity>(this.store, 'identity')?.bootstrap.voters ?? [];
+    return founders.length === 0 ? undefined : [...founders, ...(readValue<NodeId[]>(this.store, MEMBERS) ?? [])];
+  }
+
+  /** Returns the values that add the members of these configurations, which compaction would otherwise forget. */
+  private remembering(configurations: readonly Configuration[]): Record<string, Uint8Array> {
+    const all = new Set([...(readValue<NodeId[]>(this.store, MEMBERS) ?? []), ...configurations.flatMap(membersOf)]);
+    return { [MEMBERS]: plainToBytes([...all].slice(-REMEMBERED_MAX)) };
+  }
+
   /** Records the machine that applies the log from now on. @throws TROUPE_RAFT_OTHER_MACHINE */
   runs({ version, isAccepted }: MachineMark): void {
     const known = this.machine;
@@ -124,7 +141,9 @@ export class RaftStore {
     switch (record.kind) {
       case 'identity': {
         const { kind: _kind, ...its } = record;
-        return this.store.write({ values: { identity: plainToBytes({ format: FORMAT, ...its }) } });
+        // The log of a recovered store names the members of the former cluster.
+        const forgotten = this.store.get(MEMBERS) && { [MEMBERS]: plainToBytes([]) };
+        return this.store.write({ values: { identity: plainToBytes({ format: FORMAT, ...its }), ...forgotten } });
       }
       case 'hard-state': {
         const { term, vote } = record;
@@ -205,7 +224,12 @@ export class RaftStore {
     // This write depends on an earlier one that failed.
     if (this.terms.at(from - 1) !== (covered === 0 ? previousTerm : entries[covered - 1]?.term)) return;
     const left = covered === 0 ? entries : entries.slice(covered);
-    this.store.write({ append: { from, entries: left.map(entryToBytes) } });
+    const append = { from, entries: left.map(entryToBytes) };
+    if (!left.some(isConfiguration)) this.store.write({ append });
+    else {
+      const configurations = left.filter(isConfiguration).map(({ data }) => data as Configuration);
+      this.store.write({ append, values: this.remembering(configurations) });
+    }
     this.terms.append(
       from,
       left.map(({ term }) => term),
@@ -224,7 +248,7 @@ export class RaftStore {
       compact: next,
       // The log conflicts with the snapshot, so its later entries were never committed.
       ...(isKept ? {} : { append: { from: next, entries: [] } }),
-      values: { snapshot: plainToBytes(head) },
+      values: { snapshot: plainToBytes(head), ...this.remembering([snapshot.configuration]) },
       dropBlobs: this.store.blobs().flatMap(({ name }) => (written.bytes > 0 && name === blob ? [] : [name])),
       chunks: chunksOf(blob, written.chunks, data.subarray(written.bytes)),
     });
@@ -301,6 +325,8 @@ function hasWritten(write: () => void): boolean {
     throw error;
   }
 }
+
+const isConfiguration = ({ kind }: Entry): boolean => kind === 'configuration';
 
 function blobOf({ lastIncludedIndex, lastIncludedTerm }: SnapshotPlace): string {
   return `snapshot-${lastIncludedIndex}-${lastIncludedTerm}`;

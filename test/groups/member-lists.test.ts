@@ -1,0 +1,97 @@
+/** A list of processes that differs from the stored group either works or is reported. */
+import * as paxos from 'troupe/paxos';
+import * as raft from 'troupe/raft';
+import { describe, expect, it } from 'vitest';
+import { List } from '../paxos/fixtures/machines.ts';
+import { Store } from './fixtures/machines.ts';
+import { outcomeOf, simulate, type World } from './fixtures/simulated.ts';
+
+const storage = { directory: 'data', create: true };
+const put = { kind: 'put', key: 'k', value: 1 } as const;
+
+/** Starts Raft in a process with a list such as 'abc', and then calls `use`. */
+const startIn = (world: World, name: string, list: string, use?: (handle: raft.KeyValueHandle) => Promise<unknown>) =>
+  outcomeOf(
+    world.call(name, async (system) => {
+      const handle = await raft.start(system, { machine: Store, processes: [...list], storage });
+      await use?.(handle);
+    }),
+  );
+
+const found = (world: World, list: string) => Promise.all([...list].map((name) => startIn(world, name, list)));
+
+describe('Raft across processes', () => {
+  it('rejects a longer list instead of going on alone', () =>
+    simulate(['a'], async (world) => {
+      expect(await startIn(world, 'a', 'a', (handle) => handle.propose(put))).toBe('ok');
+      await world.restart('a');
+      expect(await startIn(world, 'a', 'abc')).toBe('TROUPE_GROUP_MISMATCH');
+      expect(await startIn(world, 'a', 'a', (handle) => handle.propose(put))).toBe('ok');
+    }));
+
+  it('logs an unknown name without a majority, and rejects it with one', async () => {
+    const log = await simulate(['a', 'b', 'c'], async (world) => {
+      await found(world, 'abc');
+      for (const name of 'abc') await world.stop(name);
+      await world.start('a');
+      expect(await startIn(world, 'a', 'abcd')).toBe('ok');
+      await world.start('b');
+      expect(await startIn(world, 'b', 'abcd')).toBe('TROUPE_GROUP_MISMATCH');
+    });
+    expect(log).toContain('not known to be members');
+  });
+
+  it('accepts a member that joined while this process was down, and one that has since been removed', () =>
+    simulate(['a', 'b', 'c', 'd'], async (world) => {
+      await found(world, 'abc');
+      await world.stop('a');
+      expect(await startIn(world, 'd', 'abc', (handle) => handle.join('d'))).toBe('ok');
+      await world.start('a');
+      const removeAndCompact = async (handle: raft.KeyValueHandle) => {
+        await handle.remove('d');
+        await handle.takeSnapshot('b');
+      };
+      expect(await startIn(world, 'a', 'abcd', removeAndCompact)).toBe('ok');
+      await world.restart('b');
+      expect(await startIn(world, 'b', 'abcd')).toBe('ok');
+    }));
+
+  it('starts a member that joined, although the founding list lacks it', () =>
+    simulate(['a', 'b'], async (world) => {
+      await found(world, 'a');
+      expect(await startIn(world, 'b', 'a', (handle) => handle.join('b'))).toBe('ok');
+      for (const name of 'ab') await world.restart(name);
+      expect(await startIn(world, 'a', 'a')).toBe('ok');
+      // Two voters commit only together.
+      expect(await startIn(world, 'b', 'a', (handle) => handle.propose(put))).toBe('ok');
+    }));
+});
+
+describe.each([
+  ['Raft', raft.start, Store],
+  ['Paxos', paxos.start as never, List as never],
+])('%s', (_, start, machine) => {
+  it('rejects an unlisted process that holds the store of a member which does not run', () =>
+    simulate(['a', 'renamed'], async (world) => {
+      const options = { machine, processes: ['a'], storage };
+      // Creates a store of the member a on the other process's disk.
+      await world.call('renamed', async (system) => {
+        await (await start(system, { machine, nodes: { a: 'main' }, storage })).close();
+      });
+      const startUnlisted = () => outcomeOf(world.call('renamed', (system) => start(system, options)));
+      expect(await startUnlisted()).toBe('TROUPE_GROUP_MISMATCH');
+      // A client may share a directory with a running member.
+      await world.call('a', (system) => start(system, options));
+      expect(await startUnlisted()).toBe('ok');
+    }));
+});
+
+it('Paxos rejects a longer list, and a list without a process that holds its own store', () =>
+  simulate(['a'], async (world) => {
+    const startWith = (processes: string[]) =>
+      outcomeOf(world.call('a', (system) => paxos.start(system, { machine: List, processes, storage })));
+    expect(await startWith(['a'])).toBe('ok');
+    await world.restart('a');
+    expect(await startWith(['a', 'b', 'c'])).toBe('TROUPE_PAXOS_FOREIGN_STORE');
+    expect(await startWith(['b', 'c'])).toBe('TROUPE_GROUP_MISMATCH');
+  }));
