@@ -36,7 +36,7 @@ async function viewChange(): Promise<Bench> {
       handle.watch(({ indication }) => {
         if (indication.kind === 'view-change-started') suspected ??= performance.now();
       });
-      const primary = await system.whereis<OwnedRef<unknown>>(`${handle.cluster}/${handle.leader}`);
+      const primary = await system.whereis<OwnedRef<unknown>>(`${handle.name}/${handle.leader}`);
       if (primary !== undefined) await system.stop(primary);
       const started = performance.now();
       const total = await handle.propose('');

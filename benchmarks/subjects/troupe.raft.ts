@@ -47,7 +47,7 @@ interface Cluster {
 
 async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}): Promise<Cluster> {
   const { folder: directory, remove } = scratch();
-  if (isOnDisk) await bootstrap({ cluster: 'BenchStore', nodes: NODES, directory });
+  if (isOnDisk) await bootstrap({ name: 'BenchStore', nodes: NODES, directory });
   const system = await createSystem({ nodes: NODES.map((name) => ({ name, ...node })), logLevel: 'error' });
   const handle = await start(system, {
     machine: BenchStore,

@@ -45,7 +45,7 @@ assert.deepEqual(
   [LIAR],
 );
 for (const proof of proofs) {
-  pbft.verifyEquivocation(proof, { group: handle.cluster, nodes: handle.nodes }, pbft.verifierOf(keys));
+  pbft.verifyEquivocation(proof, { group: handle.name, nodes: handle.nodes }, pbft.verifierOf(keys));
   console.log(`Caught: ${proof.replica} signed two batches for sequence ${proof.sequence} of view ${proof.view}.`);
   console.log('The proof verifies with public keys alone.');
 }

@@ -30,7 +30,7 @@ const say = (line: string): void => {
 // Created first so that it is removed last, after the members have stopped.
 await using folder = await mkdtempDisposable(join(tmpdir(), 'replicated-store-'));
 const directory = folder.path;
-await bootstrap({ cluster: 'Store', nodes: names, directory });
+await bootstrap({ name: 'Store', nodes: names, directory });
 
 // A hung thread is terminated after two seconds. Logging is off because this program prints the faults.
 await using system = await createSystem({
