@@ -43,7 +43,7 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('%s.attach', (protocol) => {
       const expected = ['cached in the hook', 'entity', 'first attach in the hook', 'queued'];
       expect(written.entries?.map(({ key }) => key)).toEqual(expected);
     });
-    expect(log).toBe('[]');
+    expect(JSON.parse(log)).toMatchObject([{ text: 'created a new, empty store' }]);
   });
 
   it('rejects a group that does not run, and another definition', () =>
