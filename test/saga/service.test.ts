@@ -157,7 +157,7 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
     await using folder = await scratch();
     const joinCluster = newCluster(servers);
     const processes = ['p1', 'p2'];
-    const systems = await Promise.all(processes.map((name) => joinCluster(name)));
+    const systems: System[] = await Promise.all(processes.map((name) => joinCluster(name)));
     const [p1, p2] = systems as [System, System];
     for (const placement of [{}, { nodes: ['main'] }])
       await expect(start(p1, { saga: Order, storage: 'memory', ...placement })).rejects.toThrow(/local: true/);

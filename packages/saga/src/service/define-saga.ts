@@ -92,14 +92,15 @@ export function defineSaga<Data, Env, Results, Earlier>(
         const { firstClaim } = candidateOf(setup, ctx);
         void firstClaim.then((error) => (error === undefined ? reply?.reply(undefined) : reply?.fail(error)));
       },
+      call(setup, call: Call, ctx) {
+        const reply = deferReply(ctx);
+        candidateOf(setup, ctx).serve(call, (answer) => reply?.reply(answer));
+      },
+      // System snapshots record the order of the handlers, so new ones go last.
       status: (setup, _nothing: undefined, ctx) => candidateOf(setup, ctx).status(),
       shutdown(setup, phase: ShutdownPhase, ctx) {
         const candidate = candidateOf(setup, ctx);
         if (candidate.shutdown !== 'stopping') candidate.shutdown = phase;
-      },
-      call(setup, call: Call, ctx) {
-        const reply = deferReply(ctx);
-        candidateOf(setup, ctx).serve(call, (answer) => reply?.reply(answer));
       },
     },
   });
