@@ -55,7 +55,7 @@ describe('a start', () => {
     await using _first = await inMemory();
     await expect(inMemory()).rejects.toMatchObject({
       code: 'TROUPE_NAME_TAKEN',
-      message: expect.stringContaining("choose another name with the option 'cluster'"),
+      message: expect.stringContaining("choose another 'name'"),
     });
     await using second = await startLed(system, { machine: Store, nodes: three, storage: 'memory', cluster: 'Second' });
     expect(await second.propose(put('k', 1))).toEqual({ kind: 'put', revision: 1 });
@@ -63,7 +63,7 @@ describe('a start', () => {
 
   it('rejects an unknown option by name', async () => {
     const misspelt = { machine: Store, nodes: three, storage: 'memory', clustre: 'x' } as never;
-    await expect(startLed(system, misspelt)).rejects.toThrow(/among machine, nodes, .*, got 'clustre'/);
+    await expect(startLed(system, misspelt)).rejects.toThrow(/among name, machine, nodes, .*, got 'clustre'/);
   });
 });
 
@@ -539,7 +539,7 @@ describe('a cluster on disk', () => {
     await bootstrap({ cluster: 'Store', nodes, directory });
     await expect(onDisk(directory, 'Other')).rejects.toMatchObject({
       code: 'TROUPE_RAFT_FOREIGN_STORE',
-      message: expect.stringContaining("in the option 'cluster'"),
+      message: expect.stringContaining("in the option 'name'"),
       data: { expected: 'Other/a', got: 'Store/a' },
     });
     const file = join(directory, 'b', 'data.mdb');
@@ -628,7 +628,7 @@ describe('a cluster on disk', () => {
       await using handle = await onDisk(directory, 'Store', { a: 'main', c: 'main' });
       await expect(handle.join('b', { node: 'main' })).rejects.toMatchObject({
         code: 'TROUPE_RAFT_INVALID_CHANGE',
-        message: expect.stringMatching(/in the nodes of the next start.*handle.remove first/),
+        message: expect.stringMatching(/in the next start.*handle.remove first/),
       });
       await handle.remove('b');
       await handle.join('b', { node: 'main' });
