@@ -1,4 +1,5 @@
 /** Actors and state machines for the simulations of processes. */
+import { currentProcess } from '@troupe/actors/host';
 import { defineActor } from 'troupe';
 import { defineRaft, keyValue } from 'troupe/raft';
 
@@ -12,6 +13,7 @@ export const Worker = defineActor(import.meta, 'Worker', {
       return ++state.done;
     },
     now: (_state, _payload: undefined, ctx) => ctx.now(),
+    lock: async (_state, path: string) => typeof (await currentProcess()?.host.disk?.lock(path)),
     fail(): void {
       throw new Error('told to fail');
     },

@@ -66,6 +66,19 @@ describe('createSystem in a simulated process', () => {
     expect(await exitsOf(running)).toEqual([]);
   });
 
+  it('frees the locks of a worker thread that crashes', async () => {
+    const running = scripted(main, async (world) => {
+      await world.whenUp('a');
+      const lock = () => codeOf(world.call('a', ({ worker }) => worker.ask.lock('/data')));
+      expect(await lock()).toBe('function');
+      await world.call('a', ({ system }) => system.kill('right'));
+      await world.sleep(200);
+      expect(await lock()).toBe('function');
+      expect(await lock()).not.toBe('function');
+    });
+    expect(await exitsOf(running)).toEqual([]);
+  });
+
   it('connects processes through the simulated broker, and loads definitions from a URL', async () => {
     const definitions = new URL('./definitions.fixture.ts', import.meta.url);
     async function joinCluster({ name }: { readonly name: string }): Promise<System> {
