@@ -182,8 +182,9 @@ class Preparation implements PreparedGroup {
   async #begun(location: StoreLocation): Promise<Creation | undefined> {
     const { group, placement } = this.#plan;
     const creation = await readMarker(this.#host.disk, location);
-    // A start that was killed may have removed the marker without a sync. If it came back, the store would be deleted.
-    if (creation === undefined && (await this.#host.disk.exists(location.path)))
+    // A killed start may have written or removed the marker without a sync. A power loss would then leave an unfinished
+    // store without its marker, or bring the marker back to a store that has run.
+    if (creation !== undefined || (await this.#host.disk.exists(location.path)))
       await this.#host.disk.syncDirectory(this.#directory as string);
     if (creation === undefined || (creation.group === group && haveSameMembers(creation.members, placement.members)))
       return creation;
