@@ -47,12 +47,10 @@ type Image = VolumeImage | TableImage;
 export class DiskView implements SimulatedDisk {
   private readonly disk: SimDisk;
   private readonly host: SimHost;
-  private readonly crashes: number;
 
   constructor(disk: SimDisk, host: SimHost) {
     this.disk = disk;
     this.host = host;
-    this.crashes = disk.crashes;
   }
 
   /** The working directory is `/`, so that a run does not depend on the machine. */
@@ -144,14 +142,14 @@ export class DiskView implements SimulatedDisk {
     const { locks } = this.disk;
     const name = this.resolve(path);
     await this.step('lock');
-    for (let waited = 0; locks.get(name)?.isAlive === true; waited += LOCK_PAUSE) {
+    for (let waited = 0; locks.get(name)?.host.isAlive === true; waited += LOCK_PAUSE) {
       if (waited >= LOCK_WAIT_MAX) throw storeInUse(path, 0);
       await this.after(LOCK_PAUSE, TIMER);
     }
     locks.set(name, this);
     let isHeld = true;
     return () => {
-      if (isHeld && this.isAlive) locks.delete(name);
+      if (isHeld && this.host.isAlive) locks.delete(name);
       isHeld = false;
     };
   }
@@ -171,10 +169,6 @@ export class DiskView implements SimulatedDisk {
 
   wipe(): void {
     this.disk.wipe();
-  }
-
-  private get isAlive(): boolean {
-    return this.host.isAlive && this.crashes === this.disk.crashes;
   }
 
   private imageAt(path: string): Image | undefined {
@@ -258,17 +252,15 @@ export class DiskView implements SimulatedDisk {
   }
 
   private step(action: string): Promise<void> {
-    return this.after(this.isAlive ? this.disk.delay() : 0, `disk ${action}`);
+    return this.after(this.host.isAlive ? this.disk.delay() : 0, `disk ${action}`);
   }
 
   private after(ticks: number, label: string): Promise<void> {
     const { host } = this;
     return new Promise((resolve) => {
-      if (!this.isAlive) return;
+      if (!this.host.isAlive) return;
       host.cluster.mustBeWithin(host);
-      const event = host.cluster.plan(host, host.world.now + ticks, label, () => {
-        if (this.isAlive) resolve();
-      });
+      const event = host.cluster.plan(host, host.world.now + ticks, label, resolve);
       // All threads of a process share its disk, so the explorer must try every order of their steps.
       event.isGlobal = true;
     });

@@ -22,8 +22,6 @@ export class SimDisk {
   files = new FileTree();
   /** The holder of each lock. A lock whose holder has crashed is free. */
   readonly locks = new Map<string, DiskView>();
-  /** The number of times that the process has crashed. */
-  crashes = 0;
   private readonly world: World;
   private readonly name: string;
   private readonly bounds: DiskFaults;
@@ -44,10 +42,9 @@ export class SimDisk {
     return new DiskView(this, host);
   }
 
-  /** Cancels the operations in flight and frees all locks. A power loss also loses or tears unsynced writes. */
-  crash(isPowerLoss: boolean): void {
-    this.crashes++;
-    if (isPowerLoss) this.files.losePower(this.chooseLoss);
+  /** Loses or tears unsynced writes. Call it after the threads of the process have crashed. */
+  losePower(): void {
+    this.files.losePower(this.chooseLoss);
   }
 
   /** Replaces the disk with an empty one. Open volumes and tables fail at their next sync. */

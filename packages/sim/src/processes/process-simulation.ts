@@ -137,7 +137,7 @@ export interface ProcessWorld<P = Record<string, unknown>, O = undefined> {
   heal(): void;
   /** Counts one client operation that has succeeded. `troupe sim` reports the median count per seed. */
   completed(): void;
-  /** Returns the disk of a process, to read and write files, or to fill or wipe it. Get it again after each exit. */
+  /** Returns the disk of a process, to read and write files, or to fill or wipe it. */
   disk(process: keyof P & string): SimulatedDisk;
   /** Kills a process, as SIGKILL does. It stays down until `start`. With `powerLoss`, it loses unsynced writes. */
   kill(process: keyof P & string, options?: { readonly powerLoss?: boolean }): void;

@@ -83,7 +83,7 @@ export class SimProcess {
 
   kill(isPowerLoss: boolean): void {
     this.current?.exit(isPowerLoss ? 'power-loss' : 'killed');
-    if (isPowerLoss) this.disk.crash(true);
+    if (isPowerLoss) this.disk.losePower();
   }
 
   /** Calls `listener` once, when the process is up. */
@@ -105,7 +105,6 @@ export class SimProcess {
     this.current = undefined;
     this.lastExit = exit;
     exits.push(exit);
-    this.disk.crash(false);
     world.tracer?.life(world.now, this.label, 'crash');
     world.tracer?.tell(exitText(exit));
     if (reason === 'completed' && !this.isStartPending) return;
