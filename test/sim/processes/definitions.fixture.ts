@@ -14,6 +14,7 @@ export const Worker = defineActor(import.meta, 'Worker', {
     },
     now: (_state, _payload: undefined, ctx) => ctx.now(),
     lock: async (_state, path: string) => typeof (await currentProcess()?.host.disk?.lock(path)),
+    exit: (): void => process.exit(3),
     fail(): void {
       throw new Error('told to fail');
     },

@@ -312,6 +312,16 @@ describe('an exit', () => {
     expect(await exitsOf(running)).toEqual(['completed']);
   });
 
+  it('does not follow process.exit on a worker thread, which ends only that thread', async () => {
+    const running = scripted(main, async (world) => {
+      await world.whenUp('a');
+      expect(await codeOf(world.call('a', ({ worker }) => worker.ask.exit()))).toBe('TROUPE_NODE_DOWN');
+      await world.sleep(3_000);
+      expect(await world.call('a', ({ worker }) => worker.ask.work(1))).toBe(1);
+    });
+    expect(await exitsOf(running)).toEqual([]);
+  });
+
   it('follows process.exit, after which a new system does nothing', async () => {
     let hasSpawned = false;
     const start: ProcessMain<void> = async ({ incarnation }) => {
@@ -399,11 +409,31 @@ it.each([
   [{ faults: { processes: { gapMax: -1 } } }, 'gapMax'],
   [{ faults: { processes: { crashes: () => 2 } } }, 'crashes(1)'],
   [{ safetyTicks: 0.5 }, 'safetyTicks'],
+  [{ shownActors: ['Worker'] }, 'shownActors'],
 ])('rejects the invalid definition %j', async (wrong, text) => {
   await expect(scripted(main, () => {}, wrong as never)).rejects.toMatchObject({
     code: 'TROUPE_SIM_DEFINITION',
     message: expect.stringContaining(text),
   });
+});
+
+it.each([
+  [undefined, true],
+  [[Worker], true],
+  [[], false],
+])('reports only the actors in shownActors (case %#)', async (shownActors, isShown) => {
+  const more = { finally: { fails: () => false }, ...(shownActors && { shownActors }) };
+  const { violation } = await scripted(main, () => {}, more);
+  expect(violation?.states[0]?.state.includes('Worker')).toBe(isShown);
+});
+
+it('counts no fault of the broker when a process without a connection pauses', async () => {
+  const running = scripted(main, async (world) => {
+    await world.whenUp('a');
+    world.pause('a', 10);
+    await world.sleep(20);
+  });
+  expect((await running).faults).toEqual({});
 });
 
 describe('random faults', () => {

@@ -94,7 +94,7 @@ export class SimBroker {
 
   /** Holds the messages for a process, as if it had stopped reading. Publishers see no error. */
   pause(process: string): void {
-    this.count('broker connections paused');
+    if (this.openSockets(process).length > 0) this.count('broker connections paused');
     this.routeOf(process).isPaused = true;
   }
 
@@ -102,8 +102,9 @@ export class SimBroker {
   resume(process: string): void {
     const route = this.routeOf(process);
     if (route.isPaused && this.chooseBreak(`${process} is a slow consumer`, 2) === 1) {
-      this.count('slow consumer dropped');
-      for (const socket of this.openSockets(process)) this.server.drop(socket, 'slow consumer');
+      const sockets = this.openSockets(process);
+      if (sockets.length > 0) this.count('slow consumer dropped');
+      for (const socket of sockets) this.server.drop(socket, 'slow consumer');
     }
     route.isPaused = false;
     this.unblock(process);

@@ -8,7 +8,8 @@ import type { AnyFunction } from './guards.ts';
 /** The simulated counterpart of `process`. */
 export interface ProcessObject {
   readonly events: EventEmitter;
-  exit(reason: 'completed' | 'failed', error?: unknown): void;
+  /** Ends the calling thread. On the main thread, that ends the process. */
+  exitThread(code: number, error: Error): void;
 }
 
 /** Thrown by `process.exit` to unwind the code of a process that has exited. */
@@ -44,7 +45,6 @@ export function redirectProcessObject(find: () => ProcessObject | undefined): ()
 
 function exit(simulated: ProcessObject, code: number): never {
   const exited = new ProcessExited(`The process called process.exit(${code}).`);
-  if (code === 0) simulated.exit('completed');
-  else simulated.exit('failed', exited);
+  simulated.exitThread(code, exited);
   throw exited;
 }

@@ -1,10 +1,16 @@
 /** Tells the application's actors from Troupe's, whose heartbeats and internal state would fill every report. */
-import type { Cell } from '@troupe/actors';
+import type { AnyDefinition, Cell } from '@troupe/actors';
 
 /** The folder that holds Troupe's packages. This module is `sim/FOLDER/processes/FILE` in it. */
 const TROUPE = `${import.meta.url.split('/').slice(0, -4).join('/')}/`;
 
+/** Selects the actors of the given definitions, or by default all of the application's. */
+export function shownActorFilter(definitions: readonly AnyDefinition[] | undefined): (actor: Cell) => boolean {
+  const shown = new Set<unknown>(definitions);
+  return definitions === undefined ? isApplicationActor : ({ type }) => shown.has(type);
+}
+
 /** The members of a replicated group count as Troupe's, although the application's module defines them. */
-export function isApplicationActor({ type: { core, url } }: Cell): boolean {
+function isApplicationActor({ type: { core, url } }: Cell): boolean {
   return core === undefined && !url.startsWith(TROUPE) && !url.startsWith('troupe:');
 }

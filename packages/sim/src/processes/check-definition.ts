@@ -21,15 +21,22 @@ const KEYS: Readonly<Record<keyof ProcessSimulation, true>> = {
   eventually: true,
   safetyTicks: true,
   livenessTicks: true,
+  shownActors: true,
 };
 
 /** @throws TROUPE_SIM_DEFINITION naming the invalid field. */
 export function checkProcessDefinition(simulation: ProcessSimulation<Record<string, unknown>, unknown>): void {
-  const { name, processes, upgrades = {}, observed, run, faults } = simulation;
+  const { name, processes, upgrades = {}, observed, run, faults, shownActors = [] } = simulation;
   checkNames('the simulation', simulation, KEYS);
   demand(typeof name === 'string' && name !== '', 'a name', name);
   demand(typeof run === 'function', 'run to be a function', run);
   demand(observed === undefined || typeof observed === 'function', 'observed to be a function', observed);
+  const isDefinition = (value: unknown): boolean => typeof Object(value).url === 'string';
+  demand(
+    Array.isArray(shownActors) && shownActors.every(isDefinition),
+    'shownActors to be a list of actor definitions',
+    shownActors,
+  );
   const names = typeof processes === 'object' && !Array.isArray(processes) ? Object.keys(processes ?? {}) : [];
   demand(names.length > 0, 'processes to be an object with a main function for each process name', processes);
   checkNames('upgrades', upgrades, processes);

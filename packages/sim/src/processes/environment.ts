@@ -1,4 +1,5 @@
 /** The parts of a run that all its processes and clients share. */
+import type { Cell } from '@troupe/actors';
 import type { GuardedLoop } from '../actors/loop/guarded-loop.ts';
 import { Cluster, type ClusterOptions, type LogEntry } from '../actors/nodes/cluster.ts';
 import type { SimBroker } from '../broker/sim-broker.ts';
@@ -17,6 +18,8 @@ export interface Environment {
   /** The delays between threads, and the deviations of clocks. */
   readonly timing: DrawnFaults;
   readonly watch: ClusterOptions['watch'];
+  /** Whether reports show an actor's messages and state. */
+  readonly isShown: (actor: Cell) => boolean;
   readonly observed: unknown;
   readonly logs: LogEntry[];
   readonly exits: ProcessExit[];

@@ -15,7 +15,6 @@ import type { Occasion } from '../choices/chooser.ts';
 import { demand } from '../definition.ts';
 import { InternalAct } from '../world/acts.ts';
 import type { NodeClock } from '../world/node-clock.ts';
-import { isApplicationActor } from './application-actors.ts';
 import { type Environment, newThreads } from './environment.ts';
 import type { ProcessExit, ProcessMain, ProcessStatus, SimulatedProcess } from './process-simulation.ts';
 import type { SimProcess } from './sim-process.ts';
@@ -167,6 +166,16 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     for (const listener of this.exitListeners) listener();
   }
 
+  /** Implements `process.exit`, which on a worker thread ends only that thread. */
+  exitThread(code: number, error: Error): void {
+    const { host } = this;
+    if (host.index > 0) {
+      const supervision = [...this.systems.values()].find(({ main }) => main.cluster === host.cluster);
+      supervision?.crash(host.index, `it exited with code ${code}`);
+    } else if (code === 0) this.exit('completed');
+    else this.exit('failed', error);
+  }
+
   /** Ends all threads without reporting an exit. */
   end(): void {
     for (const thread of this.threads) if (thread.isAlive) thread.crash(true);
@@ -252,7 +261,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   }
 
   trace(actor: Cell, handling: Occasion): void {
-    if (isApplicationActor(actor)) this.environment.world.tracer?.tell(handling.label());
+    if (this.environment.isShown(actor)) this.environment.world.tracer?.tell(handling.label());
   }
 
   logged(entry: LogEntry): void {

@@ -20,7 +20,7 @@ import type { Tracer } from '../trace.ts';
 import { Buggify } from '../world/buggify.ts';
 import { checkChoiceCount } from '../world/choice-count.ts';
 import { World } from '../world/world.ts';
-import { isApplicationActor } from './application-actors.ts';
+import { shownActorFilter } from './application-actors.ts';
 import { checkProcessDefinition } from './check-definition.ts';
 import { type Environment, newThreads } from './environment.ts';
 import { faultLimits } from './fault-limits.ts';
@@ -102,6 +102,7 @@ class ProcessRun {
       buggify: new Buggify(world),
       timing: drawFaults({ ...NO_FAULTS, links, clocks: limits.clocks }, choose),
       watch: chooser.within === undefined ? undefined : (handling) => chooser.within?.(handling),
+      isShown: shownActorFilter(simulation.shownActors),
       observed: simulation.observed?.(choose),
       logs: [],
       exits: [],
@@ -256,7 +257,7 @@ class ProcessRun {
   private violation(error: unknown): Violation {
     const states = this.processes.map(({ name, current, status, incarnations, lastExit }) => {
       const summary = `${status}, incarnation ${incarnations}${lastExit === undefined ? '' : `, last ${exitText(lastExit)}`}`;
-      const actors = statesText(current?.nodes ?? [], isApplicationActor);
+      const actors = statesText(current?.nodes ?? [], this.environment.isShown);
       return { node: name, isUp: current !== undefined, state: `${summary}\n${actors}`.trim() };
     });
     return violationOf(error, { at: this.world.now, events: this.world.events, states });

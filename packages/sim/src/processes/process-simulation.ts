@@ -1,4 +1,5 @@
 /** The definition of a simulation of several processes, each of which runs an application's start-up code. */
+import type { AnyDefinition } from '@troupe/actors';
 import type { ActorView } from '../actors/actor-simulation.ts';
 import type { SimulatedDisk } from '../disk/disk-view.ts';
 import type { ProcessSimulationFaults } from './fault-limits.ts';
@@ -44,6 +45,11 @@ export interface ProcessSimulation<P = Record<string, unknown>, O = undefined> {
    * @default 60_000
    */
   readonly livenessTicks?: number;
+  /**
+   * The actors whose messages and states appear in the report of a failure. By default, all of the application's. Use
+   * it to leave out actors that poll or send heartbeats.
+   */
+  readonly shownActors?: readonly AnyDefinition[];
 }
 
 /**
