@@ -45,9 +45,10 @@ export interface StatusReply extends Pick<CandidateSetup, 'member' | 'members'> 
   readonly status: OrchestratorStatus;
 }
 
+/** The calls that a standby answers too. */
+export type ControlCall = { readonly kind: 'status' } | { readonly kind: 'shutdown'; readonly phase: ShutdownPhase };
+
 export class Candidate {
-  /** The phase of the shutdown of the system or the service, once it has begun. */
-  shutdown: ShutdownPhase | undefined;
   /** Resolves after the first claim, with the error that `start` should throw, if any. */
   readonly firstClaim: Promise<unknown>;
   readonly #ctx: Context;
@@ -58,6 +59,8 @@ export class Candidate {
   readonly #ended: Promise<void>;
   #server: Server | undefined;
   #error: unknown;
+  /** The phase of the shutdown of the system or the service, once it has begun. */
+  #shutdown: ShutdownPhase | undefined;
   #isStopping = false;
   #wake: (() => void) | undefined;
 
@@ -80,12 +83,16 @@ export class Candidate {
     this.#host.onEnd(() => void this.stop());
   }
 
-  serve(call: Call, respond: Respond): void {
-    if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
+  serve(call: Call | ControlCall, respond: Respond): void {
+    if (call.kind === 'status') respond({ kind: 'done', value: this.#status() });
+    else if (call.kind === 'shutdown') {
+      if (this.#shutdown !== 'stopping') this.#shutdown = call.phase;
+      respond({ kind: 'done', value: null });
+    } else if (this.#server === undefined) respond({ kind: 'inactive', error: this.#error, mayHaveArrived: false });
     else this.#server.serve(call, respond);
   }
 
-  status(): StatusReply {
+  #status(): StatusReply {
     const { node, process } = this.#host;
     // An orchestrator from a system snapshot of release 0.1 has neither.
     const { member = node, members = [member] } = this.#setup;
@@ -113,7 +120,7 @@ export class Candidate {
           const { env, unfinishedMax, finishedMax } = this.#setup;
           const options = { plans: this.#versions, unfinishedMax, finishedMax };
           const surroundings = { epoch: claim.epoch, env, ctx: this.#ctx };
-          const shutdown = (): ShutdownPhase | undefined => this.shutdown;
+          const shutdown = (): ShutdownPhase | undefined => this.#shutdown;
           const server = new Server({ host: this.#host, log: this.#log, claim, options, surroundings, shutdown });
           onClaim(undefined);
           delay = RETRY_MILLISECONDS.min;

@@ -9,7 +9,7 @@ import {
   mustRunDefinition,
   type RequestOptions,
 } from '@troupe/service-kit';
-import { type OrchestratorStatus, PENDING_MILLISECONDS } from './candidate.ts';
+import { type OrchestratorStatus, PENDING_MILLISECONDS, type StatusReply } from './candidate.ts';
 import type { OrchestratorProtocol } from './define-saga.ts';
 import { sagaError } from './errors.ts';
 import type { Answer, Call } from './server.ts';
@@ -133,11 +133,12 @@ export class Connection {
       refs.keys(),
       options,
       async (at, timeout) =>
-        await this.#host.detached(() => (refs.get(at) as OrchestratorRef).ask.status(undefined, { timeout })),
+        await this.#host.detached(() => (refs.get(at) as OrchestratorRef).ask.call({ kind: 'status' }, { timeout })),
     );
     const statuses = new Map<string, OrchestratorStatus>();
-    for (const reply of replies.values()) {
-      if (reply instanceof Error) continue;
+    for (const answer of replies.values()) {
+      if (answer instanceof Error || answer.kind !== 'done') continue;
+      const reply = answer.value as StatusReply;
       statuses.set(reply.member, reply.status);
       this.#members = reply.members;
     }

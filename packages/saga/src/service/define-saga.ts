@@ -1,8 +1,8 @@
 /** Wraps the steps of a saga in an actor definition, which every thread can load. */
 import { type Context, type Definition, defineActor, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { deferReply } from '@troupe/actors/host';
-import { mustBeInteger, type ShutdownPhase } from '@troupe/service-kit';
-import { Candidate, type CandidateSetup, type StatusReply } from './candidate.ts';
+import { mustBeInteger } from '@troupe/service-kit';
+import { Candidate, type CandidateSetup, type ControlCall } from './candidate.ts';
 import type { Answer, Call } from './server.ts';
 import type { Version } from './session.ts';
 import { Steps } from './steps.ts';
@@ -20,13 +20,11 @@ export interface SagaSettings<Env> {
   readonly previous?: Readonly<Record<number, Steps<any, Env, any, any>>>;
 }
 
-/** The messages of an orchestrator actor. */
+/** The messages of an orchestrator actor. Stored system snapshots restore only with exactly these handlers. */
 export interface OrchestratorProtocol {
   /** Replies after the first claim of the log, or fails with the reason why the log cannot be used. */
   ready(): void;
-  call(call: Call): Answer;
-  status(): StatusReply;
-  shutdown(phase: ShutdownPhase): void;
+  call(call: Call | ControlCall): Answer;
 }
 
 declare const types: unique symbol;
@@ -92,15 +90,9 @@ export function defineSaga<Data, Env, Results, Earlier>(
         const { firstClaim } = candidateOf(setup, ctx);
         void firstClaim.then((error) => (error === undefined ? reply?.reply(undefined) : reply?.fail(error)));
       },
-      call(setup, call: Call, ctx) {
+      call(setup, call: Call | ControlCall, ctx) {
         const reply = deferReply(ctx);
         candidateOf(setup, ctx).serve(call, (answer) => reply?.reply(answer));
-      },
-      // System snapshots record the order of the handlers, so new ones go last.
-      status: (setup, _nothing: undefined, ctx) => candidateOf(setup, ctx).status(),
-      shutdown(setup, phase: ShutdownPhase, ctx) {
-        const candidate = candidateOf(setup, ctx);
-        if (candidate.shutdown !== 'stopping') candidate.shutdown = phase;
       },
     },
   });

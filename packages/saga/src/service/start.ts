@@ -198,7 +198,9 @@ async function findOrchestrators(
 function notifyOfShutdown(lifetime: Lifetime, refs: readonly OrchestratorRef[]): void {
   const { host } = lifetime;
   const notify = (phase: ShutdownPhase): Promise<unknown> =>
-    Promise.allSettled(refs.map((ref) => host.detached(async () => await ref.ask.shutdown(phase, NOTIFY))));
+    Promise.allSettled(
+      refs.map((ref) => host.detached(async () => await ref.ask.call({ kind: 'shutdown', phase }, NOTIFY))),
+    );
   lifetime.onClose(host.beforeShutdown(notify));
   lifetime.defer(() => host.isEnded || notify('stopping'));
 }
