@@ -6,7 +6,7 @@ import { createSystem } from 'troupe';
 import { clusterStatus, nats } from 'troupe/nats';
 import { type ProcessSimulationFaults, RandomChooser, runProcesses } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
-import mesh, { isConnected, type MeshWorld, type Name, untilConnected } from './fixtures/mesh.sim.ts';
+import mesh, { isConnected, type MeshWorld, type Name, untilConnected, withWipes } from './fixtures/mesh.sim.ts';
 import type { Mesh } from './fixtures/mesh.ts';
 
 const SEEDS = [0, 1, 2];
@@ -46,7 +46,7 @@ describe('a simulated cluster', { timeout: 120_000 }, () => {
   it('keeps its promises under random faults', async () => {
     const faults = new Set<string>();
     for (let seed = 0; seed < 12; seed++) {
-      const outcome = await runProcesses(mesh, new RandomChooser(seed));
+      const outcome = await runProcesses(seed % 2 === 0 ? mesh : withWipes, new RandomChooser(seed));
       expect(outcome.violation && `seed ${seed}: ${outcome.violation.message}`).toBeUndefined();
       for (const fault of Object.keys(outcome.faults)) faults.add(fault);
     }
