@@ -17,6 +17,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   raft: 40,
   saga: 400,
   snapshot: 400,
+  // About 30 seconds, because each seed runs only one or two of the services.
+  stack: 27,
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,

@@ -26,6 +26,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   raft: () => import('@troupe/raft/sim'),
   saga: () => import('@troupe/saga/sim'),
   snapshot: () => import('@troupe/snapshot/sim'),
+  stack: () => import('./stack/stack.ts'),
   'three-phase-commit': () => import('@troupe/commit/sim/three-phase'),
   transaction: () => import('@troupe/commit/sim/transaction'),
   'transaction-three-phase': () => import('@troupe/commit/sim/transaction-three-phase'),

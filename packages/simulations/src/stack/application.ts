@@ -1,0 +1,101 @@
+/** The code that runs inside each process: it starts the services of the run, and performs the clients' operations. */
+import { type Context, defineActor } from '@troupe/actors';
+import { nats } from '@troupe/nats';
+import { isTroupeError } from '@troupe/protocol';
+import type { SimulatedProcess } from '@troupe/sim';
+import { createSystem } from '@troupe/threads';
+import { isKnownFailure } from './known-failures.ts';
+import type { Run } from './run.ts';
+import type { Caller, Result, Settings, Workload } from './workload.ts';
+import { WORKLOADS } from './workloads/index.ts';
+
+/** One operation that a client sends to a process. */
+export interface Request {
+  readonly service: string;
+  readonly name: string;
+  readonly argument: unknown;
+  readonly timeout: number;
+  /** The delay after which the operation's signal aborts. */
+  readonly abortAfter: number;
+  /** Whether an actor performs the operation, with an attached handle. */
+  readonly isFromActor: boolean;
+}
+
+/** What a process offers to clients. */
+export type Application = (request: Request) => Promise<Result<unknown>>;
+
+/** The kinds of error that promise that a call had no effect. */
+const NO_EFFECT = ['unavailable', 'overloaded', 'timeout', 'not-running', 'cancelled', 'closed'];
+/** The codes of other kinds for which a service's guide makes that promise. */
+const NO_EFFECT_CODES = ['TROUPE_COMMIT_ABORTED'];
+
+/** The start-up code of every process. */
+export async function main(process: SimulatedProcess<Run>): Promise<Application> {
+  try {
+    return await startServices(process);
+  } catch (error) {
+    if (isTroupeError(error)) process.observed.startErrors.add(error);
+    throw error;
+  }
+}
+
+async function startServices({ name, observed: run, sleep }: SimulatedProcess<Run>): Promise<Application> {
+  const { settings } = run;
+  const cluster = nats({ servers: '127.0.0.1:4222', name: 'stack', process: name, ...run.clusterTimeouts });
+  const system = await createSystem({ nodes: settings.hasWorker ? ['n1'] : 'inline', cluster });
+  const services = new Map<string, Application>();
+  const start = async (workload: Workload): Promise<void> => {
+    const storage = { directory: `data/${workload.name}`, create: true } as const;
+    const placement = { processes: workload.processes, node: settings.node, storage };
+    const handle = await workload.start(system, placement, settings);
+    const agent = await system.spawn(Agent, settings, { node: settings.hasWorker ? 'n1' : 'main' });
+    services.set(workload.name, (request) =>
+      request.isFromActor
+        ? // The ask itself makes no promise about effects.
+          agent.ask.perform(request).catch((error) => ({ type: 'info', code: error.code, message: error.message }))
+        : perform(request, () => handle, { owner: system, settings, sleep }),
+    );
+  };
+  for (const workload of run.workloads) if (workload.processes.includes(name)) await start(workload);
+  return (request) => (services.get(request.service) as Application)(request);
+}
+
+/** Uses a service as an application's actor does. */
+export const Agent = defineActor(import.meta, 'Agent', {
+  init: (settings: Settings) => ({ settings }),
+  on: {
+    perform: ({ settings }, request: Request, ctx: Context) =>
+      perform(request, (workload) => workload.attach(ctx, settings), {
+        owner: ctx,
+        settings,
+        sleep: (delay) => ctx.sleep(delay),
+      }),
+  },
+});
+
+/** The code of a result that stands for an error which no valid request should cause. */
+export const UNEXPECTED = 'UNEXPECTED';
+
+async function perform(
+  { service, name, argument, timeout, abortAfter }: Request,
+  open: (workload: Workload) => unknown,
+  surroundings: Omit<Caller<unknown>, 'handle' | 'options'>,
+): Promise<Result<unknown>> {
+  const workload = WORKLOADS.find((each) => each.name === service) as Workload;
+  const operation = Reflect.get(workload.operations, name) as (caller: Caller<unknown>, argument: unknown) => unknown;
+  const controller = new AbortController();
+  const abort = (): void => controller.abort();
+  try {
+    const handle = await open(workload);
+    surroundings.sleep(abortAfter).then(abort, abort);
+    const options = { timeout, signal: controller.signal };
+    return { type: 'ok', value: await operation({ ...surroundings, handle, options }, argument) };
+  } catch (error) {
+    if (isTroupeError(error, 'TROUPE_RAFT_MEMBER_UNKNOWN') && isKnownFailure('raft-absent-member'))
+      return { type: 'fail', code: error.code, message: error.message };
+    if (!isTroupeError(error) || error.kind === 'invalid')
+      return { type: 'info', code: UNEXPECTED, message: String((error as Error | undefined)?.stack ?? error) };
+    const { kind, code, message } = error;
+    return { type: NO_EFFECT.includes(kind) || NO_EFFECT_CODES.includes(code) ? 'fail' : 'info', code, message };
+  }
+}

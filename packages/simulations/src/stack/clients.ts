@@ -1,0 +1,126 @@
+/** The clients of one service. They send operations to random processes until the faults end, and then demand progress. */
+import { isTroupeError } from '@troupe/protocol';
+import type { ProcessWorld } from '@troupe/sim';
+import { type Application, UNEXPECTED } from './application.ts';
+import type { Run } from './run.ts';
+import type { AnyOperations, Client, Result, Workload } from './workload.ts';
+
+type World = ProcessWorld<Record<string, Application>, Run>;
+
+const CLIENTS = 4;
+/** The longest pause between two operations of a client, in ticks. */
+const PAUSE_MAX = 60;
+const TIMEOUT = 1_000;
+/** A hasty call has a timeout or an abort that is shorter than this, so it often ends while a write is in flight. */
+const HASTY_MAX = 40;
+/** The time for one operation to succeed after the faults have ended. */
+const PROGRESS_TICKS = 40_000;
+/** The number of calls that must succeed for each client after the faults have ended. */
+const CALLS_AFTER_FAULTS = 25;
+
+/** Runs the clients of a service to their end. */
+export async function runClients(world: World, workload: Workload): Promise<void> {
+  const history = world.observed.historyOf(workload);
+  const ids = { last: 0 };
+  const clients = Array.from({ length: CLIENTS }, (_, id) => new StackClient(world, workload, id, ids));
+  const operate = async (client: StackClient): Promise<void> => {
+    while (client.callsAfterFaults < CALLS_AFTER_FAULTS) {
+      await workload.operate(client, history);
+      await world.sleep(1 + world.choose('pause', PAUSE_MAX));
+    }
+  };
+  await Promise.all(clients.map(operate));
+  await Promise.all(workload.processes.map(world.whenUp));
+  await workload.finish(clients[0] as StackClient, history);
+}
+
+class StackClient implements Client<AnyOperations> {
+  readonly id: number;
+  readonly choose: World['choose'];
+  readonly pick: World['pick'];
+  readonly sleep: World['sleep'];
+  callsAfterFaults = 0;
+  readonly #world: World;
+  readonly #workload: Workload;
+  readonly #ids: { last: number };
+  #process = '';
+  /** When this client last succeeded, or faults were last seen to be active. */
+  #progressAt = 0;
+
+  constructor(world: World, workload: Workload, id: number, ids: { last: number }) {
+    this.id = id;
+    this.choose = world.choose;
+    this.pick = world.pick;
+    this.sleep = world.sleep;
+    this.#world = world;
+    this.#workload = workload;
+    this.#ids = ids;
+  }
+
+  get now(): number {
+    return this.#world.now;
+  }
+
+  nextId(): number {
+    return ++this.#ids.last;
+  }
+
+  reach(condition: string): void {
+    this.#world.observed.reached.add(`${this.#workload.name}: ${condition}`);
+  }
+
+  async call(name: string, argument: unknown, isSameProcess = false): Promise<Result<unknown>> {
+    const world = this.#world;
+    const result = await this.#send(name, argument, isSameProcess);
+    if (result.type === 'ok') world.completed();
+    if (result.type === 'ok' && world.isHealed) this.callsAfterFaults++;
+    if (result.type === 'ok' || !world.isHealed) this.#progressAt = world.now;
+    this.#demandProgress(this.#progressAt, name, argument, result);
+    return result;
+  }
+
+  async until(name: string, argument: unknown, isAccepted = (_value: unknown) => true): Promise<unknown> {
+    for (const since = this.now; ; await this.sleep(200)) {
+      const result = await this.#send(name, argument, false);
+      if (result.type === 'ok' && isAccepted(result.value)) {
+        this.#world.completed();
+        return result.value;
+      }
+      this.#demandProgress(since, name, argument, result);
+    }
+  }
+
+  #demandProgress(since: number, name: string, argument: unknown, result: Result<unknown>): void {
+    if (this.now - since <= PROGRESS_TICKS) return;
+    const call = `${this.#workload.name} ${name}(${JSON.stringify(argument)}) in '${this.#process}'`;
+    this.#world.observed.stalled ??= `after ${PROGRESS_TICKS} ticks, ${call} still gives ${JSON.stringify(result)}`;
+  }
+
+  async #send(name: string, argument: unknown, isSameProcess: boolean): Promise<Result<unknown>> {
+    const world = this.#world;
+    const { name: service, processes } = this.#workload;
+    if (!isSameProcess) {
+      // A load balancer avoids processes that are down, but cannot tell which are paused or cut off.
+      const ready = processes.filter((process) => ['up', 'stopping'].includes(world.status(process)));
+      this.#process = world.pick('process', ready.length > 0 ? ready : processes);
+    }
+    const haste = world.isHealed ? 0 : world.choose('haste', 24);
+    const timeout = haste === 1 ? 1 + world.choose('timeout', HASTY_MAX) : TIMEOUT;
+    const abortAfter = haste === 2 ? world.choose('abort after', HASTY_MAX) : TIMEOUT + 100;
+    const request = { service, name, argument, timeout, abortAfter, isFromActor: this.id === CLIENTS - 1 };
+    const options = { timeout: TIMEOUT + 300, label: `${service} ${name} ${JSON.stringify(argument)}` };
+    const result = await world
+      .call(this.#process, (application) => application(request), options)
+      .catch((error): Result<never> => {
+        const type = isTroupeError(error, 'TROUPE_SIM_NOT_DELIVERED') ? 'fail' : 'info';
+        return { type, code: error.code?.startsWith('TROUPE_SIM_') ? error.code : UNEXPECTED, message: error.message };
+      });
+    const { reached } = world.observed;
+    if (result.type === 'ok') {
+      if (request.isFromActor) reached.add('an actor uses a service');
+    } else if (result.code === UNEXPECTED) world.observed.unexpectedError ??= `${options.label}: ${result.message}`;
+    else if (!result.code.startsWith('TROUPE_SIM_'))
+      reached.add(result.type === 'fail' ? 'an error promises no effect' : 'a service reports an unknown outcome');
+    return result;
+  }
+}

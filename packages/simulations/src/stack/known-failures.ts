@@ -1,0 +1,22 @@
+/**
+ * The faults of Troupe that `stack` would find and therefore skips. `troupe sim stack` prints this list. To remove an
+ * entry, fix the fault, and delete the entry and the `isKnownFailure` conditions that name it.
+ */
+const KNOWN_FAILURES = {
+  'pbft-watch': 'A resumed watch can halt a PBFT group. PBFT clients do not watch.',
+  'entity-tells': 'A tell between entities can be lost, even in a graceful stop. Only "at most once" is checked.',
+  'dht-write-order': 'A later DHT write or delete can lose to an earlier one. A deleted key may keep its value.',
+  'dht-deleted-keys': 'The keys() of a DHT lists deleted keys. The list is not checked for them.',
+  'raft-absent-member':
+    'A Raft handle rejects a member as unknown if it has been down since the handle opened. This is accepted.',
+} as const;
+
+/** Returns the faults that a simulation skips. Only `stack` has any. */
+export function knownFailuresOf(simulation: string): { readonly id: string; readonly what: string }[] {
+  return simulation === 'stack' ? Object.entries(KNOWN_FAILURES).map(([id, what]) => ({ id, what })) : [];
+}
+
+/** Returns whether a fault is still on the list. */
+export function isKnownFailure(id: keyof typeof KNOWN_FAILURES): boolean {
+  return id in KNOWN_FAILURES;
+}

@@ -1,0 +1,47 @@
+/** The state of one run: its services and settings, and what their clients have seen. */
+import type { Settings, Workload } from './workload.ts';
+
+const LARGE_LENGTHS = [0, 0, 20_000, 150_000];
+/** Shorter than the defaults, so that a short fault also makes nodes go down and processes be evicted. */
+const SHORT_TIMEOUTS = { peerTimeout: 1_500, evictAfter: 3_000 };
+
+/** The `observed` value of the simulation. */
+export class Run {
+  readonly settings: Settings;
+  readonly clusterTimeouts: Partial<typeof SHORT_TIMEOUTS>;
+  /** The `sometimes` conditions that have held. */
+  readonly reached = new Set<string>();
+  /** The first error that no valid request should cause. */
+  unexpectedError: string | undefined = undefined;
+  /** The first operation that did not succeed after the faults had ended. */
+  stalled: string | undefined = undefined;
+  /** The errors with which a start has failed. */
+  readonly startErrors = new WeakSet<object>();
+  readonly #histories = new Map<Workload, unknown>();
+
+  /** Chooses one service, or sometimes two. */
+  constructor(candidates: readonly Workload[], choose: (label: string, n: number) => number) {
+    const count = choose('second service', 6) === 5 ? 2 : 1;
+    for (let index = 0; index < count; index++) {
+      const workload = candidates[choose('service', candidates.length)] as Workload;
+      this.#histories.set(workload, workload.history());
+    }
+    const threads = choose('threads', 3);
+    this.settings = {
+      hasWorker: threads > 0,
+      node: threads === 2 ? 'n1' : 'main',
+      largeLength: LARGE_LENGTHS[choose('large values', LARGE_LENGTHS.length)] as number,
+      authentication: choose('signed', 3) === 2 ? 'signed' : 'mac',
+    };
+    this.clusterTimeouts = choose('short timeouts', 4) === 0 ? {} : SHORT_TIMEOUTS;
+  }
+
+  get workloads(): Workload[] {
+    return [...this.#histories.keys()];
+  }
+
+  /** Returns undefined if the run does not have this service. */
+  historyOf(workload: Workload): unknown {
+    return this.#histories.get(workload);
+  }
+}

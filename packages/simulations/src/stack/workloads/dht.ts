@@ -1,0 +1,113 @@
+/** A DHT with three replicas. Each ordinary key is written once, so a lost write shows. Strong keys are linearizable. */
+import { keyValue } from '@troupe/check';
+import * as dht from '@troupe/dht/service';
+import { CallHistory } from '../call-history.ts';
+import { isKnownFailure } from '../known-failures.ts';
+import { idOf, keyFor, valueFor } from '../values.ts';
+import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
+
+const STRONG = 'strong/';
+const LEVELS = ['eventual', 'read-your-writes', 'monotonic-reads', 'causal'] as const;
+const KEYS_PER_READ = 50;
+
+type DhtCaller = Caller<dht.DhtHandle<string>>;
+type Outcome = Result<unknown>['type'];
+
+class DhtHistory extends CallHistory {
+  /** The outcomes of the one put and the optional delete of each ordinary key. */
+  readonly writes = new Map<number, { put: Outcome; delete: Outcome }>();
+  readonly reads: { id: number; found: number | null; isFinal: boolean }[] = [];
+  listed: readonly string[] = [];
+}
+
+const keyOf = (id: number): string => `key/${id}`;
+
+export const dhtWorkload = defineWorkload({
+  name: 'dht',
+  processes: THREE,
+  start: (system, placement): Promise<DhtCaller['handle']> =>
+    dht.start<string>(system, { ...placement, strongPrefixes: [STRONG], partitions: 16, quorumTimeout: 500 }),
+  attach: (ctx) => dht.attach<string>(ctx),
+  operations: {
+    put: async ({ handle, options, settings }: DhtCaller, [key, id, level]: [string, number, dht.Level]) =>
+      void (await handle.put(key, valueFor(id, settings), { ...options, level })),
+    get: async ({ handle, options, settings }: DhtCaller, [key, level]: [string, dht.Level]) =>
+      idOf(await handle.get(key, { ...options, level }), settings),
+    getAll: ({ handle, options, settings }: DhtCaller, ids: readonly number[]) =>
+      Promise.all(ids.map(async (id) => idOf(await handle.get(keyOf(id), options), settings))),
+    delete: async ({ handle, options }: DhtCaller, key: string) => void (await handle.delete(key, options)),
+    create: ({ handle, options, settings }: DhtCaller, [key, id]: [string, number]) =>
+      handle.compareAndSet(key, undefined, valueFor(id, settings), options),
+    keys: ({ handle, options }: DhtCaller, _: null) => handle.keys('key/', options),
+    status: async ({ handle, options }: DhtCaller, _: null) => void (await handle.status(options)),
+    repair: async ({ handle, options }: DhtCaller, _: null) => void (await handle.repair(options)),
+    async hasConverged({ handle, options }: DhtCaller, _: null) {
+      const { differences, unreachable } = await handle.check(options);
+      return differences === 0 && unreachable.length === 0;
+    },
+  },
+  history: () => new DhtHistory(),
+  async operate(client, history) {
+    const id = client.nextId();
+    const level = client.pick('level', LEVELS);
+    const choice = client.choose('operation', 40);
+    if (choice < 16) {
+      const { type } = await client.call('put', [keyOf(id), id, level]);
+      return history.writes.set(id, { put: type, delete: 'fail' });
+    }
+    if (choice < 30 && history.writes.size > 0) {
+      const [earlier, write] = client.pick('earlier', [...history.writes].slice(-20));
+      if (choice < 18 && write.delete === 'fail') {
+        write.delete = 'info';
+        write.delete = (await client.call('delete', keyOf(earlier))).type;
+        return;
+      }
+      const result = await client.call('get', [keyOf(earlier), level]);
+      return result.type === 'ok' && history.reads.push({ id: earlier, found: result.value, isFinal: false });
+    }
+    if (choice === 39) return client.call(client.pick('inspection', ['status', 'keys', 'repair']), null);
+    const key = STRONG + keyFor(id, 0);
+    if (choice % 3 === 0) return history.add(client.id, { f: 'get', key }, () => client.call('get', [key, 'strong']));
+    if (choice === 31)
+      return history.add(client.id, { f: 'cas', key, value: [null, id] }, () => client.call('create', [key, id]));
+    return history.add(client.id, { f: 'put', key, value: id }, () => client.call('put', [key, id, 'strong']));
+  },
+  async finish(client, history) {
+    await client.until('hasConverged', null, (has) => has);
+    const all = [...history.writes.keys()];
+    for (let from = 0; from < all.length; from += KEYS_PER_READ) {
+      const ids = all.slice(from, from + KEYS_PER_READ);
+      const isStored = (id: number) =>
+        history.writes.get(id)?.put === 'ok' && history.writes.get(id)?.delete === 'fail';
+      // A write that only hints hold appears when they are delivered.
+      const found = await client.until('getAll', ids, (each) =>
+        ids.every((id, at) => !isStored(id) || each[at] === id),
+      );
+      history.reads.push(...ids.map((id, at) => ({ id, found: found[at] ?? null, isFinal: true })));
+    }
+    for (const key of history.keys)
+      await history.addFinal(client.id, { f: 'get', key }, () => client.until('get', [key, 'strong']));
+    history.listed = await client.until('keys', null);
+    client.reach('the replicas converge');
+  },
+  promises: {
+    'strong keys are linearizable': (history) => history.isLinearizable(keyValue()),
+    'a read returns only a value that may have been written': ({ reads, writes }) => {
+      const wrong = reads.find(({ id, found }) => found !== null && (found !== id || writes.get(id)?.put === 'fail'));
+      return wrong === undefined || `${JSON.stringify(wrong)} after ${JSON.stringify(writes.get(wrong.id))}`;
+    },
+    'no acknowledged write is lost': ({ reads, writes, listed }) => {
+      for (const { id, found } of reads.filter(({ isFinal }) => isFinal)) {
+        const write = writes.get(id);
+        if (write?.put !== 'ok') continue;
+        const isListed = listed.includes(keyOf(id));
+        if (write.delete === 'fail' && !isListed) return `keys() omits ${keyOf(id)}`;
+        if (write.delete !== 'ok') continue;
+        if (found !== null && !isKnownFailure('dht-write-order')) return `${keyOf(id)} has a value after its delete`;
+        if (found === null && isListed && !isKnownFailure('dht-deleted-keys')) return `keys() lists ${keyOf(id)}`;
+      }
+      return true;
+    },
+  },
+  sometimes: ['the replicas converge'],
+});

@@ -1,0 +1,142 @@
+/** Entities on a Raft store: counters with request ids, reminders, tells, streams and passivation. */
+import { type Call, defineModel, ILLEGAL } from '@troupe/check';
+import * as entity from '@troupe/entity';
+import { CallHistory } from '../call-history.ts';
+import { isKnownFailure } from '../known-failures.ts';
+import { keyFor, valueFor } from '../values.ts';
+import { type Caller, type Client, defineWorkload, type Result, THREE } from '../workload.ts';
+import { Counter, Journal, Sender } from './entity-definitions.ts';
+
+const ATTEMPTS = 3;
+const JOURNALS = ['x', 'y'];
+
+const ENTITIES = [Counter, Journal, Sender];
+type EntityCaller = Caller<entity.Entities>;
+
+const operations = {
+  add: ({ owner, options, settings }: EntityCaller, [key, id]: [string, number]) =>
+    owner
+      .entity(Counter, key)
+      .ask.add({ value: valueFor(id, settings), delay: id % 5 === 0 ? 20 : 0 }, { ...options, requestId: `add-${id}` }),
+  addAndThrow: ({ owner, options }: EntityCaller, key: string) =>
+    owner
+      .entity(Counter, key)
+      .ask.addAndThrow(undefined, options)
+      .catch((error) => (error.name === 'RangeError' ? null : Promise.reject(error))),
+  get: ({ owner, options }: EntityCaller, key: string) => owner.entity(Counter, key).ask.get(undefined, options),
+  peek: ({ owner, options }: EntityCaller, key: string) => owner.entity(Counter, key).ask.peek(undefined, options),
+  async stream({ owner, options: { signal } }: EntityCaller, key: string) {
+    const counts: number[] = [];
+    try {
+      for await (const count of owner.entity(Counter, key).stream.counts(undefined, { signal }))
+        if (counts.push(count) === 2) break;
+    } catch (error) {
+      if (error !== signal.reason) throw error;
+    }
+    return counts;
+  },
+  remind: ({ owner, options }: EntityCaller, [key, id]: [string, number]) =>
+    owner.entity(Journal, key).ask.remind(id, options),
+  tell: ({ owner, options }: EntityCaller, [key, id]: [string, number]) =>
+    owner.entity(Sender, `s${id % 3}`).ask.send({ key, id }, options),
+  ids: ({ owner, options }: EntityCaller, key: string) => owner.entity(Journal, key).ask.ids(undefined, options),
+  async keys({ handle, options }: EntityCaller, _: null) {
+    const keys: string[] = [];
+    for await (const key of handle.keys(Counter, options)) keys.push(key);
+    return keys;
+  },
+  status: async ({ handle, options }: EntityCaller, _: null) => (await handle.status(options)).size,
+};
+
+class EntityHistory extends CallHistory {
+  readonly notes: { key: string; id: number; by: 'remind' | 'tell'; type: Result<unknown>['type'] }[] = [];
+  readonly streams: { key: string; counts: readonly number[] }[] = [];
+  readonly finalCounts = new Map<string, number>();
+  readonly finalIds: number[] = [];
+}
+
+/** Repeats a call with the same request id. It had no effect only if no attempt may have had one. */
+async function addOnce(client: Client<typeof operations>, key: string, id: number): Promise<Result<number>> {
+  let unknown: Result<number> | undefined;
+  for (let attempt = 1; ; attempt++) {
+    const result = await client.call('add', [key, id]);
+    if (result.type === 'ok' && unknown !== undefined) client.reach('a call is retried with its request id');
+    if (result.type === 'ok') return result;
+    if (result.type === 'info') unknown = result;
+    if (attempt === ATTEMPTS) return unknown ?? result;
+  }
+}
+
+const counter = defineModel<number, Call, unknown>({
+  name: 'counter',
+  init: () => 0,
+  step(count, { f }, output) {
+    const next = f === 'add' ? count + 1 : count;
+    return output === undefined || output === next ? next : ILLEGAL;
+  },
+  partition: ({ key }) => key ?? '',
+  isReadOnly: ({ f }) => f !== 'add',
+});
+
+export const entityWorkload = defineWorkload({
+  name: 'entity',
+  processes: THREE,
+  start: (system, { processes, storage }) => entity.start(system, { entities: ENTITIES, processes, storage }),
+  attach: (ctx) => entity.attach(ctx, { entities: ENTITIES }),
+  operations,
+  history: () => new EntityHistory(),
+  async operate(client, history) {
+    const id = client.nextId();
+    const key = keyFor(id, client.choose('key', 3));
+    const choice = client.choose('operation', 24);
+    if (choice < 10) return history.add(client.id, { f: 'add', key }, () => addOnce(client, key, id));
+    if (choice < 17) {
+      // An earlier key has probably been passivated.
+      const read = choice === 16 ? keyFor(client.choose('earlier', id), 0) : key;
+      return history.add(client.id, { f: 'get', key: read }, () => client.call(choice < 13 ? 'peek' : 'get', read));
+    }
+    if (choice < 21) {
+      const note = { key: client.pick('journal', JOURNALS), id, by: choice < 19 ? 'remind' : 'tell' } as const;
+      return history.notes.push({ ...note, type: (await client.call(note.by, [note.key, id])).type });
+    }
+    if (choice === 21) return client.call('addAndThrow', key);
+    if (choice === 22) return client.call(client.pick('inspection', ['status', 'keys']), null);
+    history.keys.add(key);
+    const result = await client.call('stream', key);
+    if (result.type !== 'ok') return;
+    if (result.value.length > 1) client.reach('a stream reports a change');
+    return history.streams.push({ key, counts: result.value });
+  },
+  async finish(client, history) {
+    for (const key of history.keys)
+      await history.addFinal(client.id, { f: 'get', key }, async () => {
+        history.finalCounts.set(key, await client.until('get', key));
+        return history.finalCounts.get(key);
+      });
+    const saved = [...history.finalCounts].flatMap(([key, count]) => (count > 0 ? [key] : []));
+    await client.until('keys', null, (keys) => saved.every((key) => keys.includes(key)));
+    const due = history.notes.filter(
+      ({ by, type }) => type === 'ok' && (by === 'remind' || !isKnownFailure('entity-tells')),
+    );
+    for (const key of JOURNALS) {
+      const hasAll = (ids: readonly number[]) => due.every((note) => note.key !== key || ids.includes(note.id));
+      history.finalIds.push(...(await client.until('ids', key, hasAll)));
+    }
+    if (due.length > 0) client.reach('a reminder fires');
+  },
+  promises: {
+    'calls with request ids are linearizable': (history) => history.isLinearizable(counter),
+    'a reminder or tell applies at most once, and never after an error without effect': ({ notes, finalIds }) => {
+      const times = (id: number): number => finalIds.filter((each) => each === id).length;
+      const wrong = notes.find(({ id, type }) => times(id) > (type === 'fail' ? 0 : 1));
+      return wrong === undefined || `${JSON.stringify(wrong)} was applied ${times(wrong.id)} times`;
+    },
+    'a stream yields only saved states, in order': ({ streams, finalCounts }) => {
+      const wrong = streams.find(({ key, counts }) =>
+        counts.some((count, index) => count > (counts[index + 1] ?? (finalCounts.get(key) as number))),
+      );
+      return wrong === undefined || `${JSON.stringify(wrong)}, and the final count is ${finalCounts.get(wrong.key)}`;
+    },
+  },
+  sometimes: ['a call is retried with its request id', 'a stream reports a change', 'a reminder fires'],
+});

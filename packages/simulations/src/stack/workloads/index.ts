@@ -1,0 +1,21 @@
+import type { Workload } from '../workload.ts';
+import { dhtWorkload } from './dht.ts';
+import { entityWorkload } from './entity.ts';
+import { lockWorkload } from './lock.ts';
+import { paxosWorkload } from './paxos.ts';
+import { pbftWorkload } from './pbft.ts';
+import { raftWorkload } from './raft.ts';
+import { sagaWorkload } from './saga.ts';
+import { transactionWorkload } from './transaction.ts';
+
+/** The services from which each seed chooses. */
+export const WORKLOADS: readonly Workload[] = [
+  raftWorkload,
+  entityWorkload,
+  lockWorkload,
+  sagaWorkload,
+  transactionWorkload,
+  dhtWorkload,
+  paxosWorkload,
+  pbftWorkload,
+];

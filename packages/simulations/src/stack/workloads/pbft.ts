@@ -1,0 +1,30 @@
+/** A PBFT key-value store with four correct replicas, and frequent checkpoints. */
+import * as pbft from '@troupe/pbft/service';
+import { isKnownFailure } from '../known-failures.ts';
+import { defineWorkload, THREE } from '../workload.ts';
+import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
+
+export const PbftStore = pbft.definePbft(import.meta, 'PbftStore', pbft.keyValue(), {
+  pbft: { checkpointInterval: 32, chunkBytes: 32 * 1024 },
+});
+
+const REPLICAS = [...THREE, 'd'];
+const open = (group: pbft.KeyValueHandle) => ({ group, store: new pbft.KeyValueStore(group) });
+
+export const pbftWorkload = defineWorkload({
+  name: 'pbft',
+  processes: REPLICAS,
+  async start(system, placement, settings) {
+    settings.keys ??= pbft.generateKeys({ nodes: REPLICAS });
+    const { keys, authentication } = settings;
+    return open(await pbft.start(system, { machine: PbftStore, ...placement, keys, authentication }));
+  },
+  attach: async (ctx, { keys, authentication }) =>
+    open(await pbft.attach(ctx, { machine: PbftStore, keys: keys as pbft.KeySet, authentication })),
+  operations: storeOperations,
+  history: () => new StoreHistory(),
+  operate: (client, history) => operateStore(client, history, !isKnownFailure('pbft-watch')),
+  finish: finishStore,
+  promises: storePromises,
+  sometimes: ['a history is checked'],
+});

@@ -1,0 +1,128 @@
+/** What the Raft, Paxos and PBFT workloads share: the key-value store, which is linearizable and can be watched. */
+import { keyValue } from '@troupe/check';
+import type { KeyValueStore } from '@troupe/raft/service';
+import { CallHistory } from '../call-history.ts';
+import { idOf, keyFor, valueFor } from '../values.ts';
+import type { Caller, Client } from '../workload.ts';
+
+type Methods =
+  | 'put'
+  | 'get'
+  | 'delete'
+  | 'compareAndSet'
+  | 'range'
+  | 'watch'
+  | 'grantLease'
+  | 'renewLease'
+  | 'revokeLease';
+type StoreCaller = Caller<{
+  readonly store: Pick<KeyValueStore, Methods>;
+  readonly group: { status(options: { timeout: number }): Promise<ReadonlyMap<string, unknown>> };
+}>;
+type Change = readonly [revision: number, key: string, id: number | null];
+
+const WATCHED_CHANGES = 8;
+const LEASE = 500;
+
+/** The operations on a store. */
+export const storeOperations = {
+  put: ({ handle, options, settings }: StoreCaller, [key, id]: [string, number]) =>
+    handle.store.put(key, valueFor(id, settings), options),
+  get: async ({ handle, options, settings }: StoreCaller, key: string) =>
+    idOf((await handle.store.get(key, options))?.value, settings),
+  range: async ({ handle, options, settings }: StoreCaller, key: string) =>
+    idOf((await handle.store.range({ prefix: key }, options)).entries[0]?.value, settings),
+  delete: ({ handle, options }: StoreCaller, key: string) => handle.store.delete(key, options),
+  async cas({ handle, options, settings }: StoreCaller, [key, from, to]: [string, number | null, number]) {
+    const expected = from === null ? { revision: 0 } : { value: valueFor(from, settings) };
+    return (await handle.store.compareAndSet(key, expected, valueFor(to, settings), options)).revision !== null;
+  },
+  async watch({ handle, options, settings }: StoreCaller, after: number) {
+    const changes: Change[] = [];
+    for await (const change of handle.store.watch({ after, signal: options.signal })) {
+      changes.push([change.revision, change.key, change.kind === 'put' ? idOf(change.value, settings) : null]);
+      if (changes.length === WATCHED_CHANGES) break;
+    }
+    return changes;
+  },
+  async lease({ handle: { store }, options }: StoreCaller, id: number) {
+    const lease = await store.grantLease(LEASE, options);
+    await store.put(`leased/${id}`, String(id), { ...options, lease });
+    await (id % 2 === 0 ? store.renewLease(lease, options) : store.revokeLease(lease, options));
+  },
+  leased: async ({ handle, options }: StoreCaller, _: null) =>
+    (await handle.store.range({ prefix: 'leased/' }, options)).entries.length,
+  /** Returns whether every member answers. */
+  status: async ({ handle, options }: StoreCaller, _: null) =>
+    [...(await handle.group.status(options)).values()].every((status) => !(status instanceof Error)),
+};
+
+/** What the clients of a store have seen. */
+export class StoreHistory extends CallHistory {
+  /** The changes that puts and watches have reported. */
+  readonly changes: Change[] = [];
+  readonly watches: { readonly after: number; readonly revisions: readonly number[] }[] = [];
+  /** The id that was last written to each key, as a guess for compare-and-set. */
+  readonly latest = new Map<string, number>();
+  revision = 0;
+}
+
+type StoreClient = Client<typeof storeOperations>;
+
+/** Performs one random operation on a store. */
+export async function operateStore(client: StoreClient, history: StoreHistory, mayWatch = true): Promise<unknown> {
+  const id = client.nextId();
+  const key = keyFor(id, client.choose('key', 2));
+  const choice = client.choose('operation', 40);
+  if (choice < 14) {
+    const result = await history.add(client.id, { f: 'put', key, value: id }, () => client.call('put', [key, id]));
+    if (result.type !== 'ok') return;
+    history.latest.set(key, id);
+    history.changes.push([result.value, key, id]);
+    history.revision = Math.max(history.revision, result.value);
+    return;
+  }
+  if (choice < 28)
+    return history.add(client.id, { f: 'get', key }, () => client.call(choice < 26 ? 'get' : 'range', key));
+  if (choice < 34) {
+    const from = history.latest.get(key) ?? null;
+    return history.add(client.id, { f: 'cas', key, value: [from, id] }, () => client.call('cas', [key, from, id]));
+  }
+  if (choice < 36) return history.add(client.id, { f: 'delete', key }, () => client.call('delete', key));
+  if (choice === 36) return client.call('lease', id);
+  if (choice === 37 || !mayWatch) return client.call('status', null);
+  const after = Math.max(0, history.revision - WATCHED_CHANGES + 2);
+  const result = await client.call('watch', after);
+  if (result.type !== 'ok') return;
+  history.changes.push(...result.value);
+  history.watches.push({ after, revisions: result.value.map(([revision]) => revision) });
+  if (result.value.length === WATCHED_CHANGES) client.reach('a watch reports changes');
+  return;
+}
+
+/** Reads every key, and waits until all leases have expired and all members answer. */
+export async function finishStore(client: StoreClient, history: StoreHistory): Promise<void> {
+  await client.until('put', ['last', client.nextId()]);
+  for (const key of history.keys) await history.addFinal(client.id, { f: 'get', key }, () => client.until('get', key));
+  await client.until('leased', null, (count) => count === 0);
+  await client.until('status', null, (allAnswer) => allAnswer);
+  client.reach('a history is checked');
+}
+
+/** The promises of a store. */
+export const storePromises = {
+  'the store is linearizable': (history: StoreHistory) => history.isLinearizable(keyValue()),
+  'each revision is one change': ({ changes }: StoreHistory): true | string => {
+    const seen = new Map<number, string>();
+    for (const [revision, key, id] of changes) {
+      const change = `${key} = ${id}`;
+      if ((seen.get(revision) ?? change) !== change) return `${revision} is both ${seen.get(revision)} and ${change}`;
+      seen.set(revision, change);
+    }
+    return true;
+  },
+  'a watch yields every change once and in order': ({ watches }: StoreHistory): true | string => {
+    const wrong = watches.find(({ after, revisions }) => revisions.some((each, index) => each !== after + index + 1));
+    return wrong === undefined || `a watch after ${wrong.after} yielded ${wrong.revisions.join(', ')}`;
+  },
+};

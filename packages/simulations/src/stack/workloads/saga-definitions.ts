@@ -1,0 +1,100 @@
+/** The saga of the saga workload, and its participant: a Raft machine that records what each step did. */
+import * as raft from '@troupe/raft/service';
+import * as saga from '@troupe/saga/service';
+
+/** The steps of an order. `pay` and `pack` run in parallel. */
+export const STEPS = ['reserve', 'pay', 'pack', 'ship'] as const;
+
+/** The input of a saga. */
+export interface Order {
+  /** The step that fails, and whether it does so by a rejection, or by an error after it has taken effect. */
+  readonly failure: { readonly step: string; readonly isRejection: boolean } | null;
+  /** Whether the first compensation of `reserve` is rejected, which parks it. */
+  readonly parks: boolean;
+  readonly note: string;
+}
+
+/** What the participant knows about one saga. */
+export interface Account {
+  /** The steps that are in effect. */
+  applied: string[];
+  /** The results of earlier steps that any attempt has received, as `step=result`. */
+  seen: string[];
+  compensations: number;
+  wasParked: boolean;
+}
+
+interface Command {
+  readonly kind: 'apply' | 'undo' | 'park';
+  readonly id: string;
+  readonly step: string;
+  readonly key: string;
+  readonly seen: readonly string[];
+}
+
+interface State {
+  readonly barrier: saga.Barrier<true>;
+  readonly accounts: Record<string, Account>;
+}
+
+const ledger: raft.StateMachine<State, Command, null, boolean, State['accounts']> = {
+  version: '1',
+  create: () => ({ barrier: new Map(), accounts: {} }),
+  apply({ barrier, accounts }, { kind, id, step, key, seen }, { time }) {
+    accounts[id] ??= { applied: [], seen: [], compensations: 0, wasParked: false };
+    const account = accounts[id];
+    account.seen = [...new Set([...account.seen, ...seen])];
+    if (kind === 'apply')
+      return saga.applyOnce(barrier, key, time, () => account.applied.push(step) > 0 || true) ?? false;
+    account.compensations++;
+    if (kind === 'park' && !account.wasParked) {
+      account.wasParked = true;
+      return false;
+    }
+    saga.compensateOnce(barrier, key, time, () => account.applied.splice(account.applied.indexOf(step), 1));
+    return true;
+  },
+  query: ({ accounts }) => accounts,
+  snapshot: (state) => raft.plainToBytes(state),
+  restore: (bytes) => raft.plainFromBytes(bytes) as State,
+};
+
+export const Ledger = raft.defineRaft(import.meta, 'Ledger', ledger);
+
+type Attempt = saga.StepContext<Order, undefined, object>;
+
+async function send(kind: Command['kind'], step: string, { ctx, id, key, results, signal }: Attempt): Promise<boolean> {
+  const seen = Object.entries(results).map(([name, result]) => `${name}=${result}`);
+  return await (await raft.attach(ctx, { machine: Ledger })).propose({ kind, id, step, key, seen }, { signal });
+}
+
+/** An action returns a different result in each epoch, so two orchestrators that both advance a saga disagree. */
+function stepOf(step: string) {
+  return {
+    timeout: 1_000,
+    retry: { attempts: 2, backoff: { min: 20, max: 200 } },
+    compensationRetry: { attempts: Infinity, backoff: { min: 20, max: 500 } },
+    async action(attempt: Attempt): Promise<string> {
+      const { failure } = attempt.data;
+      if (failure?.step === step && failure.isRejection) throw new saga.StepRejection('rejected');
+      if (!(await send('apply', step, attempt))) throw new saga.StepRejection('already compensated');
+      if (failure?.step === step) throw new Error('failed after taking effect');
+      return `${attempt.epoch}.${attempt.attempt}`;
+    },
+    async compensate(attempt: Attempt): Promise<void> {
+      const kind = attempt.data.parks && step === 'reserve' ? 'park' : 'undo';
+      if (!(await send(kind, step, attempt))) throw new saga.StepRejection('parked');
+    },
+  };
+}
+
+export const Checkout = saga.defineSaga(
+  import.meta,
+  'Checkout',
+  saga
+    .steps<Order>()
+    .step('reserve', stepOf('reserve'))
+    .step('pay', stepOf('pay'))
+    .parallel('pack', stepOf('pack'))
+    .step('ship', stepOf('ship')),
+);

@@ -1,0 +1,116 @@
+/** Sagas with a replicated log. Their participant's records are compared with the outcomes that clients saw. */
+import * as raft from '@troupe/raft/service';
+import * as saga from '@troupe/saga/service';
+import { valueFor } from '../values.ts';
+import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
+import { type Account, Checkout, Ledger, type Order, STEPS } from './saga-definitions.ts';
+
+type SagaCaller = Caller<saga.SagaHandle<Order, object>>;
+type Start = readonly [id: number, order: Omit<Order, 'note'>];
+
+/** The status of a saga, and its results as `step=result`. */
+interface Summary {
+  readonly id: string;
+  readonly status: saga.SagaStatus;
+  readonly results: readonly string[];
+}
+
+class SagaHistory {
+  readonly starts = new Map<string, Result<unknown>['type']>();
+  /** The outcomes that `run` and `wait` have returned. */
+  readonly outcomes: Summary[] = [];
+  final: readonly Summary[] = [];
+  accounts: Readonly<Record<string, Account>> = {};
+}
+
+function summaryOf({ id, status, results }: saga.SagaInfo<Order, object>): Summary {
+  return { id, status, results: Object.entries(results).map(([step, result]) => `${step}=${result}`) };
+}
+
+const isFinished = ({ status }: Summary): boolean => status === 'completed' || status === 'compensated';
+
+export const sagaWorkload = defineWorkload({
+  name: 'saga',
+  processes: THREE,
+  async start(system, placement): Promise<SagaCaller['handle']> {
+    await raft.start(system, { machine: Ledger, ...placement, storage: { directory: 'data/ledger', create: true } });
+    return await saga.start(system, { saga: Checkout, ...placement, lease: 1_000 });
+  },
+  attach: (ctx) => saga.attach(ctx, { saga: Checkout }),
+  operations: {
+    run: async ({ handle, options, settings }: SagaCaller, [id, order]: Start) =>
+      summaryOf(await handle.run({ ...order, note: valueFor(id, settings) }, { ...options, id: String(id) })),
+    begin: async ({ handle, options, settings }: SagaCaller, [id, order]: Start) =>
+      void (await handle.begin({ ...order, note: valueFor(id, settings) }, { ...options, id: String(id) })),
+    get: async ({ handle, options }: SagaCaller, id: string) => (await handle.get(id, options))?.status ?? null,
+    wait: async ({ handle, options }: SagaCaller, id: string) => summaryOf(await handle.wait(id, options)),
+    status: async ({ handle, options }: SagaCaller, _: null) => void (await handle.status(options)),
+    metrics: async ({ handle, options }: SagaCaller, _: null) => (await handle.metrics(options)).epoch,
+    /** Lists all sagas, and retries the parked ones. */
+    async sweep({ handle, options }: SagaCaller, _: null) {
+      const all = (await handle.list({ ...options, limit: 1_000 })).map(summaryOf);
+      for (const { id, status } of all) if (status === 'failed') await handle.retry(id, options);
+      return all;
+    },
+    accounts: async ({ owner, options }: SagaCaller, _: null) =>
+      await (await raft.attach(owner, { machine: Ledger })).read(null, options),
+  },
+  history: () => new SagaHistory(),
+  async operate(client, history) {
+    const choice = client.choose('operation', 16);
+    const begun = [...history.starts].flatMap(([id, type]) => (type === 'ok' ? [id] : []));
+    if (choice === 15) return client.call(client.pick('inspection', ['status', 'metrics']), null);
+    if (choice > 3 && begun.length > 0) {
+      const id = client.pick('saga', begun.slice(-8));
+      if (choice > 6) return client.call('get', id);
+      const result = await client.call('wait', id);
+      return result.type === 'ok' && history.outcomes.push(result.value);
+    }
+    const step = [null, null, null, ...STEPS][client.choose('failing step', 7)] ?? null;
+    const failure = step === null ? null : { step, isRejection: client.choose('rejection', 2) === 0 };
+    const id = client.nextId();
+    const order = { failure, parks: client.choose('parks', 4) === 3 };
+    const result = await client.call(choice % 2 === 0 ? 'run' : 'begin', [id, order]);
+    history.starts.set(String(id), result.type);
+    return result.type === 'ok' && result.value !== undefined && history.outcomes.push(result.value);
+  },
+  async finish(client, history) {
+    // A call with an unknown outcome can still start a saga, so the list must not change while the accounts are read.
+    const sweep = () => client.until('sweep', null, (all) => all.every(isFinished));
+    do {
+      history.final = await sweep();
+      history.accounts = await client.until('accounts', null);
+    } while ((await sweep()).length !== history.final.length);
+    for (const { status } of history.final) client.reach(`a saga is ${status}`);
+    if (Object.values(history.accounts).some(({ wasParked }) => wasParked)) client.reach('a parked saga is retried');
+  },
+  promises: {
+    'a saga completes or is fully compensated': ({ final, accounts }) => {
+      for (const id of new Set([...final.map((each) => each.id), ...Object.keys(accounts)])) {
+        const status = final.find((each) => each.id === id)?.status;
+        const { applied = [], compensations = 0 } = accounts[id] ?? {};
+        const isRight =
+          status === 'completed'
+            ? applied.length === STEPS.length && compensations === 0
+            : status === 'compensated' && applied.length === 0;
+        if (!isRight) return `saga ${id} is ${status ?? 'not in the log'}, with ${JSON.stringify(accounts[id])}`;
+      }
+      return true;
+    },
+    'only one orchestrator advances a saga': ({ final, accounts }) => {
+      const wrong = final.find(({ id, results }) => accounts[id]?.seen.some((seen) => !results.includes(seen)));
+      return wrong === undefined || `the log has ${JSON.stringify(wrong)}, but steps saw ${accounts[wrong.id]?.seen}`;
+    },
+    'an acknowledged start or outcome is final': ({ starts, outcomes, final }) => {
+      const statusOf = (id: string) => final.find((each) => each.id === id)?.status;
+      for (const [id, type] of starts)
+        if (type !== 'info' && (type === 'ok') !== (statusOf(id) !== undefined))
+          return `the start of saga ${id} was '${type}', and the saga is ${statusOf(id) ?? 'not in the log'}`;
+      const changed = outcomes.find(
+        ({ id, status }) => statusOf(id) !== (status === 'failed' ? 'compensated' : status),
+      );
+      return changed === undefined || `saga ${changed.id} was ${changed.status}, and is ${statusOf(changed.id)}`;
+    },
+  },
+  sometimes: ['a saga is completed', 'a saga is compensated', 'a parked saga is retried'],
+});

@@ -1,0 +1,62 @@
+/** Transactions that read and append to lists in two Raft groups. */
+import { checkListAppend, transactionsOf } from '@troupe/check';
+import * as transactions from '@troupe/commit/transactions';
+import { CallHistory } from '../call-history.ts';
+import { idOf, keyFor, valueFor } from '../values.ts';
+import { type Caller, defineWorkload, THREE } from '../workload.ts';
+
+const GROUPS = 2;
+const KEYS = 6;
+
+type Step = readonly [f: 'append', key: string, id: number] | readonly [f: 'r', key: string, ids: unknown];
+type StoreCaller = Caller<transactions.TransactionalStore>;
+
+export const transactionWorkload = defineWorkload({
+  name: 'transaction',
+  processes: THREE,
+  start: (system, placement) => transactions.start(system, { ...placement, groups: GROUPS }),
+  attach: (ctx) => transactions.attach(ctx, { groups: GROUPS }),
+  operations: {
+    transact: ({ handle, options, settings }: StoreCaller, steps: readonly Step[]) =>
+      handle.transaction(async (transaction) => {
+        const done: Step[] = [];
+        for (const step of steps) {
+          const [f, key] = step;
+          const list = (await transaction.get<string[]>(key)) ?? [];
+          if (f === 'append') transaction.put(key, [...list, valueFor(step[2], settings)]);
+          done.push(f === 'append' ? step : [f, key, list.map((value) => idOf(value, settings))]);
+        }
+        return done;
+      }, options),
+    status: async ({ handle, options }: StoreCaller, _: null) => (await handle.status(options)).size,
+  },
+  history: () => new CallHistory(),
+  async operate(client, history) {
+    if (client.choose('status', 30) === 29) return client.call('status', null);
+    const steps = Array.from({ length: 1 + client.choose('steps', 3) }, (): Step => {
+      const id = client.nextId();
+      const key = keyFor(id, client.choose('key', KEYS));
+      history.keys.add(key);
+      return client.choose('append', 3) === 0 ? ['append', key, id] : ['r', key, null];
+    });
+    const result = await history.add(client.id, { f: 'txn', value: steps }, () => client.call('transact', steps));
+    const written = new Set(steps.flatMap(([f, key]) => (f === 'append' ? [key] : [])));
+    return result.type === 'ok' && written.size > 1 && client.reach('a transaction writes several keys');
+  },
+  async finish(client, history) {
+    const keys = [...history.keys];
+    for (let from = 0; from < keys.length; from += KEYS) {
+      const steps = keys.slice(from, from + KEYS).map((key): Step => ['r', key, null]);
+      await history.addFinal(client.id, { f: 'txn', value: steps }, () => client.until('transact', steps));
+    }
+  },
+  promises: {
+    'transactions are strictly serializable': (history) => {
+      const { verdict, anomalies } = checkListAppend(transactionsOf(history.history()), {
+        level: 'strict-serializable',
+      });
+      return verdict === 'ok' || `${verdict}: ${anomalies[0]?.name}: ${anomalies[0]?.explanation}`;
+    },
+  },
+  sometimes: ['a transaction writes several keys'],
+});
