@@ -1,11 +1,13 @@
 /** What every service promises in one process, on a real disk. */
-import { cpSync, globSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { cpSync, globSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type CreateOptions, createSystem } from 'troupe';
 import * as entity from 'troupe/entity';
+import * as lock from 'troupe/lock';
+import * as saga from 'troupe/saga';
 import { openVolume } from 'troupe/storage';
-import { describe, expect, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   all,
   forEachService,
@@ -16,7 +18,7 @@ import {
   recordingLogger,
   replicatedOnDisk,
 } from './fixtures/scenarios.ts';
-import { type Any, Caller, NAME, type Subject, Writer } from './fixtures/subjects.ts';
+import { type Any, Caller, Holding, NAME, SUBJECTS, type Subject, Writer } from './fixtures/subjects.ts';
 
 function newDirectory(): string {
   const root = mkdtempSync(join(tmpdir(), 'troupe-services-'));
@@ -116,7 +118,54 @@ describe('the common form', () => {
   });
 });
 
+describe('shared handles', () => {
+  it('a saga step cannot close the handle of a concurrent step', async () => {
+    const system = await newSystem();
+    await using _locks = await lock.start(system);
+    await using sagas = await saga.start(system, { saga: Holding, storage: 'memory' });
+    const { results } = await sagas.run({});
+    expect(results).toEqual({ hold: true });
+  });
+});
+
 describe('starting and stopping', () => {
+  forEachService(
+    'serves an entity again after it was closed and started',
+    (subject) => subject.start !== SUBJECTS['entity']?.start,
+    async (subject, id) => {
+      const system = await newSystem();
+      await entity.start(system, { entities: [Caller], storage: 'memory' });
+      const caller = system.entity(Caller, 'x');
+      await using first = await start(subject, system);
+      await caller.ask.write([id, 1]);
+      await first.close();
+      await using second = await start(subject, system);
+      // The first call may still use the handle that is being closed.
+      const receipt = await caller.ask.write([id, 2]).catch(() => caller.ask.write([id, 3]));
+      expect(await subject.holds(second, receipt, system)).toBe(true);
+    },
+  );
+
+  forEachService(
+    'stores no member of a first start that names an unknown node, and accepts a mount point',
+    onDisk,
+    async (subject) => {
+      const directory = newDirectory();
+      mkdirSync(join(directory, 'lost+found'), { recursive: true });
+      const system = await newSystem();
+      if (subject.isUnplaced !== true) {
+        await expect(
+          start(subject, system, { directory, create: true }, onNodes(subject, ['main', 'n9'])),
+        ).rejects.toMatchObject({ kind: 'invalid' });
+        expect(globSync('**/b/data.mdb', { cwd: directory })).toEqual([]);
+      }
+      await using service = await start(subject, system, { directory, create: true });
+      const receipt = await subject.write(service, 1, undefined, system);
+      await service.close();
+      await expectToReopen(subject, directory, receipt);
+    },
+  );
+
   forEachService('a drain stops it after an actor that was spawned earlier', all, async (subject, id) => {
     const directory = newDirectory();
     const system = await newSystem();

@@ -2,9 +2,9 @@
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
 import { type ProcessWorld, RandomChooser, runProcesses } from 'troupe/sim';
-import { describe, expect } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { forEachService, membersOf, onDisk, onNodes, replicatedOnDisk } from './fixtures/scenarios.ts';
-import { type Any, NAME, type Subject } from './fixtures/subjects.ts';
+import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 
 type World = ProcessWorld<Record<string, Any>>;
 const storage = { directory: '/data', create: true };
@@ -114,6 +114,26 @@ describe('in one process', () => {
       await Promise.all([world.stop('a'), writing]);
       await world.start('a');
       expect(await holds(world, subject, receipt)).toBe(true);
+    });
+  });
+});
+
+describe('locks', () => {
+  it('do not report a request as having no effect if SIGTERM leaves it granted', async () => {
+    const subject = SUBJECTS['lock'] as Subject;
+    await simulate(['a'], mainOf(subject, onNodes(subject)), async (world) => {
+      await writeTwice(world, subject);
+      const kinds = new Map<string, string>();
+      const locking = world.call('a', async ({ handle }) => {
+        for (let key = 0; kinds.size === 0; key++)
+          await handle
+            .lock(`held-${key}`, { ttl: 600_000 })
+            .catch((error: Any) => kinds.set(`held-${key}`, error.kind));
+      });
+      await world.sleep(20);
+      await Promise.all([world.stop('a'), locking.catch(() => {})]);
+      await world.start('a');
+      expect([...kinds.values()]).toEqual(['outcome-unknown']);
     });
   });
 });

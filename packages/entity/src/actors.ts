@@ -2,6 +2,7 @@
 
 import { actorError, type Context, type Definition, defineActor, type Ref } from '@troupe/actors';
 import { type BareKernel, type DeferredReply, deferReply } from '@troupe/actors/host';
+import { clientHost } from '@troupe/service-kit';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
 import { type EntityType, findEntityType } from './define-entity.ts';
 import type { Member } from './placement.ts';
@@ -59,6 +60,7 @@ export const EntityHost: Definition<[HostSettings], HostSettings, HostProtocol> 
       start: ({ definitions, activeMax }, _none: undefined, ctx) => {
         const [{ kernel }, host] = [ctx.cell, hostOf(ctx)];
         host.context = ctx;
+        clientHost(ctx).sharesHandles = true;
         return replyLater(ctx, async () =>
           host.configure(await Promise.all(definitions.map(({ url, name }) => loadType(kernel, url, name))), activeMax),
         );

@@ -93,6 +93,8 @@ export class ClientHost implements Scheduler {
   readonly disk: Disk;
   /** The system, or the actor that supervises the client's actors. */
   readonly owner: System | Context;
+  /** Set by an actor whose `ctx` serves many concurrent callers, so that none can close a handle under the others. */
+  sharesHandles = false;
   private readonly kernel: BareKernel;
   private readonly timers = new Set<Cancel>();
   private readonly endListeners = new Set<() => void>();

@@ -56,7 +56,7 @@ export {
 } from './options.ts';
 export { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 export { randomSecret } from './secret.ts';
-export { attachService, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
+export { attachService, closeWhenReplaced, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
 export type { ShutdownPhase } from './shutdown-hooks.ts';
 export { currentDisk } from './volumes/current-disk.ts';
 export { readText, removeDurably, writeDurably } from './volumes/durable-file.ts';

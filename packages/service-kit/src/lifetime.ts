@@ -15,7 +15,7 @@ export class Lifetime<Host extends LifetimeHost = ClientHost> {
   readonly host: Host;
   /** The name of the service. */
   readonly name: string;
-  /** Whether several entities share the handle. Its `close` then does nothing. */
+  /** Whether concurrent callers, such as entities, share the handle. Its `close` then does nothing. */
   readonly isShared: boolean;
   readonly #parts = new AsyncDisposableStack();
   readonly #listeners = new Set<() => void>();
@@ -55,8 +55,13 @@ export class Lifetime<Host extends LifetimeHost = ClientHost> {
     return part;
   }
 
-  /** Like `own`, for the result of an inner `attach`. An actor's handles share that result, so it closes with the actor. */
-  ownAttached<T extends AsyncDisposable>(this: Lifetime, handle: T): T {
+  /**
+   * Like `own`, for the result of an inner `attach`. An actor's handles share that result, so it closes with the actor.
+   * If it closes first, this handle closes too.
+   */
+  ownAttached<T extends AsyncDisposable & { onClose(listener: () => void): Disposable }>(this: Lifetime, handle: T): T {
+    const link = handle.onClose(() => void this.close().catch(() => {}));
+    this.onClose(() => link[Symbol.dispose]());
     return this.host.owner instanceof System ? this.own(handle) : handle;
   }
 

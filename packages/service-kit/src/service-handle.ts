@@ -3,7 +3,7 @@ import { isRef, optionInvalid, type Ref, System } from '@troupe/actors';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { cachedClient } from './client-cache.ts';
 import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
-import type { GroupName } from './groups/member-actors.ts';
+import { type GroupName, watchMembers } from './groups/member-actors.ts';
 import { Lifetime, type LifetimeHost } from './lifetime.ts';
 import type { RequestOptions } from './request-options.ts';
 
@@ -22,8 +22,8 @@ export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable
   abstract status(options?: RequestOptions): Promise<Status>;
 
   /**
-   * Closes the handle, and stops the members that it started. A handle attached with an entity's `ctx` is shared by the
-   * entities of its node, and stays open.
+   * Closes the handle, and stops the members that it started. A handle that entities, saga steps or commit hooks
+   * share stays open.
    */
   async close(): Promise<void> {
     if (!this.#lifetime.isShared) await this.#lifetime.close();
@@ -79,10 +79,26 @@ export async function attachService<H>(
   const host = clientHost(owner);
   if (owner instanceof System && isCached !== true) return await opened(new Lifetime(host, group), open);
   return await cachedClient(host, JSON.stringify([protocol, group, variant]), (forget) => {
-    const lifetime = new Lifetime(host, group, isEntityOwner(owner));
+    const lifetime = new Lifetime(host, group, host.sharesHandles);
     lifetime.onClose(forget);
     return opened(lifetime, open);
   });
+}
+
+/**
+ * Closes an attached handle when its group on this process's threads has been stopped and started again. The handle's
+ * sessions and refs belong to the former members, so its owner must attach again.
+ */
+export function closeWhenReplaced(lifetime: Lifetime, name: GroupName, members: Iterable<Ref<unknown>>): void {
+  const { host } = lifetime;
+  const known = new Set(members);
+  const stopWatching = watchMembers(host, name, (found) => {
+    const refs = [...found.values()];
+    const isReplaced = refs.length > 0 && !refs.some((ref) => known.has(ref));
+    for (const ref of refs) known.add(ref);
+    if (isReplaced && !known.values().some((ref) => host.isRemote(ref))) lifetime.close().catch(() => {});
+  });
+  lifetime.onClose(stopWatching);
 }
 
 async function opened<H>(lifetime: Lifetime, open: (lifetime: Lifetime) => Promise<H>): Promise<H> {

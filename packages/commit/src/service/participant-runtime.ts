@@ -94,6 +94,7 @@ export class ParticipantRuntime {
     durable: TransactionParticipant['Durable'] | undefined,
   ) {
     const host = clientHost(ctx);
+    host.sharesHandles = true;
     this.#ctx = ctx;
     this.#host = host;
     this.#start = start;

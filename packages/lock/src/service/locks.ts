@@ -91,7 +91,9 @@ export class Locks<Status = unknown> extends ServiceHandle<ReadonlyMap<string, S
     this.#id = id;
     this.#defaultDetails = encodeDetails(settings.owner, Math.ceil(settings.ttl));
     lifetime.defer(async () => {
-      for (const lease of this.#leases.keys()) lease.abort(closed());
+      // After the owner has ended, a request in flight can no longer be withdrawn.
+      const error = closed(lifetime.host.isEnded ? 'outcome-unknown' : undefined);
+      for (const lease of this.#leases.keys()) lease.abort(error);
       if (this.#leases.size > 0) await lifetime.untilDone((done) => (this.#onDrained = done));
       this.#calls.close();
     });

@@ -4,6 +4,7 @@ import { GroupEvents } from '@troupe/replication';
 import {
   attachService,
   type ClientOwner,
+  closeWhenReplaced,
   findMembers,
   type GroupName,
   mustRunDefinition,
@@ -64,6 +65,7 @@ export async function attach<Command, Query, Result, Answer>(
         `Only ${replicas.size} of the ${group.nodes.length} replicas of '${name.group}' run in this system. Call pbft.start first.`,
         { cluster: name.group, running: [...replicas.keys()] },
       );
+    closeWhenReplaced(lifetime, name, replicas.values());
     const events: GroupEvents<PbftEvent> = await GroupEvents.open(lifetime, PbftListener, '');
     const subscribe = (): void => {
       for (const ref of local.values()) events.subscribeTo(ref);

@@ -8,6 +8,7 @@ import {
   type ClientOwner,
   checkStorage,
   clientHost,
+  closeWhenReplaced,
   findMembers,
   mustRunDefinition,
   PLACEMENT_OPTIONS,
@@ -62,6 +63,7 @@ export async function attach<Command, Query, Result, Answer>(
       ? findNamed(host, name, placement.members)
       : findAll(host, name));
     mustRunDefinition(host, members.values(), 'machine', machine.core);
+    closeWhenReplaced(lifetime, groupName(name), members.values());
     const plan = placement && storage && { machine, placement, storage, acceptMachine };
     const handle = await createHandle(lifetime, machine, plan && (await Launcher.prepare(lifetime, plan, false)));
     for (const [id, ref] of members) handle.roster.adopt(id, ref);

@@ -68,6 +68,7 @@ export class Candidate {
     const { log, name } = setup;
     this.#ctx = ctx;
     this.#host = clientHost(ctx);
+    this.#host.sharesHandles = true;
     this.#setup = setup;
     this.#versions = versions;
     this.#log =

@@ -115,6 +115,7 @@ class Preparation implements PreparedGroup {
         creation = await this.#begin(first);
       }
       if (creation !== undefined) await this.#create(locations, creation.origin);
+      else await this.#mustHoldOwnStore(first);
     } else await this.#keepCreated(locations);
     this.#origin = await volumes.commonOrigin(locations);
   }
@@ -178,6 +179,15 @@ class Preparation implements PreparedGroup {
     });
   }
 
+  async #mustHoldOwnStore({ self, cluster }: StoreLocation): Promise<void> {
+    const { placement, volumes } = this.#plan;
+    const path = this.#directory as string;
+    const found = await storesIn(this.#host, path);
+    if (found.some((name) => placement.members.includes(name as NodeId))) return;
+    const message = `Cannot create the stores of '${cluster}' in ${path}: it holds other data (${found.join(', ')}). If the members were renamed, use their former names. Otherwise use an empty directory.`;
+    throw new TroupeError(volumes.errors.missing, message, { data: { path, cluster, self, found }, kind: 'invalid' });
+  }
+
   /** Returns the creation that an earlier start has begun and not finished. */
   async #begun(location: StoreLocation): Promise<Creation | undefined> {
     const { group, placement } = this.#plan;
@@ -201,6 +211,8 @@ class Preparation implements PreparedGroup {
   }
 
   async #begin(location: StoreLocation): Promise<Creation> {
+    // A mistyped node must fail the start before it becomes a stored member.
+    for (const node of this.#plan.placement.local.values()) this.#host.isUp(node);
     const origin = this.#host.randomId();
     const creation = { group: this.#plan.group, members: this.#plan.placement.members, origin };
     await writeMarker(this.#host.disk, location, creation);

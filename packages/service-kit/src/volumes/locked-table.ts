@@ -1,7 +1,10 @@
-import { basename, dirname } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Table } from '@troupe/actors/host';
 import type { ClientHost } from '../client-host.ts';
 import { type DirectoryPlan, logCreated, mayNotCreate } from './store-directory.ts';
+
+/** A new table replaces its directory, which is impossible for a mount point. The table then goes here. */
+const SUBDIRECTORY = 'troupe-table';
 
 /** A table that one service has to itself. */
 export interface LockedTable {
@@ -23,7 +26,10 @@ export async function lockTable(
 ): Promise<LockedTable> {
   const { disk } = host;
   const { group, storage, owner } = plan;
-  const path = disk.resolve(storage.directory);
+  const directory = disk.resolve(storage.directory);
+  const names = (await disk.list(directory)).filter((name) => !name.endsWith('.part'));
+  const isMountPoint = names.includes(SUBDIRECTORY) || names.join() === 'lost+found';
+  const path = isMountPoint ? join(directory, SUBDIRECTORY) : directory;
   const isEmpty = async (): Promise<boolean> =>
     (await disk.list(path)).length === 0 && !(await disk.volumesIn(dirname(path))).includes(basename(path));
   const reopen = async (): Promise<Table> => {

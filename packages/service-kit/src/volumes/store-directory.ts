@@ -37,8 +37,8 @@ export interface PreparedDirectory {
 /** Exists while a store is being created, so that the next start recognizes the other files as its own. */
 const MARKER = '.troupe-creating';
 const MARKER_VERSION = 1;
-/** The files that identify a store whose volumes are in subdirectories. */
-const MANIFESTS: readonly string[] = ['store.json', 'transactions.json'];
+/** The files that show that the directory itself is a store or a volume. */
+const MANIFESTS: readonly string[] = ['store.json', 'transactions.json', 'data.mdb'];
 
 /**
  * Checks the directory of a service that is not a single group. See `prepareGroup` for groups.
