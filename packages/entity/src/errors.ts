@@ -1,5 +1,6 @@
 import { actorError } from '@troupe/actors';
 import { type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 
 /** The error codes of entities, with their meanings and remedies. */
 export const ENTITY_ERRORS = {
@@ -19,14 +20,7 @@ export const ENTITY_ERRORS = {
     'A stream ended because its entity moved to another node, or its node stopped. Open the stream again.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function entityError(
-  code: keyof typeof ENTITY_ERRORS,
-  message: string,
-  data: Readonly<Record<string, unknown>> = {},
-  cause?: unknown,
-): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
-}
+export const entityError: ErrorFactory<keyof typeof ENTITY_ERRORS> = createError;
 
 export const stopped = (): Error => actorError('TROUPE_STOPPED', 'The entities have stopped.');
 

@@ -1,4 +1,4 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
 
 /** The error codes that all services share, with their meanings and remedies. */
 export const SERVICE_ERRORS = {
@@ -25,11 +25,17 @@ export const SERVICE_ERRORS = {
   TROUPE_SERVICE_TIMEOUT: 'The call’s timeout expired. The call had no effect.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function serviceError(
-  code: keyof typeof SERVICE_ERRORS,
+/** Creates an error with one of a service's codes. `kind` is needed only if it is not the usual one for the code. */
+export type ErrorFactory<Code extends ErrorCode> = (
+  code: Code,
   message: string,
-  data: Readonly<Record<string, unknown>>,
+  data?: Readonly<Record<string, unknown>>,
   cause?: unknown,
-): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
-}
+  kind?: ErrorKind,
+) => TroupeError;
+
+/** The factory for any code. Each service gives it a type that allows only its own codes. */
+export const createError: ErrorFactory<ErrorCode> = (code, message, data = {}, cause, kind) =>
+  new TroupeError(code, message, { data, ...(cause !== undefined && { cause }), ...(kind && { kind }) });
+
+export const serviceError: ErrorFactory<keyof typeof SERVICE_ERRORS> = createError;

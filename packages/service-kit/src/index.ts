@@ -18,7 +18,7 @@ export {
 } from './define/define-service.ts';
 export type { MemberStatus } from './define/members.ts';
 export type { IndicationListener, Subscription } from './define/subscription.ts';
-export { SERVICE_ERRORS } from './errors.ts';
+export { createError, type ErrorFactory, SERVICE_ERRORS } from './errors.ts';
 export {
   findMembers,
   type GroupName,
@@ -43,7 +43,7 @@ export { listMember } from './groups/presence.ts';
 export { type MembersPlan, startMembers } from './groups/start-members.ts';
 export { mustLeaveNoStoreUnused } from './groups/unused-stores.ts';
 export { Lifetime, type LifetimeHost } from './lifetime.ts';
-export { limitedCall, memberStatuses } from './limited-call.ts';
+export { type GiveUpReason, limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
 export {
   createdOnFirstUse,
   type LocalOptions,

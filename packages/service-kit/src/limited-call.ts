@@ -2,6 +2,37 @@ import type { Scheduler } from './client-host.ts';
 import { serviceError } from './errors.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from './request-options.ts';
 
+/** Why a caller stopped waiting. It is also the kind of the error, if the call had no effect. */
+export type GiveUpReason = 'cancelled' | 'timeout';
+
+/**
+ * Waits for `work` until the timeout expires or the signal aborts. The work is not interrupted, and does not start if the
+ * signal has already aborted.
+ *
+ * @param timeout in milliseconds, or Infinity
+ * @param giveUp called when the wait ends early. It returns the service's own error to reject with.
+ */
+export async function withinLimits<T>(
+  scheduler: Pick<Scheduler, 'after'>,
+  timeout: number,
+  signal: AbortSignal | undefined,
+  work: () => Promise<T>,
+  giveUp: (reason: GiveUpReason) => Error,
+): Promise<T> {
+  if (signal?.aborted === true) throw giveUp('cancelled');
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const onAbort = (): void => reject(giveUp('cancelled'));
+  const cancelTimer = timeout === Infinity ? undefined : scheduler.after(timeout, () => reject(giveUp('timeout')));
+  signal?.addEventListener('abort', onAbort);
+  try {
+    work().then(resolve, reject);
+    return await promise;
+  } finally {
+    cancelTimer?.();
+    signal?.removeEventListener('abort', onAbort);
+  }
+}
+
 /**
  * Applies `timeout` and `signal` to a call without side effects, such as `status`. The work is not interrupted.
  *
@@ -17,21 +48,11 @@ export async function limitedCall<T>(
 ): Promise<T> {
   checkRequestOptions(what, options);
   const { timeout = TIMEOUT_DEFAULT, signal } = options;
-  const cancelled = (): Error =>
-    serviceError('TROUPE_SERVICE_CANCELLED', `${what} was cancelled by its signal.`, {}, signal?.reason);
-  if (signal?.aborted === true) throw cancelled();
-  const { promise: givenUp, reject } = Promise.withResolvers<never>();
-  const onAbort = (): void => reject(cancelled());
-  const onTimeout = (): void =>
-    reject(serviceError('TROUPE_SERVICE_TIMEOUT', `${what} did not finish within ${timeout} ms.`, { timeout }));
-  const cancelTimer = timeout === Infinity ? undefined : scheduler.after(timeout, onTimeout);
-  signal?.addEventListener('abort', onAbort);
-  try {
-    return await Promise.race([work(timeout), givenUp]);
-  } finally {
-    cancelTimer?.();
-    signal?.removeEventListener('abort', onAbort);
-  }
+  const errorFor = (reason: GiveUpReason): Error =>
+    reason === 'cancelled'
+      ? serviceError('TROUPE_SERVICE_CANCELLED', `${what} was cancelled by its signal.`, {}, signal?.reason)
+      : serviceError('TROUPE_SERVICE_TIMEOUT', `${what} did not finish within ${timeout} ms.`, { timeout });
+  return await withinLimits(scheduler, timeout, signal, () => work(timeout), errorFor);
 }
 
 /** The longest wait for one member's status. @units milliseconds */

@@ -1,4 +1,5 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode, TroupeError } from '@troupe/protocol';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 import type { DhtErrorCode } from '../index.ts';
 
 /** The error codes that `troupe/dht` adds to those of the core, with their meanings and remedies. */
@@ -14,14 +15,9 @@ export const DHT_SERVICE_ERRORS = {
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
 /** Creates an error of the DHT service. */
-export function dhtError(
-  code: keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode | 'TROUPE_GROUP_MISMATCH' | 'TROUPE_STORAGE_MISSING',
-  message: string,
-  data: Readonly<Record<string, unknown>> = {},
-  cause?: unknown,
-): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
-}
+export const dhtError: ErrorFactory<
+  keyof typeof DHT_SERVICE_ERRORS | DhtErrorCode | 'TROUPE_GROUP_MISMATCH' | 'TROUPE_STORAGE_MISSING'
+> = createError;
 
 /** Creates the error for a store that is not running. */
 export function notRunning(store: string): TroupeError {
@@ -32,5 +28,5 @@ export function notRunning(store: string): TroupeError {
 /** Creates the error for a call on a closed handle. */
 export function handleClosed(store: string): TroupeError {
   const message = `This handle to '${store}' is closed. Call attach for a new one.`;
-  return new TroupeError('TROUPE_DHT_NOT_RUNNING', message, { data: { store }, kind: 'closed' });
+  return dhtError('TROUPE_DHT_NOT_RUNNING', message, { store }, undefined, 'closed');
 }

@@ -1,6 +1,11 @@
 /** The calls of one handle over its owner's connection: whether the handle is open, and `timeout` and `signal`. */
-import type { ErrorKind } from '@troupe/protocol';
-import { checkRequestOptions, type Lifetime, type RequestOptions } from '@troupe/service-kit';
+import {
+  checkRequestOptions,
+  type GiveUpReason,
+  type Lifetime,
+  type RequestOptions,
+  withinLimits,
+} from '@troupe/service-kit';
 import type { Connection } from './connection.ts';
 import { dhtError, handleClosed, notRunning } from './errors.ts';
 
@@ -53,28 +58,17 @@ export class HandleCalls {
     this.mustBeOpen();
     const { timeout = Infinity, signal } = options;
     if (timeout === Infinity && signal === undefined) return work({ isAbandoned: this.isClosed, mayHaveEffect: false });
-    return new Promise((resolve, reject) => {
-      const { host, name: store } = this.lifetime;
-      let isAbandoned = false;
-      const call: Call = { isAbandoned: () => isAbandoned || this.isClosed(), mayHaveEffect: false };
-      const abandon = (kind: ErrorKind, reason: string): void => {
-        isAbandoned = true;
-        const effect = call.mayHaveEffect ? 'The change may still take effect' : 'It had no effect';
-        const message = `Stopped waiting for ${what} of '${store}' because ${reason}. ${effect}.`;
-        const error = dhtError('TROUPE_DHT_ABANDONED', message, { store }, signal?.reason);
-        error.kind = call.mayHaveEffect ? 'outcome-unknown' : kind;
-        reject(error);
-      };
-      const onAbort = (): void => abandon('cancelled', 'the signal aborted');
-      if (signal?.aborted) return onAbort();
-      const working = work(call);
-      const onTimeout = (): void => abandon('timeout', `${timeout} ms have passed`);
-      const cancel = timeout === Infinity ? undefined : host.after(timeout, onTimeout);
-      signal?.addEventListener('abort', onAbort, { once: true });
-      void working.then(resolve, reject).then(() => {
-        cancel?.();
-        signal?.removeEventListener('abort', onAbort);
-      });
-    });
+    const { host, name: store } = this.lifetime;
+    let isAbandoned = false;
+    const call: Call = { isAbandoned: () => isAbandoned || this.isClosed(), mayHaveEffect: false };
+    const abandon = (reason: GiveUpReason): Error => {
+      isAbandoned = true;
+      const why = reason === 'cancelled' ? 'the signal aborted' : `${timeout} ms have passed`;
+      const effect = call.mayHaveEffect ? 'The change may still take effect' : 'It had no effect';
+      const message = `Stopped waiting for ${what} of '${store}' because ${why}. ${effect}.`;
+      const kind = call.mayHaveEffect ? 'outcome-unknown' : reason;
+      return dhtError('TROUPE_DHT_ABANDONED', message, { store }, signal?.reason, kind);
+    };
+    return withinLimits(host, timeout, signal, () => work(call), abandon);
   }
 }

@@ -7,9 +7,8 @@
 
 /** The number of shards. It is part of the stored format. */
 export const SHARDS = 256;
-/** The most UTF-16 code units in an entity's key, and in the name of its type. */
+/** The most UTF-16 code units in an entity's key. The name of its type has at most 128. */
 export const KEY_LENGTH_MAX = 512;
-export const TYPE_LENGTH_MAX = 128;
 
 /** Identifies an entity. Both parts may be any string within the length limits. */
 export interface EntityId {

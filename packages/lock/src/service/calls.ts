@@ -1,6 +1,6 @@
 /** Applies `timeout`, `signal` and the closing of a handle to its calls, other than those that request a lock. */
 import type { ErrorKind, TroupeError } from '@troupe/protocol';
-import type { RequestOptions } from '@troupe/service-kit';
+import { type RequestOptions, withinLimits } from '@troupe/service-kit';
 import { type Completion, type LockScheduler, lockError } from '../index.ts';
 
 type Action = 'read' | 'renew' | 'release';
@@ -30,20 +30,11 @@ export class Calls {
   async limit(action: Action, key: string, options: RequestOptions, begin: () => Promise<void>): Promise<void> {
     const { timeout = Infinity, signal } = options;
     if (signal?.aborted === true) throw cancelled(key, signal);
-    const { promise: givenUp, reject } = Promise.withResolvers<never>();
-    const onAbort = (): void => reject(cancelled(key, signal, kindOf(action)));
-    const onTimeout = (): void => {
+    await withinLimits(this.#scheduler, timeout, signal, begin, (reason) => {
+      if (reason === 'cancelled') return cancelled(key, signal, kindOf(action));
       const message = `Cannot ${action} the lock '${key}': the backend did not answer within ${timeout} ms.`;
-      reject(lockError('TROUPE_LOCK_TIMEOUT', message, { key, timeout }, undefined, kindOf(action)));
-    };
-    const cancelTimer = timeout === Infinity ? undefined : this.#scheduler.after(timeout, onTimeout);
-    signal?.addEventListener('abort', onAbort);
-    try {
-      await Promise.race([begin(), givenUp]);
-    } finally {
-      cancelTimer?.();
-      signal?.removeEventListener('abort', onAbort);
-    }
+      return lockError('TROUPE_LOCK_TIMEOUT', message, { key, timeout }, undefined, kindOf(action));
+    });
   }
 
   /** Rejects the calls in flight. */

@@ -1,5 +1,5 @@
 /** Applies `timeout` and `signal` to a call of a membership handle. */
-import type { RequestOptions, Scheduler } from '@troupe/service-kit';
+import { type GiveUpReason, type RequestOptions, type Scheduler, withinLimits } from '@troupe/service-kit';
 import { membershipError, type View } from '../index.ts';
 
 /** A call in progress. */
@@ -31,28 +31,23 @@ export async function limitedWait<T>(
 ): Promise<T> {
   const { promise: abandoned, reject } = Promise.withResolvers<never>();
   const call: Call = { isAbandoned: false, abandoned, mayHaveEffect: false };
-  const abandon = (code: Parameters<typeof membershipError>[0], reason: string, data = {}): void => {
+  // The caller gets the error from `withinLimits`, and the work may not be waiting for it.
+  abandoned.catch(() => {});
+  const abandon = (code: Parameters<typeof membershipError>[0], why: string, data = {}): Error => {
     call.isAbandoned = true;
     const effect = call.mayHaveEffect ? ' It may still take effect.' : '';
-    const message = `Stopped waiting for ${what}() of cluster '${cluster}' because ${reason}.${effect}`;
-    reject(membershipError(code, message, data, call.mayHaveEffect ? 'outcome-unknown' : undefined));
+    const message = `Stopped waiting for ${what}() of cluster '${cluster}' because ${why}.${effect}`;
+    const error = membershipError(code, message, data, call.mayHaveEffect ? 'outcome-unknown' : undefined);
+    reject(error);
+    return error;
   };
-  const onAbort = (): void => abandon('TROUPE_MEMBERSHIP_CANCELLED', 'the signal aborted');
-  const onTimeout = (): void => {
+  const giveUp = (reason: GiveUpReason): Error => {
+    if (reason === 'cancelled') return abandon('TROUPE_MEMBERSHIP_CANCELLED', 'the signal aborted');
     const members = Object.fromEntries(view().members.map(({ id, status }) => [id, status]));
     const inactive = Object.entries(members).filter(([, status]) => status !== 'active');
     const listed = inactive.slice(0, 10).map(([id, status]) => `${id} (${status})`);
-    const reason = `${timeout} ms have passed. Members that are not active: ${listed.join(', ') || 'none'}`;
-    abandon('TROUPE_MEMBERSHIP_TIMEOUT', reason, { members, timeout });
+    const why = `${timeout} ms have passed. Members that are not active: ${listed.join(', ') || 'none'}`;
+    return abandon('TROUPE_MEMBERSHIP_TIMEOUT', why, { members, timeout });
   };
-  if (signal?.aborted) onAbort();
-  if (call.isAbandoned) return await abandoned;
-  const cancel = timeout === Infinity ? undefined : scheduler.after(timeout, onTimeout);
-  signal?.addEventListener('abort', onAbort);
-  try {
-    return await Promise.race([work(call), abandoned]);
-  } finally {
-    cancel?.();
-    signal?.removeEventListener('abort', onAbort);
-  }
+  return await withinLimits(scheduler, timeout, signal, () => work(call), giveUp);
 }

@@ -1,5 +1,6 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
 import { ClientErrors } from '@troupe/replication';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 
 /** The error codes of the Paxos service, with their causes and remedies. */
 export const PAXOS_ERRORS = {
@@ -25,14 +26,7 @@ export const PAXOS_ERRORS = {
     'The path holds other files, or a store with another group, machine version, format, set of acceptors or quorum sizes. Use the original settings or another directory.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function paxosError(
-  code: keyof typeof PAXOS_ERRORS,
-  message: string,
-  data: Record<string, unknown> = {},
-  cause?: unknown,
-): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
-}
+export const paxosError: ErrorFactory<keyof typeof PAXOS_ERRORS> = createError;
 
 export const clientErrors: ClientErrors = new ClientErrors({
   noLeader: 'TROUPE_PAXOS_UNAVAILABLE',

@@ -11,7 +11,7 @@ import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure } from
 /** Further calls wait in the queue, where they form larger operations. */
 const OPERATIONS_IN_FLIGHT_MAX = 4;
 /** The bounds of the queue. Further calls are rejected. */
-export const QUEUED_CALLS_MAX = 65_536;
+const QUEUED_CALLS_MAX = 65_536;
 const QUEUED_BYTES_MAX = 256 << 20;
 
 export interface BatcherOptions {

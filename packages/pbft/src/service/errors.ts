@@ -1,5 +1,6 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
 import { ClientErrors } from '@troupe/replication';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 
 /** The error codes of the PBFT service, with their causes and remedies. */
 export const PBFT_SERVICE_ERRORS = {
@@ -34,14 +35,7 @@ export const PBFT_SERVICE_ERRORS = {
     'The store was written by another machine or machine version. Start the original machine, or pass `acceptMachine`.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function serviceError(
-  code: keyof typeof PBFT_SERVICE_ERRORS,
-  message: string,
-  data: Record<string, unknown> = {},
-  cause?: unknown,
-): TroupeError {
-  return new TroupeError(code, message, { data, ...(cause !== undefined && { cause }) });
-}
+export const serviceError: ErrorFactory<keyof typeof PBFT_SERVICE_ERRORS> = createError;
 
 export const CLIENT_ERRORS: ClientErrors = new ClientErrors({
   noLeader: 'TROUPE_PBFT_UNAVAILABLE',

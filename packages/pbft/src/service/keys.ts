@@ -136,7 +136,7 @@ export function isName(name: unknown): boolean {
   return typeof name === 'string' && NAME.test(name);
 }
 
-export function isNamedKeys(keys: Partial<NamedKeys> | null): boolean {
+function isNamedKeys(keys: Partial<NamedKeys> | null): boolean {
   return (
     isName(keys?.name) && [keys?.signing, keys?.agreement].every((key) => typeof key === 'string' && RAW_KEY.test(key))
   );

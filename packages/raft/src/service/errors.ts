@@ -1,4 +1,5 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 
 /** The error codes of Raft clusters, handles and stores, with their meanings. */
 export const RAFT_HOST_ERRORS = {
@@ -64,11 +65,4 @@ export const RAFT_HOST_ERRORS = {
 /** A code in `RAFT_HOST_ERRORS`. */
 export type RaftErrorCode = keyof typeof RAFT_HOST_ERRORS;
 
-export function raftError(
-  code: RaftErrorCode | 'TROUPE_RAFT_FOREIGN_STORE',
-  message: string,
-  data: Readonly<Record<string, unknown>> = {},
-  cause?: unknown,
-): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? { data } : { data, cause });
-}
+export const raftError: ErrorFactory<RaftErrorCode | 'TROUPE_RAFT_FOREIGN_STORE'> = createError;

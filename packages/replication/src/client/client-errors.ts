@@ -1,5 +1,6 @@
 /** The errors of the shared client. Each protocol supplies its own codes, so Raft's callers see `TROUPE_RAFT_*`. */
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode, TroupeError } from '@troupe/protocol';
+import { createError } from '@troupe/service-kit';
 
 /** A protocol's code for each failure that the shared client reports. */
 export interface ClientErrorCodes {
@@ -42,7 +43,7 @@ export class ClientErrors {
     data: Readonly<Record<string, unknown>> = {},
     cause?: unknown,
   ): TroupeError {
-    return new TroupeError(this.codes[kind], message, cause === undefined ? { data } : { data, cause });
+    return createError(this.codes[kind], message, data, cause);
   }
 
   cancelled(signal: AbortSignal | undefined): TroupeError {

@@ -1,4 +1,5 @@
-import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 import type { SagaErrorCode } from '../index.ts';
 
 /** The error codes that `troupe/saga` adds to those of the core, with their meanings and remedies. */
@@ -17,15 +18,7 @@ export const SAGA_SERVICE_ERRORS = {
     "The caller's timeout expired or its signal aborted. The saga is not cancelled. Repeat the call with the id in `data.id` to get the outcome.",
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function sagaError(
-  code: keyof typeof SAGA_SERVICE_ERRORS | SagaErrorCode,
-  message: string,
-  data: Readonly<Record<string, unknown>> = {},
-  cause?: unknown,
-  kind?: ErrorKind,
-): TroupeError {
-  return new TroupeError(code, message, { data, ...(cause !== undefined && { cause }), ...(kind && { kind }) });
-}
+export const sagaError: ErrorFactory<keyof typeof SAGA_SERVICE_ERRORS | SagaErrorCode> = createError;
 
 /**
  * Throw it from an action that has failed permanently and had no effect, such as a declined payment. The action is not
