@@ -11,7 +11,6 @@ export type Outcome<Reply> =
   /** The request may have taken effect, or may still. */
   | { readonly kind: 'unknown'; readonly error: unknown };
 
-/** An ask that fails with one of these codes never reached a handler. */
 const UNDELIVERED = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF']);
 
 /**
@@ -27,9 +26,13 @@ export async function askMember<Request, Reply>(
   try {
     return { kind: 'replied', reply: await host.detached(() => member.ask.request(request, options)) };
   } catch (error) {
-    const isUndelivered = isTroupeError(error) && UNDELIVERED.has(error.code);
-    return { kind: isUndelivered ? 'unreached' : 'unknown', error: unwrapRejection(error) };
+    return { kind: isUndelivered(error) ? 'unreached' : 'unknown', error: unwrapRejection(error) };
   }
+}
+
+/** Whether an ask that failed with this error never reached a handler. */
+export function isUndelivered(error: unknown): boolean {
+  return isTroupeError(error) && UNDELIVERED.has(error.code);
 }
 
 /** Whether the request or its reply could not be encoded, in which case another member would not help. */

@@ -1,4 +1,4 @@
-export { askMember, isUnsendable, type Outcome, unwrapRejection } from './ask-member.ts';
+export { askMember, isUndelivered, isUnsendable, type Outcome, unwrapRejection } from './ask-member.ts';
 export { cachedClient } from './client-cache.ts';
 export {
   type Cancel,

@@ -85,7 +85,6 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
    */
   async run(payloads: Partial<Payloads>, options: RunOptions = {}): Promise<Committed> {
     mustBeObject('the payloads of a transaction', payloads);
-    mustBeObject('the options of coordinator.run', options);
     mustHaveOnly('coordinator.run', options, ['protocol', 'timeout', 'signal']);
     const { signal } = options;
     mustBeSignal(signal);

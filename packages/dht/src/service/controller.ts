@@ -16,12 +16,11 @@ import { listMismatch, mustHaveReplicas } from './member-list.ts';
 import { mustBeRunning, type StoreSettings } from './options.ts';
 import { ProcessGroup } from './process-group.ts';
 import { Rebalancer } from './rebalancer.ts';
+import { ReconcileLoop } from './reconcile-loop.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
 type DirectoryRef = RefOf<typeof DhtDirectory> & AsyncDisposable;
 
-/** The pause before the voters are reconciled again after a failure, in milliseconds. */
-const RECONCILE_RETRY_DELAY = 500;
 /** How long a process with a stored member waits for the Raft group before it starts without it, in milliseconds. */
 const QUORUM_WAIT = 2_000;
 
@@ -34,6 +33,7 @@ export class Controller {
   readonly #directory: DirectoryRef;
   readonly #control: ControlGroup | ProcessGroup;
   readonly #members: MemberActors;
+  readonly #reconciler: ReconcileLoop;
   readonly #nodes: Map<string, string>;
   readonly #subscriptions: (() => void)[] = [];
   /** The members' proposals in flight. Members repeat them. */
@@ -48,9 +48,6 @@ export class Controller {
   readonly #refilling = new Set<string>();
   #ring: Ring;
   #ringChanged = Promise.withResolvers<void>();
-  #reconciling: Promise<void> = Promise.resolve();
-  #isReconcileQueued = false;
-  #cancelRetry: (() => void) | undefined;
   #isDescribed = false;
   #isSystemStopping = false;
   #isClosed = false;
@@ -69,6 +66,7 @@ export class Controller {
         ? new ControlGroup(system, name, files)
         : new ProcessGroup(system, settings, process, files);
     this.#members = new MemberActors(system, settings, files, directory, () => this.#ring);
+    this.#reconciler = new ReconcileLoop(this.#host, () => this.#reconcile());
     this.rebalancer = new Rebalancer(this.#host, this.#members.refs, settings);
   }
 
@@ -89,11 +87,11 @@ export class Controller {
     await this.#files?.created();
     await this.#describe();
     if (control instanceof ProcessGroup) {
-      this.#subscriptions.push((this.#system.cluster as Cluster).watch(() => this.#reconcile()));
+      this.#subscriptions.push((this.#system.cluster as Cluster).watch(() => this.#reconciler.request()));
       // The first reconciliation adds a new process's member to the ring. After a full stop it has no quorum.
-      this.#reconcile();
-      await (isReopened ? Promise.race([this.#reconciling, this.#host.sleep(QUORUM_WAIT)]) : this.#reconciling);
-    } else if (isReopened) this.#reconcile();
+      this.#reconciler.request();
+      await (isReopened ? Promise.race([this.#reconciler.idle, this.#host.sleep(QUORUM_WAIT)]) : this.#reconciler.idle);
+    } else if (isReopened) this.#reconciler.request();
   }
 
   async #startOnThreads(control: ControlGroup): Promise<void> {
@@ -142,7 +140,7 @@ export class Controller {
     this.rebalancer.begin(this.#ring.epoch);
     this.#subscriptions.push(
       this.#system.subscribe(memberTopic(this.#settings.name), (event) => this.#onMemberEvent(event)),
-      this.#host.onNodeUp(() => this.#reconcile()),
+      this.#host.onNodeUp(() => this.#reconciler.request()),
     );
     await this.#members.startAll(nodes, this.#ring, restarted);
   }
@@ -209,7 +207,7 @@ export class Controller {
     } catch (error) {
       // The group may have lost its majority, or may have committed a ring that no one has seen.
       if (isTroupeError(error, 'TROUPE_DHT_UNAVAILABLE') || isTroupeError(error, 'TROUPE_DHT_OUTCOME_UNKNOWN')) {
-        this.#reconcile();
+        this.#reconciler.request();
       }
       throw error;
     }
@@ -218,7 +216,7 @@ export class Controller {
   /** Resolves when no transition is in progress, departed members have stopped, and the voters have been updated. */
   async settled(): Promise<void> {
     while (this.#ring.next !== null && !this.#isClosed) await this.#ringChanged.promise;
-    await Promise.all([...this.#retiring.values(), this.#reconciling]);
+    await Promise.all([...this.#retiring.values(), this.#reconciler.idle]);
     this.#mustBeOpen();
   }
 
@@ -227,7 +225,7 @@ export class Controller {
     this.#system.publish(ringTopic(this.#settings.name), null);
     await this.#directory[Symbol.asyncDispose]();
     await Promise.all([this.#members.close(), this.#control.close(), ...this.#retiring.values()]);
-    await this.#reconciling;
+    await this.#reconciler.idle;
     // A reconciliation may have rebuilt the group in the meantime.
     await this.#control.close();
   }
@@ -235,7 +233,7 @@ export class Controller {
   #stopWorking(): void {
     this.#isClosed = true;
     for (const unsubscribe of this.#subscriptions.splice(0)) unsubscribe();
-    this.#cancelRetry?.();
+    this.#reconciler.stop();
     this.rebalancer.stop();
     this.#ringChanged.resolve();
   }
@@ -279,7 +277,7 @@ export class Controller {
       // The pause lets the member finish the operations that it coordinates.
       if (!active.has(id) && !stays) void this.#retire(id, 2 * this.#settings.core.retryTicks, ring.next === null);
     }
-    this.#reconcile();
+    this.#reconciler.request();
     this.#ringChanged.resolve();
     this.#ringChanged = Promise.withResolvers();
   }
@@ -298,20 +296,13 @@ export class Controller {
     return retiring;
   }
 
-  #reconcile(): void {
-    if (this.#isReconcileQueued || this.#isClosed) return;
-    this.#isReconcileQueued = true;
-    this.#reconciling = this.#reconciling.then(async () => {
-      this.#isReconcileQueued = false;
-      this.#cancelRetry?.();
-      if (this.#isClosed) return;
-      const outcome = await this.#reconcileOnce().catch((err: unknown) =>
-        this.#warn(err, "cannot update the store's Raft group: retrying"),
-      );
-      if (outcome !== undefined) this.#adopt(outcome.ring);
-      if (outcome?.isHealthy || this.#isClosed) return;
-      this.#cancelRetry = this.#host.after(RECONCILE_RETRY_DELAY, () => this.#reconcile());
-    });
+  /** @returns whether the store's Raft group is healthy */
+  async #reconcile(): Promise<boolean> {
+    const outcome = await this.#reconcileOnce().catch((err: unknown) =>
+      this.#warn(err, "cannot update the store's Raft group: retrying"),
+    );
+    if (outcome !== undefined) this.#adopt(outcome.ring);
+    return outcome?.isHealthy === true;
   }
 
   #reconcileOnce(): Promise<Reconciled> {

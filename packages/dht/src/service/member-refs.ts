@@ -1,13 +1,17 @@
 /** Finds member actors, by name or in other processes, and asks them. */
 import { type AskOptions, memberName } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import { type Cancel, type ClientHost, findMembers, unwrapRejection, watchMembers } from '@troupe/service-kit';
+import {
+  type Cancel,
+  type ClientHost,
+  findMembers,
+  isUndelivered,
+  unwrapRejection,
+  watchMembers,
+} from '@troupe/service-kit';
 import { type DhtReply, type DhtRequest, errorOf } from '../index.ts';
 import { groupName, type MemberRef } from './actors.ts';
 import { dhtError } from './errors.ts';
-
-/** An ask that fails with one of these codes never reached a handler. */
-const NOT_SENT = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF', 'TROUPE_DHT_UNAVAILABLE']);
 
 /** How long `ask` waits for space in a full buffer, in milliseconds. */
 const FULL_TIMEOUT = 1_000;
@@ -55,7 +59,7 @@ export class MemberRefs {
   failed(id: NodeId, error: unknown): boolean {
     // Another actor may be started under the same id.
     if (isTroupeError(error, 'TROUPE_DEAD_REF')) this.#refs.delete(id);
-    return isTroupeError(error) && NOT_SENT.has(error.code);
+    return isUndelivered(error) || isTroupeError(error, 'TROUPE_DHT_UNAVAILABLE');
   }
 
   /** Sends a request that is safe to repeat, and turns a failure reply into a rejection. */

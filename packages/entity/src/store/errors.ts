@@ -1,4 +1,5 @@
-import { type ErrorCode, TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 
 /** The error codes of entity stores, with their meanings and remedies. */
 export const ENTITY_STORE_ERRORS = {
@@ -9,9 +10,7 @@ export const ENTITY_STORE_ERRORS = {
     'The entity tables in PostgreSQL have a format that this version cannot read. Use the version that created them.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function storeError(code: keyof typeof ENTITY_STORE_ERRORS, message: string, cause?: unknown): TroupeError {
-  return new TroupeError(code, message, cause === undefined ? {} : { cause });
-}
+export const storeError: ErrorFactory<keyof typeof ENTITY_STORE_ERRORS> = createError;
 
 /** Runs an operation of a store, and reports any failure as TROUPE_ENTITY_STORE_UNAVAILABLE. */
 export async function available<T>(store: string, operation: () => T | Promise<T>): Promise<T> {
@@ -21,6 +20,11 @@ export async function available<T>(store: string, operation: () => T | Promise<T
     const { message, code } = (cause ?? {}) as { readonly message?: string; readonly code?: string };
     if (code === 'TROUPE_ENTITY_STORE_UNAVAILABLE') throw cause;
     const reason = message || code || String(cause);
-    throw storeError('TROUPE_ENTITY_STORE_UNAVAILABLE', `The ${store} entity store is unavailable: ${reason}`, cause);
+    throw storeError(
+      'TROUPE_ENTITY_STORE_UNAVAILABLE',
+      `The ${store} entity store is unavailable: ${reason}`,
+      {},
+      cause,
+    );
   }
 }

@@ -35,7 +35,6 @@ export async function openStore(system: System, option: EntityStoreOption): Prom
   }
   if (Object.keys(option).length !== 1) throw optionInvalid('the entity store', EXPECTED, option);
   if ('raft' in option) {
-    mustBeObject('the options of the Raft store', option.raft);
     mustHaveOnly('the Raft store', option.raft, [...PLACEMENT_OPTIONS, 'storage', 'cluster']);
     return await raftStore(system, { cluster: NAME_DEFAULT, ...option.raft });
   }

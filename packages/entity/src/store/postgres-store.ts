@@ -36,7 +36,12 @@ export async function postgresStore({
       table,
     );
   const pg = await import('pg').catch((cause: unknown) => {
-    throw storeError('TROUPE_ENTITY_STORE_CLIENT_MISSING', 'Cannot load the pg package. Run npm install pg.', cause);
+    throw storeError(
+      'TROUPE_ENTITY_STORE_CLIENT_MISSING',
+      'Cannot load the pg package. Run npm install pg.',
+      {},
+      cause,
+    );
   });
   const pool = new pg.default.Pool({ ...POOL_DEFAULTS, ...pooling });
   // The pool replaces an idle connection that breaks. Without a listener, its error would end the process.

@@ -1,5 +1,6 @@
 /** The options of locks, and the description of an owner that backends store. */
-import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustBeSignal, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustBeBoolean } from '@troupe/service-kit';
 
 /** Describes the work that a lock protects. `info` returns it to any client. */
 export type LockMetadata = Readonly<Record<string, string | number | boolean | null>>;
@@ -84,15 +85,13 @@ export function settingsOf(options: LocksOptions, defaultOwner: string): Require
 
 /** @throws TROUPE_OPTION_INVALID */
 export function checkLockOptions(method: 'lock' | 'tryLock', options: LockOptions): void {
-  mustBeObject(`the options of ${method}`, options);
   mustHaveOnly(method, options, LOCK_OPTIONS);
   const { ttl, owner, metadata, autoRenew, signal, timeout } = options;
   if (ttl !== undefined) checkDuration('ttl', ttl, TTL_MIN);
   if (owner !== undefined) checkText('owner', owner);
   if (metadata !== undefined && !isMetadata(metadata))
     throw optionInvalid('metadata', 'an object of strings, finite numbers, booleans and nulls', metadata);
-  if (autoRenew !== undefined && typeof autoRenew !== 'boolean')
-    throw optionInvalid('autoRenew', 'true or false', autoRenew);
+  if (autoRenew !== undefined) mustBeBoolean('autoRenew', autoRenew);
   if (timeout !== undefined && timeout !== Number.POSITIVE_INFINITY) checkDuration('timeout', timeout, 0);
   mustBeSignal(signal);
 }

@@ -3,7 +3,7 @@
  * key per peer. Keys are plain data (raw keys in base64url), so they can be stored as JSON and sent between threads.
  */
 import { createPrivateKey, createPublicKey, hash, type KeyObject } from 'node:crypto';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { randomSecret } from '@troupe/service-kit';
 import { serviceError } from './errors.ts';
 
@@ -55,7 +55,6 @@ export function generateKeys(options: GenerateKeysOptions): KeySet {
 
 /** Like `generateKeys`, but derives every private key from a secret. @throws TROUPE_OPTION_INVALID */
 export function deriveKeys(options: GenerateKeysOptions, secret: string): KeySet {
-  mustBeObject('the options of generateKeys', options);
   mustHaveOnly('generateKeys', options, ['nodes', 'clients']);
   const { nodes, clients = ['client'] } = options;
   for (const [option, names] of Object.entries({ nodes, clients })) {

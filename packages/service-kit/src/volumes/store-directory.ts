@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type ErrorCode, TroupeError } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
-import { removeDurably, writeDurably } from './durable-file.ts';
+import { readText, removeDurably, writeDurably } from './durable-file.ts';
 
 /** The argument of `prepareDirectory`. */
 export interface DirectoryPlan extends GroupName {
@@ -56,7 +56,7 @@ export async function prepareDirectory(host: ClientHost, plan: DirectoryPlan): P
     return { path, isNew: false, created: async () => {} };
   }
   const begun = `${JSON.stringify({ version: MARKER_VERSION, protocol })}\n`;
-  const isResumed = names.includes(MARKER) && new TextDecoder().decode(await disk.readFile(marker)) === begun;
+  const isResumed = names.includes(MARKER) && (await readText(disk, marker)) === begun;
   const stores = await storesIn(host, path);
   const isOwn = (name: string): boolean => name.startsWith(MARKER) || name === 'lost+found';
   const found = isResumed ? [] : names.filter((name) => stores.includes(name) || (!isOwn(name) && isForeign(name)));
