@@ -21,8 +21,10 @@ export async function withinLimits<T>(
 ): Promise<T> {
   if (signal?.aborted === true) throw giveUp('cancelled');
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const onAbort = (): void => reject(giveUp('cancelled'));
-  const cancelTimer = timeout === Infinity ? undefined : scheduler.after(timeout, () => reject(giveUp('timeout')));
+  // The rejection takes one microtask, as the work's result does, so that work which has already finished wins.
+  const end = (reason: GiveUpReason): void => void Promise.resolve(giveUp(reason)).then(reject);
+  const onAbort = (): void => end('cancelled');
+  const cancelTimer = timeout === Infinity ? undefined : scheduler.after(timeout, () => end('timeout'));
   signal?.addEventListener('abort', onAbort);
   try {
     work().then(resolve, reject);
