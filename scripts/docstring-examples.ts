@@ -44,7 +44,7 @@ function withImports(snippet: Snippet, publicNames: ReadonlyMap<string, string>)
     .filter(([name]) => !declarationOf(name).test(snippet.text))
     .map(([name, specifier]) => {
       // `raft.start` refers to the module, not to its export `raft`.
-      const isNamespace = specifier.endsWith(`/${name}`) && snippet.text.includes(`${name}.`);
+      const isNamespace = specifier.replace(/\/service$/, '').endsWith(`/${name}`) && snippet.text.includes(`${name}.`);
       return `import ${isNamespace ? `* as ${name}` : `{ ${name} }`} from '${specifier}';`;
     });
   return { ...snippet, text: imports.join(' ') + snippet.text };

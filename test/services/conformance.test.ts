@@ -123,7 +123,7 @@ describe('shared handles', () => {
     const system = await newSystem();
     await using _locks = await lock.start(system);
     await using sagas = await saga.start(system, { saga: Holding, storage: 'memory' });
-    const { results } = await sagas.run({});
+    const { results } = await sagas.run();
     expect(results).toEqual({ hold: true });
   });
 });

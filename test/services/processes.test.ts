@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { forEachService, membersOf, onDisk, onNodes, replicatedOnDisk } from './fixtures/scenarios.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 
-type World = ProcessWorld<Record<string, Any>>;
+type World = ProcessWorld<Record<string, Any>, unknown>;
 const storage = { directory: '/data', create: true };
 
 /** The start-up code of a process. It returns the error of a start that fails, so that the process stays down quietly. */

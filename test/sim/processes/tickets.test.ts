@@ -5,7 +5,9 @@ const TICKETS = new URL('./tickets.fixture.ts', import.meta.url);
 
 simTest('a counter that waits for its write issues no ticket twice', { seeds: 10, workers: 1 }, TICKETS);
 
-it('a planted bug is found, shrunk to a few calls, and drawn without internal traffic', { timeout: 120_000 }, async () => {
+it('a planted bug is found, shrunk to a few calls, and drawn without internal traffic', {
+  timeout: 120_000,
+}, async () => {
   const report = await runSeeds({ seeds: 50, workers: 1, bug: 'early-answer' }, TICKETS).then(
     () => 'no violation',
     (error: Error) => error.message,
