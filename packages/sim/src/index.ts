@@ -15,7 +15,7 @@ export { type ActorExplorationReport, type ActorExploreOptions, exploreActors } 
 export type { LogEntry } from './actors/nodes/cluster.ts';
 export { duplicating, type HostDefect, losing, reordering } from './actors/nodes/host-defect.ts';
 export type { Delivery } from './actors/nodes/lane.ts';
-export { BROKER_FAULTS, type BrokerFaults } from './broker/broker-faults.ts';
+export { BROKER_FAULTS, type BrokerFaults, NO_BROKER_FAULTS } from './broker/broker-faults.ts';
 export { type Chooser, defaultChooser, type Occasion, tameChooser } from './choices/chooser.ts';
 export { PriorityChooser } from './choices/priority-chooser.ts';
 export { RandomChooser } from './choices/random-chooser.ts';

@@ -3,6 +3,7 @@ import { mkdtempDisposable, readdir, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { createSystem, type System } from 'troupe';
 import { nats } from 'troupe/nats';
 import {
@@ -425,6 +426,24 @@ it.each([
   const more = { finally: { fails: () => false }, ...(shownActors && { shownActors }) };
   const { violation } = await scripted(main, () => {}, more);
   expect(violation?.states[0]?.state.includes('Worker')).toBe(isShown);
+});
+
+it('finishes process.nextTick callbacks, and so streams, within the event that caused them', async () => {
+  const running = scripted(main, async (world) => {
+    await world.whenUp('a');
+    const began = world.now;
+    for (let depth = 0; depth < 20; depth++) {
+      for (let awaited = 0; awaited < depth; awaited++) await null;
+      await new Promise((resolve) => process.nextTick(resolve));
+    }
+    expect(world.now).toBe(began);
+    const work = ({ worker }: Awaited<ReturnType<typeof main>>) =>
+      Readable.from([1, 1, 1])
+        .map((ticks) => worker.ask.work(ticks))
+        .toArray();
+    expect(await world.call('a', work)).toEqual([1, 2, 3]);
+  });
+  expect(await exitsOf(running)).toEqual([]);
 });
 
 it('counts no fault of the broker when a process without a connection pauses', async () => {

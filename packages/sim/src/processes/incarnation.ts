@@ -171,7 +171,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     const { host } = this;
     if (host.index > 0) {
       const supervision = [...this.systems.values()].find(({ main }) => main.cluster === host.cluster);
-      supervision?.crash(host.index, `it exited with code ${code}`);
+      supervision?.crash(host.index, `its thread called process.exit with code ${code}`);
     } else if (code === 0) this.exit('completed');
     else this.exit('failed', error);
   }

@@ -37,6 +37,8 @@ export class EventLoop {
   private blockers: (() => Promise<void>)[] = [];
   private tasks: (() => void)[] = [];
   private isDirty = false;
+  /** Whether a callback was queued since the loop last waited. */
+  private hasCallbacks = false;
   private readonly mark = (): void => {
     this.isDirty = true;
   };
@@ -53,6 +55,7 @@ export class EventLoop {
 
   /** Reports a `process.nextTick` or `queueMicrotask` call, which promise hooks miss. */
   disturb(): void {
+    this.hasCallbacks = true;
     this.isDirty = true;
   }
 
@@ -72,10 +75,17 @@ export class EventLoop {
 
   private turn(steps: Steps, resolve: () => void, reject: (error: unknown) => void): void {
     const goOn = (): void => {
-      this.isDirty = false;
+      // A `process.nextTick` callback may be queued behind this one, or may have just settled a promise. Wait again.
+      this.isDirty = this.hasCallbacks;
+      this.hasCallbacks = false;
       advance();
     };
-    const hop = (): void => nextTick(goOn);
+    const hop = (): void => {
+      // In a simulation worker, the guards are installed before this module loads, and they report this call too.
+      const { hasCallbacks } = this;
+      nextTick(goOn);
+      this.hasCallbacks = hasCallbacks;
+    };
     let left = EVENTS_A_TURN;
     const advance = (): void => {
       try {
