@@ -25,6 +25,25 @@ describe('a Raft store on the disks of three processes', { timeout: 60_000 }, ()
     expect([violation, exits.length]).toEqual([undefined, 6]);
   });
 
+  it('reports a member that has been down since the handle opened as unavailable, and a wrong name as invalid', async () => {
+    const kinds: unknown[] = [];
+    const restarting = defineProcessSimulation({
+      ...raftStore,
+      faults: false,
+      async run(world) {
+        await Promise.all(world.processes.map(world.whenUp));
+        await world.stop('a');
+        await world.restart('b');
+        for (const node of ['a', 'z']) {
+          const reading = world.call('b', (store) => store.get('x', { consistency: 'stale', node, timeout: 500 }));
+          kinds.push(await reading.catch((error) => error.kind));
+        }
+      },
+    });
+    const { violation } = await runProcesses(restarting, new RandomChooser(0));
+    expect([violation, kinds]).toEqual([undefined, ['unavailable', 'invalid']]);
+  });
+
   it('stays linearizable under random faults, and no run affects a later one', async () => {
     const outcomes = [];
     for (const seed of [0, 1, 2, 0]) outcomes.push(await runProcesses(raftStore, new RandomChooser(seed)));

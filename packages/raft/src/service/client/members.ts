@@ -1,8 +1,8 @@
 /** The member actors that a handle knows, and the asks that it sends them. */
 import type { CoreProtocol, Ref } from '@troupe/actors';
-import type { NodeId, TroupeError } from '@troupe/protocol';
+import { type NodeId, TroupeError } from '@troupe/protocol';
 import { askMember, type ClientHost, type Scheduler } from '@troupe/service-kit';
-import type { RaftRequest, RaftStatus } from '../../index.ts';
+import { membersOf, type RaftRequest, type RaftStatus } from '../../index.ts';
 import { raftError } from '../errors.ts';
 import type { RaftMember } from '../member.ts';
 import { type Outcome, RaftGroup } from './raft-group.ts';
@@ -15,6 +15,8 @@ const POLL_MILLISECONDS = 10;
 export class Members extends RaftGroup {
   private readonly host: MembersHost;
   private readonly refs = new Map<NodeId, MemberRef>();
+  /** The members in the last status. One that has been down since the handle opened has no ref. */
+  private configured: readonly NodeId[] = [];
   /** Aborts when the handle closes, with TROUPE_RAFT_CLOSED as its reason. */
   private readonly closing: AbortSignal;
 
@@ -47,6 +49,7 @@ export class Members extends RaftGroup {
 
   delete(id: NodeId): void {
     this.refs.delete(id);
+    this.configured = this.configured.filter((each) => each !== id);
     if (this.leader === id) this.setLeader(null);
   }
 
@@ -89,6 +92,7 @@ export class Members extends RaftGroup {
     const { reply } = outcome;
     if (reply.kind !== 'status') throw new Error(`${id} answered a status request with '${reply.kind}'.`);
     this.reportLeader(reply.status.leader, reply.status.term);
+    this.configured = membersOf(reply.status.configuration);
     return reply.status;
   }
 
@@ -105,6 +109,10 @@ export class Members extends RaftGroup {
   }
 
   private unknown(id: NodeId): TroupeError {
+    if (this.configured.includes(id)) {
+      const message = `The member '${id}' has not been found. Start it, or retry when it is reachable.`;
+      return new TroupeError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { data: { id }, kind: 'unavailable' });
+    }
     const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
     return raftError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { id });
   }
