@@ -17,13 +17,18 @@ const SEEDS: Readonly<Record<string, number>> = {
   raft: 40,
   saga: 400,
   snapshot: 400,
-  // About 30 seconds, because each seed runs only one or two of the services.
-  stack: 27,
+  stack: 12,
   'three-phase-commit': 1_000,
   transaction: 250,
   'transaction-three-phase': 150,
   'examples/checkpoint/simulation.ts': 50,
 };
+
+/**
+ * A seed of `stack` takes seconds and runs only one or two services. Its range takes about 30 seconds, has every
+ * service, and includes seed 50, which is run twice to check determinism.
+ */
+const FIRST_SEEDS: Readonly<Record<string, number>> = { stack: 43 };
 
 const PACKAGED_SEEDS_DEFAULT = 20;
 const EXAMPLE_SEEDS_DEFAULT = 200;
@@ -32,5 +37,6 @@ const EXAMPLE_SEEDS_DEFAULT = 200;
 export function seedOptions(simulation: string): string[] {
   const seeds =
     SEEDS[simulation] ?? (simulation.startsWith('examples/') ? EXAMPLE_SEEDS_DEFAULT : PACKAGED_SEEDS_DEFAULT);
-  return ['--seeds', String(seeds), '--strict'];
+  const from = FIRST_SEEDS[simulation];
+  return [...(from === undefined ? [] : ['--from', String(from)]), '--seeds', String(seeds), '--strict'];
 }

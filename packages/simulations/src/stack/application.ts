@@ -4,7 +4,6 @@ import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import { isKnownFailure } from './known-failures.ts';
 import type { Run } from './run.ts';
 import type { Caller, Result, Settings, Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
@@ -56,7 +55,13 @@ async function startServices({ name, observed: run, sleep }: SimulatedProcess<Ru
         : perform(request, () => handle, { owner: system, settings, sleep }),
     );
   };
-  for (const workload of run.workloads) if (workload.processes.includes(name)) await start(workload);
+  try {
+    for (const workload of run.workloads) if (workload.processes.includes(name)) await start(workload);
+  } catch (error) {
+    // If the system has failed during the start, its error is the cause of the exit.
+    const reason = isTroupeError(error, 'TROUPE_STOPPED') ? await system.whenEnded : undefined;
+    throw reason?.kind === 'error' ? reason.error : error;
+  }
   return (request) => (services.get(request.service) as Application)(request);
 }
 
@@ -91,8 +96,6 @@ async function perform(
     const options = { timeout, signal: controller.signal };
     return { type: 'ok', value: await operation({ ...surroundings, handle, options }, argument) };
   } catch (error) {
-    if (isTroupeError(error, 'TROUPE_RAFT_MEMBER_UNKNOWN') && isKnownFailure('raft-absent-member'))
-      return { type: 'fail', code: error.code, message: error.message };
     if (!isTroupeError(error) || error.kind === 'invalid')
       return { type: 'info', code: UNEXPECTED, message: String((error as Error | undefined)?.stack ?? error) };
     const { kind, code, message } = error;

@@ -36,6 +36,7 @@ export async function runClients(world: World, workload: Workload): Promise<void
 
 class StackClient implements Client<AnyOperations> {
   readonly id: number;
+  readonly processes: readonly string[];
   readonly choose: World['choose'];
   readonly pick: World['pick'];
   readonly sleep: World['sleep'];
@@ -49,6 +50,7 @@ class StackClient implements Client<AnyOperations> {
 
   constructor(world: World, workload: Workload, id: number, ids: { last: number }) {
     this.id = id;
+    this.processes = workload.processes;
     this.choose = world.choose;
     this.pick = world.pick;
     this.sleep = world.sleep;

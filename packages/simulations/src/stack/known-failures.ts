@@ -7,8 +7,10 @@ const KNOWN_FAILURES = {
   'entity-tells': 'A tell between entities can be lost, even in a graceful stop. Only "at most once" is checked.',
   'dht-write-order': 'A later DHT write or delete can lose to an earlier one. A deleted key may keep its value.',
   'dht-deleted-keys': 'The keys() of a DHT lists deleted keys. The list is not checked for them.',
-  'raft-absent-member':
-    'A Raft handle rejects a member as unknown if it has been down since the handle opened. This is accepted.',
+  'status-omits-member':
+    'status() omits a member that has been down since the handle opened. A short list is accepted.',
+  'cluster-old-incarnation':
+    'After JetStream loses its data, a restarted process can fail with TROUPE_CLUSTER_NAME_TAKEN. Any exit with that code is accepted.',
 } as const;
 
 /** Returns the faults that a simulation skips. Only `stack` has any. */

@@ -7,6 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, type ProcessExit, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
 import { type Application, main } from './application.ts';
 import { runClients } from './clients.ts';
+import { isKnownFailure } from './known-failures.ts';
 import { Run } from './run.ts';
 import type { Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
@@ -50,6 +51,7 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
 /** A start may fail while the broker or other processes are unreachable. The process is then started again. */
 function isExpected({ reason, error }: ProcessExit, { startErrors }: Run): boolean {
   if (reason !== 'failed') return reason !== 'completed';
+  if (isTroupeError(error, 'TROUPE_CLUSTER_NAME_TAKEN')) return isKnownFailure('cluster-old-incarnation');
   return isTroupeError(error) && startErrors.has(error) && ['unavailable', 'timeout'].includes(error.kind);
 }
 

@@ -76,6 +76,8 @@ type Output<F> = F extends (...parameters: never[]) => infer R ? Awaited<R> : ne
 /** One client of a service. It runs outside the processes, and makes one call at a time. */
 export interface Client<Operations> {
   readonly id: number;
+  /** The processes that run the service. */
+  readonly processes: readonly string[];
   /** The virtual time. */
   readonly now: number;
   /** Performs an operation in a random process, or with `isSameProcess` in that of the previous call. */

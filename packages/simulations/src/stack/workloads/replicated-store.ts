@@ -2,6 +2,7 @@
 import { keyValue } from '@troupe/check';
 import type { KeyValueStore } from '@troupe/raft/service';
 import { CallHistory } from '../call-history.ts';
+import { isKnownFailure } from '../known-failures.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import type { Caller, Client } from '../workload.ts';
 
@@ -52,9 +53,9 @@ export const storeOperations = {
   },
   leased: async ({ handle, options }: StoreCaller, _: null) =>
     (await handle.store.range({ prefix: 'leased/' }, options)).entries.length,
-  /** Returns whether every member answers. */
+  /** Returns for each listed member whether it answers. */
   status: async ({ handle, options }: StoreCaller, _: null) =>
-    [...(await handle.group.status(options)).values()].every((status) => !(status instanceof Error)),
+    [...(await handle.group.status(options)).values()].map((status) => !(status instanceof Error)),
 };
 
 /** What the clients of a store have seen. */
@@ -65,6 +66,7 @@ export class StoreHistory extends CallHistory {
   /** The id that was last written to each key, as a guess for compare-and-set. */
   readonly latest = new Map<string, number>();
   revision = 0;
+  omitsMember = false;
 }
 
 type StoreClient = Client<typeof storeOperations>;
@@ -90,7 +92,11 @@ export async function operateStore(client: StoreClient, history: StoreHistory, m
   }
   if (choice < 36) return history.add(client.id, { f: 'delete', key }, () => client.call('delete', key));
   if (choice === 36) return client.call('lease', id);
-  if (choice === 37 || !mayWatch) return client.call('status', null);
+  if (choice === 37 || !mayWatch) {
+    const result = await client.call('status', null);
+    if (result.type === 'ok' && result.value.length < client.processes.length) history.omitsMember = true;
+    return;
+  }
   const after = Math.max(0, history.revision - WATCHED_CHANGES + 2);
   const result = await client.call('watch', after);
   if (result.type !== 'ok') return;
@@ -105,13 +111,15 @@ export async function finishStore(client: StoreClient, history: StoreHistory): P
   await client.until('put', ['last', client.nextId()]);
   for (const key of history.keys) await history.addFinal(client.id, { f: 'get', key }, () => client.until('get', key));
   await client.until('leased', null, (count) => count === 0);
-  await client.until('status', null, (allAnswer) => allAnswer);
+  await client.until('status', null, (answers) => answers.filter(Boolean).length === client.processes.length);
   client.reach('a history is checked');
 }
 
 /** The promises of a store. */
 export const storePromises = {
   'the store is linearizable': (history: StoreHistory) => history.isLinearizable(keyValue()),
+  'status() reports on each member': ({ omitsMember }: StoreHistory): true | string =>
+    !omitsMember || isKnownFailure('status-omits-member') || 'a member was missing',
   'each revision is one change': ({ changes }: StoreHistory): true | string => {
     const seen = new Map<number, string>();
     for (const [revision, key, id] of changes) {

@@ -1,0 +1,45 @@
+/** The checks of `stack` must be able to fail. Each test runs a real service, and changes the results that its clients see. */
+import { RandomChooser, runProcesses } from '@troupe/sim';
+import { expect, it } from 'vitest';
+import { stackOf } from './stack.ts';
+import type { Result, Workload } from './workload.ts';
+import { WORKLOADS } from './workloads/index.ts';
+
+type Change = (name: string, result: Result<unknown>) => Result<unknown>;
+
+/** Returns the property that is violated when the clients of a service receive changed results. */
+async function violatedBy(service: string, change: Change): Promise<string | undefined> {
+  const workload = WORKLOADS.find(({ name }) => name === service) as Workload;
+  const misled: Workload = {
+    ...workload,
+    operate(client, history) {
+      const call: typeof client.call = async (name, ...rest) => change(name, await client.call(name, ...rest));
+      const get = (_: unknown, key: string) => {
+        const value = key === 'call' ? call : Reflect.get(client, key);
+        return typeof value === 'function' ? value.bind(client) : value;
+      };
+      return workload.operate(new Proxy(client, { get }), history);
+    },
+  };
+  const simulation = { ...stackOf([misled]), faults: false, safetyTicks: 0 } as const;
+  return (await runProcesses(simulation, new RandomChooser(1))).violation?.property;
+}
+
+/** Reports that an operation had no effect, although it succeeded. */
+const denying =
+  (denied: string): Change =>
+  (name, result) =>
+    name === denied ? { type: 'fail', code: 'TEST', message: 'no effect' } : result;
+
+const repeatingTokens: Change = (name, result) => (name === 'acquire' ? { type: 'ok', value: 1 } : result);
+
+it.each([
+  ['raft', denying('put'), 'the store is linearizable'],
+  ['entity', denying('add'), 'calls with request ids are linearizable'],
+  ['saga', denying('begin'), 'an acknowledged start or outcome is final'],
+  ['transaction', denying('transact'), 'transactions are strictly serializable'],
+  ['dht', denying('put'), 'strong keys are linearizable'],
+  ['lock', repeatingTokens, 'a lock has one holder at a time|fencing tokens increase'],
+] as const)('detects wrong results of %s', { timeout: 120_000 }, async (service, change, property) => {
+  expect(await violatedBy(service, change)).toMatch(new RegExp(`^${service}: (${property})$`));
+});
