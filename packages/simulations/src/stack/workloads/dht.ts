@@ -9,6 +9,8 @@ import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts'
 const STRONG = 'strong/';
 const LEVELS = ['eventual', 'read-your-writes', 'monotonic-reads', 'causal'] as const;
 const KEYS_PER_READ = 50;
+/** How long a write that only hints hold may take to appear, once the replicas agree. */
+const HINT_TICKS = 20_000;
 
 type DhtCaller = Caller<dht.DhtHandle<string>>;
 type Outcome = Result<unknown>['type'];
@@ -79,10 +81,10 @@ export const dhtWorkload = defineWorkload({
       const ids = all.slice(from, from + KEYS_PER_READ);
       const isStored = (id: number) =>
         history.writes.get(id)?.put === 'ok' && history.writes.get(id)?.delete === 'fail';
-      // A write that only hints hold appears when they are delivered.
-      const found = await client.until('getAll', ids, (each) =>
-        ids.every((id, at) => !isStored(id) || each[at] === id),
-      );
+      const deadline = client.now + HINT_TICKS;
+      const isSettled = (found: readonly (number | null)[]) =>
+        client.now > deadline || ids.every((id, at) => !isStored(id) || found[at] === id);
+      const found = await client.until('getAll', ids, isSettled);
       history.reads.push(...ids.map((id, at) => ({ id, found: found[at] ?? null, isFinal: true })));
     }
     for (const key of history.keys)
@@ -100,6 +102,7 @@ export const dhtWorkload = defineWorkload({
       for (const { id, found } of reads.filter(({ isFinal }) => isFinal)) {
         const write = writes.get(id);
         if (write?.put !== 'ok') continue;
+        if (write.delete === 'fail' && found !== id) return `${keyOf(id)} is missing`;
         const isListed = listed.includes(keyOf(id));
         if (write.delete === 'fail' && !isListed) return `keys() omits ${keyOf(id)}`;
         if (write.delete !== 'ok') continue;
