@@ -2,6 +2,7 @@
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createSystem } from 'troupe';
 import '../textbook/outlive-reader.ts';
 import { audit, readBooks } from './run/audit.ts';
@@ -27,7 +28,7 @@ process.once('SIGTERM', () => process.exit(143));
 
 // Logging is off because this program causes the failures, and reports them itself.
 await using system = await createSystem({ nodes: NODES, logLevel: 'fatal', handleSigterm: false });
-await using shop = await openShop(system, directory.path, products);
+await using shop = await openShop(system, { directory: directory.path, products, clock: { now: Date.now, sleep } });
 
 const alerts: string[] = [];
 using _alerts = system.subscribe(ALERTS, ({ rule, isFiring }) => {
@@ -43,7 +44,7 @@ const [{ statuses, failures }, killed] = await Promise.all([
 const seconds = (performance.now() - began) / 1_000;
 if (options.isTampering) await system.entity(Payment, 'none').ask.charge(1);
 
-const books = await readBooks(system, shop);
+const books = await readBooks(shop);
 const findings = audit({ products, carts: options.orders, statuses }, books);
 const report: Report = {
   orders: options.orders,

@@ -1,8 +1,8 @@
 /** Starts the shop's services on three threads, and places orders. */
 import { join } from 'node:path';
-import type { System } from 'troupe';
+import { isTroupeError, type System } from 'troupe';
 import * as cache from 'troupe/cache';
-import { SnowflakeIds } from 'troupe/clocks';
+import { type IdTime, SnowflakeIds } from 'troupe/clocks';
 import * as entity from 'troupe/entity';
 import * as lock from 'troupe/lock';
 import * as raft from 'troupe/raft';
@@ -10,8 +10,8 @@ import * as saga from 'troupe/saga';
 import { type Cart, OrderSaga } from './order-saga.ts';
 import { Config, PAYMENT_LIMIT } from './services/config.ts';
 import { Gateway } from './services/gateway.ts';
-import { Inventory, type Product } from './services/inventory.ts';
-import { Mailer, MailServer } from './services/mailer.ts';
+import { Inventory, type Product, type Stock } from './services/inventory.ts';
+import { Mail, Mailer } from './services/mailer.ts';
 import { Monitor } from './services/monitor.ts';
 import { Orders } from './services/orders.ts';
 import { Payment } from './services/payments.ts';
@@ -23,11 +23,27 @@ export const USUAL_PAYMENT_LIMIT = 100_000;
 
 export type Shop = Awaited<ReturnType<typeof openShop>>;
 
+/** The decisions of the start-up code. The simulation replaces one to plant a bug. */
+export const RULES = {
+  /** A product that the inventory already has keeps its stock. */
+  productsToAdd: (products: readonly Product[], stock: Stock): readonly Product[] =>
+    products.filter(({ sku }) => !stock.products.has(sku)),
+};
+
+export interface ShopOptions {
+  readonly directory: string;
+  /** The products, each with its initial stock. */
+  readonly products: readonly Product[];
+  /** The real clock, or that of a simulated process. */
+  readonly clock: IdTime;
+  readonly rules?: typeof RULES;
+}
+
 /**
- * Opens a new shop with its data in `directory`.
+ * Opens the shop whose data is in `directory`, or creates it. Orders that were in progress resume.
  * Disposing of it stops the services, except the entities, which stop with the system.
  */
-export async function openShop(system: System, directory: string, products: readonly Product[]) {
+export async function openShop(system: System, { directory, products, clock, rules = RULES }: ShopOptions) {
   await using resources = new AsyncDisposableStack();
   const on = (name: string) => ({ nodes: NODES, storage: { directory: join(directory, name) } });
   const replicate = async <C, Q, R, A>(machine: raft.RaftDefinition<C, Q, R, A>) => {
@@ -35,34 +51,46 @@ export async function openShop(system: System, directory: string, products: read
     return resources.use(await raft.start(system, { machine, nodes, storage: { ...storage, create: true } }));
   };
 
-  const entities = await entity.start(system, { entities: [Orders, Payment], storage: on('entities').storage });
+  const entities = await entity.start(system, { entities: [Orders, Payment, Mail], storage: on('entities').storage });
   const config = resources.use(new raft.KeyValueStore(await replicate(Config)));
   const inventory = await replicate(Inventory);
   const queue = await replicate(Queue);
-  const locks = resources.use(await lock.start(system, { ...on('locks'), requestTimeout: 30_000 }));
+  const locks = resources.use(await lock.start(system, { ...on('locks'), ttl: 3_000, requestTimeout: 30_000 }));
   const catalog = resources.use(await cache.start(system, { nodes: NODES, ttl: 2_000, near: { ttl: 200 } }));
-  await config.put(PAYMENT_LIMIT, USUAL_PAYMENT_LIMIT);
-  await inventory.propose({ kind: 'add', products });
+  await config.compareAndSet(PAYMENT_LIMIT, { revision: 0 }, USUAL_PAYMENT_LIMIT);
+  await inventory.propose({ kind: 'add', products: rules.productsToAdd(products, await inventory.read({})) });
 
   const registry = resources.use(await system.spawn(Registry, undefined, { node: 'main' }));
-  const mailServer = resources.use(await system.spawn(MailServer, undefined, { node: 'main' }));
   for (const node of NODES) {
     resources.use(await system.spawn(Gateway, registry, { node, backoff: { min: 500 } }));
-    resources.use(await system.spawn(Mailer, mailServer, { node }));
+    resources.use(await system.spawn(Mailer, undefined, { node }));
   }
   const sagas = resources.use(await saga.start(system, { saga: OrderSaga, env: { registry }, ...on('sagas') }));
   resources.use(await system.spawn(Monitor, registry, { node: 'main' }));
 
   const ids = new SnowflakeIds({ machine: 1 });
 
-  /** Places an order. Only one order of each user is in progress at a time. */
-  async function checkout(cart: Cart) {
-    const id = String(await ids.next());
+  /** Returns the id for a customer's next order. */
+  async function newOrderId(): Promise<string> {
+    return String(await ids.next(clock));
+  }
+
+  /**
+   * Places an order. Only one order of each user is in progress at a time.
+   * A customer who got no answer repeats the call with the same id, and gets the outcome of the first call.
+   */
+  async function checkout(id: string, cart: Cart) {
     await using held = await locks.lock(`user:${cart.user}`);
-    return await sagas.run({ ...cart, fence: held.fence }, { id });
+    try {
+      return await sagas.run({ ...cart, fence: held.fence }, { id });
+    } catch (error) {
+      // The first call started the saga with another fencing token.
+      if (isTroupeError(error, 'TROUPE_SAGA_ID_CONFLICT')) return await sagas.wait(id);
+      throw error;
+    }
   }
 
   const owned = resources.move();
-  const services = { config, inventory, entities, queue, catalog, mailServer, sagas };
-  return { checkout, ...services, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+  const services = { system, clock, config, inventory, entities, queue, catalog, sagas };
+  return { newOrderId, checkout, ...services, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }

@@ -22,6 +22,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   transaction: 250,
   'transaction-three-phase': 150,
   'examples/checkpoint/simulation.ts': 50,
+  // About 15 seconds, because each seed starts the whole shop.
+  'examples/shop/simulation.ts': 13,
 };
 
 /**

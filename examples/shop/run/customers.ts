@@ -20,7 +20,7 @@ export async function placeOrders(
   // The customers share one generator, so each cart is placed once.
   const customer = async (): Promise<void> => {
     for (const cart of carts) {
-      const { id, status, failure } = await shop.checkout(cart);
+      const { id, status, failure } = await shop.checkout(await shop.newOrderId(), cart);
       statuses.set(id, status);
       if (failure !== null) {
         const isExpected = failure.code === 'TROUPE_SAGA_STEP_REJECTED' || failure.code === 'TROUPE_REFUSED';
