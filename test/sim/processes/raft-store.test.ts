@@ -1,6 +1,10 @@
+import { createSystem } from 'troupe';
+import { nats } from 'troupe/nats';
+import { attach } from 'troupe/raft';
 import { defineProcessSimulation, RandomChooser, runProcesses } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
-import raftStore from './raft-store.fixture.ts';
+import { Store } from './definitions.fixture.ts';
+import raftStore, { main } from './raft-store.fixture.ts';
 
 describe('a Raft store on the disks of three processes', { timeout: 60_000 }, () => {
   it('keeps its acknowledged writes when each process is killed, and when all lose power', async () => {
@@ -42,6 +46,27 @@ describe('a Raft store on the disks of three processes', { timeout: 60_000 }, ()
     });
     const { violation } = await runProcesses(restarting, new RandomChooser(0));
     expect([violation, kinds]).toEqual([undefined, ['unavailable', 'invalid']]);
+  });
+
+  it('reports a member that was down during attach as unavailable', async () => {
+    let kind: unknown;
+    const client = ({ name }: { readonly name: string }) =>
+      createSystem({ cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process: name }) });
+    const attaching = defineProcessSimulation({
+      name: 'attaching',
+      processes: { a: main, b: main, c: main, client },
+      faults: false,
+      async run(world) {
+        await Promise.all(world.processes.map(world.whenUp));
+        await world.stop('a');
+        kind = await world.call('client', async (system) => {
+          const handle = await attach(system, { machine: Store });
+          return await handle.takeSnapshot('a').catch((error) => error.kind);
+        });
+      },
+    });
+    const { violation } = await runProcesses(attaching, new RandomChooser(0));
+    expect([violation, kind]).toEqual([undefined, 'unavailable']);
   });
 
   it('stays linearizable under random faults, and no run affects a later one', async () => {

@@ -68,6 +68,7 @@ export class RaftHandle<Command, Query, Result, Answer> extends GroupHandle<Raft
     this.parts = parts;
     this.members = new Members(lifetime.host, closing.signal);
     this.members.probesSlowLeader = parts.probesSlowLeader;
+    this.members.isClustered = lifetime.host.process !== undefined;
     this.admin = new AdminRequests(this.members);
     this.proposer = this.members.proposer(parts);
     this.roster = new Roster(parts, this.members);

@@ -16,7 +16,9 @@ export class Members extends RaftGroup {
   private readonly host: MembersHost;
   private readonly refs = new Map<NodeId, MemberRef>();
   /** The members in the last status. One that has been down since the handle opened has no ref. */
-  private configured: readonly NodeId[] = [];
+  private configured: readonly NodeId[] | undefined = undefined;
+  /** Whether members run in other processes. Without a status, a wrong name then looks like a member that is down. */
+  isClustered = false;
   /** Aborts when the handle closes, with TROUPE_RAFT_CLOSED as its reason. */
   private readonly closing: AbortSignal;
 
@@ -49,7 +51,7 @@ export class Members extends RaftGroup {
 
   delete(id: NodeId): void {
     this.refs.delete(id);
-    this.configured = this.configured.filter((each) => each !== id);
+    this.configured = this.configured?.filter((each) => each !== id);
     if (this.leader === id) this.setLeader(null);
   }
 
@@ -109,8 +111,8 @@ export class Members extends RaftGroup {
   }
 
   private unknown(id: NodeId): TroupeError {
-    if (this.configured.includes(id)) {
-      const message = `The member '${id}' has not been found. Start it, or retry when it is reachable.`;
+    if (this.configured?.includes(id) ?? this.isClustered) {
+      const message = `The member '${id}' has not been found. Check its name, start it, or retry when it is reachable.`;
       return new TroupeError('TROUPE_RAFT_MEMBER_UNKNOWN', message, { data: { id }, kind: 'unavailable' });
     }
     const message = `This handle knows no member '${id}'. It knows ${this.ids.join(', ')}. Use handle.join to start and add a new member.`;
