@@ -48,11 +48,14 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
   });
 }
 
-/** A start may fail while the broker or other processes are unreachable. The process is then started again. */
+/** A start may fail if the broker or other processes are unreachable, or if a thread crashes. It is then repeated. */
 function isExpected({ reason, error }: ProcessExit, { startErrors }: Run): boolean {
   if (reason !== 'failed') return reason !== 'completed';
   if (isTroupeError(error, 'TROUPE_CLUSTER_NAME_TAKEN')) return isKnownFailure('cluster-old-incarnation');
-  return isTroupeError(error) && startErrors.has(error) && ['unavailable', 'timeout'].includes(error.kind);
+  if (!isTroupeError(error) || !startErrors.has(error)) return false;
+  return (
+    ['unavailable', 'timeout'].includes(error.kind) || ['TROUPE_NODE_DOWN', 'TROUPE_ASK_LOST'].includes(error.code)
+  );
 }
 
 function promisesOf(workload: Workload): ProcessProperties<Run> {
