@@ -18,7 +18,7 @@ async function violatedBy(service: string, change: Change): Promise<string | und
         const value = key === 'call' ? call : Reflect.get(client, key);
         return typeof value === 'function' ? value.bind(client) : value;
       };
-      return workload.operate(new Proxy(client, { get }), history);
+      return workload.operate(new Proxy<typeof client>(client, { get }), history);
     },
   };
   const simulation = { ...stackOf([misled]), faults: false, safetyTicks: 0 } as const;
