@@ -9,6 +9,7 @@
  * @paper Zeller, Hildebrandt: Simplifying and isolating failure-inducing input (ddmin); MacIver, Donaldson: Test-case
  * reduction via test-case generation: insights from the Hypothesis reducer
  */
+import { DELAY } from '../choices/priority-chooser.ts';
 import { RecordingChooser } from '../choices/recording-chooser.ts';
 import { ReplayingChooser } from '../choices/replaying-chooser.ts';
 import type { Choice, Span } from '../choices/schedule.ts';
@@ -88,7 +89,7 @@ class Shrinker {
     await this.#resetChoices();
   }
 
-  /** Turns off kinds of fault, and then removes single faults and client actions. A run per choice would be too slow. */
+  /** Turns off kinds of fault, removes single faults and client actions, and moves faults earlier. A run per choice would be too slow. */
   async #coarsePass(): Promise<void> {
     for (const { label, value } of this.#kept.spans[0]?.choices ?? []) {
       if (value === 0 || !label.startsWith(SWARM) || this.#isSpent) continue;
@@ -97,6 +98,11 @@ class Shrinker {
     }
     for (const isKind of [isFault, isClientAction])
       await this.#change((span) => isKind(span) && this.#mayLeaveOut(span), skipped);
+    // Leaving out a call shifts the later ones away from the fault that they must meet. An earlier fault needs fewer calls.
+    for (let index = 0; index < this.#kept.resettable && !this.#isSpent; index++) {
+      const at = this.#kept.spans[index]?.choices.findIndex(({ label }) => label === `${DELAY}fault`) ?? -1;
+      if (at >= 0) await this.#resetChoice(index, at);
+    }
   }
 
   get #kept(): Candidate {
@@ -254,10 +260,10 @@ function sizeOf({ spans, resettable, outcome, violation }: Candidate): Size {
   return [violation.events - waiting, weight, lateness, waiting];
 }
 
-/** Counts faults, enabled kinds of fault and client actions. Events would mislead: a process that is down has none. */
-function coarseSizeOf({ spans }: Candidate): Size {
+/** Counts faults, enabled kinds of fault and client actions. Events only break ties: a process that is down has none. */
+function coarseSizeOf({ spans, violation }: Candidate): Size {
   const enabled = spans[0]?.choices.filter(({ label, value }) => value > 0 && label.startsWith(SWARM)) ?? [];
-  return [spans.filter(isFault).length, enabled.length, spans.filter(isClientAction).length, 0];
+  return [spans.filter(isFault).length, enabled.length, spans.filter(isClientAction).length, violation.events];
 }
 
 const isFault = (span: Span): boolean => span.origin === 'fault' && span.skipped !== true && span.label !== FAULT_DRAW;
