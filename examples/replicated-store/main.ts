@@ -32,9 +32,9 @@ await using folder = await mkdtempDisposable(join(tmpdir(), 'replicated-store-')
 const directory = folder.path;
 await bootstrap({ name: 'Store', nodes: names, directory });
 
-// A hung thread is terminated after two seconds. Logging is off because this program prints the faults.
+// A hung thread is terminated after five seconds. Logging is off because this program prints the faults.
 await using system = await createSystem({
-  nodes: names.map((name) => ({ name, hangTimeout: 2_000 })),
+  nodes: names.map((name) => ({ name, hangTimeout: 5_000 })),
   logLevel: 'fatal',
 });
 await using handle = await start(system, { machine: Store, nodes: names, storage: { directory } });
