@@ -11,7 +11,16 @@ export type { Entities } from './handle.ts';
 export type { NodeLoad } from './protocol.ts';
 export type { EntityAsk, EntityAskOptions, EntityRef } from './ref.ts';
 export { type AttachOptions, attach, type EntitiesOptions, type StartOptions, start, startEntities } from './start.ts';
-export type { DueEntity, EntityChange, EntityId, EntityStore } from './store/entity-store.ts';
+export type {
+  DueEntity,
+  EntityChange,
+  EntityId,
+  EntityStore,
+  Item as EntityItem,
+  ItemChange as EntityItemChange,
+  ItemId as EntityItemId,
+  ItemRange as EntityItemRange,
+} from './store/entity-store.ts';
 export { ENTITY_STORE_ERRORS } from './store/errors.ts';
 export { type EntityStoreOption, openStore as openEntityStore } from './store/open-store.ts';
 export type { PostgresStoreOptions } from './store/postgres-store.ts';

@@ -12,6 +12,7 @@ export type {
   KeyValueRefusal,
   KeyValueResult,
 } from './key-value/key-value-types.ts';
+export { OrderedKeys } from './key-value/ordered-keys.ts';
 export type { CommittedCommand, MachineCommand, MachineResult } from './machine-commands.ts';
 export { type MachineCopy, machineOf, type RunningMachine } from './machine-of.ts';
 export { answerCopy } from './plain/answer-copy.ts';

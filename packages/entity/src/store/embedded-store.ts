@@ -13,7 +13,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, lockTable } from '@troupe/service-kit';
 import type { Table, TableChange } from '@troupe/storage';
-import { type DueEntity, type EntityChange, type EntityId, type EntityStore, SHARDS } from './entity-store.ts';
+import { type DueEntity, type EntityChange, type EntityId, type OpenEntityStore, SHARDS } from './entity-store.ts';
 import { available } from './errors.ts';
 import { textBytes, textOf } from './text-bytes.ts';
 
@@ -45,7 +45,7 @@ interface Batch {
 export async function embeddedStore(
   host: ClientHost,
   storage: { readonly directory: string; readonly create?: boolean },
-): Promise<EntityStore> {
+): Promise<OpenEntityStore> {
   const { table, reopen, unlock } = await lockTable(host, {
     protocol: 'entity',
     group: 'entities',
@@ -55,7 +55,8 @@ export async function embeddedStore(
   return new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock);
 }
 
-class EmbeddedStore implements EntityStore {
+class EmbeddedStore implements OpenEntityStore {
+  readonly isExclusive = true;
   private readonly reopen: () => Promise<Table>;
   private readonly unlock: () => void;
   /** Undefined after a disk failure, until the next operation reopens the table. */

@@ -1,5 +1,7 @@
 /**
- * The interface between entities and their storage. A store keeps opaque records, and fences writers by shard.
+ * The interface between entities and their storage. A store keeps an opaque record for each entity, and fences writers by
+ * shard. It may also keep a collection for each entity: items with opaque values, ordered by the UTF-16 code units of
+ * their keys, as `<` orders strings.
  *
  * Every method rejects with TROUPE_ENTITY_STORE_UNAVAILABLE if the store cannot be reached. Calls may overlap, but the
  * caller must not have two saves of one entity in flight.
@@ -9,6 +11,16 @@
 export const SHARDS = 256;
 /** The most UTF-16 code units in an entity's key. The name of its type has at most 128. */
 export const KEY_LENGTH_MAX = 512;
+/** The most UTF-16 code units in an item's key. */
+export const ITEM_KEY_LENGTH_MAX = 512;
+/** The most bytes in an item's value. */
+export const ITEM_BYTES_MAX: number = 2 ** 20;
+/** The most that the `itemSize` of all items in one `EntityChange` may add up to. */
+export const CHANGE_ITEMS_BYTES_MAX: number = 2 ** 23;
+
+/** Returns an upper estimate of the bytes that an item takes in a message. */
+export const itemSize = (key: string, value: Uint8Array | undefined): number =>
+  32 + 3 * key.length + (value?.length ?? 0);
 
 /** Identifies an entity. Both parts may be any string within the length limits. */
 export interface EntityId {
@@ -18,16 +30,46 @@ export interface EntityId {
   readonly key: string;
 }
 
-/** A write of one entity's record. */
+/** An atomic write of one entity's record and items. */
 export interface EntityChange extends EntityId {
   /** The entity's shard. */
   readonly shard: number;
   /** The epoch that the writer got from `claim`. */
   readonly epoch: number;
-  /** The new record, or undefined to erase the entity. */
+  /** The new record, or undefined to erase the entity with its collection. `items` is then ignored. */
   readonly record: Uint8Array | undefined;
   /** When the entity's next reminder is due, as an integer number of milliseconds since the Unix epoch. */
   readonly dueAt: number | undefined;
+  /** Whether to empty the collection before `items` are written. The save must not take longer for a large one. */
+  readonly clearItems?: boolean | undefined;
+  /** The items to put, or to delete if the value is undefined. Each key occurs at most once. */
+  readonly items?: readonly ItemChange[] | undefined;
+}
+
+/** A write of one item. An undefined value deletes it. */
+export type ItemChange = readonly [key: string, value: Uint8Array | undefined];
+
+/** An item of an entity's collection. */
+export type Item = readonly [key: string, value: Uint8Array];
+
+/** Identifies an item. */
+export interface ItemId extends EntityId {
+  /** The item's key. */
+  readonly item: string;
+}
+
+/** Selects a page of one entity's collection. The bounds mean the same in both directions. */
+export interface ItemRange extends EntityId {
+  /** The lower bound, inclusive. It may be one code unit longer than a key. */
+  readonly start?: string | undefined;
+  /** The upper bound, exclusive. It may be one code unit longer than a key. */
+  readonly end?: string | undefined;
+  /** Whether the page begins with the greatest key. */
+  readonly reverse?: boolean | undefined;
+  /** The most items, at least 1. */
+  readonly limit: number;
+  /** The page ends with the item at which the lengths of its values add up to this number or more. */
+  readonly bytes: number;
 }
 
 /** An entity that has a reminder. */
@@ -58,6 +100,36 @@ export interface EntityStore {
   due(shards: readonly number[], until: number, limit: number): Promise<readonly DueEntity[]>;
   /** Resolves with up to `limit` keys of a type that sort after `after`, in the order of their UTF-16 code units. */
   keys(type: string, after: string | undefined, limit: number): Promise<readonly string[]>;
+  /**
+   * Resolves with the values of items in the same order, with undefined for an item that does not exist. A store has both
+   * `loadItems` and `listItems`, or neither. If it has neither, no change has `items` or `clearItems`.
+   */
+  loadItems?(ids: readonly ItemId[]): Promise<readonly (Uint8Array | undefined)[]>;
+  /**
+   * Resolves with a page of a collection, as it was at one moment during the call. A page that reaches neither `limit`
+   * nor `bytes` is the last.
+   */
+  listItems?(range: ItemRange): Promise<readonly Item[]>;
   /** Releases the store's connections and files. */
   close(): Promise<void>;
+}
+
+/** A store that `openStore` has opened. */
+export interface OpenEntityStore extends EntityStore {
+  /**
+   * Whether no other system can claim shards while this store is open. Otherwise a reply that saves nothing must wait
+   * until `epochs` has confirmed its shard's epoch.
+   */
+  readonly isExclusive: boolean;
+}
+
+/** Takes items until they reach the `limit` or the `bytes` of a range. */
+export function pageOf(items: Iterable<Item>, { limit, bytes }: Pick<ItemRange, 'limit' | 'bytes'>): Item[] {
+  const page: Item[] = [];
+  let size = 0;
+  for (const item of items) {
+    size += item[1].length;
+    if (page.push(item) >= limit || size >= bytes) break;
+  }
+  return page;
 }

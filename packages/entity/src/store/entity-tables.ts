@@ -1,6 +1,17 @@
 /** The contents of an entity store in memory. The memory store holds one, and the Raft store replicates one. */
 
-import { type DueEntity, type EntityChange, type EntityId, SHARDS } from './entity-store.ts';
+import { DueIndex } from './due-index.ts';
+import {
+  type DueEntity,
+  type EntityChange,
+  type EntityId,
+  type Item,
+  type ItemId,
+  type ItemRange,
+  pageOf,
+  SHARDS,
+} from './entity-store.ts';
+import { entriesBetween, setOrdered } from './ordered-map.ts';
 
 export interface Row {
   readonly shard: number;
@@ -14,18 +25,19 @@ export interface EntityData {
   readonly epochs: number[];
   /** The rows, by type and then by key. */
   readonly types: Map<string, Map<string, Row>>;
+  /** The collections that are not empty, by `type/key`. Absent until an item is written. */
+  collections?: Map<string, Map<string, Uint8Array>>;
 }
 
 export class EntityTables {
   readonly data: EntityData;
-  /** The entities that have a reminder. */
-  private readonly reminded = new Map<Row, DueEntity>();
-  /** The sorted keys of each type, cached until a key is added or removed. */
-  private readonly sorted = new Map<string, readonly string[]>();
+  private readonly reminded = new DueIndex();
 
   constructor(data: EntityData = { epochs: new Array(SHARDS).fill(0), types: new Map() }) {
     this.data = data;
-    for (const [type, rows] of data.types) for (const [key, row] of rows) this.index({ type, key }, row);
+    for (const [type, rows] of data.types)
+      for (const [key, { shard, dueAt }] of rows)
+        if (dueAt !== undefined) this.reminded.add(shard, { type, key, dueAt });
   }
 
   claim(shards: readonly number[]): number[] {
@@ -50,41 +62,49 @@ export class EntityTables {
   }
 
   due(shards: readonly number[], until: number, limit: number): DueEntity[] {
-    const wanted = new Set(shards);
-    const due: DueEntity[] = [];
-    for (const [{ shard }, entity] of this.reminded) if (entity.dueAt <= until && wanted.has(shard)) due.push(entity);
-    return due.sort((a, b) => a.dueAt - b.dueAt).slice(0, limit);
+    return this.reminded.due(shards, until, limit);
   }
 
   keys(type: string, after: string | undefined, limit: number): string[] {
-    const rows = this.data.types.get(type);
-    if (rows === undefined) return [];
-    const keys = this.sorted.get(type) ?? [...rows.keys()].sort();
-    this.sorted.set(type, keys);
-    let start = 0;
-    for (let end = keys.length; after !== undefined && start < end; ) {
-      const middle = (start + end) >>> 1;
-      if ((keys[middle] as string) <= after) start = middle + 1;
-      else end = middle;
-    }
-    return keys.slice(start, start + limit);
+    const rows = entriesBetween(this.data.types.get(type), after === undefined ? '' : `${after}\0`);
+    return Array.from(rows.take(limit), ([key]) => key);
   }
 
-  private write({ type, key, shard, record, dueAt }: EntityChange): void {
+  loadItems(ids: readonly ItemId[]): (Uint8Array | undefined)[] {
+    return ids.map((id) => this.data.collections?.get(nameOf(id))?.get(id.item));
+  }
+
+  listItems(range: ItemRange): Item[] {
+    const items = this.data.collections?.get(nameOf(range));
+    return pageOf(entriesBetween(items, range.start, range.end, range.reverse), range);
+  }
+
+  private write(change: EntityChange): void {
+    const { type, key, shard, record, dueAt } = change;
     const { types } = this.data;
     const rows = types.get(type) ?? new Map<string, Row>();
     types.set(type, rows);
     const old = rows.get(key);
-    if (old !== undefined) this.reminded.delete(old);
-    if ((old === undefined) !== (record === undefined)) this.sorted.delete(type);
-    if (record === undefined) return void rows.delete(key);
+    const newDueAt = record === undefined ? undefined : dueAt;
+    if (old?.dueAt !== newDueAt || old?.shard !== shard) {
+      if (old?.dueAt !== undefined) this.reminded.delete(old.shard, { type, key, dueAt: old.dueAt });
+      if (newDueAt !== undefined) this.reminded.add(shard, { type, key, dueAt: newDueAt });
+    }
     // Copy the record, because it may be a view of a much larger buffer.
-    const row = { shard, record: new Uint8Array(record), dueAt };
-    rows.set(key, row);
-    this.index({ type, key }, row);
+    setOrdered(rows, key, record && { shard, record: new Uint8Array(record), dueAt });
+    if (record === undefined || change.clearItems) this.data.collections?.delete(nameOf(change));
+    if (record !== undefined && change.items?.length) this.writeItems(change);
   }
 
-  private index({ type, key }: EntityId, row: Row): void {
-    if (row.dueAt !== undefined) this.reminded.set(row, { type, key, dueAt: row.dueAt });
+  private writeItems(change: EntityChange): void {
+    const collections = (this.data.collections ??= new Map());
+    const name = nameOf(change);
+    const items = collections.get(name) ?? new Map<string, Uint8Array>();
+    for (const [key, value] of change.items ?? []) setOrdered(items, key, value && new Uint8Array(value));
+    if (items.size === 0) collections.delete(name);
+    else collections.set(name, items);
   }
 }
+
+/** The name of a type has no slash. */
+const nameOf = ({ type, key }: EntityId): string => `${type}/${key}`;

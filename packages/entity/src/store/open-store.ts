@@ -3,7 +3,7 @@
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { checkStorage, clientHost, PLACEMENT_OPTIONS } from '@troupe/service-kit';
 import { embeddedStore } from './embedded-store.ts';
-import type { EntityStore } from './entity-store.ts';
+import type { EntityStore, OpenEntityStore } from './entity-store.ts';
 import { available } from './errors.ts';
 import { memoryStore } from './memory-store.ts';
 import { type PostgresStoreOptions, postgresStore } from './postgres-store.ts';
@@ -18,6 +18,8 @@ export type EntityStoreOption =
   | EntityStore;
 
 export const NAME_DEFAULT = 'entities';
+const METHODS = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'close'] as const;
+const ITEM_METHODS = ['loadItems', 'listItems'] as const;
 const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntityStore";
 
 /**
@@ -25,7 +27,7 @@ const EXPECTED = "'memory', { directory }, { raft }, { postgres } or an EntitySt
  *
  * @throws TROUPE_OPTION_INVALID, and the errors of the backend
  */
-export async function openStore(system: System, option: EntityStoreOption): Promise<EntityStore> {
+export async function openStore(system: System, option: EntityStoreOption): Promise<OpenEntityStore> {
   if (option === 'memory') return memoryStore();
   if (typeof option === 'object' && option !== null && 'claim' in option) return customStore(option);
   if (typeof option !== 'object' || option === null) throw optionInvalid('the entity store', EXPECTED, option);
@@ -43,13 +45,16 @@ export async function openStore(system: System, option: EntityStoreOption): Prom
   return await postgresStore(option.postgres);
 }
 
-/** Wraps the application's own store, so that all its failures reach callers as TROUPE_ENTITY_STORE_UNAVAILABLE. */
-function customStore(store: EntityStore): EntityStore {
-  const names = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'close'] as const;
-  const methods = names.map((name) => {
+/**
+ * Wraps the application's own store, so that all its failures reach callers as TROUPE_ENTITY_STORE_UNAVAILABLE. It is
+ * never exclusive, because the application may pass the same object to another system.
+ */
+function customStore(store: EntityStore): OpenEntityStore {
+  const hasItems = store.loadItems !== undefined || store.listItems !== undefined;
+  const methods = [...METHODS, ...(hasItems ? ITEM_METHODS : [])].map((name) => {
     if (typeof store[name] !== 'function')
       throw optionInvalid(`${name} of the entity store`, 'a function', store[name]);
-    return [name, (...args: unknown[]) => available('custom', () => Reflect.apply(store[name], store, args))];
+    return [name, (...args: unknown[]) => available('custom', () => Reflect.apply(store[name] as never, store, args))];
   });
-  return Object.fromEntries(methods);
+  return { ...Object.fromEntries(methods), isExclusive: false };
 }

@@ -8,7 +8,7 @@
 
 import { optionInvalid } from '@troupe/actors';
 import type { Pool } from 'pg';
-import { type EntityStore, SHARDS } from './entity-store.ts';
+import { type OpenEntityStore, SHARDS } from './entity-store.ts';
 import { available, storeError } from './errors.ts';
 import { textBytes, textOf } from './text-bytes.ts';
 
@@ -28,7 +28,7 @@ const POOL_DEFAULTS = { max: 4, connectionTimeoutMillis: 5_000, query_timeout: 5
 export async function postgresStore({
   table = 'troupe_entities',
   ...pooling
-}: PostgresStoreOptions): Promise<EntityStore> {
+}: PostgresStoreOptions): Promise<OpenEntityStore> {
   if (typeof table !== 'string' || !/^[a-z_][a-z0-9_]{0,47}$/.test(table))
     throw optionInvalid(
       'the table of the PostgreSQL store',
@@ -56,6 +56,7 @@ export async function postgresStore({
     return shards.map((shard) => byShard.get(shard) as number);
   };
   return {
+    isExclusive: false,
     claim: (shards) => epochs('claim', shards),
     epochs: (shards) => epochs('epochs', shards),
     async load(ids) {

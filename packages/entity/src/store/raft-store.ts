@@ -4,7 +4,7 @@ import type { System } from '@troupe/actors';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
 import { createdOnFirstUse, type PlacementOptions, pickPlacement, type StorageOption } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
-import type { DueEntity, EntityChange, EntityId, EntityStore } from './entity-store.ts';
+import type { DueEntity, EntityChange, EntityId, OpenEntityStore } from './entity-store.ts';
 import { type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
 
@@ -67,7 +67,7 @@ export const EntityMachine: RaftDefinition<Command, Query, readonly number[], An
 export async function raftStore(
   system: System,
   options: RaftStoreOptions & { readonly cluster: string },
-): Promise<EntityStore> {
+): Promise<OpenEntityStore> {
   const { storage, cluster } = options;
   const group = await start(system, {
     machine: EntityMachine,
@@ -78,6 +78,7 @@ export async function raftStore(
   const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));
   return {
+    isExclusive: system.cluster === undefined,
     claim: (shards) => propose({ kind: 'claim', shards }),
     epochs: (shards) => read<readonly number[]>({ kind: 'epochs', shards }),
     async load(ids) {

@@ -7,6 +7,7 @@ import { compareIds } from '@troupe/protocol';
 /** A block with more keys is split in two. */
 export const BLOCK_MAX = 512;
 
+/** A sorted set of strings. */
 export class OrderedKeys {
   /** Each block is sorted and non-empty, and its keys precede those of the next. */
   private readonly blocks: string[][] = [];
@@ -26,6 +27,7 @@ export class OrderedKeys {
     else this.owned(last).push(key);
   }
 
+  /** Adds a key, unless it is in the set. */
   add(key: string): void {
     const at = Math.max(0, this.blockOf(key));
     const block = this.blocks[at];
@@ -40,6 +42,7 @@ export class OrderedKeys {
     if (own.length > BLOCK_MAX) this.blocks.splice(at + 1, 0, own.splice(BLOCK_MAX / 2));
   }
 
+  /** Removes a key, if it is in the set. */
   delete(key: string): void {
     const at = this.blockOf(key);
     const block = this.blocks[at];
@@ -56,6 +59,15 @@ export class OrderedKeys {
     for (let at = Math.max(0, this.blockOf(from)); at < this.blocks.length; at++) {
       const block = this.blocks[at] as string[];
       for (let place = placeOf(block, from); place < block.length; place++) yield block[place] as string;
+    }
+  }
+
+  /** Yields the keys less than `end`, or all keys, in descending order. */
+  *before(end: string | undefined): Generator<string, void> {
+    for (let at = end === undefined ? this.blocks.length - 1 : this.blockOf(end); at >= 0; at--) {
+      const block = this.blocks[at] as string[];
+      for (let index = end === undefined ? block.length : placeOf(block, end); index-- > 0; )
+        yield block[index] as string;
     }
   }
 
