@@ -28,3 +28,6 @@ export {
   withSessions,
 } from './sessions/sessions.ts';
 export type { Applying, LogIndex, StateMachine } from './state-machine.ts';
+export { type Assembly, acceptChunk, assembledBytes, chunkAt, createAssembly, manifestOf } from './transfer/chunks.ts';
+export { activePositions, compactionPoint, keptSnapshot, type Receiver, type Receivers } from './transfer/retention.ts';
+export { type Retransmission, startRetransmission, takeRetransmission } from './transfer/retransmission.ts';

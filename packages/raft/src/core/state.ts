@@ -1,8 +1,8 @@
 /** A member's state, and the shape of the core. System snapshots store these field names. */
 import type { Effects, NodeId, RequestId, Shape, Ticks } from '@troupe/protocol';
+import type { Assembly } from '@troupe/state-machine';
 import type { Configuration, LogIndex, LogPosition, LogSnapshot, Term } from './log/entry.ts';
 import type { Log } from './log/log.ts';
-import type { Assembly } from './log/snapshot-assembly.ts';
 import type { RaftCommand, RaftResult } from './machine/machine.ts';
 import type { Configurations } from './membership/configurations.ts';
 import type { RaftMessage } from './messages/messages.ts';

@@ -169,3 +169,15 @@ describe('plain data as bytes', () => {
     );
   });
 });
+
+it('gives every NaN one encoding, and still reads the others', () => {
+  const doubles = [0x7ff8000000000000n, 0xfff8000000000000n, 0x7ff8000000000123n].map(
+    (bits) => new Float64Array(BigUint64Array.of(bits, 1n).buffer),
+  );
+  const singles = [0x7fc00000, 0xffc00000, 0x7fc00123].map((bits) => new Float32Array(Uint32Array.of(1, bits).buffer));
+  for (const values of [doubles.map((array) => array[0]), doubles, singles]) {
+    expect(new Set(values.map((value) => plainToBytes(value).join())).size).toBe(1);
+    expect(plainFromBytes(plainToBytes(values[1]))).toEqual(values[0]);
+  }
+  expect(plainFromBytes(Uint8Array.of(6, 0xff, 0xf8, 0, 0, 0, 0, 0, 0))).toBeNaN();
+});

@@ -33,6 +33,9 @@ const Tag = {
 
 /** Leaves room for the levels that a snapshot adds around the deepest value that `plainSize` accepts. */
 const DEPTH_MAX = PLAIN_DEPTH_MAX + 16;
+/** The sign and payload of a computed NaN depend on the processor and the compiler, so every NaN is written as these. */
+const NAN_64 = 0x7ff8_0000_0000_0000n;
+const NAN_32 = 0x7fc0_0000;
 const FIRST_BYTES = 1_024;
 /** How many code units are converted to a string in one call. */
 const UNITS_AT_ONCE = 4_096;
@@ -129,7 +132,8 @@ export class PlainWriter {
     if (!Number.isSafeInteger(value) || Object.is(value, -0)) {
       this.byte(Tag.Double);
       this.room(8);
-      this.view.setFloat64(this.position, value);
+      if (Number.isNaN(value)) this.view.setBigUint64(this.position, NAN_64);
+      else this.view.setFloat64(this.position, value);
       this.position += 8;
     } else if (value >= 0) {
       this.byte(Tag.Natural);
@@ -176,7 +180,8 @@ export class PlainWriter {
     if (index < 0) throw notPlain(`a ${value.constructor.name}`);
     this.byte(Tag.View);
     this.byte(index);
-    this.binary(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+    const { buffer, byteOffset, byteLength } = withCanonicalNaN(value);
+    this.binary(new Uint8Array(buffer, byteOffset, byteLength));
   }
 
   private binary(bytes: Uint8Array): void {
@@ -241,6 +246,14 @@ export class PlainWriter {
     this.bytes = bytes;
     this.view = new DataView(bytes.buffer);
   }
+}
+
+function withCanonicalNaN(view: ArrayBufferView): ArrayBufferView {
+  if (view instanceof Float64Array && view.includes(Number.NaN))
+    return new BigUint64Array(view.slice().buffer).map((bits, at) => (Number.isNaN(view[at]) ? NAN_64 : bits));
+  if (view instanceof Float32Array && view.includes(Number.NaN))
+    return new Uint32Array(view.slice().buffer).map((bits, at) => (Number.isNaN(view[at]) ? NAN_32 : bits));
+  return view;
 }
 
 export class PlainReader {

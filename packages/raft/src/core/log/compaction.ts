@@ -9,6 +9,7 @@
  * @paper Raft §7
  */
 import { assert, assertDefined, type RequestId } from '@troupe/protocol';
+import { compactionPoint } from '@troupe/state-machine';
 import { configurationAt } from '../membership/configurations.ts';
 import { configurationOf, isBlind } from '../membership/member-roles.ts';
 import { RAFT_NUMBERS_MAX } from '../messages/message-check.ts';
@@ -126,14 +127,13 @@ function nextBase({ state, rules }: Step, index: LogIndex, snapshotSize: number)
   const usual = retainedAfter(log, index, retainedEntries, retainedBytes);
   const bytesMax =
     retainedBytes + 2 * (snapshotBytes || RAFT_DEFAULTS.snapshotBytes) + window.messagesMax * snapshotSize;
-  let base = usual;
+  const positions: LogIndex[] = [];
   for (const peer of state.leadership?.peers ?? []) {
     const needed = peer.snapshot?.lastIncludedIndex ?? peer.matchIndex;
     if (needed >= usual && peer.state === 'replicate') peer.isCatchingUp = false;
-    if (needed >= base || !rules.retainsEntriesFor(peer)) continue;
-    if (retainedAfter(log, index, index - needed, bytesMax) === needed) base = needed;
+    if (rules.retainsEntriesFor(peer)) positions.push(needed);
   }
-  return base;
+  return compactionPoint(usual, positions, (needed) => retainedAfter(log, index, index - needed, bytesMax) === needed);
 }
 
 /** Gives up a log snapshot that could not be written. The log is intact, and another snapshot is taken later. */

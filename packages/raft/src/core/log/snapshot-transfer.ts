@@ -5,6 +5,7 @@
  * @paper Raft §7, figure 13; Ongaro's thesis §5.2
  */
 import type { NodeId } from '@troupe/protocol';
+import { acceptChunk, assembledBytes, chunkAt, createAssembly } from '@troupe/state-machine';
 import { configurationAt } from '../membership/configurations.ts';
 import { isRemoved } from '../membership/member-roles.ts';
 import type { InstallSnapshot, InstallSnapshotReply } from '../messages/messages.ts';
@@ -13,7 +14,6 @@ import type { IncomingSnapshot, Step } from '../state.ts';
 import { sendWhenDurable, writeSnapshot } from '../storage/persistence.ts';
 import type { LogIndex, LogSnapshot } from './entry.ts';
 import { restartAt, termAt } from './log.ts';
-import { addChunk, createAssembly } from './snapshot-assembly.ts';
 
 const NOTHING = new Uint8Array(0);
 
@@ -36,7 +36,7 @@ export function sendChunk(step: Step, peer: Progress): void {
     configuration,
     size: all.length,
     offset,
-    data: all.slice(offset, offset + state.settings.snapshotChunkBytes),
+    data: chunkAt(all, offset, state.settings.snapshotChunkBytes),
   });
 }
 
@@ -83,7 +83,7 @@ export function onInstallSnapshot(step: Step, from: NodeId, message: InstallSnap
     return 'more';
   }
   volatile.incoming = null;
-  install(step, message, incoming.whole ?? NOTHING);
+  install(step, message, assembledBytes(incoming));
   return 'installed';
 }
 
@@ -98,7 +98,7 @@ function receive({ state }: Step, message: InstallSnapshot): IncomingSnapshot {
     known.size === size;
   const incoming = isSame ? known : { lastIncludedIndex, lastIncludedTerm, ...createAssembly(size) };
   volatile.incoming = incoming;
-  if (offset === incoming.received && data.length > 0) addChunk(incoming, data);
+  acceptChunk(incoming, offset, data);
   return incoming;
 }
 
