@@ -1,5 +1,6 @@
 /** The contents of an entity store in memory. The memory store holds one, and the Raft store replicates one. */
 
+import { RULES } from '../rules.ts';
 import { DueIndex } from './due-index.ts';
 import {
   type DueEntity,
@@ -56,7 +57,7 @@ export class EntityTables {
   save(changes: readonly EntityChange[]): number[] {
     const fenced: number[] = [];
     for (const [index, change] of changes.entries())
-      if (change.epoch === this.data.epochs[change.shard]) this.write(change);
+      if (RULES.acceptsEpoch(change.epoch, this.data.epochs[change.shard] as number)) this.write(change);
       else fenced.push(index);
     return fenced;
   }
@@ -92,7 +93,7 @@ export class EntityTables {
     }
     // Copy the record, because it may be a view of a much larger buffer.
     setOrdered(rows, key, record && { shard, record: new Uint8Array(record), dueAt });
-    if (record === undefined || change.clearItems) this.data.collections?.delete(nameOf(change));
+    if (RULES.clearsItems(change)) this.data.collections?.delete(nameOf(change));
     if (record !== undefined && change.items?.length) this.writeItems(change);
   }
 

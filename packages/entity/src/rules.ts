@@ -1,0 +1,31 @@
+/** The decisions on which the guarantees of entities rest. Each injected bug of the simulation replaces one. */
+
+export interface Rules {
+  /** Whether a store accepts a change that was made under `epoch`. */
+  acceptsEpoch(epoch: number, latest: number): boolean;
+  /** The key under which a store keeps an entity. Different keys must stay different. */
+  storedKey(key: string): string;
+  /** Whether a store empties an entity's collection before it writes a change. */
+  clearsItems(change: { readonly record: unknown; readonly clearItems?: boolean | undefined }): boolean;
+  /** Whether the replies and sends of a handler must wait for the store. */
+  holdsOutput(isUnsaved: boolean): boolean;
+  /** Whether a reply that saves nothing must wait until the store has confirmed its shard's epoch. */
+  confirmsEpoch(isExclusive: boolean): boolean;
+  /** Whether a node gives up a shard after a save has failed. The save may or may not commit. */
+  losesShardAfterFailedSave(): boolean;
+  /** The wall-clock time by which the reminders of a shard must be read from the store, after a claim. */
+  scanAfterClaim(): number;
+  /** Whether a reliable message has been applied, given the last sequence number that was applied from its sender. */
+  isDuplicate(sequence: number, last: number): boolean;
+}
+
+export const RULES: Rules = {
+  acceptsEpoch: (epoch, latest) => epoch === latest,
+  storedKey: (key) => key,
+  clearsItems: ({ record, clearItems }) => record === undefined || clearItems === true,
+  holdsOutput: (isUnsaved) => isUnsaved,
+  confirmsEpoch: (isExclusive) => !isExclusive,
+  losesShardAfterFailedSave: () => true,
+  scanAfterClaim: () => 0,
+  isDuplicate: (sequence, last) => sequence <= last,
+};
