@@ -4,10 +4,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { clusterError } from '../errors.ts';
+import { freePorts } from './free-ports.ts';
 import { type LoopbackProxy, startProxy } from './proxy.ts';
 
 /** Options of `startNats`. */
@@ -101,7 +101,7 @@ export async function startNats(options: NatsBrokerOptions = {}): Promise<NatsBr
   const directory = cleanup.adopt(await mkdtemp(join(tmpdir(), 'troupe-nats-')), (path) =>
     rm(path, { recursive: true, force: true, maxRetries: 3 }),
   );
-  const ports = await freePorts(2 * count);
+  const ports = await freePorts(2 * count + 1);
   const routes: { readonly from: number; readonly to: number; readonly url: string; proxy?: LoopbackProxy }[] = [];
   for (let from = 0; from < count; from++)
     for (let to = 0; to < count; to++) {
@@ -114,7 +114,7 @@ export async function startNats(options: NatsBrokerOptions = {}): Promise<NatsBr
   for (let index = 0; index < count; index++) {
     const urls = routes.filter(({ from }) => from === index).map(({ url }) => `"nats://${url}"`);
     // Servers would bypass the proxies through the addresses that they advertise, so they advertise an unused port.
-    const advertise = proxyRoutes ? `advertise: "127.0.0.1:${(await freePorts(1))[0]}",` : '';
+    const advertise = proxyRoutes ? `advertise: "127.0.0.1:${ports.at(-1)}",` : '';
     const lines = [
       `server_name: s${index + 1}`,
       `listen: "127.0.0.1:${ports[index]}"`,
@@ -131,6 +131,8 @@ export async function startNats(options: NatsBrokerOptions = {}): Promise<NatsBr
     servers.push(cleanup.adopt(server, () => server.kill()));
   }
   await Promise.all(servers.map((server) => server.restart()));
+  // A server reports that it is ready before it binds its route port, and two of three can elect a leader.
+  if (count > 1) await Promise.all(servers.map((server) => server.logs('Listening for route connections')));
   if (count > 1 && jetStream) await Promise.any(servers.map((server) => server.logs('cluster metadata leader')));
   const running = cleanup.move();
   return { urls: servers.map(({ url }) => url), servers, [Symbol.asyncDispose]: () => running.disposeAsync() };
@@ -200,13 +202,4 @@ class Server implements NatsServer {
   heal(): void {
     for (const proxy of this.proxies) proxy.heal();
   }
-}
-
-/** Keeps all ports open until the last is found, so that they are distinct. */
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }
