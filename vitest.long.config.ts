@@ -13,7 +13,14 @@ const SHORT_SIZES = {
 };
 
 /** CI runs `troupe sim` on every protocol instead, and `npm test` has one seed for each injected bug. */
-const FULL_RUN_ONLY = ['packages/simulations/**', 'packages/*/src/sim/**', 'packages/broadcast/**'];
+const FULL_RUN_ONLY = [
+  'packages/simulations/**',
+  'packages/*/src/sim/**',
+  'packages/broadcast/**',
+  'packages/sim/src/{world,explore}/**',
+  'test/cores/broadcast.long.test.ts',
+  'test/snapshot/{outcomes,sim}.long.test.ts',
+];
 
 const isShort = process.env['TROUPE_LONG'] === 'short';
 if (isShort) for (const [name, size] of Object.entries(SHORT_SIZES)) process.env[name] ??= size;

@@ -1,11 +1,17 @@
 import { spawn } from 'node:child_process';
+import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { ROOT } from './workspace.ts';
 
 const BIN = join(ROOT, 'node_modules', '.bin');
 
+/** Node.js caches modules here with their types stripped, which more than halves the time to start a program. */
+export const COMPILE_CACHE = {
+  NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache'),
+};
+
 /** An environment whose PATH starts with the workspace's tools, including its Node.js. */
-export const TOOL_ENV = { ...process.env, PATH: `${BIN}${delimiter}${process.env['PATH'] ?? ''}` };
+export const TOOL_ENV = { ...process.env, ...COMPILE_CACHE, PATH: `${BIN}${delimiter}${process.env['PATH'] ?? ''}` };
 
 /** Runs a workspace tool with inherited output, and returns whether it succeeded. */
 export function runTool([program, ...args]: readonly [string, ...string[]], cwd: string = ROOT): Promise<boolean> {

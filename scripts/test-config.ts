@@ -2,6 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
+import { COMPILE_CACHE } from './run-tool.ts';
 
 /** Packages without process-wide state outside `service/` and `sim/`. Their test files share a process, which saves a start and the imports per file. */
 const STATELESS = new Set([
@@ -49,6 +50,8 @@ export function testConfig(files: string, exclude: readonly string[]): ViteUserC
     process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
     console.error(`To repeat the property tests, set TROUPE_PROPERTY_SEED=${process.env['TROUPE_PROPERTY_SEED']}`);
   }
+  // The test processes inherit it, and so do the programs that they start.
+  Object.assign(process.env, COMPILE_CACHE);
   const project = (
     name: string,
     folder: string,

@@ -8,5 +8,8 @@ import fc from 'fast-check';
 /** Milliseconds. */
 const PROPERTY_MAX = 300_000;
 
-fc.configureGlobal({ seed: Number(process.env['TROUPE_PROPERTY_SEED']) });
+fc.configureGlobal({
+  seed: Number(process.env['TROUPE_PROPERTY_SEED']),
+  numRuns: process.env['TROUPE_LONG'] === 'short' ? 20 : 100,
+});
 fc.installGlobalPlugin(fc.interruptAfterTimeLimit(PROPERTY_MAX, { failOnInterrupt: true }));

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ROOT } from '../workspace.ts';
 import { describeFailures } from './failure.ts';
-import { runStep } from './step.ts';
-import { listSteps, REPORTS } from './steps.ts';
+import { runStep, type Step } from './step.ts';
+import { listPhases, REPORTS } from './steps.ts';
 
 const { values } = parseArgs({
   options: {
@@ -25,20 +25,32 @@ const skipped: string[] = [];
 /** CI kills a run after 90 minutes and loses its results, so stop before that. */
 const RUN_SECONDS = 87 * 60 - Number(values.elapsed);
 
-const steps = listSteps();
+const phases = listPhases();
 // Remove the reports of an earlier run, so that they are not counted again.
 rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
 mkdirSync(join(ROOT, REPORTS), { recursive: true });
-for (const step of steps) {
+for (const sequences of phases)
+  await Promise.all(
+    sequences.map(async (steps) => {
+      for (const step of steps) await run(step, sequences.length > 1);
+    }),
+  );
+
+/** @param isBuffered Whether to print the step's output when it ends, so that it does not mix with another's. */
+async function run(step: Step, isBuffered: boolean): Promise<void> {
   const secondsLeft = Math.max(0, Math.floor(RUN_SECONDS - performance.now() / 1_000));
-  const tally = await runStep({ ...step, timeoutSeconds: Math.min(step.timeoutSeconds, secondsLeft) });
+  const limited = { ...step, timeoutSeconds: Math.min(step.timeoutSeconds, secondsLeft) };
+  const output: string[] = [];
+  const tally = await runStep(limited, isBuffered ? (text) => void output.push(text) : undefined);
+  process.stdout.write(output.join(''));
   passed += tally.passed;
   failed += tally.failures.length;
   skipped.push(...(tally.skipped ?? []));
-  if (tally.failures.length === 0) continue;
+  if (tally.failures.length === 0) return;
   failedSteps.push(step.name);
   failures.push(describeFailures(step.name, tally.failures));
 }
+
 if (skipped.length > 0) console.log(`\nSkipped:\n    ${skipped.join('\n    ')}`);
 // Print failures last, because a long log is often truncated to its end.
 for (const failure of failures) console.log(`\n${failure}`);

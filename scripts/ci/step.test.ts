@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { runStep, type Step, tallyOf } from './step.ts';
-import { countTests, listedSteps, listSteps } from './steps.ts';
+import { countTests, listedSteps, listPhases } from './steps.ts';
 
 const run = (program: string, step: Partial<Step> = {}) =>
   runStep({ name: 'a step', command: ['node', '-e', program], timeoutSeconds: 60, ...step }, () => {});
@@ -61,7 +61,7 @@ describe('a step of CI', () => {
 
 describe('the steps of CI', () => {
   it('are every check, the tests, the packages, and every benchmark suite', () => {
-    const steps = listSteps();
+    const steps = listPhases().flat(2);
     const names = steps.map((step) => step.name);
     // A time limit would make the seeds that run depend on the machine.
     expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);

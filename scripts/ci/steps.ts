@@ -13,10 +13,19 @@ export const REPORTS = 'dist/ci';
 
 const NOTHING: Tally = { passed: 0, failures: [] };
 
-export function listSteps(): Step[] {
-  const tests = [testStep('tests', ['test']), testStep('long tests', ['run', 'test:long'], { TROUPE_LONG: 'short' })];
-  const packaging = [buildStep(), testStep('toolchains', ['run', 'test:toolchains'])];
-  return [...checkSteps(), ...tests, ...packaging, ...exampleSteps(), ...simulationSteps(), ...benchmarkSteps()];
+const SHORT = { TROUPE_LONG: 'short' };
+
+/** Sequences of steps that run side by side. */
+export type Phase = readonly (readonly Step[])[];
+
+/**
+ * Returns the phases in order. The checks, the packaging and the simulations do not depend on real time, and mostly
+ * use one CPU core each, so they share a phase. Every other step has the machine to itself.
+ */
+export function listPhases(): Phase[] {
+  const packaging = [...checkSteps(), buildStep(), toolchainStep()];
+  const tests = [testStep('tests', ['test']), testStep('long tests', ['run', 'test:long'], SHORT)];
+  return [[packaging, simulationSteps()], [[...tests, ...exampleSteps(), ...benchmarkSteps()]]];
 }
 
 function checkSteps(): Step[] {
@@ -24,7 +33,7 @@ function checkSteps(): Step[] {
   return names.map((name) => ({
     name: `verify: ${name}`,
     command: ['node', 'scripts/verify.ts', name],
-    timeoutSeconds: 120,
+    timeoutSeconds: 300,
   }));
 }
 
@@ -47,6 +56,13 @@ export function countTests({ passed, failures, skipped, running }: TestReport): 
 
 function buildStep(): Step {
   return { name: 'build, pack, publint, attw, install', command: ['npm', 'run', 'build'], timeoutSeconds: 900 };
+}
+
+/** Installs the tarball that the build has left. */
+function toolchainStep(): Step {
+  const { version } = readJson<{ version: string }>(join(ROOT, 'packages/troupe/package.json'));
+  const tarball = join(ROOT, `dist/troupe-${version}.tgz`);
+  return testStep('toolchains', ['run', 'test:toolchains'], { ...SHORT, TROUPE_TARBALL: tarball });
 }
 
 /** The time limit of `npm start` on two CPU cores. */
@@ -84,12 +100,15 @@ function simulationSteps(): Step[] {
   return [...packaged, ...files.sort().map((file) => troupeStep('sim', file, ...seedOptions(file)))];
 }
 
+/** The other CPU core runs the packaging, whose compiler can hold up a simulation for seconds. */
+const BESIDE_THE_BUILD = ['--workers', '1', '--stall', '60'];
+
 function troupeStep(...args: readonly string[]): Step {
   // The listing already runs through npx, which is slow to start.
   return {
     name: `troupe ${args.join(' ')}`,
-    command: ['node', 'node_modules/.bin/troupe', ...args],
-    timeoutSeconds: 240,
+    command: ['node', 'node_modules/.bin/troupe', ...args, ...(args[0] === 'sim' ? BESIDE_THE_BUILD : [])],
+    timeoutSeconds: 480,
   };
 }
 

@@ -1,4 +1,4 @@
-/** Packs the self-contained tarball and installs it with npm, once for all toolchain tests. */
+/** Packs the self-contained tarball, unless `TROUPE_TARBALL` names one, and installs it with npm, once for all toolchain tests. */
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -23,7 +23,9 @@ export default async function install(tests: TestProject): Promise<() => void> {
   const remove = (): void => rmSync(outside, { recursive: true, force: true });
   try {
     const project = new Project(join(outside, 'npm'), {});
-    const tarball = (await project.run('node', join(ROOT, 'scripts/pack/pack-standalone.ts'), outside)).trim();
+    const tarball =
+      process.env['TROUPE_TARBALL'] ??
+      (await project.run('node', join(ROOT, 'scripts/pack/pack-standalone.ts'), outside)).trim();
     await project.run(...NPM_INSTALL, tarball);
     for (const name of TOOLS) {
       const link = join(project.folder, 'node_modules', name);

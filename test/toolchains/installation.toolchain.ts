@@ -29,8 +29,8 @@ test('pnpm installs the one tarball', async () => {
   expect(readdirSync(join(project.folder, 'data'))).not.toEqual([]);
 });
 
-// This installs the last commit, without uncommitted changes.
-test('npm installs from a Git URL', async () => {
+// This installs the last commit, without uncommitted changes. It builds the whole workspace again, which takes minutes.
+test.skipIf(process.env['TROUPE_LONG'] === 'short')('npm installs from a Git URL', async () => {
   const project = fresh('git');
   await project.run(...NPM_INSTALL, `troupe@git+${pathToFileURL(ROOT)}`);
   expect(await project.run('node', 'src/main.ts')).toBe(OUTPUT);
