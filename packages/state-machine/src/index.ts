@@ -18,6 +18,7 @@ export { type MachineCopy, machineOf, type RunningMachine } from './machine-of.t
 export { answerCopy } from './plain/answer-copy.ts';
 export { plainFromBytes, plainToBytes } from './plain/plain-bytes.ts';
 export { plainCopy, plainSize } from './plain/plain-data.ts';
+export { PartsReader, PartsWriter } from './plain/plain-parts.ts';
 export {
   SESSION_DEFAULTS,
   type SessionCommand,

@@ -17,8 +17,8 @@ export interface Table<Bytes extends Uint8Array = Uint8Array> {
   get(key: Uint8Array): Bytes | undefined;
   /** Returns up to `limit` rows with keys from `start` (inclusive) to `end` (exclusive), in byte order. */
   range(start: Uint8Array, end: Uint8Array, limit: number): (readonly [key: Bytes, value: Bytes])[];
-  /** Like `range`, but returns only the keys. */
-  keys(start: Uint8Array, end: Uint8Array, limit: number): Bytes[];
+  /** Like `range`, but returns only the keys. With `reverse`, they descend from the greatest key within the bounds. */
+  keys(start: Uint8Array, end: Uint8Array, limit: number, reverse?: boolean): Bytes[];
   /**
    * Applies changes atomically, and resolves when they are durable. Calls must not overlap. A key has at most 1,900
    * bytes.

@@ -1,26 +1,27 @@
 /**
  * The default entity store: a table in a local directory, used by one process. Saves that arrive during a commit share
  * the next one.
- *
- * | Key | Value |
- * | `0`, shard | the epoch, as a 64-bit float |
- * | `1`, id | `dueAt` as a 64-bit float (NaN for none), then the record |
- * | `2`, `dueAt` in 6 bytes, id | the shard |
- *
- * An id is the length of the type in one byte, the type and the key. Numbers and text are big-endian.
  */
 
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, lockTable } from '@troupe/service-kit';
 import type { Table, TableChange } from '@troupe/storage';
-import { type DueEntity, type EntityChange, type EntityId, type OpenEntityStore, SHARDS } from './entity-store.ts';
+import { RULES } from '../rules.ts';
+import { CollectionWriter, checkCollections, hasDropped, listItems, loadItem } from './embedded-collections.ts';
+import { DUE_MAX, dueKey, dueOf, entityKey, epochKey, FLOAT_BYTES, nextKey, Tag, withFloat } from './embedded-rows.ts';
+import {
+  type DueEntity,
+  type EntityChange,
+  type EntityId,
+  type Item,
+  type ItemId,
+  type ItemRange,
+  type OpenEntityStore,
+  SHARDS,
+} from './entity-store.ts';
 import { available } from './errors.ts';
-import { textBytes, textOf } from './text-bytes.ts';
+import { textOf } from './text-bytes.ts';
 
-const Tag = { Epoch: 0, Entity: 1, Due: 2 } as const;
-const DUE_BYTES = 6;
-const DUE_MAX = 2 ** (8 * DUE_BYTES) - 2;
-const FLOAT_BYTES = 8;
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
 const LAST = Buffer.alloc(1_026, 0xff);
 const SCAN_ROWS = 256;
@@ -37,11 +38,12 @@ interface Batch {
   readonly table: Table;
   readonly rows: TableChange[];
   readonly epochs: number[];
+  readonly collections: CollectionWriter;
   /** The `dueAt` of each entity that this commit has already written, by its key in the table. */
   readonly written: Map<string, number>;
 }
 
-/** @throws TROUPE_STORAGE_LOCKED, TROUPE_STORAGE_CORRUPT and the other errors of `openTable` */
+/** @throws TROUPE_ENTITY_STORE_VERSION, TROUPE_STORAGE_LOCKED, TROUPE_STORAGE_CORRUPT and the other errors of `openTable` */
 export async function embeddedStore(
   host: ClientHost,
   storage: { readonly directory: string; readonly create?: boolean },
@@ -52,7 +54,15 @@ export async function embeddedStore(
     storage,
     owner: 'entities 1',
   });
-  return new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock);
+  const store = new EmbeddedStore(table as Table, reopen as () => Promise<Table>, unlock);
+  try {
+    checkCollections(table as Table, storage.directory);
+    if (hasDropped(table as Table)) store.sweep();
+    return store;
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
 }
 
 class EmbeddedStore implements OpenEntityStore {
@@ -65,6 +75,9 @@ class EmbeddedStore implements OpenEntityStore {
   private committed: readonly number[] | undefined = undefined;
   private queue: Queued[] = [];
   private committing: Promise<void> | undefined = undefined;
+  /** Whether items of dropped collections may be left. Each commit deletes some. */
+  private needsSweep = false;
+  private isClosing = false;
   private isClosed = false;
 
   constructor(table: Table, reopen: () => Promise<Table>, unlock: () => void) {
@@ -73,11 +86,17 @@ class EmbeddedStore implements OpenEntityStore {
     this.table = Promise.resolve(table);
   }
 
+  /** Starts to delete the items of dropped collections, in the background. */
+  sweep(): void {
+    this.needsSweep = true;
+    this.committing ??= this.commitAll();
+  }
+
   claim(shards: readonly number[]): Promise<readonly number[]> {
     return this.enqueue(({ rows, epochs }) =>
       shards.map((shard) => {
         const epoch = (epochs[shard] = (epochs[shard] as number) + 1);
-        rows.push([Buffer.from([Tag.Epoch, shard]), floatBytes(epoch)]);
+        rows.push([epochKey(shard), withFloat(epoch)]);
         return epoch;
       }),
     );
@@ -91,7 +110,7 @@ class EmbeddedStore implements OpenEntityStore {
     return this.enqueue((batch) => {
       const fenced: number[] = [];
       for (const [index, change] of changes.entries())
-        if (change.epoch === batch.epochs[change.shard]) addRows(batch, change);
+        if (RULES.acceptsEpoch(change.epoch, batch.epochs[change.shard] as number)) addRows(batch, change);
         else fenced.push(index);
       return fenced;
     });
@@ -108,9 +127,7 @@ class EmbeddedStore implements OpenEntityStore {
       const due: DueEntity[] = [];
       for (let start: Buffer = Buffer.from([Tag.Due]); due.length < limit; ) {
         const rows = table.range(start, end, SCAN_ROWS);
-        for (const [key, [shard = 0]] of rows)
-          if (wanted.has(shard))
-            due.push({ ...idOf(key.subarray(1 + DUE_BYTES)), dueAt: key.readUIntBE(1, DUE_BYTES) });
+        for (const [key, [shard = 0]] of rows) if (wanted.has(shard)) due.push(dueOf(key));
         if (rows.length < SCAN_ROWS) break;
         start = nextKey((rows.at(-1) as (typeof rows)[number])[0]);
       }
@@ -126,7 +143,16 @@ class EmbeddedStore implements OpenEntityStore {
     );
   }
 
+  loadItems(ids: readonly ItemId[]): Promise<readonly (Uint8Array | undefined)[]> {
+    return this.read((table) => ids.map((id) => loadItem(table, id)));
+  }
+
+  listItems(range: ItemRange): Promise<readonly Item[]> {
+    return this.read((table) => listItems(table, range));
+  }
+
   async close(): Promise<void> {
+    this.isClosing = true;
     while (this.committing !== undefined) await this.committing;
     this.isClosed = true;
     try {
@@ -160,70 +186,53 @@ class EmbeddedStore implements OpenEntityStore {
   }
 
   private async commitAll(): Promise<void> {
-    while (this.queue.length > 0) {
+    // After a failure, the sweep waits for the next write. It would otherwise spin on a full disk.
+    let hasFailed = false;
+    do {
       const opening = this.open();
       const table = await opening.catch(() => undefined);
       const queued = this.queue.splice(0);
       try {
         await this.commit(await opening, queued);
+        hasFailed = false;
       } catch (error) {
+        hasFailed = true;
         for (const { reject } of queued) reject(error);
         if (table !== undefined && isTroupeError(error, 'TROUPE_STORAGE_FAILED')) {
           this.table = undefined;
           this.committed = undefined;
+          this.needsSweep = true;
           await table.close().catch(() => {});
         }
       }
-    }
+    } while (this.queue.length > 0 || (this.needsSweep && !hasFailed && !this.isClosing));
     this.committing = undefined;
   }
 
   private async commit(table: Table, queued: readonly Queued[]): Promise<void> {
-    this.committed ??= Array.from(
-      { length: SHARDS },
-      (_, shard) => table.get(Buffer.from([Tag.Epoch, shard]))?.readDoubleBE() ?? 0,
-    );
-    const batch: Batch = { table, rows: [], epochs: [...this.committed], written: new Map() };
+    this.committed ??= Array.from({ length: SHARDS }, (_, shard) => table.get(epochKey(shard))?.readDoubleBE() ?? 0);
+    const rows: TableChange[] = [];
+    const collections = new CollectionWriter(table, rows);
+    const batch: Batch = { table, rows, collections, epochs: [...this.committed], written: new Map() };
+    const hasSwept = this.needsSweep && collections.sweep();
     const results = queued.map(({ write }) => write(batch));
-    if (batch.rows.length > 0) await table.commit(batch.rows);
+    if (rows.length > 0) await table.commit(rows);
+    this.needsSweep = hasSwept || collections.hasDropped;
     this.committed = batch.epochs;
     for (const [index, { resolve }] of queued.entries()) resolve(results[index] as readonly number[]);
   }
 }
 
-function addRows({ table, rows, written }: Batch, change: EntityChange): void {
+function addRows({ table, rows, written, collections }: Batch, change: EntityChange): void {
   const { record, shard } = change;
   const key = entityKey(change);
   const name = key.toString('latin1');
   const before = written.get(name) ?? table.get(key)?.readDoubleBE() ?? Number.NaN;
   const dueAt = record === undefined || change.dueAt === undefined ? Number.NaN : Math.min(change.dueAt, DUE_MAX);
   written.set(name, dueAt);
-  rows.push([key, record && Buffer.concat([floatBytes(dueAt), record])]);
+  rows.push([key, record && withFloat(dueAt, record)]);
+  collections.write(key, name, change);
   if (Object.is(before, dueAt)) return;
   if (!Number.isNaN(before)) rows.push([dueKey(before, key), undefined]);
   if (!Number.isNaN(dueAt)) rows.push([dueKey(dueAt, key), Buffer.from([shard])]);
-}
-
-const entityKey = ({ type, key }: EntityId): Buffer =>
-  Buffer.concat([Buffer.from([Tag.Entity, type.length]), textBytes(type + key)]);
-
-function idOf(id: Buffer): EntityId {
-  const text = textOf(id.subarray(1));
-  return { type: text.slice(0, id[0]), key: text.slice(id[0]) };
-}
-
-/** @param entity The entity's key in the table. */
-function dueKey(dueAt: number, entity: Buffer): Buffer {
-  const head = Buffer.alloc(1 + DUE_BYTES, Tag.Due);
-  head.writeUIntBE(Math.max(0, dueAt), 1, DUE_BYTES);
-  return Buffer.concat([head, entity.subarray(1)]);
-}
-
-/** Returns the smallest key that sorts after `key`. */
-const nextKey = (key: Buffer): Buffer => Buffer.concat([key, Buffer.alloc(1)]);
-
-function floatBytes(value: number): Buffer {
-  const bytes = Buffer.allocUnsafe(FLOAT_BYTES);
-  bytes.writeDoubleBE(value);
-  return bytes;
 }

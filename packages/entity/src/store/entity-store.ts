@@ -68,7 +68,7 @@ export interface ItemRange extends EntityId {
   readonly reverse?: boolean | undefined;
   /** The most items, at least 1. */
   readonly limit: number;
-  /** The page ends with the item at which the lengths of its values add up to this number or more. */
+  /** The page ends with the item at which the lengths of its values add up to this number, at most 4 MiB. */
   readonly bytes: number;
 }
 

@@ -26,15 +26,15 @@ export interface EntityData {
   readonly epochs: number[];
   /** The rows, by type and then by key. */
   readonly types: Map<string, Map<string, Row>>;
-  /** The collections that are not empty, by `type/key`. Absent until an item is written. */
-  collections?: Map<string, Map<string, Uint8Array>>;
+  /** The collections that are not empty, by `type/key`. */
+  readonly collections: Map<string, Map<string, Uint8Array>>;
 }
 
 export class EntityTables {
   readonly data: EntityData;
   private readonly reminded = new DueIndex();
 
-  constructor(data: EntityData = { epochs: new Array(SHARDS).fill(0), types: new Map() }) {
+  constructor(data: EntityData = { epochs: new Array(SHARDS).fill(0), types: new Map(), collections: new Map() }) {
     this.data = data;
     for (const [type, rows] of data.types)
       for (const [key, { shard, dueAt }] of rows)
@@ -72,11 +72,11 @@ export class EntityTables {
   }
 
   loadItems(ids: readonly ItemId[]): (Uint8Array | undefined)[] {
-    return ids.map((id) => this.data.collections?.get(nameOf(id))?.get(id.item));
+    return ids.map((id) => this.data.collections.get(nameOf(id))?.get(id.item));
   }
 
   listItems(range: ItemRange): Item[] {
-    const items = this.data.collections?.get(nameOf(range));
+    const items = this.data.collections.get(nameOf(range));
     return pageOf(entriesBetween(items, range.start, range.end, range.reverse), range);
   }
 
@@ -93,12 +93,12 @@ export class EntityTables {
     }
     // Copy the record, because it may be a view of a much larger buffer.
     setOrdered(rows, key, record && { shard, record: new Uint8Array(record), dueAt });
-    if (RULES.clearsItems(change)) this.data.collections?.delete(nameOf(change));
+    if (RULES.clearsItems(change)) this.data.collections.delete(nameOf(change));
     if (record !== undefined && change.items?.length) this.writeItems(change);
   }
 
   private writeItems(change: EntityChange): void {
-    const collections = (this.data.collections ??= new Map());
+    const { collections } = this.data;
     const name = nameOf(change);
     const items = collections.get(name) ?? new Map<string, Uint8Array>();
     for (const [key, value] of change.items ?? []) setOrdered(items, key, value && new Uint8Array(value));

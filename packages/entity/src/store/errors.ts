@@ -7,7 +7,7 @@ export const ENTITY_STORE_ERRORS = {
     'The entity store could not be reached, or it failed. `cause` has the reason. A change that was being saved may or may not be stored. Try again when the store is back.',
   TROUPE_ENTITY_STORE_CLIENT_MISSING: 'The PostgreSQL store needs the `pg` package. Run `npm install pg`.',
   TROUPE_ENTITY_STORE_VERSION:
-    'The entity tables in PostgreSQL have a format that this version cannot read. Use the version that created them.',
+    'The entity store has a format that this version cannot read. Use the version that wrote it.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
 export const storeError: ErrorFactory<keyof typeof ENTITY_STORE_ERRORS> = createError;
@@ -27,4 +27,12 @@ export async function available<T>(store: string, operation: () => T | Promise<T
       cause,
     );
   }
+}
+
+/** @param subject The data whose format this is, such as "The table troupe_entities". */
+export function otherFormat(subject: string, found: unknown, expected: unknown): Error {
+  return storeError(
+    'TROUPE_ENTITY_STORE_VERSION',
+    `${subject} has format ${found}, but this version reads format ${expected}. Use the version that created it.`,
+  );
 }

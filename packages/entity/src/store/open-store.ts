@@ -42,7 +42,7 @@ export async function openStore(system: System, option: EntityStoreOption): Prom
   }
   if (!('postgres' in option)) throw optionInvalid('the entity store', EXPECTED, option);
   mustBeObject('the options of the PostgreSQL store', option.postgres);
-  return await postgresStore(option.postgres);
+  return await postgresStore(option.postgres, clientHost(system).log);
 }
 
 /**

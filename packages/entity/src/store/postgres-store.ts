@@ -1,148 +1,179 @@
-/**
- * An entity store in PostgreSQL, which any number of processes can share.
- *
- * Each operation is one statement, so a paused process holds no lock. A save locks its shards' rows in share mode and a
- * claim locks them exclusively, both in shard order. A claim therefore waits for saves in progress, and later saves see
- * its epoch.
- */
+/** An entity store in PostgreSQL, which any number of processes can share. */
 
-import { optionInvalid } from '@troupe/actors';
-import type { Pool } from 'pg';
-import { type OpenEntityStore, SHARDS } from './entity-store.ts';
-import { available, storeError } from './errors.ts';
+import { type Logger, optionInvalid } from '@troupe/actors';
+import { RULES } from '../rules.ts';
+import {
+  type EntityChange,
+  type EntityId,
+  type EntityStore,
+  ITEM_KEY_LENGTH_MAX,
+  type OpenEntityStore,
+} from './entity-store.ts';
+import { otherFormat } from './errors.ts';
+import { Connections } from './postgres-connections.ts';
+import { FORMAT, ITEMS_FORMAT, type Statements, statements } from './postgres-statements.ts';
 import { textBytes, textOf } from './text-bytes.ts';
 
 /** Options of the PostgreSQL store. Other properties are passed to `pg.Pool`. */
 export interface PostgresStoreOptions {
   /** The server and database. By default, `pg` reads the `PG*` environment variables. */
   readonly connectionString?: string;
-  /** The name of the table of records, and the prefix of two others. @default 'troupe_entities' */
+  /** The name of the table of records, and the prefix of the others. @default 'troupe_entities' */
   readonly table?: string;
   readonly [poolOption: string]: unknown;
 }
 
-const FORMAT = 1;
-const POOL_DEFAULTS = { max: 4, connectionTimeoutMillis: 5_000, query_timeout: 5_000, statement_timeout: 5_000 };
+const INSUFFICIENT_PRIVILEGE = '42501';
+/** Sorts after every item key. */
+const LAST = Buffer.alloc(2 * ITEM_KEY_LENGTH_MAX + 1, 0xff);
 
 /** @throws TROUPE_ENTITY_STORE_CLIENT_MISSING, TROUPE_ENTITY_STORE_UNAVAILABLE, TROUPE_ENTITY_STORE_VERSION */
-export async function postgresStore({
-  table = 'troupe_entities',
-  ...pooling
-}: PostgresStoreOptions): Promise<OpenEntityStore> {
+export async function postgresStore(
+  { table = 'troupe_entities', ...pooling }: PostgresStoreOptions,
+  log: Logger,
+): Promise<OpenEntityStore> {
   if (typeof table !== 'string' || !/^[a-z_][a-z0-9_]{0,47}$/.test(table))
     throw optionInvalid(
       'the table of the PostgreSQL store',
       'up to 48 lowercase letters, digits or underscores',
       table,
     );
-  const pg = await import('pg').catch((cause: unknown) => {
-    throw storeError(
-      'TROUPE_ENTITY_STORE_CLIENT_MISSING',
-      'Cannot load the pg package. Run npm install pg.',
-      {},
-      cause,
-    );
-  });
-  const pool = new pg.default.Pool({ ...POOL_DEFAULTS, ...pooling });
-  // The pool replaces an idle connection that breaks. Without a listener, its error would end the process.
-  pool.on('error', () => {});
+  const db = await Connections.open(pooling, log);
   const sql = statements(table);
-  const query = <Row>(name: Exclude<keyof typeof sql, 'create'>, ...values: unknown[]): Promise<Row[]> =>
-    available('PostgreSQL', async () => (await pool.query({ text: sql[name], values })).rows as Row[]);
-  await prepare(pool, sql.create, table);
-  const epochs = async (name: 'claim' | 'epochs', shards: readonly number[]): Promise<number[]> => {
-    const rows = await query<{ shard: number; epoch: string }>(name, shards);
+  const prepare = async (create: string, read: string, expected: number, name: string): Promise<void> => {
+    await db.query(create);
+    const [row] = await db.query<{ format: number }>(read);
+    if (row?.format !== expected) throw otherFormat(`The table ${name}`, row?.format, expected);
+  };
+  let records: OpenEntityStore | undefined;
+  try {
+    await prepare(sql.create, sql.format, FORMAT, table);
+    records = recordStore(db, sql);
+    await prepare(sql.createItems, sql.itemsFormat, ITEMS_FORMAT, `${table}_items`);
+    return { ...records, ...itemMethods(db, sql, records, log) };
+  } catch (err) {
+    // A role that may only read and write the tables of records keeps working, without collections.
+    if (records !== undefined && (err as { cause?: { code?: string } }).cause?.code === INSUFFICIENT_PRIVILEGE) {
+      const message = `Entities cannot use collections, because the PostgreSQL role may not create or read their tables. Start once with a role that may, and grant access to the tables and the sequence ${table}_*.`;
+      log.warn({ err }, message);
+      return records;
+    }
+    await db.close();
+    throw err;
+  }
+}
+
+function recordStore(db: Connections, sql: Statements): OpenEntityStore {
+  const epochs = async (text: string, shards: readonly number[]): Promise<number[]> => {
+    const rows = await db.query<{ shard: number; epoch: string }>(text, shards);
     const byShard = new Map(rows.map(({ shard, epoch }) => [shard, Number(epoch)]));
     return shards.map((shard) => byShard.get(shard) as number);
   };
   return {
     isExclusive: false,
-    claim: (shards) => epochs('claim', shards),
-    epochs: (shards) => epochs('epochs', shards),
-    async load(ids) {
-      const [types, keys] = [ids.map(({ type }) => textBytes(type)), ids.map(({ key }) => textBytes(key))];
-      return (await query<{ record: Buffer | null }>('load', types, keys)).map(({ record }) => record ?? undefined);
-    },
-    async save(changes) {
-      const fenced = await query<{ position: string }>(
-        'save',
-        changes.map(({ type }) => textBytes(type)),
-        changes.map(({ key }) => textBytes(key)),
-        changes.map(({ shard }) => shard),
-        changes.map(({ epoch }) => epoch),
-        changes.map(({ record }) => (record === undefined ? null : Buffer.from(record))),
-        changes.map(({ dueAt }) => dueAt ?? null),
-      );
-      return fenced.map(({ position }) => Number(position) - 1);
-    },
+    claim: (shards) => epochs(sql.claim, shards),
+    epochs: (shards) => epochs(sql.epochs, shards),
+    load: async (ids) =>
+      (await db.query<{ record: Buffer | null }>(sql.load, ...idColumns(ids))).map(({ record }) => record ?? undefined),
+    save: (changes) => save(db, sql.save, changes),
     async due(shards, until, limit) {
-      const rows = await query<{ type: Buffer; key: Buffer; due_at: number }>('due', shards, until, limit);
+      const rows = await db.query<{ type: Buffer; key: Buffer; due_at: number }>(sql.due, shards, until, limit);
       return rows.map((row) => ({ type: textOf(row.type), key: textOf(row.key), dueAt: row.due_at }));
     },
     async keys(type, after, limit) {
       // A zero byte makes the smallest key that sorts after `after`.
       const first = after === undefined ? Buffer.alloc(0) : Buffer.concat([textBytes(after), Buffer.alloc(1)]);
-      return (await query<{ key: Buffer }>('keys', textBytes(type), first, limit)).map(({ key }) => textOf(key));
+      return (await db.query<{ key: Buffer }>(sql.keys, textBytes(type), first, limit)).map(({ key }) => textOf(key));
     },
-    close: () => pool.end(),
+    close: () => db.close(),
   };
 }
 
-/** Creates the tables if necessary, and checks their format. Closes the pool if that fails. */
-async function prepare(pool: Pool, create: string, table: string): Promise<void> {
-  try {
-    const format = await available('PostgreSQL', async () => {
-      await pool.query(create);
-      return (await pool.query(`SELECT format FROM ${table}_format`)).rows[0]?.format;
-    });
-    if (format !== FORMAT)
-      throw storeError(
-        'TROUPE_ENTITY_STORE_VERSION',
-        `The table ${table} has format ${format}, but this version reads format ${FORMAT}. Use the version that created it.`,
-      );
-  } catch (error) {
-    await pool.end();
-    throw error;
+function itemMethods(
+  db: Connections,
+  sql: Statements,
+  records: EntityStore,
+  log: Logger,
+): Required<Pick<EntityStore, 'save' | 'loadItems' | 'listItems' | 'close'>> {
+  let needsSweep = true;
+  let isClosing = false;
+  /** Deletes the items of dropped collections. After a failure, the next save starts it again. */
+  async function sweep(): Promise<void> {
+    try {
+      while (needsSweep && !isClosing) {
+        needsSweep = false;
+        if ((await db.query(sql.sweep)).length > 0) needsSweep = true;
+      }
+    } catch (err) {
+      needsSweep = true;
+      log.debug({ err }, 'could not delete the items of erased entities');
+    }
+    sweeping = undefined;
   }
-}
-
-function statements(
-  table: string,
-): Readonly<Record<'create' | 'claim' | 'epochs' | 'load' | 'save' | 'due' | 'keys', string>> {
-  const shards = `${table}_shards`;
+  let sweeping: Promise<void> | undefined = sweep();
   return {
-    // The advisory lock keeps processes that start together from creating the tables twice.
-    create: `DO $$ BEGIN
-      PERFORM pg_advisory_xact_lock(hashtext('${table}'));
-      IF to_regclass('${table}_format') IS NULL THEN
-        CREATE TABLE ${table}_format AS SELECT ${FORMAT} AS format;
-        CREATE TABLE ${shards} (shard integer PRIMARY KEY, epoch bigint NOT NULL);
-        INSERT INTO ${shards} SELECT generate_series(0, ${SHARDS - 1}), 0;
-        CREATE TABLE "${table}" (
-          type bytea, key bytea, shard integer NOT NULL, record bytea NOT NULL, due_at float8, PRIMARY KEY (type, key));
-        CREATE INDEX ON "${table}" (due_at) WHERE due_at IS NOT NULL;
-      END IF;
-    END $$`,
-    claim: `UPDATE ${shards} SET epoch = epoch + 1
-      WHERE shard IN (SELECT shard FROM ${shards} WHERE shard = ANY($1) ORDER BY shard FOR UPDATE)
-      RETURNING shard, epoch`,
-    epochs: `SELECT shard, epoch FROM ${shards} WHERE shard = ANY($1)`,
-    load: `SELECT record FROM unnest($1::bytea[], $2::bytea[]) WITH ORDINALITY AS id (type, key, position)
-      LEFT JOIN "${table}" USING (type, key) ORDER BY position`,
-    save: `WITH latest AS MATERIALIZED (SELECT shard, epoch FROM ${shards} WHERE shard = ANY($3) ORDER BY shard FOR SHARE),
-      change AS MATERIALIZED (
-        SELECT given.*, given.epoch = latest.epoch AS is_current
-        FROM unnest($1::bytea[], $2::bytea[], $3::integer[], $4::bigint[], $5::bytea[], $6::float8[])
-          WITH ORDINALITY AS given (type, key, shard, epoch, record, due_at, position)
-        JOIN latest USING (shard)),
-      erased AS (
-        DELETE FROM "${table}" AS old USING change
-        WHERE is_current AND change.record IS NULL AND old.type = change.type AND old.key = change.key),
-      written AS (
-        INSERT INTO "${table}" SELECT type, key, shard, record, due_at FROM change WHERE is_current AND record IS NOT NULL
-        ON CONFLICT (type, key) DO UPDATE SET record = excluded.record, due_at = excluded.due_at)
-      SELECT position FROM change WHERE NOT is_current ORDER BY position`,
-    due: `SELECT type, key, due_at FROM "${table}" WHERE shard = ANY($1) AND due_at <= $2 ORDER BY due_at LIMIT $3`,
-    keys: `SELECT key FROM "${table}" WHERE type = $1 AND key >= $2 ORDER BY key LIMIT $3`,
+    async save(changes) {
+      const cleared = changes.flatMap((change, index) => (RULES.clearsItems(change) ? [index + 1] : []));
+      const items = changes.flatMap(({ record, items = [] }, index) =>
+        record === undefined ? [] : items.map(([key, value]) => ({ position: index + 1, key, value })),
+      );
+      const columns = [
+        items.map(({ position }) => position),
+        items.map(({ key }) => textBytes(key)),
+        items.map(({ value }) => bufferOf(value)),
+      ];
+      const isPlain = cleared.length + items.length === 0;
+      try {
+        return await (isPlain ? records.save(changes) : save(db, sql.saveItems, changes, cleared, ...columns));
+      } finally {
+        needsSweep ||= cleared.length > 0;
+        if (needsSweep && !isClosing) sweeping ??= sweep();
+      }
+    },
+    async loadItems(ids) {
+      const keys = ids.map(({ item }) => textBytes(item));
+      const rows = await db.query<{ value: Buffer | null }>(sql.loadItems, ...idColumns(ids), keys);
+      return rows.map(({ value }) => value ?? undefined);
+    },
+    async listItems({ type, key, start = '', end, reverse, limit, bytes }) {
+      const bounds = [textBytes(start), end === undefined ? LAST : textBytes(end)];
+      const values = [textBytes(type), textBytes(key), ...bounds, limit, Math.max(bytes, 1)];
+      const rows = await db.query<{ key: Buffer; value: Buffer }>(
+        reverse ? sql.listItemsReverse : sql.listItems,
+        ...values,
+      );
+      return rows.map((row) => [textOf(row.key), row.value]);
+    },
+    async close() {
+      isClosing = true;
+      await sweeping;
+      await records.close();
+    },
   };
 }
+
+async function save(
+  db: Connections,
+  text: string,
+  changes: readonly EntityChange[],
+  ...more: unknown[]
+): Promise<number[]> {
+  const fenced = await db.query<{ position: string }>(
+    text,
+    ...idColumns(changes),
+    changes.map(({ shard }) => shard),
+    changes.map(({ epoch }) => epoch),
+    changes.map(({ record }) => bufferOf(record)),
+    changes.map(({ dueAt }) => dueAt ?? null),
+    ...more,
+  );
+  return fenced.map(({ position }) => Number(position) - 1);
+}
+
+const idColumns = (ids: readonly EntityId[]): Buffer[][] => [
+  ids.map(({ type }) => textBytes(type)),
+  ids.map(({ key }) => textBytes(key)),
+];
+
+const bufferOf = (bytes: Uint8Array | undefined): Buffer | null =>
+  bytes === undefined ? null : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

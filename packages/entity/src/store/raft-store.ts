@@ -3,10 +3,20 @@
 import type { System } from '@troupe/actors';
 import { defineRaft, type RaftDefinition, start } from '@troupe/raft/service';
 import { createdOnFirstUse, type PlacementOptions, pickPlacement, type StorageOption } from '@troupe/service-kit';
-import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
-import type { DueEntity, EntityChange, EntityId, OpenEntityStore } from './entity-store.ts';
+import { atOnce, join, type StateMachine } from '@troupe/state-machine';
+import {
+  type DueEntity,
+  type EntityChange,
+  type EntityId,
+  type Item,
+  type ItemId,
+  type ItemRange,
+  itemSize,
+  type OpenEntityStore,
+} from './entity-store.ts';
 import { type EntityData, EntityTables } from './entity-tables.ts';
 import { available } from './errors.ts';
+import { restored, snapshotOf } from './raft-snapshot.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
 export interface RaftStoreOptions extends PlacementOptions {
@@ -18,13 +28,18 @@ export interface RaftStoreOptions extends PlacementOptions {
 
 type Command =
   | { readonly kind: 'claim'; readonly shards: readonly number[] }
-  | { readonly kind: 'save'; readonly changes: readonly EntityChange[] };
+  | { readonly kind: 'save'; readonly changes: readonly EntityChange[] }
+  /** A member that predates collections would apply a `save` without its items. It fails on this command instead. */
+  | { readonly kind: 'save-items'; readonly writes: readonly EntityChange[] };
 type Query =
   | { readonly kind: 'epochs'; readonly shards: readonly number[] }
   | { readonly kind: 'load'; readonly ids: readonly EntityId[] }
   | { readonly kind: 'due'; readonly shards: readonly number[]; readonly until: number; readonly limit: number }
-  | { readonly kind: 'keys'; readonly type: string; readonly after: string | undefined; readonly limit: number };
-type Answer = readonly (Uint8Array | undefined)[] | readonly DueEntity[] | readonly string[] | readonly number[];
+  | { readonly kind: 'keys'; readonly type: string; readonly after: string | undefined; readonly limit: number }
+  | { readonly kind: 'load-items'; readonly items: readonly ItemId[] }
+  | { readonly kind: 'list-items'; readonly range: ItemRange };
+type Values = readonly (Uint8Array | undefined)[];
+type Answer = readonly Item[] | Values | readonly DueEntity[] | readonly string[] | readonly number[];
 
 /** A save is split into commands of about this many bytes, and an answer ends after as many. */
 const PART_BYTES = 2 ** 21;
@@ -43,17 +58,23 @@ function tablesOf(data: EntityData): EntityTables {
 const machine: StateMachine<EntityData, Command, Query, readonly number[], Answer> = {
   version: 'entities 1',
   create: () => new EntityTables().data,
-  apply: (data, command) =>
-    command.kind === 'claim' ? tablesOf(data).claim(command.shards) : tablesOf(data).save(command.changes),
+  apply(data, command) {
+    if (command.kind === 'claim') return tablesOf(data).claim(command.shards);
+    return tablesOf(data).save(command.kind === 'save-items' ? command.writes : command.changes);
+  },
   query(data, query) {
     if (query.kind === 'epochs') return tablesOf(data).epochs(query.shards);
     if (query.kind === 'due') return tablesOf(data).due(query.shards, query.until, query.limit);
     if (query.kind === 'keys') return tablesOf(data).keys(query.type, query.after, query.limit);
-    const [first = []] = inParts(tablesOf(data).load(query.ids), (record) => record?.length ?? 0);
+    if (query.kind === 'list-items') return tablesOf(data).listItems(query.range);
+    const values = query.kind === 'load-items' ? tablesOf(data).loadItems(query.items) : tablesOf(data).load(query.ids);
+    const [first = []] = inParts(values, (value) => value?.length ?? 0);
     return first;
   },
-  snapshot: (data) => plainToBytes(data),
-  restore: (bytes) => plainFromBytes(bytes) as EntityData,
+  snapshot: (data) => atOnce(join(atOnce(snapshotOf(data)))),
+  restore: (bytes) => atOnce(restored(bytes)),
+  snapshotInTurns: snapshotOf,
+  restoreInTurns: restored,
 };
 
 export const EntityMachine: RaftDefinition<Command, Query, readonly number[], Answer> = defineRaft(
@@ -77,22 +98,26 @@ export async function raftStore(
   });
   const read = <T extends Answer>(query: Query): Promise<T> => available('Raft', () => group.read(query) as Promise<T>);
   const propose = (command: Command): Promise<readonly number[]> => available('Raft', () => group.propose(command));
+  async function readAll<Id>(ids: readonly Id[], queryOf: (rest: readonly Id[]) => Query): Promise<Values> {
+    let values: Values = [];
+    while (values.length < ids.length) values = values.concat(await read<Values>(queryOf(ids.slice(values.length))));
+    return values;
+  }
   return {
     isExclusive: system.cluster === undefined,
     claim: (shards) => propose({ kind: 'claim', shards }),
     epochs: (shards) => read<readonly number[]>({ kind: 'epochs', shards }),
-    async load(ids) {
-      let records: readonly (Uint8Array | undefined)[] = [];
-      while (records.length < ids.length)
-        records = records.concat(await read<typeof records>({ kind: 'load', ids: ids.slice(records.length) }));
-      return records;
-    },
+    load: (ids) => readAll(ids, (rest) => ({ kind: 'load', ids: rest })),
+    loadItems: (ids) => readAll(ids, (rest) => ({ kind: 'load-items', items: rest })),
+    listItems: (range) => read<readonly Item[]>({ kind: 'list-items', range }),
     async save(all) {
       let offset = 0;
-      const parts = inParts(all, ({ record }) => CHANGE_BYTES + (record?.length ?? 0)).map(async (changes) => {
+      const parts = inParts(all, sizeOfChange).map(async (changes) => {
         const first = offset;
         offset += changes.length;
-        return (await propose({ kind: 'save', changes })).map((index) => first + index);
+        const hasItems = changes.some(({ items }) => items !== undefined && items.length > 0);
+        const command: Command = hasItems ? { kind: 'save-items', writes: changes } : { kind: 'save', changes };
+        return (await propose(command)).map((index) => first + index);
       });
       return (await Promise.all(parts)).flat();
     },
@@ -100,6 +125,10 @@ export async function raftStore(
     keys: (type, after, limit) => read<readonly string[]>({ kind: 'keys', type, after, limit }),
     close: () => group.close(),
   };
+}
+
+function sizeOfChange({ record, items = [] }: EntityChange): number {
+  return items.reduce((sum, [key, value]) => sum + itemSize(key, value), CHANGE_BYTES + (record?.length ?? 0));
 }
 
 function inParts<T>(items: readonly T[], sizeOf: (item: T) => number): T[][] {

@@ -4,6 +4,7 @@ import { malformed, PlainReader, PlainWriter } from './plain-bytes.ts';
 /** The approximate size of a part, chosen to take less than a millisecond. */
 const PART_BYTES = 1 << 16;
 
+/** Writes plain data in parts, for `snapshotInTurns`. */
 export class PartsWriter {
   private readonly writer = new PlainWriter();
   private readonly parts: Uint8Array[] = [];
@@ -25,12 +26,14 @@ export class PartsWriter {
     return true;
   }
 
+  /** Returns all parts. */
   end(): readonly Uint8Array[] {
     this.parts.push(this.writer.taken());
     return this.parts;
   }
 }
 
+/** Reads plain data in parts, for `restoreInTurns`. */
 export class PartsReader {
   private readonly reader: PlainReader;
   private pausedAt = 0;
@@ -44,6 +47,7 @@ export class PartsReader {
     return this.reader.beginArray();
   }
 
+  /** Reads the next value. */
   read(): unknown {
     return this.reader.read(1);
   }
@@ -55,6 +59,7 @@ export class PartsReader {
     return true;
   }
 
+  /** Checks that no bytes are left. */
   end(): void {
     if (!this.reader.isAtEnd) throw malformed('the end after one value', 'more bytes');
   }

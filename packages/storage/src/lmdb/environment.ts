@@ -104,12 +104,13 @@ export class Environment {
     );
   }
 
-  /** Like `range`, but without reading the records. */
-  keys(start: Buffer, end: Buffer, limit: number): Buffer[] {
+  /** Like `range`, but without reading the records. With `reverse`, the keys within the same bounds descend. */
+  keys(start: Buffer, end: Buffer, limit: number, reverse = false): Buffer[] {
     const { database } = this;
-    return guarded(this.guard, () =>
-      Array.from(database.getKeys({ start, end, limit } as never), (key) => Buffer.from(key)),
-    );
+    const options = reverse
+      ? { start: end, end: start, limit, reverse, exclusiveStart: true, inclusiveEnd: true }
+      : { start, end, limit };
+    return guarded(this.guard, () => Array.from(database.getKeys(options as never), (key) => Buffer.from(key)));
   }
 
   /**

@@ -155,9 +155,9 @@ class LmdbTable implements Table {
       .map(([key, record]) => [key.subarray(ROW.length), contentOf(this.path, key, record)]);
   }
 
-  keys(start: Uint8Array, end: Uint8Array, limit: number): Buffer[] {
+  keys(start: Uint8Array, end: Uint8Array, limit: number, reverse = false): Buffer[] {
     return this.environment
-      .keys(this.storedKey(start), this.storedKey(end), limit)
+      .keys(this.storedKey(start), this.storedKey(end), limit, reverse)
       .map((key) => key.subarray(ROW.length));
   }
 

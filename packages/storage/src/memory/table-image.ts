@@ -41,9 +41,10 @@ class Rows {
     }
   }
 
-  keys(start: string, end: string, limit: number): string[] {
-    const first = this.indexOf(start);
-    return this.sorted.slice(first, Math.min(this.indexOf(end), first + limit));
+  keys(start: string, end: string, limit: number, reverse: boolean): string[] {
+    const [low, high] = [this.indexOf(start), this.indexOf(end)];
+    if (reverse) return this.sorted.slice(Math.max(low, high - limit), high).reverse();
+    return this.sorted.slice(low, Math.min(high, low + limit));
   }
 
   /** Returns the index of the first key that is not less than `key`. */
@@ -83,8 +84,10 @@ class MemoryTable implements Table<Buffer> {
     return this.keys(start, end, limit).map((key) => [key, this.get(key) as Buffer]);
   }
 
-  keys(start: Uint8Array, end: Uint8Array, limit: number): Buffer[] {
-    return this.rows.keys(this.textOf(start), this.textOf(end), limit).map((key) => Buffer.from(key, 'latin1'));
+  keys(start: Uint8Array, end: Uint8Array, limit: number, reverse = false): Buffer[] {
+    return this.rows
+      .keys(this.textOf(start), this.textOf(end), limit, reverse)
+      .map((key) => Buffer.from(key, 'latin1'));
   }
 
   commit(changes: readonly TableChange[]): Promise<void> {

@@ -30,6 +30,11 @@ export const TABLE_CASES: readonly DiskCase[] = [
       deepStrictEqual(table.keys(hex('01'), hex('ff'), 9).map(shown), ['01', '0100', '80']);
       deepStrictEqual(table.keys(hex('0101'), hex('ffff'), 1).map(shown), ['80']);
       deepStrictEqual(table.keys(hex('80'), hex('01'), 9), []);
+      deepStrictEqual(table.keys(hex('01'), hex('ff'), 9, true).map(shown), ['80', '0100', '01']);
+      deepStrictEqual(table.keys(hex(''), hex('ffff'), 2, true).map(shown), ['ff', '80']);
+      deepStrictEqual(table.keys(hex(''), hex('02'), 9, true).map(shown), ['0100', '01', '']);
+      deepStrictEqual(table.keys(hex('80'), hex('80'), 9, true), []);
+      deepStrictEqual(table.keys(hex('80'), hex('01'), 9, true), []);
       await table.close();
     },
   },
