@@ -3,9 +3,9 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { freePorts } from '../../packages/nats/src/testing/free-ports.ts';
 
 const DEBIAN = '/usr/lib/postgresql';
 const folders = [
@@ -41,7 +41,7 @@ export async function startPgBouncer(
   postgres: Postgres,
 ): Promise<Pick<Postgres, 'connectionString'> & AsyncDisposable> {
   const options = temporaryHome();
-  const port = await freePort();
+  const [port] = await freePorts(1);
   const settings = [
     '[databases]',
     `postgres = host=127.0.0.1 port=${new URL(postgres.connectionString).port} user=test`,
@@ -79,7 +79,7 @@ export async function startPostgres(): Promise<Postgres> {
   const options = temporaryHome();
   const data = options.cwd;
   execFileSync(join(bin ?? '', 'initdb'), ['-D', data, '-U', 'test', '-A', 'trust', '--no-sync'], options);
-  const port = await freePort();
+  const [port] = await freePorts(1);
   let server: ChildProcess | undefined;
   const restart = (...settings: string[]): Promise<void> => {
     const args = ['-D', data, '-h', '127.0.0.1', '-p', `${port}`, '-k', '', ...settings.map((each) => `--${each}`)];
@@ -99,12 +99,4 @@ export async function startPostgres(): Promise<Postgres> {
       rmSync(data, { recursive: true, force: true });
     },
   };
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
