@@ -23,6 +23,7 @@ export type {
   BrokerStreamOptions,
 } from './cluster/broker.ts';
 export type { Cluster, ClusterMember, ClusterView, GroupAnnouncement, GroupStatus } from './cluster/cluster.ts';
+export { ConnectionTiming } from './cluster/connection-timing.ts';
 export type {
   ClusterConnection,
   ClusterDefinitions,

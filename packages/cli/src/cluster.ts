@@ -11,6 +11,7 @@ code 1 if no process is running, a process is unresponsive or not in the view, o
 
   --name CLUSTER   The name of the cluster.
   --servers LIST   The NATS servers, separated by commas. Default: $NATS_URL, or 127.0.0.1:4222.
+  --domain NAME    The JetStream domain that stores the views.
   --creds FILE     A NATS credentials file.
   --tls            Requires TLS.
   --tls-ca FILE    The certificate authority of the servers.
@@ -51,7 +52,7 @@ function parse(args: readonly string[]): { readonly options: NatsConnectionOptio
   const { values, positionals } = parseWords('cluster', {
     args: [...args],
     allowPositionals: true,
-    options: { name: text, servers: text, creds: text, json: flag, ...tlsOptions },
+    options: { name: text, servers: text, domain: text, creds: text, json: flag, ...tlsOptions },
   });
   oneOf('cluster', 'the action', positionals.join(' '), ['status']);
   if (values.name === undefined) throw new UsageError('cluster', 'Give the name of the cluster with --name.');
@@ -61,6 +62,7 @@ function parse(args: readonly string[]): { readonly options: NatsConnectionOptio
   const options = {
     name: values.name,
     servers: values.servers ?? (NATS_URL || '127.0.0.1:4222'),
+    ...defined({ jetStreamDomain: values.domain }),
     ...(values.creds === undefined ? defined(credentials) : { credsFile: values.creds }),
     ...((values.tls || Object.keys(tls).length > 0) && { tls }),
   };

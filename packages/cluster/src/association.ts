@@ -17,7 +17,7 @@ export interface AssociationOptions {
   readonly segmentBytes: number;
   /** The number of unacknowledged bytes at which sending stops. */
   readonly windowBytes: number;
-  /** The ticks without an acknowledgement before the first retransmission. The delay doubles up to `keepAliveTicks`. */
+  /** The ticks without an acknowledgement before the first probe. The delay doubles up to `keepAliveTicks`. */
   readonly retransmitTicks: number;
   /** The most ticks between two packets. */
   readonly keepAliveTicks: number;
@@ -49,6 +49,10 @@ export interface Packet {
   readonly sequence: number;
   /** The content, unless the packet is a handshake or an acknowledgement. */
   readonly segment: Segment | undefined;
+  /** Asks the receiver to return this number, from 1 to 15, in `echo`. */
+  readonly probe?: number;
+  /** The answer to a probe. Segments that were sent before the probe and are not in `ack` are lost. */
+  readonly echo?: number;
 }
 
 /** The effects of an association. `deliver`, `up` and `down` may call its functions again. */
@@ -84,11 +88,13 @@ interface Session {
   /** The data bytes sent, and the limit that the peer has set for them. */
   sentBytes: number;
   credit: number;
-  /** The ticks since the last acknowledgement while segments are in flight, and the value at which to retransmit. */
+  /** The ticks since the last acknowledgement while segments are in flight, and the value at which to probe. */
   stalledTicks: number;
   retransmitAt: number;
-  /** The first segment in flight was retransmitted. The others follow when the peer acknowledges it. */
-  isRecovering: boolean;
+  /** The number of the current probe. Its repetitions have the same. */
+  probe: number;
+  /** The last segment that was sent before that probe, or 0 if it has not been sent. */
+  probed: number;
   received: number;
   receivedBytes: number;
   /** The limit for `receivedBytes`. */
@@ -114,6 +120,9 @@ export interface Association {
   /** The queues and counters of the current session. */
   session: Session;
 }
+
+/** Probes are numbered from 1 to this. A late echo with a reused number only causes a needless retransmission. */
+const PROBE_MAX = 15;
 
 /** Creates an association. `epoch` must exceed every epoch that an earlier association of this node had with the peer. */
 export function createAssociation(options: AssociationOptions, epoch: number): Association {
@@ -163,9 +172,11 @@ export function receive(state: Association, packet: Packet, out: AssociationEffe
   }
   const { session } = state;
   session.credit = Math.max(session.credit, packet.credit);
-  if (packet.ack > session.acked) onAck(state, packet.ack, out);
+  if (packet.ack > session.acked) onAck(session, packet.ack);
+  if (packet.echo === session.probe && session.probed > 0) retransmit(state, out);
   transmit(state, out);
   if (packet.segment !== undefined) onSegment(state, packet.sequence, packet.segment, out);
+  if (packet.probe && session === state.session) out.send({ ...packetOf(state), echo: packet.probe });
 }
 
 /** Advances time. Call it at a fixed interval, without catching up after a pause. */
@@ -176,9 +187,7 @@ export function tick(state: Association, out: AssociationEffects): void {
     return reset(state, 'it did not respond', out);
   if (session.stalledTicks >= options.retransmitTicks + session.retransmitAt) {
     session.retransmitAt += Math.min(session.stalledTicks, options.keepAliveTicks);
-    // Only the first segment is resent, because the packets for a paused peer accumulate in the broker.
-    session.isRecovering = true;
-    send(state, out, session.acked + 1, session.unacked[0]);
+    probe(state, out);
   } else if (
     ++state.idleTicks >= options.keepAliveTicks ||
     session.unreportedBytes > 0 ||
@@ -211,16 +220,37 @@ export function end(state: Association, reason: string, out: AssociationEffects)
   if (status !== 'down') out.down(reason, lost);
 }
 
-function onAck(state: Association, ack: number, out: AssociationEffects): void {
-  const { session } = state;
+function onAck(session: Session, ack: number): void {
   if (ack > session.acked + session.unacked.length) return;
   for (const { bytes } of session.unacked.splice(0, ack - session.acked)) session.unackedBytes -= bytes.length;
   session.acked = ack;
   session.stalledTicks = 0;
   session.retransmitAt = 0;
-  if (!session.isRecovering) return;
-  session.isRecovering = false;
-  for (const [at, segment] of session.unacked.entries()) send(state, out, ack + 1 + at, segment);
+  if (session.probed > 0 && ack >= session.probed) endProbe(session);
+}
+
+/**
+ * Asks whether the segments in flight are lost or only slow. The probe travels behind them, so its echo tells. Sending
+ * them again on a timeout would flood a slow link, and pile up in the broker for a paused peer.
+ */
+function probe(state: Association, out: AssociationEffects): void {
+  const { session, options } = state;
+  session.probed ||= session.acked + session.unacked.length;
+  // After a long stall the first segment goes along, which makes progress even with a peer that does not echo.
+  const first = session.stalledTicks >= 2 * options.keepAliveTicks ? session.unacked[0] : undefined;
+  out.send({ ...packetOf(state, first && session.acked + 1, first), probe: session.probe });
+}
+
+function retransmit(state: Association, out: AssociationEffects): void {
+  const { session } = state;
+  endProbe(session);
+  session.retransmitAt = session.stalledTicks;
+  for (const [at, segment] of session.unacked.entries()) send(state, out, session.acked + 1 + at, segment);
+}
+
+function endProbe(session: Session): void {
+  session.probe = (session.probe % PROBE_MAX) + 1;
+  session.probed = 0;
 }
 
 function onSegment(state: Association, sequence: number, segment: Segment, out: AssociationEffects): void {
@@ -263,10 +293,15 @@ function reportIfDue(state: Association, out: AssociationEffects): void {
 }
 
 function send(state: Association, out: AssociationEffects, sequence = 0, segment?: Segment): void {
+  out.send(packetOf(state, sequence, segment));
+}
+
+/** Returns the next packet, and counts it as sent. */
+function packetOf(state: Association, sequence = 0, segment?: Segment): Packet {
   const { epoch, peerEpoch, session } = state;
   state.idleTicks = 0;
   session.unreportedBytes = 0;
-  out.send({ epoch, peerEpoch, ack: session.received, credit: session.granted, sequence, segment });
+  return { epoch, peerEpoch, ack: session.received, credit: session.granted, sequence, segment };
 }
 
 function newSession(): Session {
@@ -283,7 +318,8 @@ function newSession(): Session {
     credit: 0,
     stalledTicks: 0,
     retransmitAt: 0,
-    isRecovering: false,
+    probe: 1,
+    probed: 0,
     received: 0,
     receivedBytes: 0,
     granted: 0,

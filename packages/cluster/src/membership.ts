@@ -79,6 +79,8 @@ interface Contact {
   silentTicks: number;
   /** How many of those ticks count toward its eviction. */
   missedTicks: number;
+  /** The latest incarnations that it has replaced as a peer, and the number of the view at that time. */
+  replaced?: { readonly incarnations: readonly string[]; readonly view: number };
 }
 
 /** The state of one process. */
@@ -101,6 +103,10 @@ export interface Membership {
   requestTicks: number;
   /** Whether a result from the log has been counted since the last tick. */
   isTickCounted: boolean;
+  /** Another incarnation with this name that has sent a heartbeat. */
+  rival: string | undefined;
+  /** The ticks for which the log has given this name to an incarnation that sends none. */
+  rivalMissedTicks: number;
 }
 
 /** The most processes that one process keeps track of. Heartbeats from further processes are ignored. */
@@ -111,6 +117,8 @@ const SUSPECT_TICKS = 2;
 const REQUEST_TICKS_MAX = 4;
 /** Without any other reason, the log is read this often, in case it has lost entries. */
 const REFRESH_TICKS = 60;
+/** How many earlier incarnations of a peer are remembered. */
+const REPLACED_MAX = 8;
 
 /** Creates the state of a process that is about to join. Call `onTick` to start. */
 export function createMembership(self: Member, evictTicks: number): Membership {
@@ -124,6 +132,8 @@ export function createMembership(self: Member, evictTicks: number): Membership {
     isWaiting: false,
     requestTicks: 0,
     isTickCounted: false,
+    rival: undefined,
+    rivalMissedTicks: 0,
   };
 }
 
@@ -152,13 +162,23 @@ export function onHeartbeat(state: Membership, heartbeat: Heartbeat, out: Member
   const { process: name, incarnation } = heartbeat;
   if (state.phase === 'ended') return;
   if (heartbeat.view > state.view.number && !state.isWaiting) request(state, out);
-  const contact = name === state.self.process ? undefined : contactOf(state, incarnation, name);
+  if (name === state.self.process) {
+    if (incarnation !== state.self.incarnation) state.rival = heartbeat.isLast ? undefined : incarnation;
+    return;
+  }
+  const contact = contactOf(state, incarnation, name);
   if (contact === undefined) return;
   if (heartbeat.isLast) return dropPeer(incarnation, contact, 'left', out);
   contact.silentTicks = 0;
   contact.missedTicks = 0;
   if (contact.isPeer) return;
-  for (const [id, other] of state.contacts) if (other.name === name) dropPeer(id, other, 'replaced', out);
+  for (const [id, other] of state.contacts) {
+    if (other.name !== name || !other.isPeer) continue;
+    if (isPredecessor(state, heartbeat, id, other)) return;
+    const incarnations = [id, ...(other.replaced?.incarnations ?? [])].slice(0, REPLACED_MAX);
+    contact.replaced = { incarnations, view: state.view.number };
+    dropPeer(id, other, 'replaced', out);
+  }
   contact.isPeer = true;
   sendHeartbeat(state, out, incarnation);
   out.peerUp(incarnation, name);
@@ -178,24 +198,31 @@ export function onLogResult(state: Membership, id: number, last: LogEntry | unde
     out.view(last.view);
   }
   const { self, view } = state;
-  const holder = view.members.find((member) => member.process === self.process);
+  const isLost = last.view.number < view.number || !isSame(last.view.members, view.members);
+  const known = isLost ? merge(state, last.view) : view.members;
+  const holder = known.find((member) => member.process === self.process);
   const isMember = holder?.incarnation === self.incarnation;
   if (state.phase === 'leaving' && !isMember) return end(state, 'left', out);
-  if (state.phase === 'joined' && holder !== undefined && !isMember) return end(state, 'replaced', out);
+  if (state.phase === 'joined' && holder !== undefined && !isMember) {
+    if (holder.incarnation === state.rival) return end(state, 'replaced', out);
+    // A view that was restored after a loss may name an incarnation that is dead.
+    if (!state.isTickCounted) state.rivalMissedTicks++;
+    state.isTickCounted = true;
+    if (state.rivalMissedTicks <= state.evictTicks) return;
+  } else state.rivalMissedTicks = 0;
   if (isMember && state.phase === 'joining') {
     state.phase = 'joined';
     sendHeartbeat(state, out);
   }
   if (isMember) countMissed(state);
   else forgetMissed(state);
-  const members = view.members.filter(
+  const members = known.filter(
     ({ process: name, incarnation }) =>
       name !== self.process && (state.contacts.get(incarnation)?.missedTicks ?? 0) < state.evictTicks,
   );
   if (state.phase !== 'leaving') members.push(self);
   members.sort((a, b) => compareIds(a.process, b.process));
-  // If the log has lost entries, this also restores the latest view.
-  if (last.view.number < view.number || !isSame(members, last.view.members))
+  if (isLost || !isSame(members, last.view.members))
     request(state, out, { position: last.position, view: { number: view.number + 1, members } });
 }
 
@@ -215,6 +242,26 @@ function end(state: Membership, reason: 'left' | 'replaced', out: MembershipEffe
   state.phase = 'ended';
   sendHeartbeat(state, out);
   out.ended(reason);
+}
+
+/** Returns whether a heartbeat comes from an earlier incarnation of a current peer, which it must not displace. */
+function isPredecessor({ view }: Membership, heartbeat: Heartbeat, peerId: string, peer: Contact): boolean {
+  const { replaced } = peer;
+  if (replaced?.incarnations.includes(heartbeat.incarnation))
+    return !(view.number > replaced.view && hasMember(view, heartbeat.incarnation));
+  // A new process has no view yet. If its first heartbeats are lost, it is accepted when it enters the view.
+  return heartbeat.view > 0 && peer.silentTicks < SUSPECT_TICKS && hasMember(view, peerId);
+}
+
+/** Returns the members to restore after the log has lost entries. A process that has joined since then keeps its name. */
+function merge({ view, contacts }: Membership, logged: View): Member[] {
+  const members = new Map(logged.members.map((member) => [member.process, member]));
+  for (const member of view.members) {
+    const other = members.get(member.process);
+    if (other === undefined || contacts.get(member.incarnation)?.replaced?.incarnations.includes(other.incarnation))
+      members.set(member.process, member);
+  }
+  return [...members.values()];
 }
 
 function countMissed(state: Membership): void {

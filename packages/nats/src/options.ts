@@ -36,6 +36,8 @@ export interface NatsConnectionOptions {
    * @default true
    */
   readonly discoverServers?: boolean;
+  /** The JetStream domain that stores the views, such as that of the hub if the servers are leaf nodes. */
+  readonly jetStreamDomain?: string;
   /**
    * How long to wait for a server that does not respond, and again for the first view, in milliseconds.
    *
@@ -85,7 +87,7 @@ const TIMEOUTS = { connectTimeout: 10_000, peerTimeout: 5_000, evictAfter: 10_00
 const TIMEOUT_MIN = 100;
 const TIMEOUT_MAX = 2 ** 31 - 1;
 const CREDENTIALS = ['token', 'user', 'pass', 'nkey', 'credsFile'] as const;
-const OTHERS = ['servers', 'name', 'process', 'version', 'tls', 'discoverServers', 'replicas'];
+const OTHERS = ['servers', 'name', 'process', 'version', 'tls', 'discoverServers', 'jetStreamDomain', 'replicas'];
 const ADDRESS = /^(?:(?:nats|tls):\/\/)?(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
 /** Returns whether a value can name a cluster, a process or a node. Names are printed, so they are plain text. */
@@ -98,7 +100,7 @@ export function settingsOf(options: NatsOptions): Settings {
   // A string in place of the options is probably a URL, which may contain a password.
   if (typeof options === 'string') throw invalidSecret('the options of nats', 'an object');
   mustHaveOnly('nats', options, [...OTHERS, ...CREDENTIALS, ...Object.keys(TIMEOUTS)]);
-  const { name, process, version = '', replicas, discoverServers } = options;
+  const { name, process, version = '', replicas, discoverServers, jetStreamDomain } = options;
   const text = `1 to ${NAME_BYTES_MAX} bytes of text without control characters`;
   if (!isName(name)) throw optionInvalid('the cluster name', text, name);
   if (!isName(process)) throw optionInvalid('the process name', text, process);
@@ -107,6 +109,8 @@ export function settingsOf(options: NatsOptions): Settings {
     throw optionInvalid('replicas', 'an integer from 1 to 5', replicas);
   if (discoverServers !== undefined && typeof discoverServers !== 'boolean')
     throw optionInvalid('discoverServers', 'true or false', discoverServers);
+  if (jetStreamDomain !== undefined && !(isName(jetStreamDomain) && /^[^\s.*>]+$/.test(jetStreamDomain)))
+    throw optionInvalid('jetStreamDomain', 'a name without spaces, dots and wildcards', jetStreamDomain);
   checkCredentials(options);
   const timeout = (option: keyof typeof TIMEOUTS): number => {
     const value = options[option] ?? TIMEOUTS[option];

@@ -12,8 +12,8 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
   'cluster-3': [15, 'a broker outage evicts no process'],
   'cluster-4': [0, 'all processes agree on each view'],
   'cluster-12': [1, IN_ORDER],
-  'cluster-13': [56, IN_ORDER],
-  'cluster-14': [5, 'a stalled consumer buffers at most one window'],
+  'cluster-13': [4, IN_ORDER],
+  'cluster-14': [6, 'a stalled consumer buffers at most one window'],
 };
 
 it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => {

@@ -25,11 +25,11 @@ export interface BrokerConnectOptions {
   readonly label: string;
   /** How long to keep trying to open the first connection, if the server does not respond. */
   readonly connectTimeout: Milliseconds;
-  /** The limit for one attempt to connect. */
+  /** The limit for the first attempt to connect. Later attempts get up to `connectTimeout`. */
   readonly handshakeTimeout: Milliseconds;
-  /** The time between two pings. The client reconnects when a third is due and two are unanswered. */
+  /** The time between two pings. The client reconnects after two of these without any traffic. */
   readonly pingInterval: Milliseconds;
-  /** The pause between two attempts to reconnect. */
+  /** The first pause between two attempts to reconnect. */
   readonly reconnectDelay: Milliseconds;
 }
 
@@ -92,6 +92,8 @@ export interface BrokerStreamOptions {
   readonly entriesMax: number;
   /** The number of servers that store it. The default is 3 if there are several servers, and otherwise 1. */
   readonly replicas: number | undefined;
+  /** The JetStream domain, if the streams are not on the servers that the client connects to. */
+  readonly domain?: string | undefined;
   /** The limit for each request. */
   readonly timeout: Milliseconds;
 }

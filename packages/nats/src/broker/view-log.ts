@@ -15,10 +15,14 @@ export class ViewLog {
   private readonly stream: BrokerStream;
 
   /** @param timeout The limit for each request, in milliseconds. */
-  constructor(connection: BrokerConnection, { name: cluster, replicas }: Settings, timeout: number) {
+  constructor(
+    connection: BrokerConnection,
+    { name: cluster, replicas, jetStreamDomain: domain }: Settings,
+    timeout: number,
+  ) {
     const { stream: name, views: subject } = subjectsOf(cluster);
     this.cluster = cluster;
-    this.stream = connection.stream({ name, subject, entriesMax: VIEWS_KEPT, replicas, timeout });
+    this.stream = connection.stream({ name, subject, entriesMax: VIEWS_KEPT, replicas, domain, timeout });
   }
 
   /** Returns the last entry. @throws (rejects) if JetStream is unavailable, or the entry is invalid */

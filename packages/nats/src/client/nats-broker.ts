@@ -7,11 +7,18 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Authenticator, NodeConnectionOptions } from '@nats-io/transport-node';
-import { type Broker, type BrokerConnection, type BrokerConnectOptions, plainError } from '@troupe/actors';
+import {
+  type Broker,
+  type BrokerConnection,
+  type BrokerConnectOptions,
+  ConnectionTiming,
+  plainError,
+} from '@troupe/actors';
 import { keepTextOutOfCode } from '@troupe/codec';
 import { subjectsOf } from '../broker/subjects.ts';
 import { clusterError } from '../errors.ts';
 import type { Settings } from '../options.ts';
+import { CLIENT_PING_INTERVAL, monitor } from './connection-monitor.ts';
 import { ClientConnection } from './nats-connection.ts';
 
 type Client = typeof import('./core-library.ts');
@@ -27,12 +34,13 @@ export function natsBroker(settings: Settings): Broker {
   };
 }
 
-async function openConnection(settings: Settings, timing: BrokerConnectOptions): Promise<BrokerConnection> {
+async function openConnection(settings: Settings, connectOptions: BrokerConnectOptions): Promise<BrokerConnection> {
   // This precedes the first await, because another thread may forward a value from the network before then.
   keepTextOutOfCode();
   const client = await import('./core-library.ts');
   const { servers, token, user, pass } = settings;
-  const { label, connectTimeout } = timing;
+  const { label, connectTimeout } = connectOptions;
+  const timing = new ConnectionTiming(connectOptions);
   const tls = settings.tls ?? servers.some((server) => /^tls:/i.test(server));
   const authenticator = authenticatorOf(client, settings);
   const options: NodeConnectionOptions = {
@@ -42,13 +50,8 @@ async function openConnection(settings: Settings, timing: BrokerConnectOptions):
     noEcho: true,
     noAsyncTraces: true,
     ignoreClusterUpdates: settings.discoverServers === false,
-    timeout: timing.handshakeTimeout,
-    pingInterval: timing.pingInterval,
-    maxPingOut: 2,
+    pingInterval: CLIENT_PING_INTERVAL,
     maxReconnectAttempts: -1,
-    reconnectTimeWait: timing.reconnectDelay,
-    reconnectJitter: 50,
-    reconnectJitterTLS: 100,
     // A credentials file may be replaced with a valid one.
     ignoreAuthErrorAbort: true,
     ...(token !== undefined && { token }),
@@ -56,10 +59,18 @@ async function openConnection(settings: Settings, timing: BrokerConnectOptions):
     ...(authenticator && { authenticator }),
     ...(tls && { tls: tls === true ? {} : tls }),
   };
-  const until = performance.now() + connectTimeout;
+  const start = performance.now();
+  const until = start + connectTimeout;
   for (;;) {
+    const now = performance.now();
+    // Giving up early serves only to try another server.
+    const timeout = servers.length === 1 ? Math.max(1, until - now) : timing.handshakeTimeout(now - start);
     try {
-      return new ClientConnection(await client.connect(options), (error) => permissionError(client, error, settings));
+      const connection = await client.connect({ ...options, timeout });
+      // The client forgets a server that is down during the first connect, unless another server advertises it later.
+      if (!connection.getServers().some(({ gossiped }) => gossiped)) connection.setServers([...servers]);
+      monitor(connection, connectOptions, timing);
+      return new ClientConnection(connection, (error) => permissionError(client, error, settings));
     } catch (error) {
       const isInconclusive = error instanceof client.TimeoutError || isReset(error);
       if (!isInconclusive || performance.now() >= until) throw connectError(client, error, servers, connectTimeout);

@@ -8,6 +8,11 @@
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { BrokerStream, BrokerStreamOptions } from '@troupe/actors';
 
+/** The server's code for an account that accepts only streams with `max_bytes`. */
+const MAX_BYTES_REQUIRED = 10_113;
+/** The size to request from such an account, which reserves it. It holds several of the largest messages. */
+const BYTES_MAX = 4 * 1024 * 1024;
+
 export class NatsStream implements BrokerStream {
   private readonly connection: NatsConnection;
   private readonly options: BrokerStreamOptions;
@@ -39,7 +44,11 @@ export class NatsStream implements BrokerStream {
     const { manager, hasCode, storage } = await this.open();
     if (position === 0) {
       const config = { name, subjects: [subject], max_msgs: entriesMax, storage, num_replicas: this.replicas };
-      await manager.streams.add(config).catch(async (error) => {
+      const added = manager.streams.add(config).catch((error) => {
+        if (error?.code !== MAX_BYTES_REQUIRED) throw error;
+        return manager.streams.add({ ...config, max_bytes: BYTES_MAX });
+      });
+      await added.catch(async (error) => {
         // Another process, or the operator, may have created it with other settings.
         await manager.streams.info(name).catch(() => Promise.reject(error));
       });
@@ -56,15 +65,19 @@ export class NatsStream implements BrokerStream {
   }
 
   private open(): ReturnType<typeof openClient> {
-    return (this.client ??= openClient(this.connection, this.options.timeout));
+    return (this.client ??= openClient(this.connection, this.options));
   }
 }
 
-async function openClient(connection: NatsConnection, timeout: number) {
+async function openClient(connection: NatsConnection, { timeout, domain }: BrokerStreamOptions) {
   const library = await import('./jetstream-library.ts');
   return {
     // The two client packages may depend on different minor versions of the core client, whose types then differ.
-    manager: await library.jetstreamManager(connection as never, { checkAPI: false, timeout }),
+    manager: await library.jetstreamManager(connection as never, {
+      checkAPI: false,
+      timeout,
+      ...(domain && { domain }),
+    }),
     storage: library.StorageType.File,
     hasCode: (error: unknown, code: 'StreamNotFound' | 'StreamWrongLastSequence'): boolean =>
       error instanceof library.JetStreamApiError && error.code === library.JetStreamApiCodes[code],

@@ -97,7 +97,7 @@ export class MembershipDriver {
   }
 
   private get hasJetStream(): boolean {
-    return this.connection.info.hasStreams;
+    return this.connection.info.hasStreams || this.settings.jetStreamDomain !== undefined;
   }
 
   private onHeartbeat(bytes: Uint8Array): void {
@@ -132,7 +132,8 @@ export class MembershipDriver {
     let last: core.LogEntry | undefined;
     try {
       last = await (proposal === undefined ? this.log.read() : this.log.append(proposal));
-      this.logError = undefined;
+      // A process that cannot join may still be able to read, and must keep the reason.
+      if (proposal !== undefined || this.state.phase !== 'joining') this.logError = undefined;
     } catch (error) {
       if (!this.isIncompatible(error) && this.logError === undefined && this.state.phase === 'joined')
         this.kernel.host.log.warn({ reason: plainError(error).message }, 'cannot read or change the membership view');

@@ -46,6 +46,8 @@ export interface NatsServer {
   pause(): void;
   /** Resumes a suspended server. */
   resume(): void;
+  /** Makes the server announce that it is about to stop, as in a rolling restart. */
+  enterLameDuckMode(): void;
   /** Cuts the server off from the other servers, but not from its clients. It requires `proxyRoutes`. */
   cut(): void;
   /** Ends a cut. */
@@ -191,6 +193,10 @@ class Server implements NatsServer {
 
   resume(): void {
     this.child?.kill('SIGCONT');
+  }
+
+  enterLameDuckMode(): void {
+    this.child?.kill('SIGUSR2');
   }
 
   cut(): void {

@@ -13,6 +13,10 @@ export interface LoopbackProxy extends AsyncDisposable {
   heal(): void;
   /** Answers the next `count` connections with a TCP reset. */
   reset(count: number): void;
+  /** Holds back the server's greeting on each new connection for this many milliseconds, as a busy server would. */
+  delay(milliseconds: number): void;
+  /** The number of connections that it forwards now. */
+  readonly connections: number;
 }
 
 /**
@@ -25,6 +29,7 @@ export async function startProxy(target: string): Promise<LoopbackProxy> {
   const sockets = new Set<Socket>();
   let isCut = false;
   let resetsLeft = 0;
+  let delay = 0;
   const forward = (from: Socket, to: Socket): void => {
     sockets.add(from);
     from.on('data', (bytes) => {
@@ -49,6 +54,9 @@ export async function startProxy(target: string): Promise<LoopbackProxy> {
     const upstream = connect({ host: '127.0.0.1', port, noDelay: true });
     forward(client, upstream);
     forward(upstream, client);
+    if (delay === 0) return;
+    upstream.pause();
+    setTimeout(() => upstream.resume(), delay).unref();
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
@@ -62,6 +70,12 @@ export async function startProxy(target: string): Promise<LoopbackProxy> {
     },
     reset(count) {
       resetsLeft = count;
+    },
+    delay(milliseconds) {
+      delay = milliseconds;
+    },
+    get connections() {
+      return Math.floor(sockets.size / 2);
     },
     async [Symbol.asyncDispose]() {
       closeAll();

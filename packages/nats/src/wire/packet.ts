@@ -11,6 +11,10 @@ import { malformed, WIRE_VERSION, wrongVersion } from '../broker/records.ts';
 
 const CONTROL = 1;
 const LAST = 2;
+const PROBE = 4;
+const ECHO = 8;
+/** The upper half of the flags holds the number of a probe or an echo. */
+const NUMBER_SHIFT = 4;
 const ID_AT = 43;
 /** An upper bound for the size of the header. */
 export const HEADER_BYTES_MAX = 64;
@@ -24,11 +28,16 @@ export interface Received {
 
 /** @param from The id of the sending node, as ASCII. */
 export function encodePacket(from: Uint8Array, packet: Packet, handshake: Uint8Array | undefined): Buffer {
-  const { segment } = packet;
+  const { segment, probe = 0, echo = 0 } = packet;
   const body = segment?.bytes ?? handshake;
   const bytes = Buffer.allocUnsafe(ID_AT + from.length + (body?.length ?? 0));
   bytes[0] = WIRE_VERSION;
-  bytes[1] = (segment?.isControl ? CONTROL : 0) | (segment?.isLast ? LAST : 0);
+  bytes[1] =
+    (segment?.isControl ? CONTROL : 0) |
+    (segment?.isLast ? LAST : 0) |
+    (probe && PROBE) |
+    (echo && ECHO) |
+    ((probe || echo) << NUMBER_SHIFT);
   bytes.writeDoubleLE(packet.epoch, 2);
   bytes.writeDoubleLE(packet.peerEpoch, 10);
   bytes.writeDoubleLE(packet.ack, 18);
@@ -60,7 +69,9 @@ export function decodePacket(cluster: string, data: Uint8Array): Received {
     segment:
       sequence === 0 ? undefined : { isControl: (flags & CONTROL) !== 0, isLast: (flags & LAST) !== 0, bytes: body },
   };
-  return { from: bytes.toString('latin1', ID_AT, bodyAt), packet, body };
+  const from = bytes.toString('latin1', ID_AT, bodyAt);
+  if ((flags & (PROBE | ECHO)) === 0) return { from, packet, body };
+  return { from, packet: { ...packet, [flags & PROBE ? 'probe' : 'echo']: flags >> NUMBER_SHIFT }, body };
 }
 
 function countAt(bytes: Buffer, at: number): number {

@@ -54,6 +54,7 @@ export class SimBroker {
       after: (delay, label, run) => thread.plan(world.now + Math.ceil(delay), label, run),
       // A counter, because ids must differ even in a run whose choices are all 0.
       newId: (bytes) => (++this.ids).toString(16).padStart(2 * bytes, '0'),
+      jitter: () => (this.ids++ % 5) / 4,
       openSocket: () => {
         const socket = new Socket(world, thread, this.routeOf(thread.process));
         this.sockets.add(socket);

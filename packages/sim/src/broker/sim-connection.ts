@@ -1,11 +1,12 @@
 /** The client side of a connection to the simulated broker. It pings and reconnects as the NATS client does. */
-import type {
-  BrokerConnection,
-  BrokerConnectOptions,
-  BrokerInfo,
-  BrokerStatus,
-  BrokerStream,
-  BrokerStreamOptions,
+import {
+  type BrokerConnection,
+  type BrokerConnectOptions,
+  type BrokerInfo,
+  type BrokerStatus,
+  type BrokerStream,
+  type BrokerStreamOptions,
+  ConnectionTiming,
 } from '@troupe/actors';
 import { TroupeError } from '@troupe/protocol';
 import type { Server } from './server.ts';
@@ -17,6 +18,8 @@ export interface ConnectionHost {
   now(): number;
   after(delay: number, label: string, run: () => void): void;
   newId(bytes: number): string;
+  /** Returns a number from 0 to 1 that differs between calls. */
+  jitter(): number;
   openSocket(): Socket;
   /** Closes a socket from the client's side. Unless that is orderly, the data in flight may be lost or arrive late. */
   closeSocket(socket: Socket, isOrderly: boolean): void;
@@ -25,13 +28,13 @@ export interface ConnectionHost {
 type Receiver = (data: Uint8Array, replyTo: string | undefined) => void;
 
 const ADDRESS = 'simulated';
-const PINGS_UNANSWERED_MAX = 2;
 const NO_RESPONSE = 'no response';
 
 export class SimConnection implements BrokerConnection {
   private readonly host: ConnectionHost;
   private readonly server: Server;
   private readonly options: BrokerConnectOptions;
+  private readonly timing: ConnectionTiming;
   private readonly receivers = new Map<string, Receiver[]>();
   private readonly listeners: ((status: BrokerStatus) => void)[] = [];
   /** Functions that end the requests in flight when the connection closes. */
@@ -45,6 +48,7 @@ export class SimConnection implements BrokerConnection {
     this.host = host;
     this.server = host.server;
     this.options = options;
+    this.timing = new ConnectionTiming(options);
   }
 
   get info(): BrokerInfo {
@@ -53,10 +57,11 @@ export class SimConnection implements BrokerConnection {
 
   /** Opens the first socket. Only an attempt without a response is repeated. */
   open(): Promise<BrokerConnection> {
-    const deadline = this.host.now() + this.options.connectTimeout;
+    const since = this.host.now();
+    const deadline = since + this.options.connectTimeout;
     const { promise, resolve, reject } = Promise.withResolvers<BrokerConnection>();
     const attempt = (): void =>
-      this.dial((failure) => {
+      this.dial(since, (failure) => {
         if (failure === undefined) resolve(this);
         else if (failure === NO_RESPONSE && this.host.now() < deadline) attempt();
         else
@@ -170,8 +175,8 @@ export class SimConnection implements BrokerConnection {
     this.send((socket) => socket.toClient.send(onPong));
   }
 
-  /** Makes one attempt to connect. */
-  private dial(done: (failure: string | undefined) => void): void {
+  /** Makes one attempt to connect. There has been no connection since the given time. */
+  private dial(since: number, done: (failure: string | undefined) => void): void {
     const socket = this.host.openSocket();
     this.socket = socket;
     const fail = (reason: string): void => {
@@ -180,7 +185,7 @@ export class SimConnection implements BrokerConnection {
       done(reason);
     };
     socket.onClosed = fail;
-    this.host.after(this.options.handshakeTimeout, 'broker timeout', () => fail(NO_RESPONSE));
+    this.host.after(this.timing.handshakeTimeout(this.host.now() - since), 'broker timeout', () => fail(NO_RESPONSE));
     socket.toServer.send(() =>
       this.server.accept(socket, () => {
         this.begin(socket);
@@ -192,15 +197,17 @@ export class SimConnection implements BrokerConnection {
   private begin(socket: Socket): void {
     this.isUp = true;
     socket.onClosed = () => this.reconnect();
+    let hasReceived = true;
     socket.onMessage = (subject, data, replyTo) => {
+      hasReceived = true;
       for (const receive of this.receivers.get(subject) ?? []) receive(data, replyTo);
     };
     for (const subject of this.receivers.keys()) this.sendSubscription(subject);
-    let unanswered = 0;
     const onTimer = (): void => {
       if (this.socket !== socket) return;
-      if (unanswered++ === PINGS_UNANSWERED_MAX) return this.reconnect();
-      this.ping(() => (unanswered = 0));
+      if (this.timing.isDead(hasReceived)) return this.reconnect();
+      hasReceived = false;
+      this.ping(() => (hasReceived = true));
       this.host.after(this.options.pingInterval, 'broker ping', onTimer);
     };
     this.host.after(this.options.pingInterval, 'broker ping', onTimer);
@@ -208,11 +215,13 @@ export class SimConnection implements BrokerConnection {
 
   private reconnect(): void {
     this.closeSocket(false);
+    const since = this.host.now();
+    const delay = (): number => this.timing.reconnectDelay(this.host.now() - since, this.host.jitter());
     const attempt = (): void => {
       if (this.isClosed) return;
-      this.dial((failure) => {
+      this.dial(since, (failure) => {
         if (failure === undefined) this.report('reconnect');
-        else this.host.after(this.options.reconnectDelay, 'broker reconnect', attempt);
+        else this.host.after(delay(), 'broker reconnect', attempt);
       });
     };
     attempt();

@@ -9,8 +9,6 @@ const KNOWN_FAILURES = {
   'dht-deleted-keys': 'The keys() of a DHT lists deleted keys. The list is not checked for them.',
   'status-omits-member':
     'status() omits a member that has been down since the handle opened. A short list is accepted.',
-  'cluster-old-incarnation':
-    'After JetStream loses its data, a restarted process can fail with TROUPE_CLUSTER_NAME_TAKEN. Any exit with that code is accepted.',
 } as const;
 
 /** Returns the faults that a simulation skips. Only `stack` has any. */

@@ -7,7 +7,6 @@ import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, type ProcessExit, type ProcessProperties, type ProcessSimulation } from '@troupe/sim';
 import { type Application, main } from './application.ts';
 import { runClients } from './clients.ts';
-import { isKnownFailure } from './known-failures.ts';
 import { Run } from './run.ts';
 import type { Workload } from './workload.ts';
 import { WORKLOADS } from './workloads/index.ts';
@@ -51,7 +50,6 @@ export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Recor
 /** A start may fail if the broker or other processes are unreachable, or if a thread crashes. It is then repeated. */
 function isExpected({ reason, error }: ProcessExit, { startErrors }: Run): boolean {
   if (reason !== 'failed') return reason !== 'completed';
-  if (isTroupeError(error, 'TROUPE_CLUSTER_NAME_TAKEN')) return isKnownFailure('cluster-old-incarnation');
   if (!isTroupeError(error) || !startErrors.has(error)) return false;
   return (
     ['unavailable', 'timeout'].includes(error.kind) || ['TROUPE_NODE_DOWN', 'TROUPE_ASK_LOST'].includes(error.code)
