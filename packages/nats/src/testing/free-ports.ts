@@ -11,7 +11,7 @@ import { createServer, type Server } from 'node:net';
 const PORT_MIN = 12_000;
 const PORT_MAX = 32_000;
 
-/** Returns distinct ports on which no program listens. */
+/** Returns distinct loopback ports on which no program listens. */
 export async function freePorts(count: number): Promise<number[]> {
   const held = new Map<number, Server>();
   try {
