@@ -39,8 +39,8 @@ describe('a cache', () => {
       expect(await present()).toBe('acd');
       await cache.set('a', 'x'.repeat(2_000));
       expect(await present()).toBe('cd');
-      await cache.set('d', 'x'.repeat(985));
-      expect(await cache.stats()).toMatchObject({ evictions: 3, entries: 1, bytes: 995 });
+      await cache.set('d', 'x'.repeat(999));
+      expect(await cache.stats()).toMatchObject({ evictions: 3, entries: 1, bytes: 1_000 });
     }));
 
   it('keeps its entries and its bound through a crash', () =>
@@ -91,7 +91,7 @@ describe('a cache', () => {
       expect(await codeOf(cache.set('key', 1, { ttl: Number.NaN }))).toBe('TROUPE_OPTION_INVALID');
       expect(await codeOf(cache.invalidateAll(1 as never))).toBe('TROUPE_OPTION_INVALID');
       expect(await codeOf(cache.get(1 as never))).toBe('TROUPE_DHT_INVALID');
-      expect(await codeOf(cache.set('key', 'x'.repeat(VALUE_LENGTH_MAX)))).toBe('TROUPE_DHT_TOO_LARGE');
+      expect(await codeOf(cache.set('key', 'x'.repeat(VALUE_LENGTH_MAX + 1)))).toBe('TROUPE_DHT_TOO_LARGE');
       expect(await codeOf(cache.getOrLoad('key', () => Symbol()))).toBe('TROUPE_VALUE_REFUSED');
       const writing = cache.set('key', 1);
       await cache.close();

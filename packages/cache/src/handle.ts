@@ -1,70 +1,73 @@
 /** The operations of a cache. */
 import { optionInvalid } from '@troupe/actors';
-import { checkOperation, errorOf, type Value } from '@troupe/dht';
-import {
-  type Call,
-  type Connection,
-  decodeValue,
-  encodeValue,
-  type HandleCalls,
-  listKeys,
-} from '@troupe/dht/connection';
+import { KEY_LENGTH_MAX, VALUE_LENGTH_MAX, type Value } from '@troupe/dht';
+import { decodeValue, dhtError, encodeValue } from '@troupe/dht/connection';
 import { isTroupeError } from '@troupe/protocol';
-import { checkRequestOptions, type RequestOptions, ServiceHandle } from '@troupe/service-kit';
-import type { CacheClient, Loaded } from './client.ts';
-import { packEntry, payloadOf, unexpired } from './entry.ts';
-import type { NearCache } from './near-cache.ts';
-import { matcherOf, type Pattern, prefixOf } from './pattern.ts';
-import type { CacheSettings } from './settings.ts';
-import { type CacheStats, type Command, emptyStats } from './shard.ts';
-import { SHARD_ASK, type ShardClient } from './shard-client.ts';
+import {
+  checkRequestOptions,
+  type Lifetime,
+  memberStatuses,
+  type RequestOptions,
+  ServiceHandle,
+} from '@troupe/service-kit';
+import { type Call, Calls } from './client/calls.ts';
+import type { CacheClient } from './client/client.ts';
+import { askWhenFree } from './directory.ts';
+import { type CacheStats, emptyStats, type Results, type Write } from './messages.ts';
+import type { Pattern } from './pattern.ts';
+import { retryLimit } from './settings.ts';
+import { PARTITIONS } from './view.ts';
 
-/** The options of `set` and `getOrLoad`. Without `timeout`, the cache's own timeouts bound the wait, except for a loader. */
+/** The options of a call that stores an entry. Without `timeout`, the cache's own timeouts bound the wait, except for a loader. */
 export interface EntryOptions extends RequestOptions {
   /** The lifetime of the entry in milliseconds, or Infinity. @default the cache's `ttl` */
   readonly ttl?: number;
 }
 
+/** The options of `setIfAbsent` and `increment`. */
+export interface ConditionalOptions extends EntryOptions {
+  /** For a minute, a call with the same key and id returns the first call's result and has no effect. */
+  readonly requestId?: string;
+}
+
 const ENTRY_OPTIONS = ['ttl'];
+const CONDITIONAL_OPTIONS = ['ttl', 'requestId'];
+const REQUEST_ID_LENGTH_MAX = 256;
 const NO_OPTIONS: EntryOptions = {};
-/** The result of a load whose caller stopped waiting before it began. Another caller takes over. */
-const NOT_LOADED: Loaded = { entry: undefined, isCurrent: false };
-/** While another client loads a key, the pause between requests doubles up to this many milliseconds. */
-const POLL_DELAY_MAX = 50;
 
 /**
- * Reads and writes a cache. Every read returns a new copy of the value. Methods reject with the errors of the
- * underlying store, such as TROUPE_DHT_TOO_LARGE, TROUPE_DHT_UNAVAILABLE and TROUPE_DHT_NOT_RUNNING.
+ * Reads and writes a cache. Every read returns a new copy of the value. Methods reject with the error codes of the DHT,
+ * such as TROUPE_DHT_TOO_LARGE, TROUPE_DHT_UNAVAILABLE and TROUPE_DHT_NOT_RUNNING.
  */
 export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, CacheStats | Error>> {
-  readonly #calls: HandleCalls;
-  readonly #store: Connection;
-  readonly #settings: CacheSettings;
-  readonly #shards: ShardClient;
-  readonly #near: NearCache | undefined;
-  readonly #loads: Map<string, Promise<Loaded>>;
+  readonly #calls: Calls;
+  readonly #client: CacheClient;
 
   /** @internal */
-  constructor(calls: HandleCalls, { store, settings, shards, near, loads }: CacheClient) {
-    super(calls.lifetime);
-    this.#calls = calls;
-    this.#store = store;
-    this.#settings = settings;
-    this.#shards = shards;
-    this.#near = near;
-    this.#loads = loads;
+  constructor(lifetime: Lifetime, client: CacheClient) {
+    super(lifetime);
+    this.#calls = new Calls(lifetime, client);
+    this.#client = client;
   }
 
   /** Returns the value of a key, or `undefined` if it is absent or has expired. */
-  async get(key: string, options?: RequestOptions): Promise<V | undefined> {
-    if (options !== undefined) return await this.#calls.limited('cache.get', options, () => this.get(key));
-    this.#calls.mustBeOpen();
-    const near = this.#near;
-    const now = this.#store.host.now();
-    const copy = near?.get(key, now);
-    const entry = copy ?? (await (near?.fill(key, now, this.#read(key)) ?? this.#read(key)));
-    this.#shards.recordRead(key, copy !== undefined ? 'near hit' : entry !== undefined ? 'hit' : 'miss');
-    return decodeEntry(entry);
+  async get(key: string, options: RequestOptions = NO_OPTIONS): Promise<V | undefined> {
+    mustBeKey(key);
+    return await this.#calls.limited('cache.get', options, (call) => this.#read(key, call));
+  }
+
+  /** Returns the values of the keys, in the same order. Each key is read separately, as by `get`. */
+  async getMany(keys: readonly string[], options: RequestOptions = NO_OPTIONS): Promise<(V | undefined)[]> {
+    if (!Array.isArray(keys)) throw optionInvalid('the keys', 'an array of strings', keys);
+    for (const key of keys) mustBeKey(key);
+    const work = (call: Call) => Promise.all(keys.map((key) => this.#read(key, call)));
+    return await this.#calls.limited('cache.getMany', options, work);
+  }
+
+  /** Returns whether a key has a value. It transfers no value, bypasses the near cache, and does not count as a use. */
+  async has(key: string, options: RequestOptions = NO_OPTIONS): Promise<boolean> {
+    mustBeKey(key);
+    return await this.#calls.limited('cache.has', options, (call) => this.#client.send({ kind: 'has', key }, call));
   }
 
   /**
@@ -73,15 +76,40 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
    * @throws (rejects) TROUPE_VALUE_REFUSED if the value could not be read back equal
    */
   async set(key: string, value: V, options: EntryOptions = NO_OPTIONS): Promise<void> {
-    const entry = this.#entryOf(key, value, this.#ttlOf('cache.set', options));
-    await this.#change('cache.set', { kind: 'set', key, entry }, options, ENTRY_OPTIONS);
+    const ttl = this.#ttlOf('cache.set', options, ENTRY_OPTIONS);
+    await this.#write('cache.set', { kind: 'set', key, value: encoded(value), ttl }, options, ENTRY_OPTIONS);
+  }
+
+  /** Stores the value only if the key has none, and returns whether it did. Of concurrent callers, one succeeds. */
+  async setIfAbsent(key: string, value: V, options: ConditionalOptions = NO_OPTIONS): Promise<boolean> {
+    const what = 'cache.setIfAbsent';
+    const command = { kind: 'add', key, value: encoded(value), ...this.#conditionsOf(what, options) } as const;
+    return await this.#write(what, command, options, CONDITIONAL_OPTIONS);
+  }
+
+  /**
+   * Adds to a number atomically, and returns the sum. An absent key counts as 0 and gets `ttl`. An existing key keeps its
+   * expiry time.
+   *
+   * @throws (rejects) TROUPE_DHT_INVALID if the value is not a number, or the sum is beyond the safe integers
+   * @example
+   * const isLimited = (await cache.increment(`requests:${user}`, 1, { ttl: 60_000 })) > 100;
+   */
+  async increment(key: string, by = 1, options: ConditionalOptions = NO_OPTIONS): Promise<number> {
+    if (!Number.isFinite(by)) throw optionInvalid('the increment', 'a finite number', by);
+    const command = { kind: 'increment', key, by, ...this.#conditionsOf('cache.increment', options) } as const;
+    return await this.#write('cache.increment', command, options, CONDITIONAL_OPTIONS);
+  }
+
+  /** Gives an entry a new lifetime, counted from now, and marks it as used. Returns false if the key has no value. */
+  async touch(key: string, options: EntryOptions = NO_OPTIONS): Promise<boolean> {
+    const ttl = this.#ttlOf('cache.touch', options, ENTRY_OPTIONS);
+    return await this.#write('cache.touch', { kind: 'touch', key, ttl }, options, ENTRY_OPTIONS);
   }
 
   /** Removes a key. A load of the key that is in progress will not be stored. */
   async delete(key: string, options: RequestOptions = NO_OPTIONS): Promise<void> {
-    const problem = checkOperation(this.#store.client.ring.layout, { kind: 'delete', key });
-    if (problem !== undefined) throw errorOf(problem);
-    await this.#change('cache.delete', { kind: 'delete', key }, options);
+    await this.#write('cache.delete', { kind: 'delete', key }, options);
   }
 
   /**
@@ -98,26 +126,24 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
     load: (key: string) => L | PromiseLike<L>,
     options: EntryOptions = NO_OPTIONS,
   ): Promise<V | L> {
+    mustBeKey(key);
     if (typeof load !== 'function') throw optionInvalid('the loader', 'a function', load);
-    const ttl = this.#ttlOf('cache.getOrLoad', options);
+    const ttl = this.#ttlOf('cache.getOrLoad', options, ENTRY_OPTIONS);
+    const loadEncoded = async (): Promise<Value | undefined> => {
+      const value = await load(key);
+      return value === undefined ? undefined : encoded(value);
+    };
+    const mustBeOpen = (): void => this.#calls.mustBeOpen();
     const work = async (call: Call): Promise<V | L> => {
-      const cached = await this.get(key);
-      if (cached !== undefined) return cached;
-      for (let running = this.#loads.get(key); running !== undefined; running = this.#loads.get(key)) {
-        const { entry, isCurrent } = await running;
-        if (isCurrent) return decodeEntry(entry) as L;
-      }
-      const loading = this.#load(call, key, load, ttl).finally(() => this.#loads.delete(key));
-      this.#loads.set(key, loading);
-      const loaded = await loading;
-      if (loaded === NOT_LOADED) this.#calls.mustBeOpen();
-      return decodeEntry(loaded.entry) as L;
+      const found = await this.#client.read(key, call);
+      const value = found?.value ?? (await this.#client.loads.join({ key, ttl, call, load: loadEncoded, mustBeOpen }));
+      return (value === undefined ? undefined : decodeValue(value)) as L;
     };
     return await this.#calls.limited('cache.getOrLoad', options, work, ENTRY_OPTIONS);
   }
 
   /**
-   * Removes every key that matches. It scans the whole cache, and it is not atomic.
+   * Removes every key that matches. Each member scans its own keys. The call is not atomic.
    *
    * @param pattern a string in which `*` matches any text, or a regular expression
    * @returns the number of keys removed
@@ -126,95 +152,102 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
     if (typeof pattern !== 'string' && !(pattern instanceof RegExp)) {
       throw optionInvalid('the pattern', "a string such as 'user:*', or a RegExp", pattern);
     }
+    const { router, near } = this.#client;
+    // A member would reject a subclass, or a pattern with properties.
+    const command = {
+      kind: 'invalidate',
+      pattern: typeof pattern === 'string' ? pattern : new RegExp(pattern),
+    } as const;
     return await this.#calls.limited('cache.invalidateAll', options, async (call) => {
-      await this.#shards.askAll((shard) => shard.ask.revokeLeases(pattern, SHARD_ASK));
-      const keys = (await listKeys(this.#store, prefixOf(pattern))).filter(matcherOf(pattern));
-      this.#calls.mustBeOpen();
-      if (call.isAbandoned()) return 0;
-      call.mayHaveEffect = true;
-      await Promise.all(keys.map((key) => this.#write({ kind: 'delete', key }))).catch((error: unknown) => {
-        // The other keys may have been removed.
-        if (isTroupeError(error)) error.kind = 'outcome-unknown';
+      let total = 0;
+      const scan = async (_: unknown, partition: number): Promise<void> => {
+        for (let isComplete = false; !isComplete; ) {
+          const removed = await router.send(partition, command, call);
+          total += removed.count;
+          isComplete = removed.isComplete;
+        }
+      };
+      try {
+        await Promise.all(Array.from({ length: PARTITIONS }, scan));
+        return total;
+      } catch (error) {
+        call.isAbandoned = true;
+        if (isTroupeError(error) && call.effects > 0) error.kind = 'outcome-unknown';
         throw error;
-      });
-      return keys.length;
+      } finally {
+        near?.clear();
+      }
     });
   }
 
-  /** Returns the statistics of the whole cache. Other clients report their reads with a short delay. */
+  /** Returns the sum of the statistics of the members that answer. Other clients report near hits with a short delay. */
   async stats(options: RequestOptions = NO_OPTIONS): Promise<CacheStats> {
-    const ask = () => this.#shards.askAll((shard) => shard.ask.stats(undefined, SHARD_ASK));
+    const timeout = retryLimit(this.#client.settings);
+    const work = () => Promise.all(this.#memberIds().map((id) => this.#statsOf(id, timeout)));
+    const answers = await this.#calls.limited('cache.stats', options, work);
+    if (answers.every((answer) => answer instanceof Error)) throw answers[0];
     const total = emptyStats();
-    for (const stats of await this.#calls.limited('cache.stats', options, ask)) {
-      for (const name of Object.keys(total) as (keyof CacheStats)[]) total[name] += stats[name];
-    }
+    for (const stats of answers)
+      if (!(stats instanceof Error))
+        for (const name of Object.keys(total) as (keyof CacheStats)[]) total[name] += stats[name];
     return total;
   }
 
   /** Returns the statistics of each member's share of the keys, or the error from asking that member. */
   async status(options: RequestOptions = NO_OPTIONS): Promise<ReadonlyMap<string, CacheStats | Error>> {
     this.#calls.mustBeOpen();
-    return await this.#shards.statuses(options);
+    return await memberStatuses(this.#client.host, this.#memberIds(), options, (id, timeout) =>
+      this.#statsOf(id, timeout),
+    );
   }
 
-  #change(what: string, command: Command, options: EntryOptions, others?: readonly string[]): Promise<unknown> {
-    const work = (call: Call): Promise<unknown> => {
-      call.mayHaveEffect = true;
-      return this.#write(command);
-    };
-    return this.#calls.limited(what, options, work, others);
+  #memberIds(): string[] {
+    const { settings, router } = this.#client;
+    return [...new Set([...settings.voters.map(({ id }) => id), ...router.directory.refs.keys()])];
   }
 
-  async #read(key: string): Promise<Value | undefined> {
-    const result = await this.#store.run({ kind: 'get', key });
-    return unexpired(result.kind === 'read' ? result.values[0] : undefined, this.#store.host.now());
+  async #statsOf(id: string, timeout: number): Promise<CacheStats | Error> {
+    const { host, router } = this.#client;
+    const unavailable = (cause?: unknown): Error =>
+      dhtError(
+        'TROUPE_DHT_UNAVAILABLE',
+        `Member '${id}' of cache '${this.name}' did not answer.`,
+        { shard: id },
+        cause,
+      );
+    const ref = router.directory.refs.get(id);
+    this.#client.reportNearHits();
+    const stats =
+      ref && (await askWhenFree(host, timeout, () => ref.ask.stats(undefined, { timeout })).catch(unavailable));
+    return stats ?? unavailable();
   }
 
-  async #write(command: Command): ReturnType<ShardClient['send']> {
-    this.#store.mustBeOpen();
-    try {
-      return await this.#shards.send(command);
-    } finally {
-      // The published invalidation may arrive after the caller's next read.
-      this.#near?.invalidate(command.key);
-    }
+  async #read(key: string, call: Call): Promise<V | undefined> {
+    const found = await this.#client.read(key, call);
+    return found === null ? undefined : (decodeValue(found.value) as V);
   }
 
-  async #load(call: Call, key: string, load: (key: string) => unknown, ttl: number): Promise<Loaded> {
-    if (call.isAbandoned()) return NOT_LOADED;
-    let answer = await this.#write({ kind: 'lease', key });
-    for (let delay = 1; answer.kind === 'busy'; delay = Math.min(2 * delay, POLL_DELAY_MAX)) {
-      await this.#store.host.sleep(delay);
-      if (call.isAbandoned()) return NOT_LOADED;
-      answer = await this.#write({ kind: 'lease', key });
-    }
-    if (answer.kind !== 'granted')
-      return { entry: answer.kind === 'cached' ? answer.entry : undefined, isCurrent: true };
-    const { lease } = answer;
-    // The caller gets the loaded value even if it cannot be stored.
-    const release = (entry: Value | null) => this.#write({ kind: 'loaded', key, lease, entry }).catch(() => undefined);
-    if (call.isAbandoned()) return await release(null).then(() => NOT_LOADED);
-    call.mayHaveEffect = true;
-    try {
-      const value = await load(key);
-      const entry = value === undefined ? undefined : this.#entryOf(key, value, ttl);
-      return { entry, isCurrent: (await release(entry ?? null))?.kind !== 'revoked' };
-    } catch (error) {
-      await release(null);
-      throw error;
-    }
+  #write<W extends Write & { readonly key: string }>(
+    what: string,
+    command: W,
+    options: RequestOptions,
+    others?: readonly string[],
+  ): Promise<Results[W['kind']]> {
+    mustBeKey(command.key);
+    return this.#calls.limited(what, options, (call) => this.#client.write(command, call), others);
   }
 
-  #entryOf(key: string, value: unknown, ttl: number): Value {
-    const entry = packEntry(encodeValue(value), this.#store.host.now() + ttl);
-    const problem = checkOperation(this.#store.client.ring.layout, { kind: 'put', key, value: entry });
-    if (problem !== undefined) throw errorOf(problem);
-    return entry;
+  #conditionsOf(what: string, options: ConditionalOptions): { ttl: number; requestId: string | undefined } {
+    const ttl = this.#ttlOf(what, options, CONDITIONAL_OPTIONS);
+    const { requestId } = options;
+    if (requestId !== undefined && (typeof requestId !== 'string' || requestId.length > REQUEST_ID_LENGTH_MAX))
+      throw optionInvalid('requestId', `a string of at most ${REQUEST_ID_LENGTH_MAX} characters`, requestId);
+    return { ttl, requestId };
   }
 
-  #ttlOf(what: string, options: EntryOptions): number {
-    checkRequestOptions(what, options, ENTRY_OPTIONS);
-    const { ttl = this.#settings.ttl } = options;
+  #ttlOf(what: string, options: EntryOptions, known: readonly string[]): number {
+    checkRequestOptions(what, options, known);
+    const { ttl = this.#client.settings.ttl } = options;
     mustBeTtl('ttl', ttl);
     return ttl;
   }
@@ -225,6 +258,18 @@ export function mustBeTtl(option: string, ttl: unknown): void {
   if (typeof ttl !== 'number' || !(ttl > 0)) throw optionInvalid(option, 'a positive number of milliseconds', ttl);
 }
 
-function decodeEntry<V>(entry: Value | undefined): V | undefined {
-  return entry === undefined ? undefined : (decodeValue(payloadOf(entry)) as V);
+function mustBeKey(key: unknown): void {
+  if (typeof key !== 'string') throw dhtError('TROUPE_DHT_INVALID', `Expected a string as the key, got ${typeof key}.`);
+  mustFit('key', key.length, KEY_LENGTH_MAX);
+}
+
+function encoded(value: unknown): Value {
+  const result = encodeValue(value);
+  mustFit('value', result.length, VALUE_LENGTH_MAX);
+  return result;
+}
+
+function mustFit(what: string, length: number, max: number): void {
+  if (length > max)
+    throw dhtError('TROUPE_DHT_TOO_LARGE', `The ${what} has a length of ${length}. Use at most ${max}.`);
 }

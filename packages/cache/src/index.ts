@@ -1,7 +1,8 @@
-/** A replicated in-memory cache on the DHT: `import * as cache from 'troupe/cache'`. */
-export type { CacheHandle, EntryOptions } from './handle.ts';
+/** A replicated in-memory cache: `import * as cache from 'troupe/cache'`. */
+export type { CacheHandle, ConditionalOptions, EntryOptions } from './handle.ts';
+export { type KeyvStore, keyvStore } from './keyv.ts';
+export type { CacheStats } from './messages.ts';
 export type { Pattern } from './pattern.ts';
-export type { CacheStats } from './shard.ts';
 export {
   type AttachOptions,
   attach,

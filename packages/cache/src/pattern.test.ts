@@ -1,14 +1,13 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { matcherOf, prefixOf } from './pattern.ts';
+import { matcherOf } from './pattern.ts';
 
 const text = (...characters: string[]) => fc.string({ unit: fc.constantFrom(...characters), maxLength: 5 });
 
-it('matches as the equivalent regular expression does, and only keys with its prefix', () => {
+it('matches as the equivalent regular expression does', () => {
   const property = fc.property(text('a', '.', '*'), text('a', '.', '\n'), (pattern, key) => {
     const expected = new RegExp(`^${pattern.replaceAll('.', '\\.').replaceAll('*', '[^]*')}$`).test(key);
     expect(matcherOf(pattern)(key)).toBe(expected);
-    if (expected) expect(key.startsWith(prefixOf(pattern))).toBe(true);
   });
   fc.assert(property, { numRuns: 1_000 });
 });

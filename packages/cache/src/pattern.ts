@@ -18,8 +18,3 @@ export function matcherOf(pattern: Pattern): (key: string) => boolean {
     return key.length - position >= last.length && key.endsWith(last);
   };
 }
-
-/** Returns a prefix that all matching keys share. */
-export function prefixOf(pattern: Pattern): string {
-  return typeof pattern === 'string' ? (pattern.split('*')[0] as string) : '';
-}

@@ -1,19 +1,27 @@
-/** The settings that the shards and clients of a cache share, and the names by which they find each other. */
+/** The settings that the members and clients of a cache share, and the topics between them. */
 import { defineTopic, type Topic } from '@troupe/actors';
 
 /** Times are in milliseconds. */
 export interface CacheSettings {
   readonly name: string;
-  /** The ids of the shards, which are those of the store's members. */
-  readonly shards: readonly string[];
+  /** Whether the members run in separate processes. */
+  readonly isClustered: boolean;
+  /** The listed members, sorted by id. A majority of them must confirm every call. On threads, each has its node. */
+  readonly voters: readonly { readonly id: string; readonly node?: string; readonly zone?: string }[];
+  readonly n: number;
+  readonly w: number;
+  readonly quorumTimeout: number;
   readonly ttl: number;
   readonly loadTimeout: number;
-  readonly entriesPerShard: number;
-  readonly bytesPerShard: number;
+  readonly maxEntries: number;
+  readonly maxBytes: number;
   readonly near: { readonly maxEntries: number; readonly ttl: number } | undefined;
 }
 
-export const storeName = (cache: string): string => `${cache}.store`;
-export const shardName = (cache: string, id: string): string => `${cache}.shard/${id}`;
-/** Carries the keys that have changed to every near cache. */
+/** Returns how long a client repeats a request that fails. It covers the replacement of a member that hangs. */
+export const retryLimit = ({ quorumTimeout }: CacheSettings): number => Math.max(5_000, 5 * quorumTimeout);
+
+/** Carries the keys that have changed to every near cache of a process. */
 export const invalidationTopic = (cache: string): Topic<readonly string[]> => defineTopic(`troupe/cache/${cache}`);
+/** Reports that a cache on threads has stopped. */
+export const stopTopic = (cache: string): Topic<null> => defineTopic(`troupe/cache-stop/${cache}`);

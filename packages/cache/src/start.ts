@@ -1,24 +1,48 @@
 /** Starts a cache, or attaches to one that is running. */
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
-import { HandleCalls, storeSettings } from '@troupe/dht/connection';
-import { type StartOptions as StoreOptions, start as startStore } from '@troupe/dht/service';
+import { dhtError, storeSettings } from '@troupe/dht/connection';
+import type { StartOptions as StoreOptions } from '@troupe/dht/service';
 import {
   attachService,
+  type ClientHost,
   type ClientOwner,
+  clientHost,
   mustBeInMemory,
   mustBeInteger,
+  type PlacementOptions,
+  placementOf,
   serviceName,
   startService,
 } from '@troupe/service-kit';
-import { clientOf } from './client.ts';
+import { type CacheClient, clientOf, welcomeFrom } from './client/client.ts';
+import { membersKey, type ShardRef, shardName } from './directory.ts';
 import { CacheHandle, mustBeTtl } from './handle.ts';
-import { type CacheSettings, shardName, storeName } from './settings.ts';
+import { type CacheSettings, retryLimit, stopTopic } from './settings.ts';
 import { CacheShard } from './shard.ts';
 
-/** The options of {@link start}. Times are in milliseconds. */
-export interface StartOptions extends Pick<StoreOptions, (typeof STORE_OPTIONS)[number]> {
+/** The options of {@link start}. Give either `nodes` or `processes`. Times are in milliseconds. */
+export interface StartOptions {
   /** The members, each on a node of this system. */
-  readonly nodes: NonNullable<StoreOptions['nodes']>;
+  readonly nodes?: NonNullable<StoreOptions['nodes']>;
+  /**
+   * Runs one member in each process of a cluster that makes this call. A majority of the listed processes must be
+   * running. Any other process joins by making the same call.
+   */
+  readonly processes?: readonly string[];
+  /** With `processes`, the node of this process's member. @default 'main' */
+  readonly node?: string;
+  /** The number of members that hold a copy of each entry. @default 3 */
+  readonly n?: number;
+  /** A write goes to all running replicas, and is rejected if there are fewer than this. @default 1 */
+  readonly w?: number;
+  /** How long a member may take to answer before the others continue without it. @default 2000 */
+  readonly quorumTimeout?: number;
+  /** @deprecated Has no effect. Every read sees all completed writes. */
+  readonly r?: number;
+  /** @deprecated Has no effect. Members are probed only after a failure. */
+  readonly probeInterval?: number;
+  /** @deprecated Has no effect. Copies are sent in small parts between other writes. */
+  readonly rebalance?: NonNullable<StoreOptions['rebalance']>;
   /** @default 'cache' */
   readonly name?: string;
   /** A cache keeps no data on disk. @default 'memory' */
@@ -39,7 +63,7 @@ export interface StartOptions extends Pick<StoreOptions, (typeof STORE_OPTIONS)[
 export interface NearOptions {
   /** @default 1000 */
   readonly maxEntries?: number;
-  /** The lifetime of a copy, which bounds its staleness if an invalidation is lost. @default 5000 */
+  /** The lifetime of a copy, which bounds its staleness if an invalidation is lost. With `processes`, it must be finite. @default 5000 */
   readonly ttl?: number;
 }
 
@@ -49,19 +73,30 @@ export interface AttachOptions {
   readonly name?: string;
 }
 
-/** The handle that {@link start} returns. `close` waits for the system's writes in flight, and then stops the cache. */
+/** The handle that {@link start} returns. `close` waits for the system's writes in flight, and then stops its members. */
 export interface Cache<V = unknown> extends CacheHandle<V> {}
 
 const NAME_DEFAULT = 'cache';
 const STORE_OPTIONS = ['nodes', 'n', 'r', 'w', 'quorumTimeout', 'probeInterval', 'rebalance'] as const;
-const OPTIONS = [...STORE_OPTIONS, 'storage', 'ttl', 'maxEntries', 'maxBytes', 'loadTimeout', 'near'];
+const OPTIONS = [
+  ...STORE_OPTIONS,
+  'processes',
+  'node',
+  'storage',
+  'ttl',
+  'maxEntries',
+  'maxBytes',
+  'loadTimeout',
+  'near',
+];
 /** The largest size of a `Map`. */
 const ENTRIES_MAX = 2 ** 24 - 1;
 
 /**
- * Starts a replicated in-memory cache with one member on each listed node.
+ * Starts a replicated in-memory cache with one member on each listed node, or this process's member of a cache across
+ * processes. It does not wait for other processes to start.
  *
- * @throws (rejects) TROUPE_OPTION_INVALID; as `start` of `troupe/dht` does
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_GROUP_MISMATCH
  * @example
  * await using cache = await start<string>(system, { nodes: ['n1', 'n2', 'n3'], ttl: 60_000 });
  * const page = await cache.getOrLoad('/about', render);
@@ -69,18 +104,24 @@ const ENTRIES_MAX = 2 ** 24 - 1;
 export async function start<V = unknown>(system: System, options: StartOptions): Promise<Cache<V>> {
   const name = serviceName('cache.start', options, OPTIONS, NAME_DEFAULT);
   mustBeInMemory('a cache', options.storage);
-  const given = Object.fromEntries(STORE_OPTIONS.map((option) => [option, options[option]]));
-  const storeOptions = { ...given, nodes: options.nodes, name: storeName(name) };
-  const { nodes } = storeSettings(storeOptions);
-  const settings = cacheSettings(name, [...nodes.keys()], options);
+  const { voters, nodes } = membersOf(system, options);
+  const settings = cacheSettings(name, voters, options);
   return await startService(system, { protocol: 'cache', group: name }, async (lifetime) => {
     const { host } = lifetime;
-    lifetime.own(await startStore(system, storeOptions));
-    for (const [id, node] of nodes)
-      lifetime.own(await host.spawn(CacheShard, { id, settings }, { node, name: shardName(name, id) }));
-    const client = await clientOf(system, name);
-    lifetime.defer(() => lifetime.untilDone((done) => void client.shards.drain().then(done)));
-    return new CacheHandle<V>(new HandleCalls(lifetime, client.store), client);
+    if (settings.isClustered) {
+      await mustMatchOthers(host, settings);
+      await host.allow(CacheShard);
+    }
+    const refs: ShardRef[] = [];
+    for (const [id, node] of nodes) {
+      const spawn = { node, name: shardName(name, id), offer: membersKey(settings) };
+      refs.push(lifetime.own(await host.spawn(CacheShard, { id, settings }, spawn)));
+    }
+    if (!settings.isClustered) lifetime.defer(() => host.isEnded || system.publish(stopTopic(name), null));
+    const client = await clientOf(host, name, refs);
+    lifetime.defer(() => lifetime.untilDone((done) => client.router.whenIdle(done)));
+    if (!settings.isClustered) await firstView(client);
+    return new CacheHandle<V>(lifetime, client);
   });
 }
 
@@ -112,38 +153,87 @@ async function open<V>(
 ): Promise<CacheHandle<V>> {
   const name = serviceName(caller, options, [], NAME_DEFAULT);
   return await attachService(owner, { protocol: 'cache', group: name, isCached }, async (lifetime) => {
-    const client = await clientOf(owner, name);
-    return new CacheHandle<V>(new HandleCalls(lifetime, client.store), client);
+    return new CacheHandle<V>(lifetime, await clientOf(lifetime.host, name));
   });
 }
 
-function cacheSettings(name: string, shards: readonly string[], options: StartOptions): CacheSettings {
+/** Returns the listed members, and the node of each member that runs in this process. */
+function membersOf(
+  system: System,
+  options: StartOptions,
+): { readonly voters: CacheSettings['voters']; readonly nodes: ReadonlyMap<string, string> } {
+  const host = clientHost(system);
+  const { processes, node } = options;
+  const given = Object.fromEntries(STORE_OPTIONS.map((option) => [option, options[option]]));
+  if (processes !== undefined || node !== undefined) {
+    const { members } = placementOf(host, options as PlacementOptions);
+    storeSettings({ ...given, nodes: members });
+    return {
+      voters: members.toSorted().map((id) => ({ id })),
+      nodes: new Map([[host.process as string, node ?? host.node]]),
+    };
+  }
+  const { nodes } = storeSettings(given);
+  const listed = Array.isArray(options.nodes) ? options.nodes : [];
+  const voters = [...nodes].map(([id, node]) => {
+    if (!system.nodes.includes(node))
+      throw optionInvalid(`the node of member '${id}'`, `a running node (${system.nodes.join(', ')})`, node);
+    return { id, node, zone: listed.find((member) => member.id === id)?.zone ?? undefined };
+  });
+  return { voters, nodes };
+}
+
+/** Members that list other processes could form a majority of their own. They also ignore each other. */
+async function mustMatchOthers(host: ClientHost, settings: CacheSettings): Promise<void> {
+  const refs = (await host.find(membersKey(settings))) as readonly ShardRef[];
+  const other = await welcomeFrom(host, settings.name, refs, settings.quorumTimeout).catch(() => undefined);
+  const [ours, theirs] = [settings, other?.settings ?? settings].map(({ voters }) => voters.map(({ id }) => id));
+  if (JSON.stringify(ours) === JSON.stringify(theirs)) return;
+  const message = `Cache '${settings.name}' runs with the processes [${theirs}], but this process lists [${ours}]. Use the same list everywhere. A process that is not listed can still join.`;
+  throw dhtError('TROUPE_GROUP_MISMATCH', message, { group: settings.name });
+}
+
+/** Gives the members time to form their view, so that the first calls are fast. Calls wait for the view in any case. */
+async function firstView({ host, router, settings }: CacheClient): Promise<void> {
+  const deadline = host.now() + retryLimit(settings);
+  for (let delay = 1; router.view === undefined && host.now() < deadline; delay = Math.min(2 * delay, 50)) {
+    router.refresh();
+    await host.sleep(delay);
+  }
+}
+
+function cacheSettings(name: string, voters: CacheSettings['voters'], options: StartOptions): CacheSettings {
   const { ttl = Infinity, maxEntries = 100_000, maxBytes = Infinity, loadTimeout = 10_000, near = false } = options;
+  const { n = 3, w = 1, quorumTimeout = 2_000 } = options;
+  const isClustered = options.processes !== undefined;
   mustBeTtl('ttl', ttl);
-  mustBeInteger('maxEntries', maxEntries, 1);
+  mustBeInteger('maxEntries', maxEntries, 1, ENTRIES_MAX * voters.length);
   mustBeInteger('loadTimeout', loadTimeout, 1);
   if (maxBytes !== Infinity) mustBeInteger('maxBytes', maxBytes, 1);
-  const share = (option: string, total: number, max: number): number => {
-    const each = Math.floor(total / shards.length);
-    if (each < 1) throw optionInvalid(option, `at least the number of members (${shards.length})`, total);
-    if (each > max) throw optionInvalid(option, `at most ${max} for each member`, total);
-    return each;
-  };
+  for (const [option, total] of Object.entries({ maxEntries, maxBytes }))
+    if (total < voters.length) throw optionInvalid(option, `at least the number of members (${voters.length})`, total);
   return {
     name,
-    shards,
+    isClustered,
+    voters,
+    n,
+    // A cache on threads has fixed members, so it could never accept a write with a higher `w`.
+    w: isClustered ? w : Math.min(w, voters.length),
+    quorumTimeout,
     ttl,
     loadTimeout,
-    entriesPerShard: share('maxEntries', maxEntries, ENTRIES_MAX),
-    bytesPerShard: share('maxBytes', maxBytes, Infinity),
-    near: near === false ? undefined : nearSettings(near === true ? {} : near),
+    maxEntries,
+    maxBytes,
+    near: near === false ? undefined : nearSettings(near === true ? {} : near, isClustered),
   };
 }
 
-function nearSettings(near: NearOptions): CacheSettings['near'] {
+function nearSettings(near: NearOptions, isClustered: boolean): CacheSettings['near'] {
   mustHaveOnly('near', near, ['maxEntries', 'ttl']);
   const { maxEntries = 1_000, ttl = 5_000 } = near;
   mustBeInteger('near.maxEntries', maxEntries, 1, ENTRIES_MAX);
   mustBeTtl('near.ttl', ttl);
+  if (isClustered && ttl === Infinity)
+    throw optionInvalid('near.ttl', 'finite, because an invalidation between processes can be lost', ttl);
   return { maxEntries, ttl };
 }

@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
-import { packEntry } from './entry.ts';
 import { NearCache } from './near-cache.ts';
 
-const entry = packEntry('value', Infinity);
+const entry = { kind: 'found', value: 'value', ttl: Infinity } as const;
 
 it('does not keep the result of a read that an invalidation overtook', async () => {
   const near = new NearCache({ maxEntries: 2, ttl: 100 });

@@ -1,0 +1,249 @@
+/**
+ * Sends a client's commands to the primaries. Each member has one request in flight, with one batch for each partition.
+ * A batch that fails is repeated under the same number, also at a new primary, so its writes apply once.
+ */
+import { errorOf } from '@troupe/dht';
+import { dhtError } from '@troupe/dht/connection';
+import { type ClientHost, isUndelivered } from '@troupe/service-kit';
+import { askWhenFree, Directory, type ShardRef } from '../directory.ts';
+import {
+  type Answer,
+  type Command,
+  isWrite,
+  MESSAGE_BYTES,
+  type Reply,
+  type Results,
+  type Welcome,
+} from '../messages.ts';
+import { type CacheSettings, retryLimit } from '../settings.ts';
+import { PARTITIONS, type View } from '../view.ts';
+import type { Call } from './calls.ts';
+
+const REQUEST_LENGTH_MAX = 1_024;
+/** The pause after a failed request doubles up to this many milliseconds. */
+const RETRY_DELAY_MAX = 200;
+
+interface Queued {
+  readonly command: Command;
+  readonly call: Call;
+  readonly resolve: (result: never) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** The commands for one partition. */
+interface Lane {
+  readonly partition: number;
+  queue: Queued[];
+  /** The batch that has been sent. It has an `origin` if it may have been executed. */
+  batch: { readonly number: number; readonly entries: readonly Queued[]; origin?: string } | undefined;
+  isInFlight: boolean;
+  failingSince: number | undefined;
+}
+
+export class Router {
+  readonly id: string;
+  readonly directory: Directory;
+  view: View | undefined;
+  readonly #host: ClientHost;
+  readonly #settings: CacheSettings;
+  readonly #onView: () => void;
+  readonly #lanes: readonly Lane[];
+  /** The lanes with commands, in the order in which they are served. */
+  readonly #active = new Set<Lane>();
+  /** The members with a request in flight, or in a pause after a failure. */
+  readonly #busy = new Set<string | undefined>();
+  readonly #refreshing = new Set<ShardRef>();
+  #idleListeners: (() => void)[] = [];
+  #batches = 0;
+  #isScheduled = false;
+
+  constructor(host: ClientHost, { settings, client, view }: Welcome, onView: () => void) {
+    this.#host = host;
+    this.#settings = settings;
+    this.#onView = onView;
+    this.id = client;
+    this.view = view;
+    this.directory = new Directory(host, settings);
+    this.#lanes = Array.from({ length: PARTITIONS }, (_, partition) => {
+      return { partition, queue: [], batch: undefined, isInFlight: false, failingSince: undefined };
+    });
+  }
+
+  send<C extends Command>(partition: number, command: C, call: Call): Promise<Results[C['kind']]> {
+    const lane = this.#lanes[partition] as Lane;
+    this.#active.add(lane);
+    this.#schedule();
+    return new Promise((resolve, reject) => lane.queue.push({ command, call, resolve, reject }));
+  }
+
+  /** Calls `done` when all commands have been answered. */
+  whenIdle(done: () => void): void {
+    if (this.#active.size === 0) done();
+    else this.#idleListeners.push(done);
+  }
+
+  /** Asks all members for their view, and makes them look for an unresponsive member. */
+  refresh(): void {
+    const options = { timeout: this.#settings.quorumTimeout };
+    for (const ref of this.directory.refs.values()) {
+      if (this.#refreshing.has(ref)) continue;
+      this.#refreshing.add(ref);
+      askWhenFree(this.#host, 0, () => ref.ask.settings(true, options))
+        .then(({ view }) => this.#adopt(view))
+        .catch(() => {})
+        .finally(() => this.#refreshing.delete(ref));
+    }
+  }
+
+  /** Rejects every command that has not been answered. */
+  close(errorFor: (mayHaveEffect: boolean) => Error): void {
+    this.directory.close();
+    for (const lane of this.#active) {
+      for (const { command, reject } of lane.batch?.entries ?? []) reject(errorFor(isWrite(command)));
+      for (const { reject } of lane.queue.splice(0)) reject(errorFor(false));
+      lane.batch = undefined;
+    }
+    this.#active.clear();
+    for (const done of this.#idleListeners.splice(0)) done();
+  }
+
+  #adopt(view: View | undefined): void {
+    if (view === undefined || (view.lineage === this.view?.lineage && view.number <= this.view.number)) return;
+    this.view = view;
+    this.#onView();
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#host.soon(() => {
+      this.#isScheduled = false;
+      const waiting = this.#active.values().filter(({ isInFlight }) => !isInFlight);
+      const byPrimary = Map.groupBy(waiting, ({ partition }) => this.view?.placements[partition]?.holders[0]);
+      for (const [id, lanes] of byPrimary) if (!this.#busy.has(id)) void this.#serve(id, lanes);
+    });
+  }
+
+  async #serve(id: string | undefined, waiting: readonly Lane[]): Promise<void> {
+    const host = this.#host;
+    const { view } = this;
+    const startedAt = host.now();
+    const budget = { length: REQUEST_LENGTH_MAX, bytes: MESSAGE_BYTES };
+    const lanes = waiting.filter((lane) => budget.length > 0 && budget.bytes > 0 && this.#fill(lane, budget));
+    this.#busy.add(id);
+    const reply = lanes.length === 0 ? [] : await this.#ask(id, view, lanes);
+    let since = startedAt;
+    for (const [at, lane] of lanes.entries()) {
+      if (typeof reply !== 'string') this.#answer(lane, reply[at] ?? []);
+      else if (reply === 'interrupted' && lane.batch !== undefined) lane.batch.origin ??= originOf(view, lane);
+      else if (lane.batch?.origin === undefined) this.#requeue(lane);
+      lane.isInFlight = false;
+      // The lane moves to the end.
+      if (this.#active.delete(lane)) this.#active.add(lane);
+    }
+    for (const lane of waiting) {
+      if (typeof reply === 'string' && !lane.isInFlight) {
+        lane.failingSince ??= startedAt;
+        since = Math.min(since, lane.failingSince);
+        if (host.now() - lane.failingSince >= retryLimit(this.#settings)) this.#giveUp(lane);
+      }
+      if (lane.batch !== undefined || lane.queue.length > 0) continue;
+      lane.failingSince = undefined;
+      this.#active.delete(lane);
+    }
+    if (this.#active.size === 0) for (const done of this.#idleListeners.splice(0)) done();
+    const resume = (): void => {
+      this.#busy.delete(id);
+      if (this.#active.size > 0) this.#schedule();
+    };
+    if (typeof reply !== 'string') return resume();
+    this.refresh();
+    host.after(Math.min(RETRY_DELAY_MAX, 1 + (host.now() - since) / 2), resume);
+  }
+
+  /** Gives the lane a batch. Returns false if it has nothing to send. */
+  #fill(lane: Lane, budget: { length: number; bytes: number }): boolean {
+    // A partition that has started empty has lost the session, so the batch could apply twice.
+    if (lane.batch !== undefined && lane.batch.origin !== originOf(this.view, lane)) this.#abandonBatch(lane);
+    const spend = ({ command }: Queued): void => {
+      budget.length--;
+      budget.bytes -=
+        ('key' in command ? command.key.length : 0) + (('value' in command && command.value?.length) || 0);
+    };
+    if (lane.batch !== undefined) lane.batch.entries.forEach(spend);
+    else {
+      const entries: Queued[] = [];
+      let taken = 0;
+      while (taken < lane.queue.length && budget.length > 0 && budget.bytes > 0) {
+        const entry = lane.queue[taken++] as Queued;
+        if (entry.call.isAbandoned) continue;
+        if (isWrite(entry.command)) entry.call.effects++;
+        spend(entry);
+        entries.push(entry);
+      }
+      lane.queue.splice(0, taken);
+      if (entries.length > 0) lane.batch = { number: ++this.#batches, entries };
+    }
+    lane.isInFlight = lane.batch !== undefined;
+    return lane.isInFlight;
+  }
+
+  async #ask(id: string | undefined, view: View | undefined, lanes: readonly Lane[]): Promise<Reply> {
+    const ref = id === undefined ? undefined : this.directory.refs.get(id);
+    if (ref === undefined || view === undefined) return 'rejected';
+    const batches = lanes.map(({ partition, batch }) => {
+      return { partition, number: batch?.number ?? 0, commands: batch?.entries.map(({ command }) => command) ?? [] };
+    });
+    const request = { view: view.id, client: this.id, batches };
+    const { quorumTimeout: timeout } = this.#settings;
+    try {
+      return await askWhenFree(this.#host, timeout, () => ref.ask.write(request, { timeout }));
+    } catch (error) {
+      return isUndelivered(error) ? 'rejected' : 'interrupted';
+    }
+  }
+
+  #answer(lane: Lane, answers: readonly Answer[]): void {
+    const postponed: Queued[] = [];
+    for (const [at, entry] of lane.batch?.entries.entries() ?? []) {
+      const answer = answers[at];
+      if (typeof answer !== 'object' || answer === null) entry.resolve(answer as never);
+      else if (answer.kind === 'postponed') postponed.push(entry);
+      else if (answer.kind === 'failed') entry.reject(errorOf(answer));
+      else entry.resolve(answer as never);
+    }
+    if (postponed.length > 0) lane.queue = [...postponed, ...lane.queue];
+    lane.batch = undefined;
+    lane.failingSince = undefined;
+  }
+
+  /** Undoes `fill` for a batch that had no effect. */
+  #requeue(lane: Lane): void {
+    const entries = lane.batch?.entries ?? [];
+    for (const { command, call } of entries) if (isWrite(command)) call.effects--;
+    lane.queue = [...entries, ...lane.queue];
+    lane.batch = undefined;
+  }
+
+  /** Rejects the writes of a batch that may have been executed, and queues its queries again. */
+  #abandonBatch(lane: Lane): void {
+    const entries = lane.batch?.entries ?? [];
+    const message = `Cache '${this.#settings.name}' did not confirm a write, which may still take effect. Read the key, or repeat the call.`;
+    for (const { command, reject } of entries)
+      if (isWrite(command)) reject(dhtError('TROUPE_DHT_OUTCOME_UNKNOWN', message));
+    lane.queue = [...entries.filter(({ command }) => !isWrite(command)), ...lane.queue];
+    lane.batch = undefined;
+  }
+
+  #giveUp(lane: Lane): void {
+    const { name, voters } = this.#settings;
+    const [listed, seen] = [voters.map(({ id }) => id), [...this.directory.refs.keys()]];
+    const message = `Cache '${name}' needs answers from a majority of [${listed.join(', ')}], and can see [${seen.join(', ')}]. The call had no effect. Retry later.`;
+    this.#abandonBatch(lane);
+    for (const { reject } of lane.queue.splice(0)) reject(dhtError('TROUPE_DHT_UNAVAILABLE', message));
+  }
+}
+
+const originOf = (view: View | undefined, { partition }: Lane): string =>
+  `${view?.lineage}/${view?.placements[partition]?.origin}`;

@@ -1,0 +1,61 @@
+/** Finds the members of a cache through the receptionist, which spans a cluster. */
+import type { Ref, RefOf } from '@troupe/actors';
+import { isTroupeError } from '@troupe/protocol';
+import type { Cancel, ClientHost } from '@troupe/service-kit';
+import type { CacheSettings } from './settings.ts';
+import type { CacheShard } from './shard.ts';
+
+export type ShardRef = RefOf<typeof CacheShard>;
+type CacheName = Pick<CacheSettings, 'name' | 'isClustered'>;
+
+export const shardName = (cache: string, id: string): string => `${cache}.shard/${id}`;
+
+/** The keys differ, so that each process of a cluster can also run a private cache of the same name. */
+export const membersKey = ({ name, isClustered }: CacheName): string =>
+  `troupe/${isClustered ? 'cluster/' : ''}cache/${name}`;
+
+/** Returns the running members. A cache on this process's threads hides one across processes. */
+export async function findShards(host: ClientHost, name: string): Promise<ShardRef[]> {
+  const find = async (isClustered: boolean): Promise<ShardRef[]> => {
+    const cache = { name, isClustered };
+    return [...byId(host, cache, await host.find(membersKey(cache))).values()];
+  };
+  const [local, clustered] = await Promise.all([find(false), host.process === undefined ? [] : find(true)]);
+  return local.length > 0 ? local : clustered;
+}
+
+/** The members that this node can see. A member leaves the list when it stops, or its node is declared down. */
+export class Directory {
+  refs: ReadonlyMap<string, ShardRef> = new Map();
+  readonly close: Cancel;
+
+  constructor(host: ClientHost, cache: CacheName, onChange: () => void = () => {}) {
+    this.close = host.watch(membersKey(cache), (refs) => {
+      this.refs = byId(host, cache, refs);
+      host.soon(onChange);
+    });
+  }
+}
+
+function byId(
+  host: ClientHost,
+  { name, isClustered }: CacheName,
+  refs: readonly Ref<unknown>[],
+): Map<string, ShardRef> {
+  const { length } = shardName(name, '');
+  const members = refs.filter((ref) => isClustered || !host.isRemote(ref));
+  return new Map(members.map((ref) => [ref.name?.slice(length) ?? '', ref as ShardRef]));
+}
+
+/** Asks on behalf of no actor, and waits for up to `timeout` milliseconds while the member's mailbox or link is full. */
+export async function askWhenFree<T>(host: ClientHost, timeout: number, ask: () => Promise<T>): Promise<T> {
+  const deadline = host.now() + timeout;
+  for (let delay = 1; ; delay = Math.min(2 * delay, 50)) {
+    try {
+      return await host.detached(ask);
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_MAILBOX_FULL') || host.now() >= deadline) throw error;
+    }
+    await host.sleep(delay);
+  }
+}
