@@ -26,9 +26,10 @@ import {
 } from '../index.ts';
 import { type Call, limitedWait, TIMEOUT_DEFAULT } from './limited-wait.ts';
 import {
-  findMember,
+  type FindMember,
   type MemberOptions,
   type MemberRef,
+  notRunningMember,
   type OwnedMemberRef,
   planMember,
   type Subscriber,
@@ -50,13 +51,16 @@ export interface HandleSetup {
   /** The members to stop when the handle closes. */
   readonly owned: readonly OwnedMemberRef[];
   readonly subscriber: Subscriber | undefined;
+  readonly find: FindMember;
+  /** Whether the members are the processes of a cluster. */
+  readonly isClustered: boolean;
 }
 
 /**
  * A handle to a cluster, from `start` or `attach`. It keeps a copy of one member's view, so reading is synchronous.
  * A handle cannot be sent in a message or stored in an actor's state. Call `attach(ctx)` in the actor instead.
  *
- * `close` stops the members that the handle started. They do not announce their departure.
+ * `close` stops the members that the handle started. Members on threads do not announce their departure.
  */
 export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>> {
   private readonly lifetime: Lifetime;
@@ -76,7 +80,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     this.setup = setup;
     this.host = lifetime.host;
     this.owned = new Set(setup.owned);
-    this.poller = new ViewPoller(this.host, setup.settings, setup.observers, (events) => this.onChange(events));
+    this.poller = new ViewPoller(this.host, setup, (events) => this.onChange(events));
     lifetime.onClose(() => this.detach());
     const stopMembers = async () => void (await Promise.all([...this.owned].map((ref) => ref[Symbol.asyncDispose]())));
     lifetime.own({ [Symbol.asyncDispose]: stopMembers });
@@ -135,7 +139,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     this.checkOpen();
     const ids = this.view.members.filter(({ status }) => status !== 'left').map(({ id }) => id);
     return await memberStatuses(this.host, ids, options, async (id, timeout) => {
-      const ref = await findMember(this.host, this.name, id);
+      const ref = await this.find(id);
       const reply = await this.host.detached(() => ref.ask.request({ kind: 'view' }, { timeout }));
       return (reply as Extract<SwimReply, { kind: 'view' }>).view;
     });
@@ -149,6 +153,8 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
    */
   async join(id: string, options: MemberOptions & WaitOptions = {}): Promise<Member> {
     checkRequestOptions('join', options, ['node', 'role', 'metadata']);
+    if (this.setup.isClustered)
+      throw optionInvalid('the member to join', 'started in its own process, with start()', id);
     const { timeout: _timeout, signal: _signal, ...member } = options;
     return await this.limited('join', options, async (call) => {
       this.checkServing(`add member '${String(id)}'`);
@@ -170,8 +176,10 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
    */
   async leave(id: string, options: WaitOptions = {}): Promise<void> {
     checkRequestOptions('leave', options);
+    if (this.setup.isClustered && id !== this.host.process)
+      throw optionInvalid('the member to leave', `this process, '${this.host.process}'`, id);
     await this.limited('leave', options, async (call) => {
-      const ref = await findMember(this.host, this.name, id);
+      const ref = await this.find(id);
       await this.request(ref, { kind: 'leave' }, call, askOptions({ timeout: TIMEOUT_DEFAULT, ...options }));
       try {
         // A handle that polls the leaving member must receive its last view before the member stops.
@@ -192,7 +200,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
   async remove(id: string, options: WaitOptions = {}): Promise<void> {
     checkRequestOptions('remove', options);
     await this.limited('remove', options, async (call) => {
-      const ref = await findMember(this.host, this.name, this.poller.observer);
+      const ref = await this.find(this.poller.observer);
       const reply = await this.request(ref, { kind: 'remove', id: id as NodeId }, call, askOptions(options));
       if (reply.kind !== 'rejected') return await this.reached(() => this.member(id)?.status !== 'failed', call);
       if (reply.reason !== 'not failed') throw unknownMember(this.name, id);
@@ -212,12 +220,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
     mustHaveOnly('update', profile, ['role', 'metadata']);
     checkProfile(profile);
     await this.limited('update', options, async (call) =>
-      this.request(
-        await findMember(this.host, this.name, id),
-        { kind: 'update', ...profile },
-        call,
-        askOptions(options),
-      ),
+      this.request(await this.find(id), { kind: 'update', ...profile }, call, askOptions(options)),
     );
   }
 
@@ -265,6 +268,12 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
   /** Returns this handle's statistics by member id. Times are in milliseconds. */
   availability(): ReadonlyMap<string, Availability> {
     return this.balancer.availability(this.host.now());
+  }
+
+  private find(id: string): Promise<MemberRef> {
+    return this.setup
+      .find(id)
+      .catch(() => Promise.reject(notRunningMember(this.name, id, this.view, this.setup.isClustered)));
   }
 
   private detach(): void {

@@ -10,7 +10,7 @@ import {
 } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
-import { membershipError, type Profile, type Swim, type SwimOptions, swim } from '../index.ts';
+import { membershipError, type Profile, type Swim, type SwimOptions, swim, type View } from '../index.ts';
 
 export const SwimMember = defineCore(import.meta, 'SwimMember', swim, { startsAlone: true });
 
@@ -37,6 +37,19 @@ export function groupOf(cluster: string): string {
   return `swim:${cluster}`;
 }
 
+/** The key under which the members of a cluster of processes register. */
+export function processKeyOf(cluster: string): string {
+  return `troupe/cluster/membership/${cluster}`;
+}
+
+/** Returns the id of the member that an actor runs. */
+export function idOf(cluster: string, { name = '' }: Ref<unknown>): string {
+  return name.slice(memberName(groupOf(cluster), '' as never).length);
+}
+
+/** @throws (rejects) if the member is not running */
+export type FindMember = (id: string) => Promise<MemberRef>;
+
 /** @throws TROUPE_OPTION_INVALID, TROUPE_CORE_OPTIONS */
 export function planMember(shared: MemberPlan['options'], member: MemberOptions): MemberPlan {
   mustHaveOnly('a member', member, ['node', 'role', 'metadata']);
@@ -55,8 +68,14 @@ export async function spawnMember(
   const { cluster, self } = options;
   const group = groupOf(cluster);
   const start = { group, options, ...(subscriber && { subscriber }) };
+  const spawning = host.spawn(SwimMember, start, { node, name: memberName(group, self), offer: group });
+  return await unlessDuplicate(cluster, self, spawning);
+}
+
+/** @throws (rejects) TROUPE_MEMBERSHIP_DUPLICATE_MEMBER if the member's name is taken */
+export async function unlessDuplicate<R>(cluster: string, self: string, spawning: Promise<R>): Promise<R> {
   try {
-    return await host.spawn(SwimMember, start, { node, name: memberName(group, self), offer: group });
+    return await spawning;
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) throw error;
     throw membershipError(
@@ -72,6 +91,14 @@ export async function findMember(host: ClientHost, cluster: string, id: string):
   const ref = await host.whereis<MemberRef>(memberName(groupOf(cluster), id as never));
   if (ref === undefined) throw unknownMember(cluster, id);
   return ref;
+}
+
+/** Tells a member that is down, and may return, from an id that the cluster does not have. A process returns even after it has left. */
+export function notRunningMember(cluster: string, id: string, { members }: View, isClustered = false): Error {
+  if (!members.some((member) => member.id === id && (isClustered || member.status !== 'left')))
+    return unknownMember(cluster, id);
+  const message = `Member '${id}' of cluster '${cluster}' is down or out of contact. Retry when it is active.`;
+  return membershipError('TROUPE_MEMBERSHIP_UNAVAILABLE', message, { id, cluster });
 }
 
 export function unknownMember(cluster: string, id: string): Error {

@@ -13,7 +13,7 @@ import {
   type SwimSettings,
   type View,
 } from '../index.ts';
-import { findMember, type MemberRef } from './member.ts';
+import type { FindMember, MemberRef } from './member.ts';
 
 const POLLS_PER_INTERVAL = 5;
 /** The poller gives up on a member that does not answer within this many probe intervals. */
@@ -34,15 +34,25 @@ export class ViewPoller {
   private readonly host: ClientHost;
   private readonly settings: SwimSettings;
   private readonly observers: Observers;
+  private readonly find: FindMember;
   private readonly onChange: (events: readonly MembershipEvent[]) => void;
   /** The members that have failed since the last answer. */
   private readonly tried = new Set<string>();
   private isStopped = false;
 
-  constructor(host: ClientHost, settings: SwimSettings, observers: Observers, onChange: ViewPoller['onChange']) {
+  constructor(
+    host: ClientHost,
+    {
+      settings,
+      observers,
+      find,
+    }: { readonly settings: SwimSettings; readonly observers: Observers; readonly find: FindMember },
+    onChange: ViewPoller['onChange'],
+  ) {
     this.host = host;
     this.settings = settings;
     this.observers = observers;
+    this.find = find;
     this.onChange = onChange;
     this.observer = observers.ids[0] as string;
     host.soon(() => void this.run());
@@ -56,7 +66,7 @@ export class ViewPoller {
   private async run(): Promise<void> {
     while (!this.isStopped) {
       try {
-        await this.poll(await findMember(this.host, this.settings.cluster, this.observer));
+        await this.poll(await this.find(this.observer));
       } catch (error) {
         if (!this.isStopped) this.host.log.debug({ err: error, member: this.observer }, 'a membership poll failed');
       }
