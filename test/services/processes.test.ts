@@ -166,6 +166,22 @@ describe('in a cluster', () => {
     });
   });
 
+  forEachService(
+    'in memory, serves a process that is not listed, and rejects another list',
+    (subject) => !onDisk(subject),
+    async (subject) => {
+      const placement = { processes: membersOf(subject), storage: 'memory' };
+      await simulate([...placement.processes, 'joiner'], mainOf(subject, placement), async (world) => {
+        await Promise.all(world.processes.map(world.whenUp));
+        const receipt = await writeTwice(world, subject, 'joiner');
+        await world.restart('b');
+        expect(await holds(world, subject, receipt, 'b')).toBe(true);
+        await world.upgrade('c', mainOf(subject, { ...placement, processes: ['c'] }));
+        expect(await startError(world, 'c')).toMatchObject({ code: 'TROUPE_GROUP_MISMATCH' });
+      });
+    },
+  );
+
   const runsAlone = (subject: Subject): boolean => replicatedOnDisk(subject) && subject.members === undefined;
 
   forEachService('rejects a renamed process and a longer list, and keeps its data', runsAlone, async (subject) => {

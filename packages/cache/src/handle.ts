@@ -207,7 +207,7 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
   }
 
   async #statsOf(id: string, timeout: number): Promise<CacheStats | Error> {
-    const { host, router } = this.#client;
+    const { host } = this.#client;
     const unavailable = (cause?: unknown): Error =>
       dhtError(
         'TROUPE_DHT_UNAVAILABLE',
@@ -215,7 +215,7 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
         { shard: id },
         cause,
       );
-    const ref = router.directory.refs.get(id);
+    const ref = this.#client.memberOf(id);
     this.#client.reportNearHits();
     const stats =
       ref && (await askWhenFree(host, timeout, () => ref.ask.stats(undefined, { timeout })).catch(unavailable));

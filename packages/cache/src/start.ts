@@ -14,11 +14,12 @@ import {
   serviceName,
   startService,
 } from '@troupe/service-kit';
-import { type CacheClient, clientOf, welcomeFrom } from './client/client.ts';
-import { membersKey, type ShardRef, shardName } from './directory.ts';
+import { clientOf, welcomeFrom } from './client/client.ts';
+import { askWhenFree, membersKey, type ShardRef, shardName } from './directory.ts';
 import { CacheHandle, mustBeTtl } from './handle.ts';
 import { type CacheSettings, retryLimit, stopTopic } from './settings.ts';
 import { CacheShard } from './shard.ts';
+import { isReplicated } from './view.ts';
 
 /** The options of {@link start}. Give either `nodes` or `processes`. Times are in milliseconds. */
 export interface StartOptions {
@@ -108,19 +109,19 @@ export async function start<V = unknown>(system: System, options: StartOptions):
   const settings = cacheSettings(name, voters, options);
   return await startService(system, { protocol: 'cache', group: name }, async (lifetime) => {
     const { host } = lifetime;
-    if (settings.isClustered) {
-      await mustMatchOthers(host, settings);
-      await host.allow(CacheShard);
-    }
+    const others = settings.isClustered ? ((await host.find(membersKey(settings))) as readonly ShardRef[]) : [];
+    await mustMatchOthers(host, settings, others);
+    if (settings.isClustered) await host.allow(CacheShard);
     const refs: ShardRef[] = [];
     for (const [id, node] of nodes) {
       const spawn = { node, name: shardName(name, id), offer: membersKey(settings) };
       refs.push(lifetime.own(await host.spawn(CacheShard, { id, settings }, spawn)));
     }
     if (!settings.isClustered) lifetime.defer(() => host.isEnded || system.publish(stopTopic(name), null));
+    if (!settings.isClustered || others.length >= Math.floor(voters.length / 2))
+      await whenServing(host, settings, refs[0] as ShardRef);
     const client = await clientOf(host, name, refs);
     lifetime.defer(() => lifetime.untilDone((done) => client.router.whenIdle(done)));
-    if (!settings.isClustered) await firstView(client);
     return new CacheHandle<V>(lifetime, client);
   });
 }
@@ -184,8 +185,7 @@ function membersOf(
 }
 
 /** Members that list other processes could form a majority of their own. They also ignore each other. */
-async function mustMatchOthers(host: ClientHost, settings: CacheSettings): Promise<void> {
-  const refs = (await host.find(membersKey(settings))) as readonly ShardRef[];
+async function mustMatchOthers(host: ClientHost, settings: CacheSettings, refs: readonly ShardRef[]): Promise<void> {
   const other = await welcomeFrom(host, settings.name, refs, settings.quorumTimeout).catch(() => undefined);
   const [ours, theirs] = [settings, other?.settings ?? settings].map(({ voters }) => voters.map(({ id }) => id));
   if (JSON.stringify(ours) === JSON.stringify(theirs)) return;
@@ -193,11 +193,16 @@ async function mustMatchOthers(host: ClientHost, settings: CacheSettings): Promi
   throw dhtError('TROUPE_GROUP_MISMATCH', message, { group: settings.name });
 }
 
-/** Gives the members time to form their view, so that the first calls are fast. Calls wait for the view in any case. */
-async function firstView({ host, router, settings }: CacheClient): Promise<void> {
+/**
+ * Waits, for a limited time, until a new member serves and has its copies. A rolling restart then does not stop the next
+ * member too early. Calls do not depend on this wait.
+ */
+async function whenServing(host: ClientHost, settings: CacheSettings, member: ShardRef): Promise<void> {
   const deadline = host.now() + retryLimit(settings);
-  for (let delay = 1; router.view === undefined && host.now() < deadline; delay = Math.min(2 * delay, 50)) {
-    router.refresh();
+  const ask = () => member.ask.settings(true, { timeout: settings.quorumTimeout });
+  for (let delay = 1; host.now() < deadline; delay = Math.min(2 * delay, 100)) {
+    const welcome = await askWhenFree(host, 0, ask).catch(() => undefined);
+    if (welcome?.view !== undefined && isReplicated(welcome.view)) return;
     await host.sleep(delay);
   }
 }

@@ -47,6 +47,11 @@ export interface Report {
   readonly unsettled: Names;
 }
 
+/** Whether every replica has its copy. */
+export function isReplicated({ placements }: View): boolean {
+  return placements.every(({ learners }) => learners.length === 0);
+}
+
 export function addName(names: Names, partition: number, name: string): void {
   const set = names.get(partition);
   if (set === undefined) names.set(partition, new Set([name]));

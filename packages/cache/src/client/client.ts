@@ -2,7 +2,7 @@
 import { dhtError } from '@troupe/dht/connection';
 import { isTroupeError } from '@troupe/protocol';
 import { type Cancel, type ClientHost, cachedClient, Lifetime } from '@troupe/service-kit';
-import { askWhenFree, findShards, type ShardRef } from '../directory.ts';
+import { askWhenFree, findShards, type ShardRef, shardName } from '../directory.ts';
 import type { Command, Found, Results, Welcome } from '../messages.ts';
 import { keepRelay } from '../relay.ts';
 import { type CacheSettings, invalidationTopic, stopTopic } from '../settings.ts';
@@ -31,7 +31,8 @@ export function notRunning(name: string): Error {
  */
 export function clientOf(host: ClientHost, name: string, own?: readonly ShardRef[]): Promise<CacheClient> {
   return cachedClient(host, `cache\0${name}`, async (forget) => {
-    const client = new CacheClient(host, await welcomeFrom(host, name, own ?? (await findShards(host, name))));
+    const refs = own ?? (await findShards(host, name));
+    const client = new CacheClient(host, await welcomeFrom(host, name, refs), refs);
     client.lifetime.onClose(forget);
     return client;
   });
@@ -59,14 +60,16 @@ export class CacheClient {
   readonly router: Router;
   readonly loads: Loads = new Loads(this);
   readonly near: NearCache | undefined;
+  readonly #found: readonly ShardRef[];
   #nearHits: string[] = [];
   #cancelReport: Cancel | undefined;
 
-  constructor(host: ClientHost, welcome: Welcome) {
+  constructor(host: ClientHost, welcome: Welcome, found: readonly ShardRef[]) {
     const { name, near, isClustered } = welcome.settings;
     const lifetime = new Lifetime(host, name);
     this.host = host;
     this.lifetime = lifetime;
+    this.#found = found;
     this.settings = welcome.settings;
     this.near = near && new NearCache(near);
     // A member that has crashed may not have sent its invalidations.
@@ -109,6 +112,12 @@ export class CacheClient {
     this.reportNearHits();
     // The member's invalidation may arrive after the caller's next read.
     return this.send(command, call).finally(() => near.invalidate(command.key));
+  }
+
+  /** Returns a member. The directory of a new client may not list it yet. */
+  memberOf(id: string): ShardRef | undefined {
+    const name = shardName(this.settings.name, id);
+    return this.router.directory.refs.get(id) ?? this.#found.find((ref) => ref.name === name);
   }
 
   /** Reports the reads that the members have not seen, for their statistics and their order of eviction. */

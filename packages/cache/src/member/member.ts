@@ -14,7 +14,7 @@ import {
 } from '../messages.ts';
 import { relaySender } from '../relay.ts';
 import { type CacheSettings, invalidationTopic } from '../settings.ts';
-import { addName, type Names, partitionOf, type Report, type View } from '../view.ts';
+import { addName, isReplicated, type Names, partitionOf, type Report, type View } from '../view.ts';
 import { entryName, Partition } from './partition.ts';
 import { Primary } from './primary.ts';
 import { byRank, changeViewIfNeeded } from './view-change.ts';
@@ -205,9 +205,7 @@ export class Member {
     const view = this.#servingView;
     const { refs } = this.directory;
     const isStable =
-      view?.members.size === refs.size &&
-      refs.keys().every((id) => view.members.has(id)) &&
-      view.placements.every(({ learners }) => learners.length === 0);
+      view?.members.size === refs.size && refs.keys().every((id) => view.members.has(id)) && isReplicated(view);
     if (!isStable) this.checkView();
   }
 }

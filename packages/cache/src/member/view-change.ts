@@ -12,7 +12,7 @@ import { compareIds, type NodeId } from '@troupe/protocol';
 import { askWhenFree, type ShardRef } from '../directory.ts';
 import type { MemberStatus } from '../messages.ts';
 import type { CacheSettings } from '../settings.ts';
-import { nextView, type View } from '../view.ts';
+import { isReplicated, nextView, type View } from '../view.ts';
 import type { Member } from './member.ts';
 
 type Candidate = MemberStatus & { readonly ref: ShardRef };
@@ -67,5 +67,5 @@ function connected(candidates: readonly Candidate[]): Candidate[] {
 /** Whether exactly these members serve in the view, and no learner is waiting to become a holder. */
 function isAdequate(view: View | undefined, members: readonly Candidate[]): boolean {
   if (view?.members.size !== members.length || members.some(({ serving }) => serving !== view.id)) return false;
-  return members.some(({ isCopying }) => isCopying) || view.placements.every(({ learners }) => learners.length === 0);
+  return members.some(({ isCopying }) => isCopying) || isReplicated(view);
 }

@@ -39,6 +39,8 @@ it.each([
   ['saga', denying('begin'), 'an acknowledged start or outcome is final'],
   ['transaction', denying('transact'), 'transactions are strictly serializable'],
   ['dht', denying('put'), 'strong keys are linearizable'],
+  ['cache', denying('set'), 'calls are linearizable, except that entries may be lost'],
+  ['membership', denying('update'), 'a view shows only metadata that its member has set'],
   ['lock', repeatingTokens, 'a lock has one holder at a time|fencing tokens increase'],
 ] as const)('detects wrong results of %s', { timeout: 120_000 }, async (service, change, property) => {
   expect(await violatedBy(service, change)).toMatch(new RegExp(`^${service}: (${property})$`));

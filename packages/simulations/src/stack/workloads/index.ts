@@ -1,7 +1,9 @@
 import type { Workload } from '../workload.ts';
+import { cacheWorkload } from './cache.ts';
 import { dhtWorkload } from './dht.ts';
 import { entityWorkload } from './entity.ts';
 import { lockWorkload } from './lock.ts';
+import { membershipWorkload } from './membership.ts';
 import { paxosWorkload } from './paxos.ts';
 import { pbftWorkload } from './pbft.ts';
 import { raftWorkload } from './raft.ts';
@@ -18,4 +20,6 @@ export const WORKLOADS: readonly Workload[] = [
   dhtWorkload,
   paxosWorkload,
   pbftWorkload,
+  cacheWorkload,
+  membershipWorkload,
 ];

@@ -1,8 +1,8 @@
 import { attach, start } from 'troupe/cache';
 import { VALUE_LENGTH_MAX } from 'troupe/dht';
 import { describe, expect, it } from 'vitest';
-import { CacheClient } from './fixtures/clients.ts';
-import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
+import { CacheClient } from '../dht/fixtures/clients.ts';
+import { codeOf, keysOf, simulate } from '../dht/fixtures/simulate.ts';
 
 const THREE = { nodes: ['n1', 'n2', 'n3'] } as const;
 const ONE = { nodes: ['n1'] } as const;
@@ -75,12 +75,76 @@ describe('a cache', () => {
       expect(await readAll()).toEqual([undefined, undefined, 'new', undefined, 'old']);
     }));
 
+  it('tests, reads many, sets if absent, increments and touches', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, THREE);
+      expect(await Promise.all([1, 2, 3].map((value) => cache.setIfAbsent('a', value)))).toEqual([true, false, false]);
+      expect([await cache.has('a'), await cache.has('b')]).toEqual([true, false]);
+      expect(await Promise.all([2, -0.5].map((by) => cache.increment('b', by, { ttl: 500 })))).toEqual([2, 1.5]);
+      expect(await cache.getMany(['b', 'none', 'a', 'b'])).toEqual([1.5, undefined, 1, 1.5]);
+      await cache.set('c', 'text', { ttl: 500 });
+      expect(await codeOf(cache.increment('c'))).toBe('TROUPE_DHT_INVALID');
+      expect(await codeOf(cache.increment('a', Number.MAX_SAFE_INTEGER))).toBe('TROUPE_DHT_INVALID');
+      await world.sleep(300);
+      await cache.increment('b', 1, { ttl: 5_000 });
+      expect([await cache.touch('c', { ttl: 500 }), await cache.touch('none')]).toEqual([true, false]);
+      await world.sleep(300);
+      expect([await cache.getMany(['a', 'b', 'c']), await cache.setIfAbsent('b', 7)]).toEqual([
+        [1, undefined, 'text'],
+        true,
+      ]);
+    }));
+
+  it('applies each increment once, wherever a crash interrupts it', async () => {
+    for (let delay = 0; delay < 6; delay++)
+      await simulate(3, async (system, world) => {
+        const cache = await start(system, THREE);
+        const keys = keysOf(12);
+        const counting = Promise.all(keys.map((key) => cache.increment(key, 1, { requestId: 'first' })));
+        const plain = Promise.all(keys.map((key) => cache.increment(key)));
+        await world.sleep(delay);
+        world.crash('n1');
+        expect([await counting, await plain]).toEqual([keys.map(() => 1), keys.map(() => 2)]);
+        const repeated = await Promise.all(keys.map((key) => cache.increment(key, 1, { requestId: 'first' })));
+        expect([repeated, await cache.getMany(keys)]).toEqual([keys.map(() => 1), keys.map(() => 2)]);
+      });
+  });
+
+  it('continues without a member that hangs, and does not use its outdated copies', () =>
+    simulate(3, async (system, world) => {
+      const cache = await start(system, { ...THREE, quorumTimeout: 200 });
+      const keys = keysOf(20);
+      await Promise.all(keys.map((key) => cache.set(key, 'old')));
+      const pausedAt = world.now;
+      world.pause('n1', 3_000);
+      await Promise.all(keys.map((key) => cache.delete(key)));
+      expect(world.now - pausedAt).toBeLessThan(2_000);
+      await world.sleep(5_000);
+      expect((await cache.getMany(keys)).join('')).toBe('');
+    }));
+
+  it('reads, copies and invalidates more data than one message holds', () =>
+    simulate(2, async (system, world) => {
+      const cache = await start<Uint8Array>(system, { nodes: ['n1', 'n2'] });
+      const keys = keysOf(8);
+      await Promise.all(keys.map((key) => cache.set(key, new Uint8Array(600_000))));
+      for (const node of ['n1', 'n2']) {
+        world.crash(node);
+        await world.sleep(5_000);
+      }
+      expect((await cache.getMany(keys)).map((value) => value?.length)).toEqual(keys.map(() => 600_000));
+      await Promise.all(keysOf(700, 'x'.repeat(4_000)).map((key) => cache.set(key, new Uint8Array(1))));
+      expect([await cache.invalidateAll('*'), (await cache.stats()).entries]).toEqual([708, 0]);
+    }));
+
   it('rejects bad input', () =>
     simulate(3, async (system) => {
       expect(await codeOf(attach(system))).toBe('TROUPE_DHT_NOT_RUNNING');
       for (const options of [
         { ttl: 0 },
         { maxEntries: 2 },
+        { processes: ['a'] },
+        { nodes: ['n9'] },
         { maxEntries: 1e9 },
         { near: { size: 1 } },
         { storage: { directory: 'cache' } },
@@ -90,6 +154,9 @@ describe('a cache', () => {
       const cache = await start(system, THREE);
       expect(await codeOf(cache.set('key', 1, { ttl: Number.NaN }))).toBe('TROUPE_OPTION_INVALID');
       expect(await codeOf(cache.invalidateAll(1 as never))).toBe('TROUPE_OPTION_INVALID');
+      expect(await codeOf(cache.getMany('key' as never))).toBe('TROUPE_OPTION_INVALID');
+      expect(await codeOf(cache.increment('key', Number.NaN))).toBe('TROUPE_OPTION_INVALID');
+      expect(await codeOf(cache.setIfAbsent('key', 1, { requestId: 1 as never }))).toBe('TROUPE_OPTION_INVALID');
       expect(await codeOf(cache.get(1 as never))).toBe('TROUPE_DHT_INVALID');
       expect(await codeOf(cache.set('key', 'x'.repeat(VALUE_LENGTH_MAX + 1)))).toBe('TROUPE_DHT_TOO_LARGE');
       expect(await codeOf(cache.getOrLoad('key', () => Symbol()))).toBe('TROUPE_VALUE_REFUSED');
@@ -138,6 +205,29 @@ describe('getOrLoad', () => {
         'fresh',
         undefined,
       ]);
+    }));
+
+  it('passes over a loader that hangs, in the same client and in another', () =>
+    simulate(2, async (system, world) => {
+      const cache = await start(system, { ...ONE, loadTimeout: 300 });
+      const client = await system.spawn(CacheClient, undefined, { node: 'n2' });
+      for (const key of ['a', 'b']) void cache.getOrLoad(key, () => new Promise(() => {}));
+      await world.sleep(20);
+      const values = Promise.all([cache.getOrLoad('a', () => 'fresh'), client.ask.load({ key: 'b', delay: 1 })]);
+      expect(await Promise.race([values, world.sleep(500)])).toEqual(['fresh', 'n2']);
+    }));
+
+  it('stores and shares a value that arrives after loadTimeout', () =>
+    simulate(1, async (system, world) => {
+      const cache = await start(system, { ...ONE, loadTimeout: 1_000 });
+      let loads = 0;
+      const load = async (): Promise<number> => {
+        const number = ++loads;
+        await world.sleep(2_500);
+        return number;
+      };
+      const values = await Promise.all(keysOf(8).map(() => cache.getOrLoad('key', load)));
+      expect([values, await cache.get('key')]).toEqual([[1, 2, 3, 1, 1, 1, 1, 1], 1]);
     }));
 
   it('takes over after loadTimeout if the loading node crashes', () =>
