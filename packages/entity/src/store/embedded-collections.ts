@@ -54,11 +54,12 @@ export class CollectionWriter {
   hasDropped = false;
   private readonly table: Table;
   private readonly rows: TableChange[];
-  /** The numbers that this commit has already changed, by entity. */
-  private readonly numbers = new Map<string, number | undefined>();
+  /** The numbers that this commit or a recent one has written or read, by entity. */
+  private readonly numbers: Map<string, number | undefined>;
   private latest: number | undefined = undefined;
 
-  constructor(table: Table, rows: TableChange[]) {
+  constructor(table: Table, rows: TableChange[], numbers: Map<string, number | undefined>) {
+    this.numbers = numbers;
     this.table = table;
     this.rows = rows;
   }
@@ -76,8 +77,8 @@ export class CollectionWriter {
       this.hasDropped = true;
     }
     for (const [key, value] of items) rows.push([itemKey((number ??= this.nextNumber()), key), value]);
-    if (number === before) return;
     numbers.set(name, number);
+    if (number === before) return;
     rows.push([collectionKey(entity), number === undefined ? undefined : numbered(0, number).subarray(1)]);
   }
 

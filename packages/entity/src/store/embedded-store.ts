@@ -25,6 +25,8 @@ import { textOf } from './text-bytes.ts';
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
 const LAST = Buffer.alloc(1_026, 0xff);
 const SCAN_ROWS = 256;
+/** The entities whose index rows are remembered between commits, so that saving them again reads nothing. */
+const RECENT_MAX = 4_096;
 
 /** A write that waits for the next commit. It adds its rows, and returns its result. */
 interface Queued {
@@ -39,7 +41,7 @@ interface Batch {
   readonly rows: TableChange[];
   readonly epochs: number[];
   readonly collections: CollectionWriter;
-  /** The `dueAt` of each entity that this commit has already written, by its key in the table. */
+  /** The `dueAt` of each entity that this commit or a recent one has written, by its key in the table. */
   readonly written: Map<string, number>;
 }
 
@@ -73,6 +75,8 @@ class EmbeddedStore implements OpenEntityStore {
   private table: Promise<Table> | undefined;
   /** The epochs as of the last commit. */
   private committed: readonly number[] | undefined = undefined;
+  /** The `dueAt` and the collection number of recently written entities. Both include the commit in progress. */
+  private recent = noneRecent();
   private queue: Queued[] = [];
   private committing: Promise<void> | undefined = undefined;
   /** Whether items of dropped collections may be left. Each commit deletes some. */
@@ -197,6 +201,7 @@ class EmbeddedStore implements OpenEntityStore {
         hasFailed = false;
       } catch (error) {
         hasFailed = true;
+        this.recent = noneRecent();
         for (const { reject } of queued) reject(error);
         if (table !== undefined && isTroupeError(error, 'TROUPE_STORAGE_FAILED')) {
           this.table = undefined;
@@ -212,8 +217,10 @@ class EmbeddedStore implements OpenEntityStore {
   private async commit(table: Table, queued: readonly Queued[]): Promise<void> {
     this.committed ??= Array.from({ length: SHARDS }, (_, shard) => table.get(epochKey(shard))?.readDoubleBE() ?? 0);
     const rows: TableChange[] = [];
-    const collections = new CollectionWriter(table, rows);
-    const batch: Batch = { table, rows, collections, epochs: [...this.committed], written: new Map() };
+    if (this.recent.written.size > RECENT_MAX) this.recent = noneRecent();
+    const { written, numbers } = this.recent;
+    const collections = new CollectionWriter(table, rows, numbers);
+    const batch: Batch = { table, rows, collections, epochs: [...this.committed], written };
     const hasSwept = this.needsSweep && collections.sweep();
     const results = queued.map(({ write }) => write(batch));
     if (rows.length > 0) await table.commit(rows);
@@ -221,6 +228,10 @@ class EmbeddedStore implements OpenEntityStore {
     this.committed = batch.epochs;
     for (const [index, { resolve }] of queued.entries()) resolve(results[index] as readonly number[]);
   }
+}
+
+function noneRecent(): { readonly written: Batch['written']; readonly numbers: Map<string, number | undefined> } {
+  return { written: new Map(), numbers: new Map() };
 }
 
 function addRows({ table, rows, written, collections }: Batch, change: EntityChange): void {

@@ -109,13 +109,19 @@ export function parseKey(key: Buffer): ParsedKey | undefined {
 }
 
 /** The size of the checksum that precedes a record's content. */
-const SEAL_BYTES = 4;
+export const SEAL_BYTES = 4;
 
 /** Builds a record by prefixing the content with its checksum. */
 export function seal(key: Buffer, content: Uint8Array): Buffer {
   const record = Buffer.allocUnsafeSlow(SEAL_BYTES + content.length);
   record.set(content, SEAL_BYTES);
   return sealed(key, record);
+}
+
+/** Like `seal`, but writes the record into `slab`. Allocating a buffer costs more than sealing a small record. */
+export function sealInto(slab: Buffer, offset: number, key: Buffer, content: Uint8Array): Buffer {
+  slab.set(content, offset + SEAL_BYTES);
+  return sealed(key, slab.subarray(offset, offset + SEAL_BYTES + content.length));
 }
 
 function sealed(key: Buffer, record: Buffer): Buffer {

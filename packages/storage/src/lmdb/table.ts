@@ -22,7 +22,7 @@ import { corrupt, damaged } from './load-stores.ts';
 import { assertNoOtherProcess, locked } from './open-volume.ts';
 import { place } from './place.ts';
 import { dataFile, newestTransaction, openPages, rewriteMetaPages } from './read-volume.ts';
-import { FENCE_KEY, fenceRecord, readFence, seal, unseal } from './record.ts';
+import { FENCE_KEY, fenceRecord, readFence, SEAL_BYTES, seal, sealInto, unseal } from './record.ts';
 import { VolumeFiles } from './volume-files.ts';
 
 const TABLE_FORMAT = 1;
@@ -175,12 +175,16 @@ class LmdbTable implements Table {
   private async write(changes: readonly TableChange[]): Promise<void> {
     const { path, environment } = this;
     const rows = changes.map(([key, value]) => [this.storedKey(key), value] as const);
+    const slab = Buffer.allocUnsafeSlow(rows.reduce((sum, [, value]) => sum + SEAL_BYTES + (value?.length ?? 0), 0));
     let isOurs: boolean;
     try {
       isOurs = await environment.commitIf(FENCE_KEY, this.epoch, (out) => {
-        for (const [key, value] of rows)
+        let offset = 0;
+        for (const [key, value] of rows) {
           if (value === undefined) out.remove(key);
-          else out.put(key, seal(key, value));
+          else out.put(key, sealInto(slab, offset, key, value));
+          offset += SEAL_BYTES + (value?.length ?? 0);
+        }
       });
     } catch (error) {
       const cause = await reasonOf(error);
@@ -199,6 +203,9 @@ class LmdbTable implements Table {
   private storedKey(key: Uint8Array): Buffer {
     if (this.failure !== undefined) throw this.failure;
     checkTableKey(key);
-    return Buffer.concat([ROW, key]);
+    const stored = Buffer.allocUnsafe(ROW.length + key.length);
+    stored.set(ROW);
+    stored.set(key, ROW.length);
+    return stored;
   }
 }
